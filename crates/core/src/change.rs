@@ -1,4 +1,4 @@
-//! What each command does to the state: one module for each kind of change.
+//! Applies commands to the state, with one module for each kind of command.
 
 use crate::record::{Answer, Command, Events, Outcome, Reply, Timestamp};
 use crate::state::State;
@@ -37,10 +37,10 @@ mod submit;
 mod token;
 
 impl State {
-    /// Applies one committed command, at the time that its entry carries.
+    /// Applies one committed command at the timestamp of its log entry.
     ///
-    /// Time that would go back stands still. Whatever the command says, the outcome is a reply or
-    /// a refusal; a refusal has changed nothing but the time.
+    /// The clock never moves backwards. Every command produces a reply or a refusal. A refused command
+    /// changes nothing, but time still advances.
     pub fn apply(&mut self, at: Timestamp, command: Command) -> Outcome {
         let mut events = Events::new();
         let before = self.now;
@@ -50,7 +50,8 @@ impl State {
         self.follow_declarations(&events);
         health::forget_gone(self, &events);
         rule::announce_room(self, &mut events);
-        // After that: the last job of a removed action may have freed a place in a shared limit.
+        // This must come after `announce_room`: the last job of a removed action may have freed a slot in a
+        // shared limit.
         declare::retain::release(self, &events);
         self.follow_patience(before, &mut events);
         Outcome { reply, events }

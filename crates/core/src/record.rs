@@ -1,4 +1,4 @@
-//! Plain types: commands, the records that the state keeps, replies and events. They know no state.
+//! Plain data types: commands, stored records, replies and events. None of them depends on the state.
 
 mod action;
 mod alert;

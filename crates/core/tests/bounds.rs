@@ -1,5 +1,5 @@
-//! What the bounds of the core promise: each holds exactly, whatever is sent ends in a refusal,
-//! and a checkpoint that was taken in the middle of things goes on as the state would have.
+//! Tests that each limit is exact, that bad input is refused, and that a state restored from a checkpoint
+//! behaves like the original.
 
 #[path = "simulation/rng.rs"]
 mod rng;

@@ -45,25 +45,30 @@ impl CommandLine {
         let wrong = |what: String| Err(BadCommand(what));
         if elements.len() > limits::ARGUMENTS_MAX {
             let (got, limit) = (elements.len(), limits::ARGUMENTS_MAX);
-            return wrong(format!("the command has {got} elements, more than {limit}"));
+            return wrong(format!("the command has {got} elements; the limit is {limit}"));
         }
         if let Some(element) = elements.iter().find(|element| element.contains('\0')) {
-            return wrong(format!("the element {element:?} holds a NUL byte"));
+            return wrong(format!("the element {element:?} contains a NUL byte"));
         }
         if let Some(element) = elements.iter().find(|text| text.len() >= VARIABLE_BYTES_MAX) {
             let (bytes, most) = (element.len(), VARIABLE_BYTES_MAX - 1);
-            return wrong(format!("an element has {bytes} bytes; a process can be given {most}"));
+            return wrong(format!(
+                "an element is {bytes} bytes long; the limit for an argument is {most}"
+            ));
         }
         let mut parsed = elements.iter().map(|text| Element::parse(text));
         let program = match parsed.next().transpose()?.map(|element| element.0) {
-            None => return wrong("the command is empty: name a program".to_owned()),
+            None => {
+                return wrong(
+                    "the command is empty: its first element must be a program".to_owned(),
+                );
+            }
             Some(parts) => match parts.as_slice() {
-                [] => return wrong("the program is empty: name one".to_owned()),
+                [] => return wrong("the program name is empty".to_owned()),
                 [Part::Text(program)] => program.clone(),
                 [..] => {
                     return wrong(
-                        "the program must not depend on a parameter: a client would choose what \
-                         runs"
+                        "the program must not contain a placeholder, because a client could then choose what runs"
                             .to_owned(),
                     );
                 }
@@ -179,7 +184,9 @@ pub(crate) fn key_parts(text: &str) -> Result<Vec<KeyPart>, String> {
     let each = parts.into_iter().map(|part| match part {
         Part::Text(text) => Ok(KeyPart::Text(text)),
         Part::Parameter(name) => Ok(KeyPart::Parameter(name)),
-        Part::Secret(_) => Err("a key can hold no secret, only {param:NAME} and text".to_owned()),
+        Part::Secret(_) => {
+            Err("a key must not contain a secret: use only {param:NAME} and text".to_owned())
+        }
     });
     each.collect()
 }
@@ -201,7 +208,7 @@ impl Element {
                 rest = after;
             } else if let Some((is_secret, after)) = placeholder(from) {
                 let Some((name, after)) = after.split_once('}') else {
-                    return wrong("a placeholder has no end: write it like {param:NAME}");
+                    return wrong("a placeholder is not closed: write it like {param:NAME}");
                 };
                 if name.is_empty() || name.contains('{') {
                     return wrong("a placeholder has no name: write it like {param:NAME}");
@@ -213,9 +220,11 @@ impl Element {
                 parts.push(if is_secret { Part::Secret(name) } else { Part::Parameter(name) });
                 rest = after;
             } else if from.starts_with('{') {
-                return wrong("a \"{\" begins no {param:NAME}; write {{ for a brace");
+                return wrong(
+                    "unexpected \"{\": write {param:NAME} for a placeholder, or {{ for a literal brace",
+                );
             } else {
-                return wrong("a \"}\" ends no placeholder; write }} for a brace");
+                return wrong("unexpected \"}\": write }} for a literal brace");
             }
         }
         plain.push_str(rest);
@@ -247,13 +256,13 @@ impl Element {
             }
         }
         if filled.contains('\0') {
-            return Err(format!("{}: its value holds a NUL byte", self.names()));
+            return Err(format!("{}: its value contains a NUL byte", self.names()));
         }
         // The limit includes the terminating NUL.
         if filled.len() >= VARIABLE_BYTES_MAX {
             let (names, bytes, most) = (self.names(), filled.len(), VARIABLE_BYTES_MAX - 1);
             return Err(format!(
-                "{names}: an argument of {bytes} bytes comes of it, and a process can be given {most}"
+                "{names}: an argument of {bytes} bytes would exceed the limit of {most}"
             ));
         }
         Ok(filled)
@@ -284,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_found_when_a_job_starts_and_stands_as_its_name_before() {
+    fn secrets_are_resolved_when_a_job_starts() {
         let parsed = command(&["mail", "--user={param:u}:{secret:smtp}"]).unwrap();
         assert_eq!(parsed.parameters().collect::<Vec<_>>(), ["u"]);
         assert_eq!(parsed.elements(), ["mail", "--user={param:u}:{secret:smtp}"]);
@@ -292,11 +301,11 @@ mod tests {
         let secret = |name: &str| Ok(format!("{name}'s"));
         assert_eq!(parsed.arguments(&given, &secret).unwrap(), ["--user=me:smtp's"]);
         assert_eq!(parsed.arguments(&given, &no_secret), Err("no smtp".to_owned()));
-        assert!(command(&["{secret:smtp}"]).is_err(), "a secret is no program");
+        assert!(command(&["{secret:smtp}"]).is_err(), "a secret cannot be the program");
     }
 
     #[test]
-    fn a_script_is_one_argument_as_it_stands() {
+    fn a_script_is_one_literal_argument() {
         let text = "for f in {a,b}; do echo \"${f} {param:v}\"; done\n";
         let command = CommandLine::script("/bin/bash", text).unwrap();
         assert_eq!(command.program(), "/bin/bash");
@@ -317,14 +326,14 @@ mod tests {
     }
 
     #[test]
-    fn a_value_stays_inside_its_element() {
+    fn a_value_stays_within_its_argument() {
         let value = "a b; rm -rf / $(id) `id` \"'{param:other}\n*";
         let filled = fill(&["echo", "x={param:v}", "{param:v}"], &[("v", value)]);
         assert_eq!(filled, Ok(vec![format!("x={value}"), value.to_owned()]));
     }
 
     #[test]
-    fn braces_and_placeholders_are_told_apart() {
+    fn escaped_braces_are_not_placeholders() {
         for (element, expected) in [
             ("{{}}", "{}"),
             ("{{param:v}}", "{param:v}"),
@@ -339,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_malformed_command_is_an_error_when_it_is_read() {
+    fn a_malformed_command_fails_to_parse() {
         for elements in [
             &[][..],
             &[""],
@@ -366,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_becomes_no_option() {
+    fn a_value_cannot_become_an_option() {
         for (elements, value, is_refused) in [
             (&["rm", "{param:v}"][..], "-rf", true),
             (&["rm", "{param:v}x"], "-rf", true),
@@ -383,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_process_can_be_given_is_refused() {
+    fn unpassable_arguments_are_rejected() {
         assert!(fill(&["echo", "x{param:v}"], &[("v", "a\0b")]).is_err());
         let half = "x".repeat(VARIABLE_BYTES_MAX / 2);
         assert!(fill(&["echo", "{param:v}"], &[("v", &half)]).is_ok());

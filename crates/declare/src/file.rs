@@ -1,5 +1,4 @@
-//! All that users declare in one go: actions, when they run by themselves, what their jobs are told,
-//! calendars, and the rules that limit jobs and tell people of them.
+//! The contents of a jobs file: actions, schedules, action configs, calendars, limits and notifications.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,26 +22,24 @@ pub use read::read;
 pub use rules::{OCCASIONS_OF_A_CHECK, misplaced};
 pub use write::write;
 
-/// What one or more files say together.
+/// The merged declarations of one or more files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct File {
-    /// By which name the cluster knows what was declared together, so that what a later version does not
-    /// have can be removed.
+    /// The name of the set. It lets the cluster prune declarations that a later version of the files no
+    /// longer has.
     pub set: String,
     /// Whether the set refuses to take declarations from other sets, and to lose its own to them. `None` leaves
     /// the set as it is in the cluster.
     pub exclusive: Option<bool>,
-    /// The actions by name.
     pub actions: BTreeMap<String, Action>,
-    /// When actions run by themselves, in the order of these and of their names.
+    /// The schedules, sorted by action and name.
     pub schedules: Vec<Schedule>,
-    /// What every job of an action is told, by actions.
+    /// The extra parameters for all jobs of an action, by action name.
     pub action_configs: BTreeMap<String, Parameters>,
-    /// Days by the names of what they have in common.
     pub calendars: BTreeMap<String, Calendar>,
-    /// Limits, notifiers, checks and who is told what. The action of a rule may be declared elsewhere.
+    /// The limits, notifiers, checks and alerts. A rule may refer to an action that is declared elsewhere.
     pub rules: BTreeMap<RuleKey, Rule>,
-    /// How the notifiers send that run no action, by their names.
+    /// The mail and webhook settings of notifiers, by notifier name.
     pub senders: BTreeMap<String, Sender>,
 }
 
@@ -61,38 +58,35 @@ impl Default for File {
     }
 }
 
-/// When an action runs by itself, and what its jobs are then.
+/// A schedule of an action, and the settings of the jobs that it creates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Schedule {
-    /// What it runs. It may be declared elsewhere, or be built in.
+    /// The action to run, which may be built in or declared elsewhere.
     pub action: String,
-    /// Which of the schedules of the action it is; `None` is the one that v0 knows.
+    /// `None` for the action's unnamed schedule, the only one that the v0 API sees.
     pub name: Option<String>,
-    /// When, without a time zone.
+    /// The schedule expression, without a time zone prefix.
     pub schedule: String,
-    /// The IANA name of the time zone that the schedule speaks of; `None` is UTC.
+    /// The IANA time zone of the schedule. `None` means UTC.
     pub time_zone: Option<String>,
-    /// What each job is told.
     pub parameters: Parameters,
-    /// What each job takes of its worker's capacity.
+    /// The worker capacity that each job needs.
     pub capacity: Option<CapacityMap>,
-    /// How often each job is run again after a failure; `None` is as often as its action says.
+    /// The number of retries for each job. `None` uses the action's default.
     pub retries: Option<u32>,
-    /// This long after its start the process of a job gets SIGTERM.
+    /// The time from the start of a job's process to SIGTERM.
     pub deadline: Option<Timeout>,
-    /// This long after SIGTERM it gets SIGKILL.
+    /// The time from SIGTERM to SIGKILL.
     pub stop_timeout: Option<Timeout>,
-    /// What becomes of ticks that are late, of those that come while a former job is not over, and of those on
-    /// the days of calendars, which may be declared elsewhere.
+    /// The policies for missed ticks, overlap and calendars. The calendars may be declared elsewhere.
     pub policy: CronPolicy,
-    /// Whether its ticks wait until it is resumed; `None` is as it is, and not for a new one.
+    /// Whether the schedule is paused. `None` keeps the current state, and a new schedule starts unpaused.
     pub paused: Option<bool>,
 }
 
-/// Days that have something in common, such as being holidays.
+/// A set of days, such as holidays.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Calendar {
-    /// Each of them.
     pub dates: BTreeSet<NaiveDate>,
     /// The names of the events on each day, if the days come from an iCalendar file. The cluster does not keep them.
     pub events: BTreeMap<NaiveDate, Vec<String>>,
@@ -101,7 +95,7 @@ pub struct Calendar {
 }
 
 impl File {
-    /// The same declarations under the name of another set.
+    /// Moves the declarations to a different set.
     #[must_use]
     pub fn into_set(mut self, set: String) -> Self {
         if let Some(Rule::Default(_, notify)) = self.rules.remove(&RuleKey::Default(self.set)) {
@@ -111,7 +105,7 @@ impl File {
         Self { set, ..self }
     }
 
-    /// The feature level at which all replicas can read it.
+    /// Returns the feature level that the cluster needs for these declarations.
     pub fn needs_level(&self) -> Level {
         let is_of_sixth = |action: &Action| {
             action.waits_for_background || action.traits.disconnect_timeout.is_some()
@@ -133,7 +127,7 @@ impl File {
         if self.rules.is_empty() { Level::THIRD } else { Level::FOURTH }
     }
 
-    /// The schedule of this action and name.
+    /// Looks up a schedule by action and name.
     pub fn schedule(&self, action: &str, name: Option<&str>) -> Option<&Schedule> {
         let at = self
             .schedules
@@ -143,7 +137,7 @@ impl File {
 }
 
 impl Schedule {
-    /// What its cron is found by.
+    /// Returns the key of the corresponding cron.
     pub fn key(&self) -> CronKey {
         CronKey { action: self.action.clone(), name: self.name.clone() }
     }

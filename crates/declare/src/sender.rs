@@ -1,7 +1,7 @@
-//! How a notifier sends: by mail, or to a webhook.
+//! The mail and webhook settings of a notifier.
 //!
-//! The cluster keeps it as the definition of a declared action, so secrets are only named here: the worker
-//! that sends has their values.
+//! The cluster stores them as the definition of a declared action. Secrets therefore appear only by name, and
+//! the sending worker holds their values.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -26,7 +26,7 @@ pub(crate) use read::sender;
 pub use template::{Encoding, Field, Template};
 pub(crate) use written::Written;
 
-/// With [`BACKOFF`] a message is tried for a little over an hour, which outlasts a restart and greylisting.
+/// With [`BACKOFF`], a message is retried for just over an hour, which outlasts a restart and greylisting.
 const RETRIES: u32 = 20;
 
 const BACKOFF: Backoff = Backoff {
@@ -36,19 +36,19 @@ const BACKOFF: Backoff = Backoff {
     jitter_percent: 10,
 };
 
-/// Of one attempt. Giving up on a slow server that has taken the message sends it twice, so it is long.
+/// The default deadline of one attempt. It is long because abandoning a slow server that has accepted the
+/// message causes a duplicate.
 const DEADLINE: &str = "1m";
 
 /// A notifier that sends mail or calls a webhook.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sender {
-    /// Where its messages go.
     pub destination: Destination,
-    /// A file on the worker with authorities that are trusted beside those of the system.
+    /// A file on the worker with CA certificates to trust in addition to the system's.
     pub ca: Option<PathBuf>,
-    /// Where people open the web page, without a slash at the end; `None` leaves it to the worker.
+    /// The base URL of the web page, without a trailing slash. `None` uses the worker's setting.
     pub page_url: Option<String>,
-    /// Bytes of a job's output in a message, if fewer are wanted than the receiver takes.
+    /// The most job output in a message, if it should be less than the receiver accepts.
     pub output_bytes_max: Option<usize>,
     /// `where`: the workers that may send.
     selector: Option<Selector>,
@@ -57,85 +57,79 @@ pub struct Sender {
     deadline: Timeout,
 }
 
-/// Where the messages of a notifier go.
+/// The destination of a notifier's messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Destination {
-    /// To a mail server.
     Mail(Mail),
-    /// To a URL.
     Webhook(Webhook),
 }
 
-/// Mail over SMTP.
+/// The settings for sending mail over SMTP.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mail {
-    /// The receivers; there is at least one.
+    /// The recipients, at least one.
     pub to: Vec<Mailbox>,
-    /// The sender.
     pub from: Mailbox,
-    /// The server, in lower case and without the brackets of an IPv6 address.
+    /// The server's host, in lowercase and without the brackets of an IPv6 address.
     pub host: String,
-    /// Its port.
     pub port: u16,
-    /// How the connection is encrypted.
     pub tls: MailTls,
-    /// Who logs in, if not the address of `from`. It may name secrets.
+    /// The login name, which may contain secret placeholders. Defaults to the `from` address.
     pub user: Option<String>,
-    /// `{secret:NAME}`; without it nobody logs in.
+    /// A `{secret:NAME}` placeholder. Without it, the client does not authenticate.
     pub password: Option<String>,
 }
 
-/// A mail address, with the name of its owner.
+/// A mail address with an optional display name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mailbox {
-    /// What stands before the angle brackets.
+    /// The display name before the angle brackets.
     pub name: Option<String>,
-    /// In ASCII.
+    /// The address, in ASCII.
     pub address: String,
 }
 
-/// How the connection to a mail server is encrypted.
+/// The encryption mode for the connection to a mail server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MailTls {
-    /// After the greeting. A server that cannot gets nothing.
+    /// Upgrade to TLS after the greeting. Nothing is sent to a server that does not support it.
     Starttls,
-    /// From the first byte.
+    /// Use TLS from the first byte.
     Implicit,
-    /// Not at all.
+    /// Use no encryption.
     None,
 }
 
-/// A POST to a URL.
+/// The settings for an HTTP POST.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Webhook {
-    /// It may name secrets.
+    /// The URL, which may contain secret placeholders.
     pub url: String,
-    /// What the body looks like.
     pub form: Form,
-    /// More headers; their values may name secrets.
+    /// Extra headers, whose values may contain secret placeholders.
     pub headers: BTreeMap<String, String>,
-    /// `{secret:NAME}`, which signs the body.
+    /// A `{secret:NAME}` placeholder for the key that signs the body.
     pub sign: Option<String>,
 }
 
-/// What the body of a webhook looks like.
+/// The format of a webhook's body.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Form {
-    /// All that is known, for programs.
+    /// All fields of the notification, for programs to consume.
     Json,
-    /// For an incoming webhook of Slack.
+    /// A message for a Slack incoming webhook.
     Slack,
-    /// An adaptive card for a workflow of Microsoft Teams.
+    /// An adaptive card for a Microsoft Teams workflow.
     Teams,
     /// An event for version 2 of the Events API.
     PagerDuty {
-        /// `{secret:NAME}`.
+        /// A `{secret:NAME}` placeholder.
         routing_key: String,
     },
-    /// Plain text for a topic of ntfy.
+    /// Plain text for an ntfy topic.
     Ntfy,
-    /// What its owner has written.
+    /// A user-defined template.
     Template(Template),
 }
 
@@ -163,10 +157,10 @@ impl Sender {
                 if template.text().contains("{host}"))
     }
 
-    /// Reads the keys of one table, as [`definition`](Self::definition) writes them.
+    /// Parses a sender from the TOML that [`definition`](Self::definition) produces.
     ///
     /// # Errors
-    /// All that is wrong with them.
+    /// Returns every problem in the definition.
     pub fn parse(name: &str, definition: &str) -> Result<Self, Vec<Problem>> {
         let problem = |wrong| Problem::new("", definition, wrong);
         let written = toml::from_str(definition);
@@ -174,7 +168,8 @@ impl Sender {
         sender(name, written).map_err(|wrongs| wrongs.into_iter().map(problem).collect())
     }
 
-    /// What the cluster is told of it. Everybody who may read sees this, so it has no address.
+    /// Returns the properties that the state machine needs. All viewers can read them, so they contain no
+    /// address.
     pub fn offer(&self) -> ActionOffer {
         let way = match &self.destination {
             Destination::Mail(_) => "by mail",
@@ -204,7 +199,7 @@ impl Sender {
         }
     }
 
-    /// The names of the secrets that a worker needs for it.
+    /// Returns the names of the secrets that a worker needs to send.
     pub fn secrets(&self) -> BTreeSet<&str> {
         let texts: Vec<&str> = match &self.destination {
             Destination::Mail(mail) => {
@@ -225,7 +220,7 @@ impl Sender {
 }
 
 impl Mail {
-    /// The host and the port, as they are written.
+    /// Formats the server as `host:port`.
     pub fn server(&self) -> String {
         let Self { host, port, .. } = self;
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
@@ -233,7 +228,7 @@ impl Mail {
 }
 
 impl MailTls {
-    /// What holds on this port if nothing is said.
+    /// Returns the default mode for a port.
     fn usual_on(port: Option<u16>) -> Self {
         if port == Some(Self::Implicit.usual_port()) { Self::Implicit } else { Self::Starttls }
     }
@@ -247,14 +242,14 @@ impl MailTls {
     }
 }
 
-/// Reads the address of the web page, to which links in messages lead.
+/// Validates and normalizes the base URL for links in messages.
 ///
 /// # Errors
-/// Why it is none.
+/// Fails unless `text` is an HTTP or HTTPS URL without a query, fragment or placeholder.
 pub fn page_url(text: &str) -> Result<String, String> {
     read::url(text)?;
     if text.contains(['?', '#', '{', '}']) {
-        return Err("write only where the page begins, like https://stint.example.org".to_owned());
+        return Err("expected a base URL without a query, fragment or placeholder, like https://stint.example.org".to_owned());
     }
     Ok(text.trim_end_matches('/').to_owned())
 }

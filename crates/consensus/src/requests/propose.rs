@@ -157,7 +157,7 @@ impl Inner {
         }
         if command.len() > bytes_max {
             // An entry too large for storage would crash each leader in turn.
-            let what = "a command, in bytes,".into();
+            let what = "bytes of the command".into();
             let number = |n: usize| u64::try_from(n).unwrap_or(u64::MAX);
             let (got, limit) = (number(command.len()), number(bytes_max));
             return Ok(Err(Refusal::OverLimit { what, got, limit }));

@@ -1,6 +1,7 @@
-//! What was expected by an instant has not come: a start, an end, a success.
+//! Raises alarms for a late start, a slow run or a missing success.
 //!
-//! The instants are in the state, so an alarm is raised once, by whichever entry first carries a later time.
+//! The deadlines are part of the state, so each alarm is raised once, by the first entry that reaches its
+//! deadline.
 
 use crate::change::{expected, notify};
 use crate::record::{
@@ -8,7 +9,7 @@ use crate::record::{
 };
 use crate::state::State;
 
-/// Gives a new job the alarms of its schedule or action.
+/// Sets the `late` and `slow` alarms of a new job from its schedule or action.
 pub(crate) fn set(state: &State, job: &mut Job) {
     if state.has_no_rules() {
         return;
@@ -21,12 +22,13 @@ pub(crate) fn set(state: &State, job: &mut Job) {
     }
 }
 
-/// A tick that is made up for has been due all the time; a job that a client dates back has not.
+/// Returns the time from which lateness is measured: the tick for a cron job, even when catching up. A job
+/// that a client backdates is only due from its creation.
 fn due_at(job: &Job) -> Timestamp {
     if job.cron.is_some() { job.scheduled_at } else { job.scheduled_at.max(job.created_at) }
 }
 
-/// Raises those that are due.
+/// Raises the alarms that are due.
 pub(crate) fn raise_due(state: &mut State, events: &mut Events) {
     let now = state.now;
     for _ in 0..limits::ALARMS_PER_ENTRY_MAX {

@@ -1,4 +1,4 @@
-//! A job that runs elsewhere reports in, so that it can be missed.
+//! Handles reports from checks: external jobs that report their runs, so that a missing run raises an alarm.
 
 use crate::change::{health, notify};
 use crate::record::bounds::{at_most, count, shown};
@@ -17,7 +17,11 @@ pub(crate) fn report(
 ) -> Answer {
     let (subject, now) = (declared(state, name)?, state.now);
     if let Report::Failure { output, .. } = &report {
-        at_most("output of a check", count(output.len()), count(limits::REPORT_OUTPUT_BYTES_MAX))?;
+        at_most(
+            "bytes of check output",
+            count(output.len()),
+            count(limits::REPORT_OUTPUT_BYTES_MAX),
+        )?;
     }
     let id_bytes = run.as_ref().map_or(0, String::len);
     at_most("id of a run", count(id_bytes), count(limits::CHECK_RUN_ID_BYTES_MAX))?;
@@ -31,7 +35,8 @@ pub(crate) fn report(
         if report != Report::Start {
             (health.started_at, health.slow) = (None, Alarm::Off);
         } else if health.slow == Alarm::Off {
-            // Runs that all hang, one each minute, must not put the alarm off for ever.
+            // Keep the first deadline. Otherwise runs that start every minute and all hang would postpone the
+            // alarm forever.
             (health.started_at, health.slow) = (Some(now), Alarm::after(now, slow));
         }
     });
@@ -46,7 +51,7 @@ pub(crate) fn report(
             let run = LastRun { job: None, at: now, status: Status::Error, exit_code };
             let what = health::fail(state, subject, run, None);
             let detail = exit_code.map(|code| format!("exit code {code}")).unwrap_or_default();
-            // No process can be told a NUL.
+            // The output becomes an environment variable, which cannot contain NUL.
             let output = output.replace('\0', "");
             notify::tell(state, events, &Notification { detail, output, ..what });
         }
@@ -87,7 +92,7 @@ fn track_run(
     }
 }
 
-/// Gives a check the secret of its URL, in the place of the former one.
+/// Sets or replaces the secret in a check's URL.
 pub(crate) fn set_secret(state: &mut State, name: &str, hash: TokenHash) -> Answer {
     let subject = declared(state, name)?;
     state.healths.change(&subject, |health| health.secret = Some(hash));

@@ -1,4 +1,4 @@
-//! A client puts a cron, or deletes it.
+//! Creates, updates and deletes crons.
 
 use std::sync::Arc;
 
@@ -19,10 +19,10 @@ mod undecided;
 pub(crate) use control::{pause, run};
 pub(crate) use fire::fire;
 
-/// Creates a cron, or changes the one that its action has by this name, which keeps its id, its pause and
-/// its history. Putting the same one again changes nothing: nobody who deploys twice wants another schedule.
+/// Creates a cron, or updates the one with the same action and name. An update keeps the id, pause state and
+/// history. Putting an identical cron does nothing, so a repeated deployment does not reset the schedule.
 ///
-/// On [`Level::FIRST`] a cron that is put keeps nothing of the former one, as the first release has it.
+/// At [`Level::FIRST`] the new cron keeps nothing from the previous one, to match the first release.
 pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> Answer {
     let former = state.crons.get(&new.key()).cloned();
     let keeps = state.level() > Level::FIRST;
@@ -39,7 +39,7 @@ pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> A
     let bytes = (state.crons.bytes() - former_bytes).saturating_add(new.bytes());
     at_most("bytes of all crons", bytes, limits::CRONS_BYTES_MAX)?;
     if let Some(former) = former.as_ref().filter(|former| former.does_as(&new)) {
-        // Who only pauses it by hand leaves it to its set.
+        // A manual pause or resume does not detach the cron from its set.
         new.set = new.set.or_else(|| former.set.clone());
     }
     let (generation, paused) = (state.last_generation.next(), new.paused);
@@ -70,7 +70,7 @@ pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> A
     Ok(Reply::Ok)
 }
 
-/// Removes a cron. The jobs that it has created stay.
+/// Removes a cron. The jobs that it created remain.
 pub(crate) fn delete(
     state: &mut State,
     events: &mut Events,
@@ -91,20 +91,20 @@ fn within_limits(state: &State, new: &NewCron) -> Result<(), Refusal> {
         return Err(Refusal::BadCronName(shown(name)));
     }
     let set_bytes = new.set.as_ref().map_or(0, String::len);
-    at_most("name of the set", count(set_bytes), count(limits::NAME_BYTES_MAX))?;
+    at_most("length of the set name", count(set_bytes), count(limits::NAME_BYTES_MAX))?;
     action_is_open(state, &new.spec.action)?;
     run_within_limits(&new.spec, new.retries.unwrap_or(0))?;
     at_most("bytes of the schedule", count(new.schedule.len()), count(limits::SCHEDULE_BYTES_MAX))?;
     let zone_bytes = new.time_zone.as_ref().map_or(0, String::len);
-    at_most("name of the time zone", count(zone_bytes), count(limits::NAME_BYTES_MAX))?;
+    at_most("length of the time zone name", count(zone_bytes), count(limits::NAME_BYTES_MAX))?;
     calendar::are_known(state, new)?;
     let CronPolicy { window, jitter, .. } = &new.policy;
-    span_within("milliseconds of the window", window.as_ref(), limits::WINDOW_MAX)?;
-    span_within("milliseconds of the jitter", jitter.as_ref(), limits::JITTER_MAX)?;
+    span_within("window in milliseconds", window.as_ref(), limits::WINDOW_MAX)?;
+    span_within("jitter in milliseconds", jitter.as_ref(), limits::JITTER_MAX)?;
     if new.next_run <= new.anchor {
         return Err(Refusal::NextRunTooEarly { next_run: new.next_run, anchor: new.anchor });
     }
-    // Whether its jobs would be jobs; of what the action has for them nothing is kept.
+    // Check that the cron's jobs would be accepted. The defaults are applied to a copy and not stored.
     let mut spec = new.spec.clone();
     let (_, given) = offer::complete(state, &mut spec, new.retries);
     if !given.parameters.is_empty() {
@@ -117,6 +117,6 @@ fn within_limits(state: &State, new: &NewCron) -> Result<(), Refusal> {
 fn span_within(what: &'static str, span: Option<&Timeout>, max: Span) -> Result<(), Refusal> {
     let Some(span) = span else { return Ok(()) };
     let bytes = count(span.text().len());
-    at_most("text of a duration", bytes, count(limits::TIMEOUT_BYTES_MAX))?;
+    at_most("length of a duration string", bytes, count(limits::TIMEOUT_BYTES_MAX))?;
     at_most(what, span.span().as_ms(), max.as_ms())
 }

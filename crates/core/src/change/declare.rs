@@ -48,7 +48,7 @@ fn apply_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Cha
     if new.revision != state.revision {
         return Err(Refusal::OtherDeclarations { revision: state.revision });
     }
-    at_most("name of the set", count(new.set.len()), count(limits::NAME_BYTES_MAX))?;
+    at_most("length of the set name", count(new.set.len()), count(limits::NAME_BYTES_MAX))?;
     let candidates = Candidates::of(state, &new.changes)?;
     let mut undo_log = Vec::with_capacity(new.changes.len());
     let (last_generation, said) = (state.last_generation, events.len());

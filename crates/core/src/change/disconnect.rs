@@ -60,7 +60,7 @@ fn reconnect(state: &mut State, events: &mut Events, id: WorkerId, epoch: Epoch)
     Ok(Reply::Reconnected { last_lease: state.last_lease })
 }
 
-/// Takes disconnected runs that are known to have ended from their worker.
+/// Removes disconnected runs that are known to have ended from their worker.
 fn release(
     state: &mut State,
     events: &mut Events,
@@ -128,7 +128,7 @@ pub(crate) fn has_ended(former: &Worker, new: &Registration, run: &Attempt) -> b
         || is_recorded
 }
 
-/// Tells the `failure` notifiers that a run was lost in spite of its timeout, unless `worker_lost` is set.
+/// Notifies the `failure` notifiers that a run was lost in spite of its timeout, unless `worker_lost` is set.
 pub(crate) fn notify_lost(state: &mut State, events: &mut Events, job: &Job, detail: String) {
     let had_timeout =
         job.attempts.last().is_some_and(|run| run.traits.disconnect_timeout.is_some());

@@ -1,4 +1,4 @@
-//! A run ends: done, error or cancel, and perhaps a retry.
+//! Handles the end of a run: sets the job's final status, and creates a retry if one is due.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use crate::record::{
 };
 use crate::state::State;
 
-/// Ends runs of a worker, each under its lease; one that is refused does not hinder the others.
+/// Ends several runs of a worker. Each lease is checked separately, and a refused run does not affect the
+/// others.
 pub(crate) fn finish(
     state: &mut State,
     events: &mut Events,
@@ -23,7 +24,7 @@ pub(crate) fn finish(
         .into_iter()
         .map(|run| {
             state.job_under_lease(worker, epoch, run.job, run.lease)?;
-            // A run that its worker's stop has cut short is run again, and that run has the result.
+            // An interrupted run is repeated, and the result comes from the next run.
             let is_cut_short = matches!(run.exit.cause, ExitCause::Shutdown | ExitCause::LeaseLost);
             if let Some(result) = run.result.filter(|_| !is_cut_short) {
                 result_within_limits(&result)?;
@@ -76,8 +77,8 @@ fn finish_one(state: &mut State, events: &mut Events, id: JobId, exit: Exit) {
     }
 }
 
-/// Has the retry of a running job wait for so long, if it would not in any case. What a retry waits
-/// is among the traits of the run that failed, and remembered with them.
+/// Makes the retry of a running job wait at least `span`. The delay is stored in the traits of the failed
+/// attempt.
 fn wait_at_least(state: &mut State, id: JobId, span: Span) {
     state.change(id, |job| {
         let wait = backoff_of(job).max(span);
@@ -87,13 +88,13 @@ fn wait_at_least(state: &mut State, id: JobId, span: Span) {
     });
 }
 
-/// How long the retry of this job waits.
+/// Returns the delay before this job's retry.
 fn backoff_of(failed: &Job) -> Span {
     let backoff = failed.attempts.last().map(|run| run.traits.backoff).unwrap_or_default();
     backoff.wait(failed.retries_total.saturating_sub(failed.retries_left), failed.id)
 }
 
-/// Closes the current attempt of a running job and gives back what it held.
+/// Ends the current attempt of a running job and releases its capacity.
 pub(crate) fn end_run(state: &mut State, id: JobId, end: AttemptEnd) -> Arc<Job> {
     let now = state.now;
     let job = Arc::clone(state.expect_job(id));
@@ -109,12 +110,12 @@ pub(crate) fn end_run(state: &mut State, id: JobId, end: AttemptEnd) -> Arc<Job>
     })
 }
 
-/// Ends a job as `error`, and creates its retry if it has one left and nobody wants it gone.
+/// Ends a job as `error`. Creates a retry if the job has retries left and was not canceled.
 pub(crate) fn fail(state: &mut State, events: &mut Events, id: JobId) {
     family::conclude(state, events, id, Ending::Failure);
 }
 
-/// The id of the retry of a job that fails, if it has one left and nobody wants it gone.
+/// Returns the id for the retry of a failing job, or `None` if it will not be retried.
 pub(crate) fn retry_of(state: &State, failing: &Job) -> Option<JobId> {
     let is_due = failing.retries_left > 0 && failing.status != Status::CancelRequest;
     let has_worker = failing.policy.pinned_to().is_none_or(|id| state.workers.contains_key(&id));
@@ -126,7 +127,6 @@ pub(crate) fn retry_of(state: &State, failing: &Job) -> Option<JobId> {
         .then(|| submit::free_id(state, failing.id, state.now, "retry".to_owned()))
 }
 
-/// Creates the retry of a job that has failed, under this id.
 pub(crate) fn retry(state: &mut State, events: &mut Events, failed: &Job, id: JobId) {
     submit::retry(state, events, failed, id, backoff_of(failed));
 }

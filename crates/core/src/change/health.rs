@@ -1,4 +1,4 @@
-//! A run has ended: its action, schedule or check is failing, has recovered, or is as it was.
+//! Updates the health of an action, schedule or check when a run ends.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crate::record::{
 };
 use crate::state::State;
 
-/// A job is over, and nothing retries it.
+/// Records the outcome of a finished job that has no retry.
 pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     if state.level < Level::FOURTH || job.status == Status::Deleted {
         return;
@@ -30,7 +30,8 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
         if is_told {
             tell_success(state, events, subject, recovered, (run, Some(job)));
         }
-    // The failure before a retry that has expired was not told, since it was not for good then.
+    // An expired retry counts as a failure, because the failure before it was not final and was never
+    // reported.
     } else if job.has_failed_for_good() || job.is_expired && job.retry_from != job.id {
         let what = fail(state, subject, run, Some(job.first()));
         if is_told {
@@ -46,8 +47,9 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     }
 }
 
-/// Whether a success on one worker says too little. A schedule of `everywhere` that is failing recovers
-/// with the last job of a tick that has failed nowhere; jobs that wait for a worker that is gone aside.
+/// Checks whether a success on one worker is not yet a recovery. A failing `everywhere` schedule recovers
+/// with the last job of a tick that failed on no worker. Jobs that wait for an unavailable worker are
+/// ignored.
 fn may_fail_elsewhere(state: &State, subject: &Subject, job: &Job) -> bool {
     let Some(link) = job.policy.pinned_to().and(job.cron) else { return false };
     let Some(failing) = state.health(subject).and_then(|health| health.failing) else {
@@ -63,7 +65,7 @@ fn may_fail_elsewhere(state: &State, subject: &Subject, job: &Job) -> bool {
         || others.take(limits::WORKERS_MAX).any(is_open)
 }
 
-/// Records a failure, and says what there is to tell of it.
+/// Records a failure and returns its notification.
 pub(crate) fn fail(
     state: &mut State,
     subject: Subject,
@@ -78,7 +80,8 @@ pub(crate) fn fail(
     about(Occasion::Failure, subject, run)
 }
 
-/// Records a success, for a schedule's action as well, and says which of them have recovered.
+/// Records a success for the subject and, for a schedule, also for its action. Returns the subjects that
+/// recovered.
 pub(crate) fn succeed(state: &mut State, subject: &Subject, run: LastRun) -> Vec<Subject> {
     let action = matches!(subject, Subject::Schedule(_)).then(|| subject.whole());
     let has_recovered = |subject: &&Subject| {
@@ -96,7 +99,8 @@ pub(crate) fn succeed(state: &mut State, subject: &Subject, run: LastRun) -> Vec
     std::iter::once(subject).chain(&action).filter(has_recovered).cloned().collect()
 }
 
-/// Whoever is told of a recovery is not told of the same success again.
+/// Sends recovery and success notifications. A notifier that reports the recovery does not also report the
+/// success.
 pub(crate) fn tell_success(
     state: &mut State,
     events: &mut Events,
@@ -123,7 +127,7 @@ fn about(occasion: Occasion, subject: Subject, run: LastRun) -> Notification {
     Notification { job, exit_code, ..Notification::new(occasion, subject, at) }
 }
 
-/// Why a job has failed. These words are a part of the state: other ones need another feature level.
+/// Describes why a job failed. This text is stored in the state, so changing it needs a new feature level.
 fn cause(job: &Job, end: Option<&AttemptEnd>) -> String {
     match end.filter(|_| !job.is_expired) {
         None => format!("job {} failed, and its retry expired before it started", job.retry_from),
@@ -140,7 +144,8 @@ fn cause(job: &Job, end: Option<&AttemptEnd>) -> String {
     }
 }
 
-/// Forgets how things were doing that are gone after these events, unless a success of them is still expected.
+/// Drops the health records of subjects that these events removed, unless `expect_every` still applies to
+/// them.
 pub(crate) fn forget_gone(state: &mut State, events: &[Event]) {
     let mut gone = BTreeSet::new();
     let all = || state.healths().map(|health| &health.subject);

@@ -1,7 +1,8 @@
-//! People are told: each notification is a job, created by the entry in which the thing happened.
+//! Creates notifications. Each is a job, created by the same entry as the event that it reports.
 //!
-//! So there is exactly one, whoever leads, and it has retries, output and a history like any job. None is ever
-//! refused: what a storm or a full queue holds back is counted, and sent as one.
+//! A notification therefore exists exactly once across leader changes, and has retries, output and history
+//! like any job. It is never refused: those held back by a storm limit or a full queue are counted and sent
+//! as one summary.
 //!
 //! From the sixth level on, changes of state are counted for each subject, so the storm of one schedule cannot swallow
 //! the failure or recovery of another. Only a flapping subject has its changes folded, and the last message about a
@@ -17,13 +18,14 @@ use crate::record::{
 };
 use crate::state::State;
 
-/// Tells those who want to know.
+/// Sends a notification to the notifiers that are configured for its subject and occasion.
 pub(crate) fn tell(state: &mut State, events: &mut Events, what: &Notification) {
     let names = state.notifiers_of(&what.subject, what.occasion);
     tell_by(state, events, &names, what);
 }
 
-/// Tells of a job, unless it is a notification itself: a mail server that is down would feed itself.
+/// Sends a notification about a job, unless the job is itself a notification. That would loop when a mail
+/// server is down.
 pub(crate) fn tell_of(
     state: &mut State,
     events: &mut Events,
@@ -58,7 +60,7 @@ pub(crate) fn host_name(state: &State, id: WorkerId) -> String {
     label.filter(|host| !host.is_empty()).map_or_else(|| id.to_string(), str::to_owned)
 }
 
-/// Tells by these notifiers.
+/// Sends a notification to the named notifiers.
 pub(crate) fn tell_by(
     state: &mut State,
     events: &mut Events,
@@ -83,7 +85,7 @@ pub(crate) fn send_or_fold(
     let is_of_changes = is_change && state.level >= Level::SIXTH;
     for name in names {
         let notifier =
-            state.notifier_in_force(name).expect("rules name notifiers that there are").clone();
+            state.notifier_in_force(name).expect("rules only refer to existing notifiers").clone();
         let mut last = Notification { notifier: name.clone(), ..what.clone() };
         let Storm { until, mut sent, last: Notification { folded, .. }, .. } =
             take_or_begin(state, &notifier, &last, is_of_changes);
@@ -147,7 +149,7 @@ fn send_in_order(state: &mut State, events: &mut Events, notifier: &Notifier, wh
     }
 }
 
-/// Sends what was held back within a time that is over. A storm that goes on is one message for each such time.
+/// Sends a summary for each storm window that has ended. An ongoing storm produces one message per window.
 pub(crate) fn end_storms(state: &mut State, events: &mut Events) {
     for _ in 0..limits::ALARMS_PER_ENTRY_MAX {
         let Some(Storm { mut last, is_of_changes, .. }) = state.storms.take_ended(state.now) else {
@@ -168,7 +170,7 @@ pub(crate) fn end_storms(state: &mut State, events: &mut Events) {
     }
 }
 
-/// Somebody tries a notifier, and waits for how that ends: it is not retried.
+/// Creates a test notification. It is not retried, because the caller waits for the outcome.
 pub(crate) fn test(
     state: &mut State,
     events: &mut Events,

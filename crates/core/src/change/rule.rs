@@ -1,4 +1,4 @@
-//! Rules are declared, changed and removed, and take effect together.
+//! Stores, validates and activates rules.
 
 use std::sync::Arc;
 
@@ -9,26 +9,26 @@ use crate::record::{
 };
 use crate::state::State;
 
-/// Takes the place of the former one of its key. Nothing follows from it before [`take_effect`].
+/// Creates or replaces a rule. It has no effect until [`take_effect`] is called.
 pub(crate) fn put(state: &mut State, new: DeclaredRule) -> Result<(), Refusal> {
     rule_within_limits(&new.rule)?;
     state.rules.insert(new.rule.key(), Arc::new(new));
-    at_most("list of rules", count(state.rules.len()), count(limits::RULES_MAX))
+    at_most("number of rules", count(state.rules.len()), count(limits::RULES_MAX))
 }
 
-/// Refuses rules that name what is not there, or that are too large together.
+/// Refuses rules that refer to something undeclared, or that together exceed the limits.
 pub(crate) fn are_whole(state: &State) -> Result<(), Refusal> {
     if let Some((of, needed)) = state.undeclared() {
         let refusal = Box::new(Refusal::Undeclared(needed));
         return Err(Refusal::Change { of: of.to_string(), refusal });
     }
     let notifiers = state.rules.keys().filter(|key| matches!(key, RuleKey::Notifier(_))).count();
-    at_most("list of notifiers", count(notifiers), count(limits::NOTIFIERS_MAX))?;
+    at_most("number of notifiers", count(notifiers), count(limits::NOTIFIERS_MAX))?;
     let bytes = state.rules().flat_map(|declared| declared.rule.names()).map(str::len).sum();
     at_most("bytes of all rules", count(bytes), limits::DECLARED_BYTES_MAX)
 }
 
-/// Has limits and alarms be as the rules say now. Of each that has changed it is said what it was before.
+/// Updates the limiters and alarms to match the rules. `changed` has the previous value of each changed rule.
 pub(crate) fn take_effect<'a>(
     state: &mut State,
     events: &mut Events,
@@ -41,7 +41,7 @@ pub(crate) fn take_effect<'a>(
             expect(state, subject, every);
         }
     }
-    // What was used of one rate says nothing of another.
+    // Keep a token bucket only if its rate is unchanged.
     let kept = state.gates.buckets().filter(|(bucket, was)| was.rate == rate_of(state, &bucket.of));
     let buckets = kept.map(|(bucket, _)| bucket.clone()).collect();
     state.follow_limits(buckets);
@@ -63,7 +63,8 @@ fn rate_of(state: &State, key: &RuleKey) -> Option<Rate> {
     }
 }
 
-/// Counts from the last success, or from now. What was missed and still is, is not told again.
+/// Sets the `missing` alarm, counting from the last success or from now. An alarm that was raised and is
+/// still overdue is not raised again.
 fn expect(state: &mut State, subject: &Subject, every: Option<Span>) {
     let now = state.now;
     state.healths.change(subject, |health| {
@@ -76,7 +77,7 @@ fn expect(state: &mut State, subject: &Subject, every: Option<Span>) {
     });
 }
 
-/// Wakes the workers if a job that counted for a limit, or was next in line for one, has made room.
+/// Wakes the workers if a job of a limited action has freed a slot or left the queue.
 pub(crate) fn announce_room(state: &State, events: &mut Events) {
     let has_made_room = |event: &Event| {
         matches!(event, Event::Ended(job) | Event::WorkerLost(job) | Event::AwaitsChildren(job)

@@ -1,4 +1,4 @@
-//! A job is created: by a client, or as the retry of one that failed.
+//! Creates jobs: submissions, retries and notifications.
 
 use std::sync::Arc;
 
@@ -20,8 +20,8 @@ pub(crate) fn submit(state: &mut State, events: &mut Events, new: NewJob) -> Ans
     admit(state, events, new, None).map(Reply::Submitted)
 }
 
-/// What is known of a job that was drawn at the entry `drawn`: nothing if it is new. Of a live one
-/// `is_same` says whether it is what is asked for.
+/// Detects a repeated submission, and returns `None` if the job is new. `drawn` is the state's sequence
+/// number when the id was generated. `is_same` checks whether a live job with this id matches the request.
 pub(crate) fn had(
     state: &State,
     (id, drawn): (JobId, u64),
@@ -36,7 +36,7 @@ pub(crate) fn had(
     }
 }
 
-/// Creates a job that no job is known to be, of a client or of a cron, if it is within the limits.
+/// Validates and creates a job from a client or cron. The caller has already checked for duplicates.
 pub(crate) fn admit(
     state: &mut State,
     events: &mut Events,
@@ -52,7 +52,7 @@ pub(crate) fn admit(
     Ok(enter(state, events, job, retried))
 }
 
-/// Adds a job that was checked, and that may retry one of history.
+/// Inserts a validated job. `retried` is the finished job that it retries, if any.
 pub(crate) fn enter(
     state: &mut State,
     events: &mut Events,
@@ -66,7 +66,7 @@ pub(crate) fn enter(
     state.insert(events, new)
 }
 
-/// The job that a submission would be. Whether its shape and its bytes find room is still to be asked.
+/// Validates a submission and builds its job. The caller still has to check the shape and byte limits.
 pub(crate) fn draft(
     state: &State,
     mut new: NewJob,
@@ -76,7 +76,7 @@ pub(crate) fn draft(
     if let Some(parent) = new.parent {
         family::may_have_child(state, parent)?;
     }
-    // What is run once more has all that it needs already.
+    // A manual retry already has its defaults from the original job.
     let (retries, given) = match new.retry_from {
         None => offer::complete(state, &mut new.spec, new.retries),
         Some(_) => (new.retries.unwrap_or(0), offer::Given::default()),
@@ -97,16 +97,15 @@ pub(crate) fn draft(
     ))
 }
 
-/// The live job that stands in the way of a new one with its unique key.
+/// Returns the live job that holds the new job's unique key.
 fn twin_of<'a>(state: &'a State, new: &NewJob) -> Option<&'a Arc<Job>> {
     let key = new.policy.unique_key.as_ref()?;
     let id = state.index.unique(&new.spec.action, key)?;
     Some(state.expect_job(id))
 }
 
-/// The next try of a failed job, `wait` from now. It has all that the failed one had: what their
-/// action and the config of it have become meanwhile is for new jobs. The failed one is over, so
-/// that its unique key is free.
+/// Creates the retry of a failed job, due after `wait`. It copies the failed job's spec, ignoring later
+/// changes to the action and its config. The failed job has finished, so its unique key is free.
 pub(crate) fn retry(state: &mut State, events: &mut Events, failed: &Job, id: JobId, wait: Span) {
     let former = (state.level() >= Level::SECOND).then(|| failed.tried());
     let mut spec = failed.spec.clone();
@@ -128,7 +127,8 @@ pub(crate) fn retry(state: &mut State, events: &mut Events, failed: &Job, id: Jo
     state.insert(events, job);
 }
 
-/// The job of a notification, which goes before others. What is wrong with it shows when it fails.
+/// Creates a notification job with the highest priority. It is not validated, so any problem shows when it
+/// runs.
 pub(crate) fn notification(
     state: &mut State,
     events: &mut Events,
@@ -143,10 +143,10 @@ pub(crate) fn notification(
     state.insert(events, job)
 }
 
-/// An id that follows from another, an instant and a reason, and that no job has.
+/// Derives an unused job id from another id, a timestamp and a label.
 ///
-/// The first that is derived is taken only if somebody guessed it, or if the same job failed at
-/// the same instant before; neither may stop the cluster.
+/// The first candidate is taken only if a client guessed it, or if the same job already failed at the same
+/// instant. Neither case may stop the cluster.
 pub(crate) fn free_id(state: &State, of: JobId, at: Timestamp, mut why: String) -> JobId {
     loop {
         let id = of.derive(at, &why);
@@ -157,7 +157,7 @@ pub(crate) fn free_id(state: &State, of: JobId, at: Timestamp, mut why: String) 
     }
 }
 
-/// It gets its `sequence` when it is inserted.
+/// Builds a waiting job. Its `sequence` is assigned on insertion.
 fn create(
     state: &State,
     (id, retry_from, parent): (JobId, JobId, Option<JobId>),
@@ -201,7 +201,7 @@ fn within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Whether the jobs of an action may have so many more shapes.
+/// Checks that an action may have `more` additional shapes.
 pub(crate) fn fits_shapes(state: &State, action: &str, more: usize) -> Result<(), Refusal> {
     let limit = limits::SHAPES_PER_ACTION_MAX;
     if state.index.shape_count(action) + more > limit {
@@ -218,7 +218,7 @@ fn policy_within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {
         return Err(Refusal::NoSuchWorker(id));
     }
     let bytes = new.policy.unique_key.as_ref().map_or(0, String::len);
-    at_most("unique key", count(bytes), count(limits::UNIQUE_KEY_BYTES_MAX))?;
+    at_most("length of the unique key", count(bytes), count(limits::UNIQUE_KEY_BYTES_MAX))?;
     let due_at = new.scheduled_at.map_or(state.now, |at| at.max(state.now));
     match new.policy.expires_at {
         Some(expires_at) if expires_at <= due_at => {
@@ -228,7 +228,7 @@ fn policy_within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {
     }
 }
 
-/// Whether the action is declared, every replica has it, or a worker, alive or not, offers it.
+/// Checks that the action is built in, declared, or offered by a live or dead worker.
 pub(crate) fn action_is_known(state: &State, action: &str) -> Result<(), Refusal> {
     if BUILT_IN_ACTIONS.contains(&action) || state.offers(action) {
         Ok(())
@@ -237,7 +237,7 @@ pub(crate) fn action_is_known(state: &State, action: &str) -> Result<(), Refusal
     }
 }
 
-/// Whether clients may say what the jobs of an action are: those of a sender are the cluster's own.
+/// Checks that clients may create jobs of this action. Only the cluster creates jobs of a sender action.
 pub(crate) fn action_is_open(state: &State, action: &str) -> Result<(), Refusal> {
     if action.starts_with(SENDER_PREFIX) {
         return Err(Refusal::NoSuchAction(shown(action)));
@@ -245,7 +245,7 @@ pub(crate) fn action_is_open(state: &State, action: &str) -> Result<(), Refusal>
     action_is_known(state, action)
 }
 
-/// Whether so many bytes of parameters find room beside those of all live jobs.
+/// Checks that `bytes` more bytes of parameters fit within the limit for all live jobs.
 pub(crate) fn has_room(state: &State, bytes: u64) -> Result<(), Refusal> {
     let limit = limits::LIVE_PARAMETER_BYTES_MAX;
     if state.parameter_bytes + bytes > limit {

@@ -1,4 +1,4 @@
-//! What people want to be told, of what, and by which way.
+//! Alert settings: which events are reported, for which subjects, and through which notifiers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -6,74 +6,74 @@ use std::num::NonZeroU32;
 
 use crate::record::{CronKey, Parameters, Span};
 
-/// Something that succeeds or fails again and again.
+/// An action, schedule or check whose health is tracked.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
-    /// An action, by its name.
+    /// An action, by name.
     Action(String),
     /// One schedule of an action.
     Schedule(CronKey),
-    /// A job that runs elsewhere and reports in, by its name.
+    /// An external job that reports its runs, by name.
     Check(String),
     /// A condition of the cluster itself, by its title, such as `replica 000000000002 is unreachable`.
     Condition(String),
 }
 
-/// What can be told.
+/// The kind of event that a notification reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Occasion {
-    /// A job has failed, and nothing retries it.
+    /// A job failed and will not be retried.
     Failure,
-    /// The first success after a failure, or after one was missing.
+    /// The first success after a failure or a `missing` alarm.
     Recovery,
     /// Any success.
     Success,
     /// A job has not started within [`Alerts::late`].
     Late,
-    /// A job runs for longer than [`Alerts::slow`].
+    /// A job has run for longer than [`Alerts::slow`].
     Slow,
     /// There was no success within [`Alerts::expect_every`].
     Missing,
-    /// Ticks became no job though nobody wanted that, or a job expired before it started.
+    /// Ticks were skipped unintentionally, or a job expired before it started.
     Skipped,
-    /// A job has lost its worker to death.
+    /// The worker that ran a job died.
     WorkerLost,
-    /// Somebody tries a notifier.
+    /// A user is testing the notifier.
     Test,
 }
 
-/// The names of notifiers by what they tell. An empty list says that nobody is told; an occasion that is not
-/// there says nothing.
+/// Notifier names by occasion. An empty set disables notifications, and an absent occasion inherits them.
 pub type Notify = BTreeMap<Occasion, BTreeSet<String>>;
 
-/// What is told of a subject. Where a schedule says nothing, its action does.
+/// The alert settings of a subject. A schedule inherits unset values from its action.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Alerts {
-    /// Who is told what. An alarm of which nothing is said anywhere goes where a failure does.
+    /// The notifiers for each occasion. An alarm that is configured nowhere uses the `failure` notifiers.
     pub notify: Notify,
-    /// A job is to start so long after it is due. Nothing to a check.
+    /// The longest acceptable delay between a job becoming due and starting. Not used for checks.
     pub late: Option<Span>,
-    /// A run is to be over after so long.
+    /// The longest acceptable duration of a run.
     pub slow: Option<Span>,
-    /// There is to be a success so often. That of an action is met by any of its jobs.
+    /// The longest acceptable time between successes. For an action, any of its jobs counts.
     pub expect_every: Option<Span>,
 }
 
-/// A way to people: each notification is a job of its action.
+/// A notification channel. Each notification is a job of the notifier's action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notifier {
-    /// Any action; for mail and webhooks the declared one that has [`SENDER_PREFIX`] before the notifier's name.
+    /// The action that delivers notifications. For mail and webhooks, it is [`SENDER_PREFIX`] plus the
+    /// notifier's name.
     pub action: String,
-    /// What its jobs are told beside the [`crate::Notification`].
+    /// The parameters that its jobs get in addition to the [`crate::Notification`].
     pub parameters: Parameters,
-    /// So many notifications of one action and occasion are sent one by one within `storm_within`.
+    /// The number of notifications per action and occasion that are sent individually within `storm_within`.
     pub storm_max: NonZeroU32,
-    /// At the end of this time the others are sent as one.
+    /// The length of a storm window. When it ends, the remaining notifications are sent as one summary.
     pub storm_within: Span,
 }
 
-/// How the actions begin that send mail and call webhooks for a notifier. No other name has a blank,
-/// and only the cluster creates their jobs.
+/// The name prefix of the actions that send mail and call webhooks for notifiers. No other action name
+/// contains a space, and only the cluster creates jobs of these actions.
 pub const SENDER_PREFIX: &str = "notify ";
 
 /// The exit code of a sender's job when the server has refused the message permanently. It is not retried.
@@ -93,7 +93,7 @@ pub struct ClusterAlerts {
 }
 
 impl Subject {
-    /// The action that it is, or belongs to.
+    /// Returns the name of the subject's action, or `None` for a check.
     pub fn action(&self) -> Option<&str> {
         match self {
             Self::Action(action) | Self::Schedule(CronKey { action, .. }) => Some(action),
@@ -101,7 +101,7 @@ impl Subject {
         }
     }
 
-    /// The action of a schedule; anything else itself.
+    /// Returns the action of a schedule. Any other subject is returned unchanged.
     pub(crate) fn whole(&self) -> Self {
         self.action().map_or_else(|| self.clone(), |action| Self::Action(action.to_owned()))
     }
@@ -119,7 +119,7 @@ impl fmt::Display for Subject {
 }
 
 impl Occasion {
-    /// Those that can stand in a [`Notify`].
+    /// The occasions that can appear in a [`Notify`].
     pub const DECLARED: [Self; 8] = [
         Self::Failure,
         Self::Recovery,
@@ -131,7 +131,7 @@ impl Occasion {
         Self::WorkerLost,
     ];
 
-    /// Its name in files, in the API and in the log.
+    /// Returns the name used in files, the API and the log.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Failure => "failure",
@@ -146,7 +146,7 @@ impl Occasion {
         }
     }
 
-    /// The one of this name.
+    /// Looks up an occasion by name.
     pub fn named(name: &str) -> Option<Self> {
         Self::DECLARED.into_iter().chain([Self::Test]).find(|one| one.name() == name)
     }

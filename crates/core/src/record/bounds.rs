@@ -1,4 +1,4 @@
-//! Whether what clients and workers send is within the limits.
+//! Validates input from clients and workers against the size limits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,18 +16,19 @@ pub(crate) fn count(n: usize) -> u64 {
     u64::try_from(n).unwrap_or(u64::MAX)
 }
 
-/// The part of a client's text that a refusal repeats.
+/// Truncates client text for use in a refusal.
 pub(crate) fn shown(text: &str) -> String {
     text.chars().take(limits::NAME_BYTES_MAX).collect()
 }
 
-/// Whether what is to be run has no more of anything than it may have, its action aside.
+/// Checks the size of a job spec and its retry count. The action name is not checked.
 pub(crate) fn run_within_limits(spec: &JobSpec, retries: u32) -> Result<(), Refusal> {
     at_most("retries", u64::from(retries), u64::from(limits::RETRIES_MAX))?;
     parameters_within_limits(spec.parameters.as_ref())?;
-    for (what, timeout) in
-        [("text of the deadline", &spec.deadline), ("text of the stop timeout", &spec.stop_timeout)]
-    {
+    for (what, timeout) in [
+        ("length of the deadline string", &spec.deadline),
+        ("length of the stop timeout string", &spec.stop_timeout),
+    ] {
         let bytes = timeout.as_ref().map_or(0, |timeout| timeout.text().len());
         at_most(what, count(bytes), count(limits::TIMEOUT_BYTES_MAX))?;
     }
@@ -36,49 +37,49 @@ pub(crate) fn run_within_limits(spec: &JobSpec, retries: u32) -> Result<(), Refu
 
 pub(crate) fn parameters_within_limits(parameters: Option<&Parameters>) -> Result<(), Refusal> {
     let Some(parameters) = parameters else { return Ok(()) };
-    at_most("parameters", count(parameters.len()), count(limits::PARAMETERS_MAX))?;
+    at_most("number of parameters", count(parameters.len()), count(limits::PARAMETERS_MAX))?;
     at_most("bytes of parameters", parameters.bytes(), count(limits::PARAMETER_BYTES_MAX))?;
     let longest = parameters.keys().map(str::len).max().unwrap_or(0);
-    at_most("name of a parameter", count(longest), count(limits::NAME_BYTES_MAX))
+    at_most("length of a parameter name", count(longest), count(limits::NAME_BYTES_MAX))
 }
 
-/// Whether a job's own parameters and those that it is given are not too many together. Each for
-/// itself is within the limits.
+/// Checks the size of a job's parameters after defaults are added. Each source was already checked
+/// separately.
 pub(crate) fn completed_within_limits(parameters: Option<&Parameters>) -> Result<(), Refusal> {
     let Some(parameters) = parameters else { return Ok(()) };
-    let what = "parameters, with those of its action and of its action config,";
+    let what = "parameters, including those from the action and its action config";
     at_most(what, count(parameters.len()), count(limits::PARAMETERS_MAX))?;
-    let what = "bytes of parameters, with those of its action and of its action config,";
+    let what = "bytes of parameters, including those from the action and its action config";
     at_most(what, parameters.bytes(), count(limits::PARAMETER_BYTES_MAX))
 }
 
 pub(crate) fn capacity_within_limits(map: &CapacityMap) -> Result<(), Refusal> {
-    at_most("capacity map", count(map.len()), count(limits::CAPACITY_NAMES_MAX))?;
+    at_most("entries in the capacity map", count(map.len()), count(limits::CAPACITY_NAMES_MAX))?;
     for (name, amount) in map.iter() {
-        at_most("name of a capacity", count(name.len()), count(limits::NAME_BYTES_MAX))?;
+        at_most("length of a capacity name", count(name.len()), count(limits::NAME_BYTES_MAX))?;
         at_most("amount of a capacity", amount, limits::CAPACITY_AMOUNT_MAX)?;
     }
     Ok(())
 }
 
-/// Whether a worker may offer these actions and have this capacity.
+/// Checks the size of a worker's actions and capacity.
 ///
 /// # Errors
-/// [`Refusal::OverLimit`], which says what is too much.
+/// Returns [`Refusal::OverLimit`] for the first limit that is exceeded.
 pub fn offers_within_limits(
     actions: &BTreeMap<String, ActionOffer>,
     capacity: &CapacityMap,
 ) -> Result<(), Refusal> {
-    at_most("list of actions", count(actions.len()), count(limits::ACTIONS_PER_WORKER_MAX))?;
+    at_most("number of actions", count(actions.len()), count(limits::ACTIONS_PER_WORKER_MAX))?;
     let longest = actions.keys().map(String::len).max().unwrap_or(0);
-    at_most("name of an action", count(longest), count(limits::NAME_BYTES_MAX))?;
+    at_most("length of an action name", count(longest), count(limits::NAME_BYTES_MAX))?;
     let bytes = actions.iter().map(|(name, offer)| name.len() + bytes_of(offer)).sum();
     at_most("bytes of actions", count(bytes), count(limits::OFFERS_BYTES_MAX))?;
     actions.values().try_for_each(offer_within_limits)?;
     capacity_within_limits(capacity)
 }
 
-/// As much of a profile as the state keeps.
+/// Validates a profile's labels, and truncates its version and warnings.
 pub(crate) fn kept_profile(mut profile: Arc<Profile>) -> Result<Arc<Profile>, Refusal> {
     check_labels(&profile.labels).map_err(Refusal::BadLabels)?;
     let cut = |text: &mut String, most| {
@@ -97,15 +98,16 @@ pub(crate) fn kept_profile(mut profile: Arc<Profile>) -> Result<Arc<Profile>, Re
 
 pub(crate) fn result_within_limits(result: &JobResult) -> Result<(), Refusal> {
     let (what, most) = match result {
-        JobResult::Inline(_) => ("result, in bytes,", limits::RESULT_BYTES_MAX),
-        JobResult::Reference { .. } => ("location of a result", limits::RESULT_LOCATION_BYTES_MAX),
+        JobResult::Inline(_) => ("bytes of the result", limits::RESULT_BYTES_MAX),
+        JobResult::Reference { .. } => {
+            ("length of the result location", limits::RESULT_LOCATION_BYTES_MAX)
+        }
     };
     at_most(what, count(result.text_bytes()), count(most))
 }
 
-/// Whether an action may be declared like this.
 pub(crate) fn declared_within_limits(action: &DeclaredAction) -> Result<(), Refusal> {
-    at_most("name of an action", count(action.name.len()), count(limits::NAME_BYTES_MAX))?;
+    at_most("length of an action name", count(action.name.len()), count(limits::NAME_BYTES_MAX))?;
     let bytes = action.definition.len();
     at_most("bytes of a definition", count(bytes), count(limits::DEFINITION_BYTES_MAX))?;
     let bytes = bytes_of(&action.offer);
@@ -113,21 +115,23 @@ pub(crate) fn declared_within_limits(action: &DeclaredAction) -> Result<(), Refu
     offer_within_limits(&action.offer)
 }
 
-/// Whether there may be such a calendar.
 pub(crate) fn calendar_within_limits(calendar: &Calendar) -> Result<(), Refusal> {
-    at_most("name of a calendar", count(calendar.name.len()), count(limits::NAME_BYTES_MAX))?;
+    at_most(
+        "length of a calendar name",
+        count(calendar.name.len()),
+        count(limits::NAME_BYTES_MAX),
+    )?;
     let days = count(calendar.days.len());
-    at_most("list of days of a calendar", days, count(limits::CALENDAR_DAYS_MAX))
+    at_most("number of days in a calendar", days, count(limits::CALENDAR_DAYS_MAX))
 }
 
-/// Whether there may be such a rule.
 pub(crate) fn rule_within_limits(rule: &Rule) -> Result<(), Refusal> {
     let longest = rule.names().into_iter().map(str::len).max().unwrap_or(0);
-    at_most("name in a rule", count(longest), count(limits::NAME_BYTES_MAX))?;
+    at_most("length of a name in a rule", count(longest), count(limits::NAME_BYTES_MAX))?;
     match rule {
         Rule::Notifier(_, notifier) => {
             let (bytes, most) = (notifier.parameters.bytes(), limits::NOTIFIER_PARAMETER_BYTES_MAX);
-            at_most("bytes of parameters of a notifier", bytes, most)?;
+            at_most("bytes of notifier parameters", bytes, most)?;
             parameters_within_limits(Some(&notifier.parameters))
         }
         Rule::Pool(..) | Rule::Exclusive(_) => Ok(()),
@@ -135,17 +139,17 @@ pub(crate) fn rule_within_limits(rule: &Rule) -> Result<(), Refusal> {
             let url = alerts.heartbeat.as_ref().map_or(0, String::len);
             at_most("heartbeat URL", count(url), count(limits::HEARTBEAT_URL_BYTES_MAX))?;
             let names = count(alerts.notify.len());
-            at_most("list of notifiers to tell", names, count(limits::NOTIFY_NAMES_MAX))
+            at_most("number of notifiers in `notify`", names, count(limits::NOTIFY_NAMES_MAX))
         }
         Rule::Default(_, notify) | Rule::Alerts(_, Alerts { notify, .. }) => {
             let most = notify.values().map(BTreeSet::len).max().unwrap_or(0);
-            at_most("list of notifiers to tell", count(most), count(limits::NOTIFY_NAMES_MAX))
+            at_most("number of notifiers in `notify`", count(most), count(limits::NOTIFY_NAMES_MAX))
         }
         Rule::Limits(_, all) => {
-            at_most("list of limits in use", count(all.uses.len()), count(limits::USES_MAX))?;
+            at_most("number of limits in `uses`", count(all.uses.len()), count(limits::USES_MAX))?;
             let Some(per_key) = &all.per_key else { return Ok(()) };
             at_most(
-                "list of parts of a key",
+                "number of parts in a key",
                 count(per_key.key.len()),
                 count(limits::KEY_PARTS_MAX),
             )?;
@@ -155,7 +159,7 @@ pub(crate) fn rule_within_limits(rule: &Rule) -> Result<(), Refusal> {
     }
 }
 
-/// Whether a worker may say so much of the declared actions.
+/// Checks the size of a worker's list of refused actions.
 pub(crate) fn refused_within_limits(declared: &DeclaredOffer) -> Result<(), Refusal> {
     let bytes = declared.refused.iter().map(|(name, reason)| name.len() + reason.len()).sum();
     let most = count(limits::REFUSED_ACTIONS_BYTES_MAX);
@@ -164,22 +168,26 @@ pub(crate) fn refused_within_limits(declared: &DeclaredOffer) -> Result<(), Refu
 
 fn offer_within_limits(offer: &ActionOffer) -> Result<(), Refusal> {
     let declared = &offer.declarations.parameters;
-    at_most("parameters", count(declared.len()), count(limits::DECLARATIONS_MAX))?;
+    at_most("number of parameters", count(declared.len()), count(limits::DECLARATIONS_MAX))?;
     let longest = declared.keys().map(String::len).max().unwrap_or(0);
-    at_most("name of a parameter", count(longest), count(limits::NAME_BYTES_MAX))?;
+    at_most("length of a parameter name", count(longest), count(limits::NAME_BYTES_MAX))?;
     at_most("retries", u64::from(offer.defaults.retries), u64::from(limits::RETRIES_MAX))?;
     let timeout = offer.traits.disconnect_timeout.unwrap_or_default().as_ms();
-    at_most("disconnect_timeout, in milliseconds,", timeout, DISCONNECT_TIMEOUT_MAX.as_ms())?;
+    at_most("disconnect_timeout in milliseconds", timeout, DISCONNECT_TIMEOUT_MAX.as_ms())?;
     let backoff = offer.traits.backoff;
     let factor = u64::from(backoff.factor_percent);
-    at_most("factor of a backoff, in percent,", factor, u64::from(limits::BACKOFF_FACTOR_MAX))?;
+    at_most("backoff factor in percent", factor, u64::from(limits::BACKOFF_FACTOR_MAX))?;
     for timeout in [&offer.defaults.deadline, &offer.defaults.stop_timeout].into_iter().flatten() {
-        at_most("text of a time", count(timeout.text().len()), count(limits::TIMEOUT_BYTES_MAX))?;
+        at_most(
+            "length of a duration string",
+            count(timeout.text().len()),
+            count(limits::TIMEOUT_BYTES_MAX),
+        )?;
     }
     offer.defaults.capacity_map.as_ref().map_or(Ok(()), capacity_within_limits)
 }
 
-/// How many bytes of texts an offer has.
+/// Returns the total size of the strings in an offer.
 pub(crate) fn bytes_of(offer: &ActionOffer) -> usize {
     let declared = &offer.declarations.parameters;
     let capacity = offer.defaults.capacity_map.iter().flat_map(CapacityMap::iter);

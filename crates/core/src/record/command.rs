@@ -1,4 +1,4 @@
-//! Every entry that the log can hold: the table of contents of this crate.
+//! The commands that the log can hold. This file is a good overview of the crate.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,288 +12,199 @@ use crate::record::{
 
 mod level;
 
-/// A change that is proposed to the cluster. Once committed, every replica applies it.
+/// A change proposed to the cluster. Every replica applies it once it is committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// Nothing but the passing of time: what is due becomes due. Proposed by the leader.
+    /// Only advances the clock. The leader proposes it when a deadline is reached.
     Tick,
-    /// A client wants a job to run.
+    /// Submits a job.
     Submit(NewJob),
-    /// A client wants all of these jobs to run, or none: at most [`crate::limits::BATCH_MAX`].
+    /// Submits up to [`crate::limits::BATCH_MAX`] jobs atomically.
     SubmitAll(Vec<NewJob>),
-    /// A client wants a job not to run, or no longer.
-    Cancel {
-        /// The job.
-        job: JobId,
-    },
-    /// A client wants the same of several jobs. In a box, because it is rare.
+    /// Cancels a queued or running job.
+    Cancel { job: JobId },
+    /// Cancels, deletes or retries several jobs. Rare commands are boxed to keep the enum small.
     Bulk(Box<Bulk>),
-    /// An operator wants no job of an action to be claimed for now. They are still submitted.
+    /// Stops claims for an action. Its jobs can still be submitted.
     PauseQueue {
-        /// The action.
         action: String,
-        /// The user's name; empty if nobody is known.
+        /// The user's name, or empty if the caller is anonymous.
         by: String,
-        /// Why, in the operator's words.
+        /// The operator's explanation.
         reason: String,
     },
-    /// An operator wants the jobs of an action to be claimed again.
-    ResumeQueue {
-        /// The action.
-        action: String,
-    },
-    /// A client wants a job and its output to be gone; a running one is canceled first.
+    /// Allows claims for an action again.
+    ResumeQueue { action: String },
+    /// Deletes a job and its output. A running job is canceled first.
     Delete {
-        /// The job, which may be over already.
+        /// The job, which may already have finished.
         job: JobId,
     },
-    /// An operator changes what a worker has; it stays so when the worker registers again.
-    SetCapacity {
-        /// The worker.
-        worker: WorkerId,
-        /// What it has from now on.
-        capacity: CapacityMap,
-    },
-    /// An operator wants a worker to take no more jobs, also when it has started anew.
+    /// Overrides a worker's capacity. The override survives re-registration.
+    SetCapacity { worker: WorkerId, capacity: CapacityMap },
+    /// Stops a worker from claiming jobs, even after it restarts.
     Drain {
-        /// The worker.
         worker: WorkerId,
-        /// What it runs is stopped after so long; `None` is never.
+        /// The time after which its running jobs are stopped. `None` lets them finish.
         limit: Option<Span>,
     },
-    /// An operator wants a worker to take jobs again.
-    Resume {
-        /// The worker.
-        worker: WorkerId,
-    },
-    /// A worker begins a life. It has ended what ran in the former one.
+    /// Lets a draining worker claim jobs again.
+    Resume { worker: WorkerId },
+    /// Starts a new epoch of a worker, which has stopped the runs of its previous epoch.
     Register(Registration),
-    /// A registered worker says anew what it has and offers, and goes on running what it runs. In a
-    /// box, because it is rare and would make all commands larger.
+    /// Updates the capacity and actions of a registered worker, without affecting its runs.
     Offer(Box<Offer>),
-    /// A registered worker says that nothing of its former lives runs any more.
-    Confirm {
-        /// The worker.
-        worker: WorkerId,
-        /// Its life.
-        epoch: Epoch,
-    },
-    /// A worker renews its lease, and with it the leases of all that it runs.
-    Heartbeat {
-        /// The worker.
-        worker: WorkerId,
-        /// Its life.
-        epoch: Epoch,
-    },
-    /// As [`Command::Heartbeat`], for many workers; one that is refused does not hinder the others.
+    /// Confirms that no process from the worker's earlier epochs is still running.
+    Confirm { worker: WorkerId, epoch: Epoch },
+    /// Renews a worker's lease, which covers all its runs.
+    Heartbeat { worker: WorkerId, epoch: Epoch },
+    /// Renews the leases of several workers. A refused renewal does not affect the others.
     Renew(Vec<(WorkerId, Epoch)>),
-    /// A worker asks for jobs.
+    /// Requests jobs for a worker.
     Claim {
-        /// The worker.
         worker: WorkerId,
-        /// Its life.
         epoch: Epoch,
-        /// How many it can take, at most [`crate::limits::CLAIM_MAX`]; with none it gets notifications alone.
+        /// The most jobs to claim, capped at [`crate::limits::CLAIM_MAX`]. Zero claims only notifications.
         max: u32,
     },
-    /// A worker hands in output of a job.
+    /// Appends output to a running job.
     AppendLines {
-        /// The worker.
         worker: WorkerId,
-        /// Its life.
         epoch: Epoch,
-        /// The job.
         job: JobId,
-        /// The right to speak for it.
         lease: LeaseId,
         /// The number of the first line.
         first: u64,
-        /// The lines.
         lines: Vec<Line>,
     },
-    /// A worker has given the process of a job a token, by which it can submit children.
-    GiveToken {
-        /// The worker.
-        worker: WorkerId,
-        /// Its life.
-        epoch: Epoch,
-        /// The job.
-        job: JobId,
-        /// The right to speak for it.
-        lease: LeaseId,
-        /// By which the token is known again.
-        hash: TokenHash,
-    },
-    /// A worker says how runs ended.
-    Finish {
-        /// The worker.
-        worker: WorkerId,
-        /// Its life.
-        epoch: Epoch,
-        /// The runs.
-        runs: Vec<Finished>,
-    },
-    /// A worker reports that its machine cannot take more jobs, or that it can again.
+    /// Registers the token with which a job's process can submit children.
+    GiveToken { worker: WorkerId, epoch: Epoch, job: JobId, lease: LeaseId, hash: TokenHash },
+    /// Reports the outcomes of a worker's runs.
+    Finish { worker: WorkerId, epoch: Epoch, runs: Vec<Finished> },
+    /// Reports that a worker's host is saturated, or no longer is.
     ReportSaturation {
-        /// The worker.
         worker: WorkerId,
-        /// Its current epoch.
         epoch: Epoch,
         /// The reason; `None` withdraws the last report.
         report: Option<Saturation>,
     },
-    /// A worker says goodbye: what it still has may be claimed by others.
-    Leave {
-        /// The worker.
-        worker: WorkerId,
-        /// Its life.
-        epoch: Epoch,
-    },
-    /// The leader has seen no renewal for longer than the lease. Void if there was one meanwhile.
+    /// Reports a worker's graceful shutdown. Other workers may claim its remaining jobs.
+    Leave { worker: WorkerId, epoch: Epoch },
+    /// Declares a worker dead after the leader saw no renewal for a full lease. Refused if it has renewed
+    /// since.
     Expire {
-        /// The worker.
         worker: WorkerId,
-        /// Its life.
         epoch: Epoch,
         /// The last renewal that the leader saw.
         renewal: u64,
     },
     /// A disconnected worker returns, or the wait for its runs ends.
     Disconnect(Disconnect),
-    /// A client wants an action to run by a schedule; takes the place of the action's former cron of
-    /// this name.
-    /// In a box, because it is rare and would make all commands larger.
+    /// Creates or replaces the cron with the same action and name.
     PutCron(Box<NewCron>),
-    /// A client wants an action not to run by a schedule any more.
+    /// Deletes a cron.
     DeleteCron {
-        /// The cron.
         cron: CronKey,
-        /// The ticks of its cron that nothing has decided (`change/cron/undecided.rs`).
+        /// The cron's due ticks that were neither fired nor skipped. See `change/cron/undecided.rs`.
         undecided: Option<Box<Firing>>,
     },
-    /// Ticks of crons have come due. Proposed by the leader, which works out what they are; each
-    /// is void if its cron is not where the leader saw it.
+    /// Processes due ticks, as computed by the leader. A firing is ignored if its cron has changed since.
     Fire(Vec<Firing>),
-    /// A client wants the ticks of a cron to wait.
-    PauseCron {
-        /// The cron.
-        cron: CronKey,
-    },
-    /// A client wants the ticks of a cron to go on.
-    ResumeCron {
-        /// The cron.
-        cron: CronKey,
-    },
-    /// A client wants a job of a cron at once.
+    /// Pauses a cron.
+    PauseCron { cron: CronKey },
+    /// Resumes a paused cron.
+    ResumeCron { cron: CronKey },
+    /// Creates a job from a cron immediately.
     RunCron {
-        /// The cron.
         cron: CronKey,
-        /// The job, drawn by the gateway.
+        /// The id for the new job, generated by the gateway.
         job: JobId,
         /// See [`NewJob::drawn`].
         drawn: u64,
     },
-    /// An operator wants every job of an action to have these parameters; takes the place of the
-    /// action's former config.
+    /// Creates or replaces the extra parameters for all jobs of an action.
     PutActionConfig(ActionConfig),
-    /// An operator wants the jobs of an action to have no parameters but their own.
-    DeleteActionConfig {
-        /// The action.
-        action: String,
-    },
-    /// An administrator has the cluster's actions, crons and action configs be as a text declares them.
-    /// In a box, because it is rare.
+    /// Deletes the config of an action.
+    DeleteActionConfig { action: String },
+    /// Atomically updates the declared actions, crons, action configs, calendars and rules.
     Declare(Box<Declare>),
-    /// A job that runs elsewhere says how it is doing.
+    /// Reports the start or outcome of a check's external job.
     Report {
-        /// The name of its check.
         check: String,
-        /// What it says.
         report: Report,
         /// The id that matches the end of a run with its start; `None` below the sixth level.
         run: Option<String>,
     },
     /// The leader reports all current conditions of the cluster: the description of each, by its title.
     ReportConditions(BTreeMap<String, String>),
-    /// An administrator gives a check a URL, in the place of its former one.
+    /// Sets or replaces the secret in a check's URL.
     SetCheckSecret {
-        /// The name of the check.
         check: String,
-        /// By which the secret in the URL is known again.
+        /// The hash of the secret.
         hash: TokenHash,
     },
-    /// A client wants a message sent, to see whether it arrives.
+    /// Sends a test message through a notifier.
     TestNotifier {
-        /// The name of the notifier.
         notifier: String,
-        /// The job, drawn by the gateway.
+        /// The id for the new job, generated by the gateway.
         job: JobId,
         /// See [`NewJob::drawn`].
         drawn: u64,
     },
-    /// An operator changes settings of the cluster; those that are not named stay.
+    /// Updates some of the cluster settings.
     PutSettings(SettingsChange),
-    /// A job of [`crate::COMPACTION_ACTION`] removes jobs that are over from history. In a box, because
-    /// it is rare and would make all commands larger.
+    /// Removes finished jobs from history, on behalf of a [`crate::COMPACTION_ACTION`] job.
     Compact(Box<Compaction>),
-    /// A founder's configuration says that the cluster is closed: the first token is an
-    /// administrator's, and has this hash. Void if there has ever been a token.
+    /// Closes the cluster to anonymous callers by creating the first admin token from an initial member's
+    /// configuration. Ignored if the cluster has ever had a token.
     Close {
         /// The hash of the first token.
         hash: TokenHash,
     },
-    /// A replica's operator has drawn a token beside its data, because the secrets of all other
-    /// administrators are lost.
+    /// Adds an admin token that an operator generated in a replica's data directory after losing all admin
+    /// secrets.
     ResetAdmin {
         /// The hash of the token.
         hash: TokenHash,
     },
-    /// The cluster begins anew, from a backup or with the replicas that are left of it: nobody who
-    /// held anything in its former life holds it any more. Comes from the tools that do that, as the
-    /// first entry of the new life.
+    /// Resets the cluster after a restore or repair, which invalidates all leases and invitations. The
+    /// recovery tools write it as the first entry of the new cluster.
     Refound,
-    /// An administrator gives somebody a token.
+    /// Creates an API token.
     CreateToken(Box<NewToken>),
-    /// An administrator takes a token back.
-    RevokeToken {
-        /// The token.
-        id: TokenId,
-    },
-    /// Who is to be a replica of the cluster, or none any more. In a box, because it is rare.
+    /// Revokes an API token.
+    RevokeToken { id: TokenId },
+    /// Invites, admits or removes a replica.
     Members(Box<MembersChange>),
-    /// Who is to be a worker without a vote, or none any more.
+    /// Invites, admits or revokes a remote worker.
     Machines(Box<MachinesChange>),
-    /// All members know this feature level. Proposed by the leader; void if the level is as high.
-    RaiseLevel {
-        /// The new level.
-        to: Level,
-    },
-    /// Cuts one more notch. Only in builds for tests of upgrades.
+    /// Raises the feature level. The leader proposes it once all members support the level. Idempotent.
+    RaiseLevel { to: Level },
+    /// Increments a dummy counter. Only exists in builds for upgrade tests.
     #[cfg(feature = "next-level")]
     Notch,
 }
 
 impl Command {
-    /// How many output lines the command carries.
+    /// Returns the number of output lines in the command.
     pub fn line_count(&self) -> usize {
         if let Self::AppendLines { lines, .. } = self { lines.len() } else { 0 }
     }
 }
 
-/// What is done to several jobs in one entry, at most [`crate::limits::BULK_MAX`] of them. One that
-/// is refused does not hinder the others.
+/// An operation on up to [`crate::limits::BULK_MAX`] jobs. A refusal for one job does not affect the others.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Bulk {
-    /// As [`Command::Cancel`].
+    /// Applies [`Command::Cancel`] to each job.
     Cancel(Vec<JobId>),
-    /// As [`Command::Delete`].
+    /// Applies [`Command::Delete`] to each job.
     Delete(Vec<JobId>),
-    /// As [`Command::Submit`]; each has a [`NewJob::retry_from`].
+    /// Applies [`Command::Submit`] to each job. Each has [`NewJob::retry_from`] set.
     Retry(Vec<NewJob>),
 }
 
 impl Bulk {
-    /// How many jobs it is about.
+    /// Returns the number of jobs.
     pub fn len(&self) -> usize {
         match self {
             Self::Cancel(jobs) | Self::Delete(jobs) => jobs.len(),
@@ -301,40 +212,38 @@ impl Bulk {
         }
     }
 
-    /// Whether it is about no job.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
 
-/// A job that a client wants to run.
+/// A job submission.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewJob {
-    /// Drawn by the gateway, or derived there from a key of the client.
+    /// Generated by the gateway, or derived there from the client's idempotency key.
     pub id: JobId,
-    /// [`crate::State::sequence`] on the gateway's replica when the id was drawn, and of a derived
-    /// one before the gateway found that no job has it, live or over. The submission
-    /// is refused if more than [`crate::limits::RECENTLY_ENDED_MAX`] jobs have ended since: the
-    /// state could not tell any more whether it has had it.
+    /// The value of [`crate::State::sequence`] on the gateway's replica when it generated the id. For a
+    /// derived id, the value from before the gateway checked that no live or finished job has it.
+    ///
+    /// The submission is refused if more than [`crate::limits::RECENTLY_ENDED_MAX`] jobs have finished since,
+    /// because the state could no longer detect a duplicate.
     pub drawn: u64,
-    /// What is to be run.
     pub spec: JobSpec,
-    /// From when on it can be claimed; `None` is now.
+    /// The earliest time at which the job can be claimed. `None` means now.
     pub scheduled_at: Option<Timestamp>,
-    /// How often it is run again after a failure; `None` is as often as its action says.
+    /// The number of retries after a failure. `None` uses the action's default.
     pub retries: Option<u32>,
-    /// Whose child it is to be, if a job's process submits it.
+    /// The parent, if another job's process submits this one.
     pub parent: Option<Parent>,
-    /// How it is treated while it waits.
     pub policy: Policy,
-    /// The job that it runs once more, which is over: a retry that a client asks for.
+    /// The finished job that this one repeats, if this is a manual retry.
     pub retry_from: Option<JobId>,
-    /// See `former` of a job.
+    /// The earlier tries of a manual retry. See [`crate::More::former`].
     pub former: Option<Former>,
 }
 
 impl NewJob {
-    /// One that is to run at once, of which nothing else is said.
+    /// Creates a submission that is due immediately and uses all defaults.
     pub fn new(id: JobId, drawn: u64, spec: JobSpec) -> Self {
         let (scheduled_at, retries, parent) = (None, None, None);
         let (policy, retry_from, former) = (Policy::default(), None, None);
@@ -342,84 +251,78 @@ impl NewJob {
     }
 }
 
-/// What a worker says of itself when it registers.
+/// A worker's request to start a new epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Registration {
-    /// The worker.
     pub worker: WorkerId,
-    /// Drawn by the worker for this registration.
+    /// A random number that identifies this registration.
     pub incarnation: Incarnation,
-    /// What it has, unless an operator has set something else.
+    /// The worker's capacity, unless an operator has overridden it.
     pub capacity: CapacityMap,
     /// The actions that it offers.
     pub actions: BTreeMap<String, ActionOffer>,
-    /// How long its lease lasts after a renewal.
+    /// The duration of its lease after each renewal.
     pub ttl: Span,
-    /// Its evidence that its earlier runs have ended; the default below the sixth level.
+    /// Evidence that its earlier runs have ended. Always the default below feature level 6.
     pub previous: Previous,
-    /// What else it says of itself; nothing below the fifth level.
+    /// `None` below feature level 5.
     pub profile: Option<Arc<Profile>>,
 }
 
-/// What a worker has and offers from now on.
+/// An update to a registered worker's capacity and actions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Offer {
-    /// The worker.
     pub worker: WorkerId,
-    /// Its life.
     pub epoch: Epoch,
-    /// Which offer of this life it is, from 1; one that comes after a later one is void.
+    /// The sequence number of this offer within the epoch, from 1. An offer that arrives after a later one is
+    /// ignored.
     pub number: u64,
-    /// What it has, unless an operator has set something else.
+    /// The worker's capacity, unless an operator has overridden it.
     pub capacity: CapacityMap,
     /// The actions that it offers.
     pub actions: BTreeMap<String, ActionOffer>,
-    /// What it says of the declared actions; nothing if it accepts none.
+    /// The declared actions that it accepts, or `None` if it accepts none.
     pub declared: Option<DeclaredOffer>,
-    /// What else it says of itself; nothing below the fifth level.
+    /// `None` below feature level 5.
     pub profile: Option<Arc<Profile>>,
 }
 
-/// The end of one run, as its worker saw it.
+/// A worker's report that one run has ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finished {
-    /// The job.
     pub job: JobId,
-    /// The right to speak for it.
     pub lease: LeaseId,
-    /// How the run ended.
     pub exit: Exit,
-    /// What it hands back; nothing below the fifth level.
+    /// The job's result. `None` below feature level 5.
     pub result: Option<Arc<JobResult>>,
 }
 
-/// How a run ended.
+/// The exit status of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Exit {
-    /// What made it end.
     pub cause: ExitCause,
-    /// What the process returned, if it returned: 0 is success.
+    /// The exit code, if the process exited. Zero means success.
     pub code: i32,
-    /// The signal that ended it, if one did.
+    /// The signal that killed the process, if any.
     pub signal: Option<i32>,
 }
 
-/// What made a run end.
+/// The reason why a run ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ExitCause {
-    /// It ended by itself: the code or the signal is its own.
+    /// The process exited or was killed without the worker's involvement.
     Own,
-    /// The same, and whoever refused what it wanted has asked for so long a wait before the next
-    /// attempt. Its backoff may be longer.
+    /// Like `Own`, but the service that rejected the job's request asked for this delay before a retry. The
+    /// backoff may be longer.
     AskedToWait(Span),
-    /// Its worker ended it because a client asked for that.
+    /// The worker stopped it because a client canceled the job.
     Canceled,
-    /// Its worker ended it at its deadline.
+    /// The worker stopped it at its deadline.
     Deadline,
-    /// Its worker ended it because the worker itself is being stopped.
+    /// The worker stopped it because the worker is shutting down.
     Shutdown,
-    /// Its worker killed it, or never started it, because the lease had lapsed.
+    /// The worker killed it, or never started it, because the lease had lapsed.
     LeaseLost,
-    /// It could not be started, for this reason.
+    /// The process could not be started, for the given reason.
     CouldNotStart(String),
 }

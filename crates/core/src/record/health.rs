@@ -1,29 +1,27 @@
-//! How the runs of an action, a schedule or a check have ended lately, and the alarms that are set.
+//! The recent outcomes and alarms of actions, schedules and checks.
 
 use std::collections::BTreeMap;
 
 use crate::record::{JobId, Span, Status, Subject, Timestamp, TokenHash, WorkerId};
 
-/// How a subject is doing. It outlives the jobs that it speaks of.
+/// The health of a subject. The record outlives the jobs that it refers to.
 ///
-/// A job of a schedule fails for that schedule alone, and succeeds for its action as well.
+/// A scheduled job's failure counts only for its schedule. Its success also counts for the action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Health {
-    /// Of what.
     pub subject: Subject,
-    /// The last run that ended and that nothing retries.
+    /// The last finished run that was not retried.
     pub last: Option<LastRun>,
-    /// When the last one succeeded.
     pub last_success: Option<Timestamp>,
-    /// The failures since then.
+    /// The failures since the last success.
     pub failing: Option<Failing>,
-    /// By when the next success is expected.
+    /// The deadline for the next success.
     pub missing: Alarm,
-    /// Of a check that has reported a start and no end: when that was.
+    /// For a check that has reported a start but no outcome, the time of the start.
     pub started_at: Option<Timestamp>,
-    /// By when such a check is expected to end.
+    /// The deadline for a started check to report its outcome.
     pub slow: Alarm,
-    /// Of a check that has a URL: the hash of the secret in it.
+    /// For a check with a URL, the hash of the URL's secret.
     pub secret: Option<TokenHash>,
     /// The unfinished runs of a check that has `slow`, oldest first. Empty below the sixth level.
     pub runs: Vec<CheckRun>,
@@ -41,62 +39,62 @@ pub struct CheckRun {
     pub started_at: Timestamp,
 }
 
-/// How a run has ended.
+/// The outcome of a finished run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LastRun {
-    /// Its job; a check has none.
+    /// `None` for a check.
     pub job: Option<JobId>,
-    /// When.
+    /// The time at which the run ended.
     pub at: Timestamp,
-    /// As what; of a check `done` or `error`.
+    /// The final status. For a check it is `done` or `error`.
     pub status: Status,
-    /// What its process returned, if it did.
+    /// The exit code, if the process exited.
     pub exit_code: Option<i32>,
 }
 
-/// Failures in a row.
+/// A streak of consecutive failures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Failing {
-    /// When the first of them was.
+    /// The time of the first failure.
     pub since: Timestamp,
-    /// How many there are.
     pub count: u64,
-    /// The last of them.
+    /// The most recent failure.
     pub last: LastRun,
-    /// [`crate::Job::first`] of that one: a retry by hand counts for the schedule that it came from.
+    /// The [`crate::Job::first`] of the most recent failure, so that a manual retry counts for the original
+    /// schedule.
     pub line: Option<JobId>,
 }
 
-/// Something is expected by an instant.
+/// A deadline that triggers a notification when it passes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Alarm {
-    /// Nothing is.
+    /// No deadline is set.
     #[default]
     Off,
-    /// It is raised then.
+    /// The alarm will be raised at this time.
     Set(Timestamp),
-    /// The instant has passed, and that was told.
+    /// The deadline at this time has passed and was reported.
     Raised(Timestamp),
 }
 
-/// What a job that runs elsewhere reports.
+/// A report from a check's external job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Report {
-    /// It has started.
+    /// The job started.
     Start,
-    /// It has succeeded.
+    /// The job succeeded.
     Success,
-    /// It has failed.
+    /// The job failed.
     Failure {
-        /// What its process returned, if that is known.
+        /// The exit code, if known.
         exit_code: Option<i32>,
-        /// The end of what it printed: at most [`crate::limits::REPORT_OUTPUT_BYTES_MAX`].
+        /// The tail of its output, at most [`crate::limits::REPORT_OUTPUT_BYTES_MAX`].
         output: String,
     },
 }
 
 impl Health {
-    /// Of something that has not run yet.
+    /// Creates the record for a subject that has not run yet.
     pub fn new(subject: Subject) -> Self {
         Self {
             subject,
@@ -112,17 +110,17 @@ impl Health {
         }
     }
 
-    /// Whether a success would be a recovery.
+    /// Checks whether the next success would be a recovery.
     pub fn is_failing(&self) -> bool {
         self.failing.is_some() || self.missing.raised().is_some()
     }
 
-    /// Whether it needs somebody.
+    /// Checks whether the subject is failing, missing or slow.
     pub fn is_troubled(&self) -> bool {
         self.is_failing() || self.slow.raised().is_some()
     }
 
-    /// When the first of its alarms is due.
+    /// Returns the earliest deadline of its alarms.
     pub(crate) fn due(&self) -> Option<Timestamp> {
         let alarms = [&self.missing, &self.slow].into_iter().chain(self.workers.values());
         alarms.filter_map(|alarm| alarm.due()).min()
@@ -130,17 +128,17 @@ impl Health {
 }
 
 impl Alarm {
-    /// One that is due so long after an instant, if there is such a length.
+    /// Returns an alarm that is due `span` after `from`, or [`Self::Off`] without a span.
     pub(crate) fn after(from: Timestamp, span: Option<Span>) -> Self {
         span.map_or(Self::Off, |span| Self::Set(from.plus(span)))
     }
 
-    /// When it is due, if it is set.
+    /// Returns the deadline if the alarm is set and not yet raised.
     pub fn due(self) -> Option<Timestamp> {
         if let Self::Set(at) = self { Some(at) } else { None }
     }
 
-    /// When it was due, if it is raised.
+    /// Returns the deadline if the alarm has been raised.
     pub fn raised(self) -> Option<Timestamp> {
         if let Self::Raised(at) = self { Some(at) } else { None }
     }

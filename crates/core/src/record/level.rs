@@ -1,31 +1,31 @@
-//! The feature level: what all replicas of the cluster have agreed to understand.
+//! The feature level: the set of features that all replicas of a cluster support.
 //!
-//! Replicas of different versions live together while a cluster is upgraded, and have to make the same
-//! state of the same log. So what an older version does not know, or would understand otherwise, must
-//! not be in the log before every replica knows it. A cluster has a level, which is a part of its
-//! state; a version knows all levels up to its newest ([`Level::NEWEST`]). The level rises by an entry
-//! ([`crate::Command::RaiseLevel`]), which the leader proposes once all members know the next one, and
-//! it never falls.
+//! During a rolling upgrade, replicas of different versions must build the same state from the same log. So
+//! an entry that an older version would reject or apply differently must stay out of the log until every
+//! replica supports it. The cluster's level is part of its state, and each version supports all levels up to
+//! its [`Level::NEWEST`]. The leader proposes [`crate::Command::RaiseLevel`] once all members support a
+//! higher level. The level never decreases.
 //!
-//! A new level is needed for a new command, for a new field of what stands in the log or in a
-//! checkpoint, and where a command is to do something else than before. Whoever adds one
+//! A new level is needed for a new command, for a new field in the log or in a checkpoint, and for any change
+//! to what a command does. To add one:
 //!
-//! 1. adds a line to [`LEVELS`], and with that raises [`Level::NEWEST`];
-//! 2. names it in [`crate::Command::needs_level`], or asks [`crate::State::level`] where the state behaves otherwise.
+//! 1. Add a line to [`LEVELS`] and raise [`Level::NEWEST`].
+//! 2. Return it from [`crate::Command::needs_level`], or check [`crate::State::level`] where behaviour
+//! differs.
 
 use std::fmt;
 
-/// What each level has brought, from level 1 on. A line that was released is never changed.
+/// The features that each level added, from level 1 on. A released level never gains or loses features.
 pub const LEVELS: &[&str] = &[
-    "all that the first release has",
-    "what jobs and crons say of retries, parameters that no process can be told, crons that stay what they \
-     are when they are put again, and what a replica's disk has confirmed",
+    "everything in the first release",
+    "retry settings on jobs and crons, checks of process parameters, crons that keep their state when \
+     put again, and disk confirmations of replicas",
     "several crons of one action, each with a name, and actions and calendars that are declared in the cluster",
     "notifiers, alarms, checks and limits of the cluster, and how the last run of each schedule ended",
     "workers without a vote, labels and placement, results of jobs, and batches",
     "saturated workers, runs that outlive a disconnect, rules that outlive a prune, and alerts about the cluster",
     #[cfg(feature = "next-level")]
-    "a counter that nobody needs, by which tests see a cluster rise to another level",
+    "a counter that only tests use, to observe a feature level upgrade",
 ];
 
 /// A feature level.
@@ -33,10 +33,10 @@ pub const LEVELS: &[&str] = &[
 pub struct Level(u32);
 
 impl Level {
-    /// The level of a cluster that has just been founded by the first release.
+    /// The level of a cluster created by the first release.
     pub const FIRST: Self = Self(1);
 
-    /// What the second release has brought.
+    /// Retry chains, environment validation, in-place cron updates and disk confirmations.
     pub const SECOND: Self = Self(2);
 
     /// Named crons, declared actions and calendars.
@@ -45,21 +45,20 @@ impl Level {
     /// Rules, and the health of actions, schedules and checks.
     pub const FOURTH: Self = Self(4);
 
-    /// Machines, placement, results and batches.
+    /// Remote workers, placement, results and batches.
     pub const FIFTH: Self = Self(5);
 
     /// Worker saturation, `disconnect_timeout`, and rules that last as long as their jobs.
     pub const SIXTH: Self = Self(6);
 
-    /// The newest level that this version knows.
+    /// The newest level that this version supports.
     pub const NEWEST: Self = Self(if cfg!(feature = "next-level") { 7 } else { 6 });
 
-    /// The level of this number; there is none below the first.
+    /// Returns the level with this number. Zero maps to the first level.
     pub const fn new(number: u32) -> Self {
         if number < Self::FIRST.0 { Self::FIRST } else { Self(number) }
     }
 
-    /// Its number.
     pub const fn get(self) -> u32 {
         self.0
     }
@@ -82,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_level_is_the_last_of_the_table() {
+    fn the_newest_level_is_last_in_the_table() {
         assert_eq!(usize::try_from(Level::NEWEST.get()), Ok(LEVELS.len()));
     }
 }

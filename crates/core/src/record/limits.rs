@@ -1,303 +1,298 @@
-//! Every bound of the state, with its reason.
+//! The size limits of the state, each with its reason.
 
 use crate::record::{Level, Span, Timestamp};
 
-/// Jobs that are not over, in all. Each takes less than a kilobyte of memory on every
-/// replica, beside its parameters.
+/// The most unfinished jobs. Each uses less than 1 KiB of memory on every replica, plus its parameters.
 pub const LIVE_JOBS_MAX: usize = 500_000;
 
-/// Bytes of the parameters of all jobs that are not over, names included: they are in memory on every
-/// replica, and in every checkpoint. So many jobs as there may be have half a kilobyte each.
+/// The total size of the parameter names and values of all unfinished jobs, which are held in memory and in
+/// every checkpoint. This allows about 0.5 KiB per job in a full queue.
 pub const LIVE_PARAMETER_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// Different capacity maps, and different times, that jobs which are read from a checkpoint share: more
-/// than there are of nearly all clusters, and few enough to be nothing beside the jobs.
+/// The most distinct capacity maps, and distinct timeouts, that are deduplicated while loading a checkpoint.
+/// This covers nearly all clusters and is negligible next to the jobs.
 pub const SHARED_MAX: usize = 4_096;
 
-/// Different pairs of capacity map and placement among the live jobs of one action. A claim looks at the head of each
-/// that waits, so this bounds the work of one claim; jobs that run or are scheduled for later
-/// count, because they can all come to wait at once.
+/// The most distinct combinations of capacity map and placement among one action's live jobs. A claim
+/// inspects the first queued job of each, so this bounds its work. Running and scheduled jobs count too,
+/// because they can all enter the queue at once.
 pub const SHAPES_PER_ACTION_MAX: usize = 1_024;
 
-/// The head start in the queue of one level of priority over the next lower one. With 36 s, all
-/// levels together are an hour: enough to pass a whole backlog, and not so much that what is passed
-/// is forgotten.
+/// The head start in the queue per priority level. At 36 s the full range is one hour, which is enough to
+/// overtake a backlog without starving it.
 pub const PRIORITY_STEP: Span = Span::from_ms(36 * 1_000);
 
-/// The head start of the highest priority over the lowest: nothing is passed by what comes later
-/// than this.
+/// The head start of the highest priority over the lowest. A job is never overtaken by one that is due more
+/// than this much later.
 pub const PRIORITY_SPAN: Span = Span::from_ms(100 * PRIORITY_STEP.as_ms());
 
-/// Bytes in a unique key. Each live job may have one, and the index has it once more.
+/// The longest unique key. Each live job may have one, and the index holds a second copy.
 pub const UNIQUE_KEY_BYTES_MAX: usize = 128;
 
-/// Jobs that one entry ends because they have expired; the next entry goes on. A claim ends what it
-/// meets of the others, and runs none of them.
+/// The most expired jobs that one entry cancels. The next entry continues, and a claim cancels any others
+/// that it meets instead of running them.
 pub const EXPIRIES_PER_ENTRY_MAX: usize = 1_024;
 
-/// Queues that may be paused at a time, which are names.
+/// The most queues that can be paused at once.
 pub const PAUSED_QUEUES_MAX: usize = 1_024;
 
-/// Bytes of why a queue is paused: a sentence or two.
+/// The longest reason for a pause, enough for a sentence or two.
 pub const PAUSE_REASON_BYTES_MAX: usize = 256;
 
-/// Jobs that one entry cancels, deletes or retries at once, so that others get a turn.
+/// The most jobs that one entry cancels, deletes or retries, so that it does not delay other commands.
 pub const BULK_MAX: usize = 256;
 
-/// Jobs that one claim may hand out, so that one entry stays small and others get a turn.
+/// The most jobs in one claim, so that the entry stays small and other workers get a turn.
 pub const CLAIM_MAX: u32 = 256;
 
-/// Jobs that one entry moves from "scheduled for later" to "due"; the next entry goes on.
+/// The most scheduled jobs that one entry moves into the queue. The next entry continues.
 pub const PROMOTIONS_PER_ENTRY_MAX: usize = 4_096;
 
-/// How often a job may lose its worker to death before it ends as `error`: a job that kills its
-/// worker must not go round for ever.
+/// The number of worker deaths that a job survives before it ends as `error`. A job that kills its worker
+/// must not be rerun forever.
 pub const RECLAIMS_MAX: u32 = 10;
 
-/// Attempts of one job, all of which its record keeps: one that loses its worker in the last ends as
-/// `error`. Deaths are bounded by [`RECLAIMS_MAX`], so only a job that has seen a thousand stops of
-/// its workers gets there. Each takes about a hundred bytes of memory, while the job is live.
+/// The most attempts of one job. A job that loses its worker in the last attempt ends as `error`.
+/// [`RECLAIMS_MAX`] bounds deaths, so it takes about a thousand worker shutdowns to get there. The record
+/// keeps every attempt, at about 100 bytes each.
 pub const ATTEMPTS_MAX: u32 = 1_000;
 
-/// Jobs or workers that the reason of a wait names: enough to see what holds a job up.
+/// The most jobs or workers that a wait reason lists, enough to show what blocks a job.
 pub const WAIT_NAMES_MAX: usize = 8;
 
-/// Jobs in a line of descent below the first: a job that submits itself must end some day.
+/// The deepest nesting of child jobs, so that a job that submits itself eventually stops.
 pub const GENERATIONS_MAX: usize = 8;
 
-/// Live jobs that descend from one job. To cancel that job cancels all of them, in one entry; no
+/// The most live descendants of one job. Canceling the job cancels all of them in one entry, so this is no
 /// more than [`PROMOTIONS_PER_ENTRY_MAX`].
 pub const DESCENDANTS_MAX: usize = 4_096;
 
-/// The longest time that a draining worker may be given before what it runs is stopped: a week.
+/// The longest drain timeout: one week.
 pub const DRAIN_LIMIT_MAX: Span = Span::from_ms(7 * 24 * 60 * 60 * 1_000);
 
-/// Ids of ended jobs that are remembered, so that a submission that is proposed twice is one job
-/// even when the job has ended in between. At 10,000 jobs a second that is 10 s, longer than a
-/// proposal lives; a submission that is under way for longer than the memory reaches is refused.
+/// The number of finished job ids to remember, so that a duplicate proposal is detected even if the job has
+/// finished in between. At 10,000 jobs per second this covers 10 s, longer than a proposal lives. An older
+/// submission is refused.
 pub const RECENTLY_ENDED_MAX: usize = 100_000;
 
-/// Bytes in the name of an action, a capacity, a parameter, a time zone or a user.
+/// The longest name of an action, capacity, parameter, time zone or user.
 pub const NAME_BYTES_MAX: usize = 128;
 
-/// Names in one capacity map.
+/// The most names in one capacity map.
 pub const CAPACITY_NAMES_MAX: usize = 64;
 
 /// The largest amount of one capacity.
 pub const CAPACITY_AMOUNT_MAX: u64 = 1 << 32;
 
-/// Bytes of all parameters of one job, names included.
+/// The total size of one job's parameter names and values.
 pub const PARAMETER_BYTES_MAX: usize = 256 * 1024;
 
-/// Bytes of one variable of a process, its name and the NUL at its end included: as many as Linux takes
+/// The longest environment variable that Linux accepts, including its name and terminating NUL
 /// (`MAX_ARG_STRLEN`, 32 pages).
 pub const VARIABLE_BYTES_MAX: usize = 128 * 1024;
 
-/// Parameters of one job.
+/// The most parameters of one job.
 pub const PARAMETERS_MAX: usize = 1_024;
 
-/// Bytes in the text of a deadline, a stop timeout or a maximum age, which is kept as it came. Go
-/// needs no more than half of it for any duration.
+/// The longest text of a deadline, stop timeout or maximum age, which is stored verbatim. Go formats any
+/// duration in half of this.
 pub const TIMEOUT_BYTES_MAX: usize = 64;
 
-/// Retries that one submission can ask for.
+/// The most retries that a submission can ask for.
 pub const RETRIES_MAX: u32 = 1_000;
 
-/// Output lines that one job may have; its worker stops reading long before.
+/// The most output lines of one job. Its worker stops reading long before this.
 pub const LINES_PER_JOB_MAX: u64 = 100_000_000;
 
-/// Output lines in one entry.
+/// The most output lines in one entry.
 pub const LINES_PER_ENTRY_MAX: usize = 4_096;
 
-/// Workers that the state remembers, dead ones included.
+/// The most workers in the state, including dead ones.
 pub const WORKERS_MAX: usize = 4_096;
 
-/// As many as there may be on this level: before the fifth, replicas take fewer.
+/// Returns the worker limit at a feature level. Versions before level 5 accept fewer.
 pub const fn workers_max(level: Level) -> usize {
     if level.get() < Level::FIFTH.get() { 1_024 } else { WORKERS_MAX }
 }
 
-/// Places among them that no machine takes: a new replica must find one for its worker.
+/// The worker slots that remote workers cannot take, so that a new replica can always register its worker.
 pub const WORKERS_RESERVED: usize = 16;
 
-/// Parameters that one action may declare.
+/// The most parameters that one action can declare.
 pub const DECLARATIONS_MAX: usize = 64;
 
-/// Bytes of all texts that a worker says of its actions: one entry of the log holds them, and each
-/// replica keeps them of each worker.
+/// The total size of the strings in a worker's offers. They must fit into one log entry, and every replica
+/// stores them for each worker.
 pub const OFFERS_BYTES_MAX: usize = 256 * 1024;
 
-/// Declared actions, with those that leave when their last job is over. Each has about a kilobyte.
+/// The most declared actions, including removed ones that still have jobs. Each uses about 1 KiB.
 pub const DECLARED_ACTIONS_MAX: usize = 16_384;
 
-/// Bytes of all that was written of declared actions: on every replica, and in every checkpoint.
+/// The total size of all declared actions, which are held on every replica and in every checkpoint.
 pub const DECLARED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// Bytes of the definition of one action: a script may be as long as what a process can be told
-/// ([`VARIABLE_BYTES_MAX`]), and has a few settings beside it.
+/// The largest definition of one action. It leaves room for a script of [`VARIABLE_BYTES_MAX`] and some
+/// settings.
 pub const DEFINITION_BYTES_MAX: usize = 256 * 1024;
 
-/// Bytes of the names of declared actions that one worker refuses, with its reasons: half of an entry.
+/// The total size of the action names and reasons that one worker refuses: half of an entry.
 pub const REFUSED_ACTIONS_BYTES_MAX: usize = 512 * 1024;
 
-/// Letters of what a refused change was about that are repeated: a name and some words.
+/// The longest description of a failed change in a refusal, enough for a name and a few words.
 pub const REFUSED_SUBJECT_CHARS_MAX: usize = 192;
 
-/// The longest wait before a retry, a week: what has failed for so long is seen to by people.
+/// The longest retry delay: one week. A job that fails for that long needs a person.
 pub const BACKOFF_MAX: Span = Span::from_ms(7 * 24 * 60 * 60 * 1_000);
 
-/// What one wait before a retry can be of the one before, in percent.
+/// The largest growth factor of a backoff, in percent.
 pub const BACKOFF_FACTOR_MAX: u32 = 10_000;
 
-/// Actions that one worker may offer.
+/// The most actions that one worker can offer.
 pub const ACTIONS_PER_WORKER_MAX: usize = 4_096;
 
-/// The shortest and the longest time to live that a worker may register with.
+/// The shortest lease that a worker can register with.
 pub const TTL_MIN: Span = Span::from_ms(500);
-/// See [`TTL_MIN`].
+/// The longest lease that a worker can register with.
 pub const TTL_MAX: Span = Span::from_ms(10 * 60 * 1_000);
 
-/// Crons. Each takes about three kilobytes beside what its client wrote, most of it history: at most
-/// 192 MiB, on every replica and in every checkpoint.
+/// The most crons. Each uses about 3 KiB, mostly history, in addition to its client-supplied data. That is at
+/// most 192 MiB on every replica and in every checkpoint.
 pub const CRONS_MAX: usize = 65_536;
 
-/// As many as there may be on this level: before the third, replicas take fewer.
+/// Returns the cron limit at a feature level. Versions before level 3 accept fewer.
 pub const fn crons_max(level: Level) -> usize {
     if level.get() < Level::THIRD.get() { 16_384 } else { CRONS_MAX }
 }
 
-/// Bytes of the name of a cron.
+/// The longest cron name.
 pub const CRON_NAME_BYTES_MAX: usize = 64;
 
-/// Bytes that clients have written in all crons: their parameters above all.
+/// The total size of the client-supplied data in all crons, which is mostly parameters.
 pub const CRONS_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// Calendars: those of the countries and departments of a large company. With [`CALENDAR_DAYS_MAX`] they are
-/// at most 16 MiB, on every replica and in every checkpoint.
+/// The most calendars, enough for the countries and departments of a large company. With
+/// [`CALENDAR_DAYS_MAX`] they use at most 16 MiB on every replica and in every checkpoint.
 pub const CALENDARS_MAX: usize = 256;
 
-/// Days of one calendar: one a week until schedules end ([`SCHEDULE_END`]).
+/// The most days in one calendar: one per week until [`SCHEDULE_END`].
 pub const CALENDAR_DAYS_MAX: usize = 4_096;
 
-/// Calendars that one cron names: each tick looks at all of them.
+/// The most calendars that one cron can refer to. Each tick checks all of them.
 pub const CRON_CALENDARS_MAX: usize = 16;
 
-/// What became of its latest ticks that a cron's record keeps; ticks that were skipped in a row for
-/// one reason are one.
+/// The number of tick records that a cron keeps. Consecutive skips for the same reason share one record.
 pub const TICK_RECORDS_KEPT: usize = 50;
 
-/// How late a tick may be before it is missed, unless its cron says otherwise: longer than the
-/// death of a leader and the restart of a replica take.
+/// The default for how late a tick may be before it is missed. It is longer than a leader election or a
+/// replica restart.
 pub const WINDOW_DEFAULT: Span = Span::from_ms(10_000);
 
-/// The longest such window: within it each tick of a cron becomes a job.
+/// The longest window that a cron can set. Every tick within the window fires.
 pub const WINDOW_MAX: Span = Span::from_ms(24 * 60 * 60 * 1_000);
 
-/// The longest time by which ticks are put off.
+/// The largest jitter that a cron can set.
 pub const JITTER_MAX: Span = Span::from_ms(24 * 60 * 60 * 1_000);
 
-/// Ticks that are counted one by one when a cron goes before they were decided: a day of seconds, and
-/// some tenths of a second of work. Of more the record says from when until when, and this many.
+/// The most undecided ticks that are counted when a cron is removed. This is about a day of one-second ticks,
+/// and takes a few tenths of a second. Beyond it, the record has the full time range but a capped count.
 pub const UNDECIDED_COUNTED_MAX: u64 = 100_000;
 
-/// Ticks that come after those, and are named with them: with a tick each second they last for a
-/// minute, longer than a proposal is under way.
+/// The number of future ticks that are listed after the undecided ones. With one tick per second they cover a
+/// minute, longer than a proposal is in flight.
 pub const UNDECIDED_AHEAD: usize = 64;
 
-/// Ticks of a cron that are caught up with after a time without any, the latest ones; the others
-/// are skipped. With [`WINDOW_MAX`] or an outage of days a cron of each second would fill the queue.
+/// The most ticks that a cron catches up on. Older ones are skipped. Without this, [`WINDOW_MAX`] or an
+/// outage of days would let a one-second cron fill the queue.
 pub const TICKS_CAUGHT_UP_MAX: usize = 1_000;
 
-/// Crons whose ticks one entry may carry out.
+/// The most crons that one entry fires.
 pub const FIRINGS_PER_ENTRY_MAX: usize = 256;
 
-/// Ticks that one entry may carry out, of all its crons: each may create a job.
+/// The most ticks in one entry, over all its crons. Each may create a job.
 pub const TICKS_PER_ENTRY_MAX: usize = 512;
 
-/// Live jobs that a tick cancels whose cron replaces what is not over. A cron that let more of them
-/// gather cancels some with each tick, and skips it, until the rest is fewer.
+/// The most jobs that one tick cancels under `overlap = replace`. If there are more, each tick cancels this
+/// many and is skipped, until the rest is within the limit.
 pub const REPLACED_PER_TICK_MAX: usize = 256;
 
-/// Action configs, of which each action has one at most. Each may have parameters of
-/// [`PARAMETER_BYTES_MAX`], so all of them are at most 256 MiB, on every replica and in every
-/// checkpoint.
+/// The most action configs. Each may have [`PARAMETER_BYTES_MAX`] of parameters, so they use at most 256 MiB
+/// on every replica and in every checkpoint.
 pub const ACTION_CONFIGS_MAX: usize = 1_024;
 
-/// Jobs that one entry removes from history: each replica removes their records in one transaction,
-/// and whoever proposes something meanwhile waits for it.
+/// The most jobs that one entry removes from history. Each replica deletes them in one transaction, which
+/// delays other proposals.
 pub const COMPACTED_PER_ENTRY_MAX: usize = 256;
 
-/// Tokens, expired ones included. Each has less than a kilobyte, so all of them are at most a
-/// megabyte, on every replica and in every checkpoint.
+/// The most tokens, including expired ones. Each uses less than 1 KiB, so together they use at most 1 MiB on
+/// every replica and in every checkpoint.
 pub const TOKENS_MAX: usize = 1_024;
 
-/// Tokens beyond them that can only be drawn on the machines of replicas: a cluster whose tokens are
-/// all lost must not be too full for a new one.
+/// Extra token slots for admin resets on a replica's host, so that recovery works even when the token limit
+/// is reached.
 pub const TOKENS_RESERVED: usize = 16;
 
-/// The longest time for which an invitation is good, a week: it is a key to the cluster.
+/// The longest validity of a replica invitation: one week, because it grants access to the cluster.
 pub const INVITATION_MAX: Span = Span::from_ms(7 * 24 * 60 * 60 * 1_000);
 
-/// How long a replica that has taken an invitation may be on its way into the membership: longer than
-/// whoever takes it in tries. Until then it may be one that no leader has asked what it knows.
+/// How long a replica counts as joining after it takes an invitation. This is longer than the attempt to add
+/// it can last. During this time the leader may not have checked its feature level yet.
 pub const JOIN_LASTS: Span = Span::from_ms(60_000);
 
-/// Invitations that are remembered: far more than a cluster has replicas.
+/// The most replica invitations in the state, far more than a cluster has replicas.
 pub const INVITATIONS_MAX: usize = 64;
 
-/// Removed replicas that are remembered, so that none of them comes back under its old id.
+/// The number of removed replicas to remember, so that they cannot rejoin under their old ids.
 pub const REPLICAS_REMOVED_MAX: usize = 1_024;
 
-/// Bytes of what an administrator writes about a token.
+/// The longest description of a token.
 pub const DESCRIPTION_BYTES_MAX: usize = 256;
 
-/// Numbers of leases, and of generations of crons, that are left out when a cluster begins anew: more
-/// than it can have given out since the backup was taken (ten thousand a second for three years), and
-/// few enough that the numbers are exact in JSON after thousands of restores.
+/// The amount by which lease ids and cron generations skip ahead after a restore or repair. It exceeds what
+/// the cluster can have issued since the backup (10,000 per second for three years), yet keeps the numbers
+/// exact in JSON after thousands of restores.
 pub const NUMBERS_PASSED_OVER: u64 = 1 << 40;
 
-/// Bytes of the reason why a run could not be started.
+/// The longest stored reason for a run that could not start.
 pub const REASON_BYTES_MAX: usize = 1_024;
 
-/// Bytes of the text of a schedule. The longest field that makes sense, all 60 minutes one by one,
-/// has 169.
+/// The longest schedule expression. The longest sensible field, a list of all 60 minutes, has 169 bytes.
 pub const SCHEDULE_BYTES_MAX: usize = 256;
 
-/// The shortest `@every`: one second, as in a crontab.
+/// The shortest `@every` interval: one second, the resolution of a cron expression.
 pub const EVERY_MIN: Span = Span::from_ms(1_000);
 
-/// The longest `@every`, ten years: more than a crontab line without a weekday ever waits (four
-/// years, for 29 February), and far less than Go's 292 years, which is a slip of the pen.
+/// The longest `@every` interval: ten years. That exceeds the longest gap in a cron expression without a
+/// weekday (four years, for 29 February). Anything near Go's maximum of 292 years is a typo.
 pub const EVERY_MAX: Span = Span::from_ms(10 * 365 * 24 * 60 * 60 * 1_000);
 
-/// The end of the calendar, 2100-01-01T00:00:00Z: no schedule but `@every` has a tick from here
-/// on. The time-zone rules of the build end with 2099, and the `cron` crate with 2100. It also
-/// bounds the search for a tick: the rarest, 29 February on one weekday, comes every 28 years.
+/// The end of all schedules except `@every`: 2100-01-01T00:00:00Z. The built-in time zone rules end with
+/// 2099, and the `cron` crate's years with 2100. This also bounds the search for a tick. The rarest, 29
+/// February on a given weekday, occurs every 28 years.
 pub const SCHEDULE_END: Timestamp = Timestamp::from_ms(4_102_444_800_000);
 
-/// Rules of all kinds: enough for limits and alerts of every action, and alerts of every cron.
+/// The most rules of all kinds, enough for limits and alerts on every action and alerts on every cron.
 pub const RULES_MAX: usize = 131_072;
 
-/// Notifiers: some for each team of a large house.
+/// The most notifiers, enough for several per team in a large organization.
 pub const NOTIFIERS_MAX: usize = 256;
 
-/// Notifiers that tell of one occasion. Each is a job that one entry creates.
+/// The most notifiers for one occasion. One entry creates a job for each.
 pub const NOTIFY_NAMES_MAX: usize = 16;
 
-/// Bytes of the parameters that a notifier gives to each of its jobs.
+/// The total size of the parameters that a notifier adds to each of its jobs.
 pub const NOTIFIER_PARAMETER_BYTES_MAX: u64 = 16 * 1024;
 
-/// Live jobs of a notifier's action beyond which notifications are folded. They do not count against
-/// [`LIVE_JOBS_MAX`] when they are created: a full queue is when they are needed.
+/// The number of live jobs of a notifier's action above which notifications are summarized. Creating a
+/// notification ignores [`LIVE_JOBS_MAX`], because a full queue is when it is needed most.
 pub const NOTIFICATIONS_WAITING_MAX: usize = 1_000;
 
-/// Messages that one notifier sends at once; mail servers limit the connections of a client.
+/// The most messages that one notifier sends concurrently. Mail servers limit the connections per client.
 pub const SENDING_MAX: u32 = 4;
 
-/// Alarms that one entry raises, and storms that it ends. The others follow in the next.
+/// The most alarms that one entry raises, and storms that it ends. The next entry continues.
 pub const ALARMS_PER_ENTRY_MAX: usize = 256;
 
-/// Bytes of output that a check reports with a failure: fifty long lines.
+/// The most output in a check's failure report: about fifty long lines.
 pub const REPORT_OUTPUT_BYTES_MAX: usize = 8 * 1024;
 
 /// Unfinished runs that are tracked for one check. Further starts are ignored: the oldest run decides `slow`.
@@ -318,75 +313,76 @@ pub const CONDITION_DETAIL_BYTES_MAX: usize = 1_000;
 /// Bytes of the heartbeat URL, as for any webhook.
 pub const HEARTBEAT_URL_BYTES_MAX: usize = 4_096;
 
-/// Shared limits that one action uses. A claim asks each.
+/// The most shared limits that one action can use. A claim checks each of them.
 pub const USES_MAX: usize = 16;
 
-/// Texts and parameters that a concurrency key is put together from.
+/// The most literals and parameters in a concurrency key.
 pub const KEY_PARTS_MAX: usize = 16;
 
-/// The largest `max_running_per_key`. So many jobs of a key are kept in a plain list.
+/// The largest `max_running_per_key`. Up to this many jobs per key are kept in a plain list.
 pub const RUNNING_PER_KEY_MAX: u32 = 10_000;
 
-/// Labels of a worker, and of an invitation.
+/// The most labels on a worker or an invitation.
 pub const LABELS_MAX: usize = 64;
 
-/// Bytes of the name of a label, and of its value: a host's full name fits.
+/// The longest label name or value. A fully qualified host name fits.
 pub const LABEL_BYTES_MAX: usize = 255;
 
-/// Bytes of a selector: some dozen hosts by name. A claim evaluates one for each shape.
+/// The longest selector, enough for a few dozen host names. A claim evaluates one per shape.
 pub const SELECTOR_BYTES_MAX: usize = 1_024;
 
-/// Parentheses and negations within each other in a selector, which is read by recursion.
+/// The deepest nesting of parentheses and negations in a selector, whose parser is recursive.
 pub const SELECTOR_DEPTH_MAX: usize = 16;
 
-/// How long after it is due a job is kept for the worker that it prefers. That worker may be cut
-/// off, which nobody knows until its lease expires.
+/// How long a due job is reserved for its preferred worker. It is short because that worker may be
+/// partitioned, which goes unnoticed until its lease expires.
 pub const PATIENCE: Span = Span::from_ms(2_000);
 
-/// How often workers look for jobs whose patience has ended. Each look may cost an entry.
+/// The interval at which workers are woken for jobs whose reservation has ended. Each wakeup may cost an
+/// entry.
 pub const PATIENCE_LOOK: Span = Span::from_ms(500);
 
-/// Actions of which the last worker is remembered: all that can be declared, and as many more.
+/// The most actions whose last worker is remembered: all declared actions, and as many others.
 pub const LAST_WORKERS_MAX: usize = 2 * DECLARED_ACTIONS_MAX;
 
-/// Warnings of a worker that are kept. More are cut, since no worker is to be refused for them.
+/// The most warnings stored for a worker. Further ones are dropped, so that they never cause a refusal.
 pub const WARNINGS_MAX: usize = 16;
 
-/// Bytes of one of them that are kept.
+/// The length to which a worker's warning is truncated.
 pub const WARNING_BYTES_MAX: usize = 512;
 
-/// Invitations for machines that are remembered.
+/// The most remote worker invitations in the state.
 pub const MACHINE_INVITATIONS_MAX: usize = 1_024;
 
-/// The longest time for which one is good, a year: it stands in the templates of machines that come
-/// and go.
+/// The longest validity of a remote worker invitation: one year, because it is baked into the images of
+/// autoscaled hosts.
 pub const MACHINE_INVITATION_MAX: Span = Span::from_ms(366 * 24 * 60 * 60 * 1_000);
 
-/// Machines that are remembered after they were revoked or forgotten: all can go at once.
+/// The number of revoked or forgotten remote workers to remember. All workers may be removed at once.
 pub const FORMER_MACHINES_MAX: usize = WORKERS_MAX;
 
-/// How long a machine may be gone before it is forgotten, unless the settings say otherwise.
+/// The default for how long a remote worker may be absent before it is forgotten.
 pub const FORGET_WORKERS_DEFAULT: Span = Span::from_ms(7 * 24 * 60 * 60 * 1_000);
 
-/// The shortest such time: a machine that has joined needs a moment to register.
+/// The lower bound for that setting. A worker needs a moment between joining and registering.
 pub const FORGET_WORKERS_MIN: Span = Span::from_ms(1_000);
 
-/// Machines that one entry forgets; the next entry goes on.
+/// The most remote workers that one entry forgets. The next entry continues.
 pub const FORGOTTEN_PER_ENTRY_MAX: usize = 64;
 
-/// Records that a cron keeps of its last tick, where that has one for each worker. Those of workers
-/// that were skipped are the last to go.
+/// The most per-worker records that an `everywhere` cron keeps for its last tick. Records of skips are
+/// dropped last.
 pub const TICK_WORKERS_KEPT: usize = 256;
 
-/// Jobs and skips that one entry makes of ticks of `everywhere` before it leaves the other ticks to
-/// the next. A tick is never split.
+/// The number of jobs and skips from `everywhere` ticks after which an entry defers the remaining ticks. A
+/// tick is never split.
 pub const EVERYWHERE_PER_ENTRY_MAX: usize = 4_096;
 
-/// Jobs of one batch. Whoever proposes something meanwhile waits some hundredths of a second.
+/// The most jobs in one batch. A full batch delays other proposals by some tens of milliseconds.
 pub const BATCH_MAX: usize = 10_000;
 
-/// Bytes of a result that is part of its job's record.
+/// The largest result that is stored in the job's record.
 pub const RESULT_BYTES_MAX: usize = 64 * 1024;
 
-/// Bytes of where a larger one is kept: the longest path, with a host before it.
+/// The longest location of a larger result, enough for a host name and the longest path.
 pub const RESULT_LOCATION_BYTES_MAX: usize = 8 * 1024;

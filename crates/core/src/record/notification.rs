@@ -1,49 +1,50 @@
-//! One thing that is told, and how it stands in the parameters of the job that tells it.
+//! Notifications, and their encoding as job parameters.
 
 use crate::record::{CronKey, JobId, Occasion, Parameters, Subject, Timestamp};
 
-/// What the log knows of something that people are told. The worker adds a job's last lines and a link.
+/// The replicated content of a notification. The worker adds the job's last output lines and a link.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notification {
-    /// The name of the notifier that tells it.
+    /// The name of the notifier that sends it.
     pub notifier: String,
-    /// What has happened.
     pub occasion: Occasion,
-    /// To what; of a test it is the action of the notifier.
+    /// For a test notification, this is the notifier's action.
     pub subject: Subject,
-    /// When, in log time.
+    /// The log time of the event.
     pub at: Timestamp,
-    /// The job, if it is about one.
+    /// The affected job, if any.
     pub job: Option<JobId>,
-    /// What its process returned, if it did.
+    /// The exit code, if the job's process exited.
     pub exit_code: Option<i32>,
-    /// More about it in a few words, such as `exit code 3` or `not started within 10m`; may be empty.
+    /// A short description, such as `exit code 3` or `not started within 10m`. May be empty.
     pub detail: String,
-    /// What a check has sent with its report.
+    /// The output that a check sent with its report.
     pub output: String,
-    /// How many notifications of a storm it stands for, of which it is the last; 0 if it is just itself.
+    /// For a storm summary, the number of notifications that it replaces, of which this is the last.
+    /// Otherwise 0.
     pub folded: u64,
-    /// Whether the subject was failing or missing when the job that tells it was created.
+    /// Whether the subject was failing or missing when the notification job was created.
     pub is_failing: bool,
     /// The host of a job that is tied to one, or the hosts on which a success is missing; otherwise empty.
     pub host: String,
 }
 
-/// The notifications of one notifier, action and occasion within one stretch of time.
+/// The notifications for one notifier, action and occasion within one time window.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Storm {
-    /// When the stretch ends.
+    /// The end of the window.
     pub until: Timestamp,
-    /// How many were sent one by one.
+    /// The number of notifications sent individually.
     pub sent: u32,
-    /// The latest; its `folded` counts those that were not sent.
+    /// The latest notification. Its `folded` field counts those that were held back.
     pub last: Notification,
     /// Whether it counts the changes of state of one subject, instead of the notifications of a whole action.
     pub is_of_changes: bool,
 }
 
 impl Notification {
-    /// The names of the parameters that it stands in. A job that tells it has all of them, some empty.
+    /// The parameter names that encode a notification. A notification job has all of them, though some may be
+    /// empty.
     pub const PARAMETERS: [&str; 13] = [
         "notifier",
         "event",
@@ -60,7 +61,7 @@ impl Notification {
         "failing",
     ];
 
-    /// One of which nothing more is known, for no notifier yet.
+    /// Creates a notification without details or a notifier.
     pub fn new(occasion: Occasion, subject: Subject, at: Timestamp) -> Self {
         Self {
             notifier: String::new(),
@@ -77,7 +78,7 @@ impl Notification {
         }
     }
 
-    /// As the parameters of a job.
+    /// Encodes the notification as job parameters.
     pub fn to_parameters(&self) -> Parameters {
         let (kind, schedule, check) = match &self.subject {
             Subject::Action(_) => ("action", "", ""),
@@ -111,7 +112,7 @@ impl Notification {
         all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
-    /// What stands in these parameters; `None` if they are none of a notification.
+    /// Decodes a notification from job parameters. Returns `None` if they do not encode one.
     pub fn from_parameters(parameters: &Parameters) -> Option<Self> {
         let text = |name: &str| parameters.get(name).map(str::to_owned);
         let subject = match parameters.get("kind")? {

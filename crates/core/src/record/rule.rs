@@ -1,7 +1,7 @@
-//! What is declared about jobs beside what they run: how many may run, and who is told of them.
+//! Rules: declared limits, notifiers and alerts.
 //!
-//! A rule stands apart from the action or the cron that it is about. So it can be about an action of a
-//! worker's own file, and it outlives a cron that somebody changes or deletes by hand.
+//! A rule is stored separately from its action or cron. It can therefore apply to an action from a worker's
+//! own configuration, and it survives manual changes to a cron.
 
 use std::fmt;
 
@@ -9,19 +9,19 @@ use crate::record::{
     ActionLimits, Alerts, ClusterAlerts, KeyPart, Limit, Notifier, Notify, Subject,
 };
 
-/// One rule, with what it is about.
+/// A rule together with its target.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Rule {
-    /// A way to people, by its name.
+    /// A named notifier.
     Notifier(String, Notifier),
-    /// A limit that actions share, by its name.
+    /// A named limit that several actions share.
     Pool(String, Limit),
-    /// Who is told of whatever says nothing, in the set of this name. That of [`SET_DEFAULT`] holds for the
-    /// whole cluster where no other does.
+    /// The default notifiers of the named set. Those of [`SET_DEFAULT`] are the fallback for the whole
+    /// cluster.
     Default(String, Notify),
-    /// The limits of the action of this name.
+    /// The limits of the named action.
     Limits(String, ActionLimits),
-    /// What is told of an action, a schedule or a check. A check exists by this rule alone.
+    /// The alerts of an action, schedule or check. This rule is what defines a check.
     Alerts(Subject, Alerts),
     /// Marks the set of this name as exclusive. The gateway refuses to move declarations to or from such a set,
     /// unless the caller asks to take them over.
@@ -30,39 +30,31 @@ pub enum Rule {
     Cluster(ClusterAlerts),
 }
 
-/// The set of declarations that name none.
+/// The set for declarations that do not name one.
 pub const SET_DEFAULT: &str = "default";
 
-/// What a [`Rule`] is found by.
+/// The lookup key of a [`Rule`], with one variant for each kind of rule.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RuleKey {
-    /// Of [`Rule::Notifier`].
     Notifier(String),
-    /// Of [`Rule::Pool`].
     Pool(String),
-    /// Of [`Rule::Default`].
     Default(String),
-    /// Of [`Rule::Limits`].
     Limits(String),
-    /// Of [`Rule::Alerts`].
     Alerts(Subject),
-    /// Of [`Rule::Exclusive`].
     Exclusive(String),
     /// Of [`Rule::Cluster`].
     Cluster,
 }
 
-/// A rule as the cluster keeps it.
+/// A rule in the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeclaredRule {
-    /// The set of declarations that it came with.
+    /// The set that declared it.
     pub set: String,
-    /// What it says.
     pub rule: Rule,
 }
 
 impl Rule {
-    /// What it is found by.
     pub fn key(&self) -> RuleKey {
         match self {
             Self::Notifier(name, _) => RuleKey::Notifier(name.clone()),
@@ -75,7 +67,7 @@ impl Rule {
         }
     }
 
-    /// All names that stand in it.
+    /// Returns all names in the rule, for size checks.
     pub(crate) fn names(&self) -> Vec<&str> {
         let names: Vec<&String> = match self {
             Self::Notifier(name, notifier) => vec![name, &notifier.action],
@@ -98,7 +90,7 @@ impl Rule {
         names.into_iter().map(String::as_str).collect()
     }
 
-    /// The notifiers and the shared limits that it names, which have to be declared.
+    /// Returns the notifiers and shared limits that the rule refers to, which must be declared.
     pub fn needs(&self) -> Vec<RuleKey> {
         match self {
             Self::Notifier(..) | Self::Pool(..) | Self::Exclusive(_) => Vec::new(),

@@ -1,7 +1,7 @@
-//! `prefer`: for a moment, a job is kept from a worker if a better one could take it.
+//! Implements `prefer`: a job is briefly withheld from a worker if a better one could take it.
 //!
-//! Nothing is stored for each job. An action is patient until the last of its preferring jobs has been
-//! due for [`limits::PATIENCE`], and meanwhile workers are woken whenever the best of them may be another.
+//! Nothing is stored per job. An action has a reservation until its last job with a preference has been due
+//! for [`limits::PATIENCE`]. During that time, workers are woken whenever the best choice may have changed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,9 +14,9 @@ use crate::state::{Shape, State};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Preferences {
-    /// The actions with due jobs that may be kept for a worker, and until when.
+    /// The actions whose due jobs may be reserved for a preferred worker, and until when.
     pub(crate) patient: BTreeMap<String, Timestamp>,
-    /// Who last claimed a job of each action.
+    /// The worker that last claimed a job of each action.
     pub(crate) last_workers: BTreeMap<String, WorkerId>,
 }
 
@@ -24,7 +24,8 @@ impl State {
     /// The parameter of a retried message that names the worker on which it failed.
     pub(crate) const FAILED_ON: &str = "failed_on";
 
-    /// Whether a job is kept from this worker, which has `runs` with what its claim has picked so far.
+    /// Checks whether a job is reserved for a better worker. `runs` includes the jobs that this claim has
+    /// already selected.
     pub(crate) fn is_kept_from(
         &self,
         (worker, runs): (&Worker, usize),
@@ -75,7 +76,7 @@ impl State {
         self.offer(action)?.placement.as_ref()?.prefer
     }
 
-    /// A job has become due.
+    /// Starts or extends the action's reservation when a job with a preference becomes due.
     pub(crate) fn begin_patience(&mut self, job: &Job) {
         let action = &job.spec.action;
         let own = job.policy.placement.as_ref().and_then(|placement| placement.prefer);
@@ -86,13 +87,13 @@ impl State {
         }
     }
 
-    /// When workers are next to look for jobs whose patience has ended.
+    /// Returns the next time at which to wake workers for jobs whose reservation has ended.
     pub(crate) fn next_patience_look(&self) -> Option<Timestamp> {
         (!self.preferences.patient.is_empty()).then(|| look_after(self.now))
     }
 
-    /// Wakes the workers if a job that was kept from them may be theirs after this entry. The entry
-    /// before it had the time `before`.
+    /// Wakes the workers if this entry may have made a reserved job available to them. `before` is the time
+    /// of the previous entry.
     pub(crate) fn follow_patience(&mut self, before: Timestamp, events: &mut Events) {
         let patient = &mut self.preferences.patient;
         patient.retain(|action, _| self.queue.len_of(action) > 0);
@@ -119,13 +120,14 @@ impl State {
         }
     }
 
-    /// A worker has claimed a job of this action.
+    /// Records the worker that claimed a job of this action.
     pub(crate) fn note_last_worker(&mut self, action: &str, worker: WorkerId) {
         let all = &mut self.preferences.last_workers;
         if let Some(last) = all.get_mut(action) {
             *last = worker;
         } else if self.level >= Level::FIFTH {
-            // So many names are mostly of actions that are gone, and the others are learned again.
+            // With this many names, most belong to removed actions. The others are added again by their next
+            // claim.
             if all.len() >= limits::LAST_WORKERS_MAX {
                 all.clear();
             }
@@ -134,7 +136,7 @@ impl State {
     }
 }
 
-/// A job that has lost its worker is patient anew.
+/// Returns the end of a job's reservation, which restarts if the job loses its worker.
 fn patient_until(job: &Job) -> Timestamp {
     job.scheduled_at.max(job.last_updated).plus(limits::PATIENCE)
 }

@@ -138,9 +138,10 @@ impl State {
                     self.index.has_jobs_of(&notifier.action) || self.storms.holds_back(name);
                 self.rule(&key).is_none() && (is_named || is_sending)
             }
-            // The action of a retained notifier keeps its limits between two notifications.
+            // The action of a retained notifier keeps its limits between notifications.
             Rule::Limits(action, _) => self.rule(&key).is_none() && self.is_leaving(action),
-            // Not so its alerts: they may name that notifier, and the two would keep each other for ever.
+            // Its alerts are not kept that long: they may refer to the same notifier, and the cycle would
+            // never be released.
             Rule::Alerts(Subject::Action(action), _) => {
                 self.is_leaving(action) && self.index.has_jobs_of(action)
             }

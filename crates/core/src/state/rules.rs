@@ -1,4 +1,4 @@
-//! The declared rules: which of them hold for a job, and what follows from them for the queue.
+//! Resolves which rules apply to a job, and builds the limiters from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -13,17 +13,15 @@ use crate::state::State;
 use crate::state::gates::Gates;
 
 impl State {
-    /// All rules in the order of their keys.
+    /// Returns all declared rules, sorted by key.
     pub fn rules(&self) -> impl ExactSizeIterator<Item = &Arc<DeclaredRule>> {
         self.rules.values()
     }
 
-    /// One of them.
     pub fn rule(&self, key: &RuleKey) -> Option<&Arc<DeclaredRule>> {
         self.rules.get(key)
     }
 
-    /// The notifier of this name.
     pub fn notifier(&self, name: &str) -> Option<&Notifier> {
         let rule = &self.rule(&RuleKey::Notifier(name.to_owned()))?.rule;
         if let Rule::Notifier(_, notifier) = rule { Some(notifier) } else { None }
@@ -46,7 +44,7 @@ impl State {
         self.rules.is_empty() && self.retained.is_empty()
     }
 
-    /// What is declared of this very subject.
+    /// Returns the alerts that are declared on this subject itself, without inherited ones.
     pub fn alerts(&self, subject: &Subject) -> Option<&Alerts> {
         if self.rules.is_empty() {
             return None;
@@ -55,7 +53,8 @@ impl State {
         if let Rule::Alerts(_, alerts) = rule { Some(alerts) } else { None }
     }
 
-    /// The schedule that a job comes from, as long as that is there or its alerts are retained; otherwise its action.
+    /// Returns the job's schedule if it still exists or its alerts are retained, and otherwise the job's
+    /// action.
     pub fn subject_of(&self, job: &Job) -> Subject {
         let action = &job.spec.action;
         let cron = job.cron.and_then(|link| {
@@ -65,7 +64,7 @@ impl State {
         cron.map_or_else(|| Subject::Action(action.clone()), Subject::Schedule)
     }
 
-    /// What a job tells, if it is a notification.
+    /// Returns the notification that a job sends, or `None` for an ordinary job.
     pub fn notification_of(&self, job: &Job) -> Option<Notification> {
         let (action, parameters) = (&job.spec.action, job.spec.parameters.as_ref()?);
         let notification = Notification::from_parameters(parameters)?;
@@ -73,11 +72,12 @@ impl State {
             || self
                 .notifier_in_force(&notification.notifier)
                 .is_some_and(|one| one.action == *action);
-        // A run must not get the output of any job by submitting a child that looks like one.
+        // Exclude children. Otherwise a run could read any job's output by submitting a child that imitates a
+        // notification.
         (is_one && job.parent.is_none()).then_some(notification)
     }
 
-    /// A length that the subject names, or else its action.
+    /// Returns an alert duration from the subject, falling back to its action.
     pub(crate) fn span_of(
         &self,
         subject: &Subject,
@@ -86,7 +86,7 @@ impl State {
         self.own_alerts(subject).find_map(which)
     }
 
-    /// The names of the notifiers that tell of this.
+    /// Returns the names of the notifiers for this subject and occasion.
     pub(crate) fn notifiers_of(&self, subject: &Subject, occasion: Occasion) -> BTreeSet<String> {
         if self.has_no_rules() {
             return BTreeSet::new();
@@ -123,7 +123,7 @@ impl State {
         self.own_alerts(subject).map(|alerts| &alerts.notify).chain(defaults)
     }
 
-    /// The set that has declared the subject, or else anything about it.
+    /// Returns the set that declared the subject or, failing that, a rule about it.
     fn set_of(&self, subject: &Subject) -> Option<&str> {
         let of_rule = |key: RuleKey| self.rule(&key).map(|rule| rule.set.as_str());
         let own = match subject {
@@ -142,7 +142,7 @@ impl State {
         if let Rule::Default(_, notify) = rule { Some(notify) } else { None }
     }
 
-    /// The first rule that names one which is not there, and that one.
+    /// Returns the first rule with a dangling reference, and the missing key.
     pub(crate) fn undeclared(&self) -> Option<(&RuleKey, RuleKey)> {
         self.rules.iter().find_map(|(key, declared)| {
             let mut needs = declared.rule.needs().into_iter();
@@ -150,8 +150,8 @@ impl State {
         })
     }
 
-    /// Has the limits that are declared now hold for all jobs, those that wait or run included. Only the jobs of
-    /// an action whose key has changed are walked over.
+    /// Applies the current limits to all jobs, including queued and running ones. Only the jobs of actions
+    /// whose per-key limit changed are visited.
     pub(crate) fn follow_limits(&mut self, buckets: Vec<Bucket>) {
         let limits = self.limits_by_action();
         self.gates = self.gates_anew(&limits, buckets);
@@ -173,7 +173,7 @@ impl State {
         self.queue.set_per_key(action, None, std::iter::empty());
     }
 
-    /// Whether the rules are whole, and the gates have counted what runs.
+    /// Checks that no rule has a dangling reference, and that the limiters match the running jobs.
     pub(crate) fn are_rules_right(&self) -> bool {
         let buckets = self.gates.buckets().map(|(bucket, _)| bucket.clone()).collect();
         self.undeclared().is_none()
@@ -215,7 +215,7 @@ impl State {
     }
 }
 
-/// A few messages at a time, and those about one action or check in their order.
+/// Returns a sender's built-in limits: a few messages at once, and those about one action or check in order.
 fn of_a_sender() -> ActionLimits {
     let key = ["action", "check"].map(|name| KeyPart::Parameter(name.to_owned())).into();
     ActionLimits {

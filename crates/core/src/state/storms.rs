@@ -1,11 +1,12 @@
-//! How many notifications were sent lately, and which count ends first.
+//! Counts recent notifications per time window, indexed by the end of the window.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::record::{Notification, Occasion, Storm, Subject, Timestamp};
 use crate::state::State;
 
-/// Notifier, action or check, and occasion: a storm of successes must not hold back the first failure.
+/// The notifier, the action or check, and the occasion. The occasion keeps a storm of successes from delaying
+/// a failure.
 /// The flag is [`Storm::is_of_changes`]; such a storm is about one schedule, not about its action.
 type Key = (String, Subject, Occasion, bool);
 
@@ -22,7 +23,7 @@ impl Storms {
         self.by_key.insert(key, storm);
     }
 
-    /// Takes out the one that a notification belongs to.
+    /// Removes and returns the storm that a notification belongs to.
     pub(crate) fn take(&mut self, notification: &Notification, is_change: bool) -> Option<Storm> {
         let (key, storm) = self.by_key.remove_entry(&key_of(notification, is_change))?;
         self.ending.remove(&(storm.until, key));
@@ -40,7 +41,7 @@ impl Storms {
         self.ending.first().map(|(until, _)| *until)
     }
 
-    /// Takes out the first one whose time is over.
+    /// Removes and returns the earliest storm whose window has ended.
     pub(crate) fn take_ended(&mut self, now: Timestamp) -> Option<Storm> {
         self.first_end().filter(|until| *until <= now)?;
         self.by_key.remove(&self.ending.pop_first()?.1)
@@ -48,7 +49,7 @@ impl Storms {
 }
 
 impl State {
-    /// How many notifications there were lately, and how many of them are held back.
+    /// Returns the current notification windows, with their sent and held-back counts.
     pub fn storms(&self) -> impl Iterator<Item = &Storm> {
         self.storms.by_key.values()
     }

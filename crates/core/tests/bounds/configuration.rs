@@ -89,7 +89,7 @@ fn action_config_size_limits_are_exact() {
         ("parameters", many("", limits::PARAMETERS_MAX), many("", limits::PARAMETERS_MAX + 1)),
         ("bytes of parameters", of_bytes("a", bytes), of_bytes("a", bytes + 1)),
         (
-            "name of a parameter",
+            "length of a parameter name",
             of_bytes(&"a".repeat(limits::NAME_BYTES_MAX), 200),
             of_bytes(&"a".repeat(limits::NAME_BYTES_MAX + 1), 200),
         ),

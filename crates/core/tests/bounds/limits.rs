@@ -73,7 +73,7 @@ fn submission_size_limits_are_exact() {
             with_parameters(parameters(&[(1, 9), (1, bytes - 10)])),
         ),
         (
-            "name of a parameter",
+            "length of a parameter name",
             with_parameters(parameters(&[(name, 0)])),
             with_parameters(parameters(&[(name + 1, 0)])),
         ),
@@ -83,7 +83,7 @@ fn submission_size_limits_are_exact() {
             with_need(many_names(limits::CAPACITY_NAMES_MAX + 1)),
         ),
         (
-            "name of a capacity",
+            "length of a capacity name",
             with_need(amounts(&[(&"a".repeat(name), 1)])),
             with_need(amounts(&[(&"a".repeat(name + 1), 1)])),
         ),
@@ -112,11 +112,15 @@ fn registration_size_limits_are_exact() {
     let ttl = |ms| Registration { ttl: Span::from_ms(ms), ..registration(2) };
     for (what, fits, is_too_large) in [
         (
-            "list of actions",
+            "number of actions",
             many(limits::ACTIONS_PER_WORKER_MAX),
             many(limits::ACTIONS_PER_WORKER_MAX + 1),
         ),
-        ("name of an action", named(limits::NAME_BYTES_MAX), named(limits::NAME_BYTES_MAX + 1)),
+        (
+            "length of an action name",
+            named(limits::NAME_BYTES_MAX),
+            named(limits::NAME_BYTES_MAX + 1),
+        ),
         (
             "capacity map",
             capacity(many_names(limits::CAPACITY_NAMES_MAX)),

@@ -1,4 +1,4 @@
-//! Who is told what, and when.
+//! Which notifications are sent, to whom and when.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ const NOTHING: [&str; 0] = [];
 const HOUR_MS: u64 = 3_600_000;
 const HOUR: Option<Span> = Some(Span::from_ms(HOUR_MS));
 
-/// The notifications that these events create, each in a few words.
+/// Summarizes the notifications that these events create.
 fn told(events: &[Event]) -> Vec<String> {
     let new = events.iter().filter(|event| matches!(event, Event::Submitted(_)));
     let new = new
@@ -34,7 +34,7 @@ fn schedule() -> Subject {
     Subject::Schedule(ACTION.into())
 }
 
-/// One in which `ops` is told of failures and recoveries.
+/// Returns a cluster that notifies `ops` of failures and recoveries.
 pub(super) fn watched(storm_max: u64) -> Cluster {
     let mut cluster = Cluster::with_notifier(storm_max);
     cluster.rule([put(Rule::Default(SET_DEFAULT.into(), by("ops", &[Failure, Recovery])))]);
@@ -48,12 +48,12 @@ impl Cluster {
         told(&events)
     }
 
-    /// So long passes, and the leader would have looked by then if something is told.
+    /// Advances time and returns the notifications. Asserts that the leader would have woken up for them.
     pub(super) fn tells_after(&mut self, ms: u64) -> Vec<String> {
         self.now_ms += ms;
         let is_due = self.state.next_deadline().is_some_and(|at| at.as_ms() <= self.now_ms);
         let all = self.tells(Command::Tick);
-        assert!(is_due || all.is_empty(), "nobody would have proposed {all:?}");
+        assert!(is_due || all.is_empty(), "no deadline was set for {all:?}");
         all
     }
 
@@ -82,7 +82,7 @@ impl Cluster {
 }
 
 #[test]
-fn a_failure_is_told_after_its_last_retry_and_the_first_success_after_it_is_a_recovery() {
+fn notifies_of_final_failures_and_recoveries() {
     let mut cluster = watched(10);
     cluster.rule([telling(action(), by("ops", &[Success]))]);
     cluster.submit(NewJob { retries: Some(1), ..new_job(1) });
@@ -93,11 +93,11 @@ fn a_failure_is_told_after_its_last_retry_and_the_first_success_after_it_is_a_re
 }
 
 #[test]
-fn a_schedule_goes_before_its_action_that_before_its_set_and_that_before_the_cluster() {
+fn the_most_specific_notify_rule_wins() {
     let mut cluster = watched(10);
     cluster.ok(cluster.ruling("shop", [DeclaredChange::PutCron(Box::new(new_cron()))]));
     assert_eq!(cluster.cron_exits(1), ["ops failure exit code 1"]);
-    // What another set says of it leaves it in its own.
+    // A rule from another set does not move the schedule to that set.
     cluster.rule([telling(schedule(), by("ops", &[Skipped]))]);
     for (name, rule) in [
         ("set", put(Rule::Default("shop".into(), by("set", &[Failure])))),
@@ -115,7 +115,7 @@ fn a_schedule_goes_before_its_action_that_before_its_set_and_that_before_the_clu
 }
 
 #[test]
-fn a_schedule_recovers_by_a_retry_of_its_job_and_not_by_another_job_of_its_action() {
+fn only_jobs_of_a_schedule_recover_it() {
     let mut cluster = watched(10);
     cluster.ok(put_cron(new_cron()));
     cluster.ok(Command::Fire(vec![cluster.next_tick()]));
@@ -135,7 +135,7 @@ fn a_schedule_recovers_by_a_retry_of_its_job_and_not_by_another_job_of_its_actio
 }
 
 #[test]
-fn a_storm_is_one_message_with_a_count_for_as_long_as_it_lasts() {
+fn a_storm_is_folded_into_one_notification() {
     let mut cluster = watched(2);
     assert_eq!((1..=7).flat_map(|code| cluster.job_exits(code)).count(), 2);
     assert_eq!(cluster.tells_after(59_999), NOTHING);
@@ -148,7 +148,7 @@ fn a_storm_is_one_message_with_a_count_for_as_long_as_it_lasts() {
 }
 
 #[test]
-fn notifications_that_nobody_sends_are_bounded_and_the_others_counted() {
+fn unsent_notifications_are_bounded_and_counted() {
     let most = limits::NOTIFICATIONS_WAITING_MAX;
     let mut cluster = watched(number(2 * most));
     assert_eq!((0..most + 3).flat_map(|_| cluster.job_exits(1)).count(), most);
@@ -159,7 +159,7 @@ fn notifications_that_nobody_sends_are_bounded_and_the_others_counted() {
 }
 
 #[test]
-fn a_late_job_and_a_slow_one_are_told_once_and_go_on() {
+fn late_and_slow_jobs_are_reported_once() {
     let mut cluster = watched(10);
     cluster.rule([put(Rule::Alerts(
         action(),
@@ -179,7 +179,7 @@ fn a_late_job_and_a_slow_one_are_told_once_and_go_on() {
 }
 
 #[test]
-fn a_success_is_missed_even_if_its_cron_is_gone_until_its_rule_is() {
+fn a_missing_success_alarm_outlives_its_cron() {
     let mut cluster = watched(10);
     cluster.ok(put_cron(new_cron()));
     let expected =
@@ -198,7 +198,7 @@ fn a_success_is_missed_even_if_its_cron_is_gone_until_its_rule_is() {
 }
 
 #[test]
-fn a_check_fails_recovers_and_is_slow_however_often_it_starts() {
+fn checks_report_failure_recovery_and_slowness() {
     let (mut cluster, check) = (watched(10), Subject::Check("old".into()));
     let report = |report| Command::Report { check: "old".into(), report, run: None };
     let unknown = Refusal::Undeclared(RuleKey::Alerts(check.clone()));
@@ -216,7 +216,7 @@ fn a_check_fails_recovers_and_is_slow_however_often_it_starts() {
 }
 
 #[test]
-fn a_skipped_tick_and_a_lost_worker_are_told() {
+fn skipped_ticks_and_lost_workers_are_reported() {
     let mut cluster = watched(10);
     cluster.rule([telling(action(), by("ops", &[Skipped, WorkerLost]))]);
     let policy = CronPolicy { overlap: Overlap::Skip, ..CronPolicy::default() };
@@ -232,7 +232,7 @@ fn a_skipped_tick_and_a_lost_worker_are_told() {
 }
 
 #[test]
-fn a_full_worker_still_sends_in_order_and_a_message_that_fails_causes_no_other() {
+fn notifications_bypass_a_full_worker_and_never_cascade() {
     let mut cluster = watched(10);
     cluster.job_exits(1);
     cluster.job_exits(0);
@@ -260,7 +260,7 @@ fn a_full_worker_still_sends_in_order_and_a_message_that_fails_causes_no_other()
 }
 
 #[test]
-fn nothing_is_kept_of_results_as_long_as_an_older_replica_would_not() {
+fn health_is_not_tracked_below_level_4() {
     let mut cluster = Cluster::with_worker(&[]);
     cluster.ok(Command::RaiseLevel { to: Level::THIRD });
     cluster.job_exits(1);

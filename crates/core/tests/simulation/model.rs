@@ -1,7 +1,7 @@
-//! The life of a cluster told once more, as naively as it can be: lists, searched from end to end.
+//! A deliberately naive model of the state machine, built on lists and linear searches.
 //!
-//! Written from the design, not from the code. It shares the records (`Job`, `Worker`, `Outcome`)
-//! with the code, so that whole answers can be compared, but none of its rules.
+//! It was written from the design, not from the code. It shares the record types (`Job`, `Worker`, `Outcome`)
+//! so that whole outcomes can be compared, but none of the logic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,13 +33,13 @@ mod workers;
 
 pub(crate) type Answer = Result<Reply, Refusal>;
 
-/// A job that is or was, and whether it is over.
+/// A live or finished job.
 pub(crate) struct Entry {
     pub(crate) job: Job,
     pub(crate) is_over: bool,
-    /// What its submitter wrote; of a retry, what the failed job had.
+    /// The spec as submitted. For a retry, the spec of the failed job.
     pub(crate) submitted: JobSpec,
-    /// The retries that its submitter wrote, or nothing if they are its action's.
+    /// The retries as submitted, or `None` if they came from the action.
     pub(crate) submitted_retries: Option<u32>,
 }
 
@@ -47,18 +47,18 @@ pub(crate) struct Entry {
 pub(crate) struct Model {
     pub(crate) now: u64,
     pub(crate) sequence: u64,
-    /// How many jobs and leases there were before the first that this model saw.
+    /// The number of jobs created before the model started.
     jobs_before: u64,
     pub(crate) last_lease: u64,
-    /// Jobs up to this place are due; only a flood of due jobs makes it lag behind the time.
+    /// Jobs up to this position are due. It only lags behind the clock during a flood of due jobs.
     due_up_to: (u64, JobIdOrNone),
-    /// All jobs that ever were, in the order of their creation.
+    /// All jobs ever created, in order.
     pub(crate) jobs: Vec<Entry>,
-    /// Their runs and what they use are worked out anew whenever somebody looks.
+    /// All workers. Their runs and used capacity are recomputed on demand.
     pub(crate) workers: Vec<Worker>,
-    /// What has ended, in that order, and in which entry.
+    /// The finished jobs in order, each with the entry that ended it.
     pub(crate) ended: Vec<(u64, JobId)>,
-    /// The entry that ended the last job that was forgotten before this model's time.
+    /// The entry that ended the last job forgotten before the model started.
     forgotten_before: u64,
     pub(crate) configuration: Configuration,
     pub(crate) declared: Declared,
@@ -66,18 +66,18 @@ pub(crate) struct Model {
     /// The actions whose queues are paused.
     pub(crate) paused: BTreeMap<String, QueuePause>,
     pub(crate) members: members::Members,
-    /// How far the feature level was raised; 0 if it never was.
+    /// The feature level, or 0 if it was never raised.
     pub(crate) level: u32,
-    /// The rows of the table that were taken.
+    /// The status transitions that were taken.
     pub(crate) rows: BTreeSet<(Status, Status)>,
     events: Vec<Event>,
 }
 
-/// A place beside a time; `None` is before all jobs of that time.
+/// The tie-breaker within one time. `None` sorts before all jobs.
 type JobIdOrNone = Option<JobId>;
 
 impl Model {
-    /// A model that begins where `parts` stand, which have no jobs and no workers.
+    /// Creates a model from a checkpoint without jobs or workers.
     pub(crate) fn beginning_at(parts: &Parts) -> Self {
         assert!(parts.jobs.is_empty() && parts.workers.is_empty(), "the model begins empty");
         Self {
@@ -99,7 +99,7 @@ impl Model {
         let reply = match command {
             Command::Tick => Ok(Reply::Ok),
             #[cfg(feature = "next-level")]
-            Command::Notch => unreachable!("it is in no history"),
+            Command::Notch => unreachable!("no history uses this command"),
             Command::SubmitAll(_)
             | Command::Renew(_)
             | Command::ReportSaturation { .. }
@@ -107,7 +107,7 @@ impl Model {
             | Command::Report { .. }
             | Command::ReportConditions(_)
             | Command::SetCheckSecret { .. }
-            | Command::TestNotifier { .. } => unreachable!("tests/bounds has their histories"),
+            | Command::TestNotifier { .. } => unreachable!("tests/bounds covers these"),
             Command::Submit(new) => self.submit(new),
             Command::Cancel { job } => self.cancel(*job),
             Command::Delete { job } => Ok(self.delete(*job)),
@@ -156,7 +156,7 @@ impl Model {
         Outcome { reply, events: std::mem::take(&mut self.events) }
     }
 
-    /// Where the live job of this id stands in the list.
+    /// Returns the index of the live job with this id.
     pub(crate) fn live(&self, id: JobId) -> Option<usize> {
         self.jobs.iter().position(|entry| !entry.is_over && entry.job.id == id)
     }
@@ -165,7 +165,7 @@ impl Model {
         self.jobs.iter().filter(|entry| !entry.is_over).map(|entry| &entry.job)
     }
 
-    /// Whether anybody may claim the job once it is due.
+    /// Returns whether the job can be claimed once it is due.
     pub(crate) fn is_free(job: &Job) -> bool {
         [Status::Waiting, Status::WorkerDead, Status::WorkerShutdown].contains(&job.status)
             && job.ending.is_none()
@@ -175,8 +175,7 @@ impl Model {
         (job.scheduled_at.as_ms(), Some(job.id)) <= self.due_up_to
     }
 
-    /// Free jobs whose time has come become due, by time and id; of very many, some with the next
-    /// entry.
+    /// Makes claimable jobs due in order of time and id. A flood continues in the next entry.
     fn make_due(&mut self) {
         let mut places: Vec<_> = self
             .live_jobs()
@@ -200,7 +199,7 @@ impl Model {
     fn submit(&mut self, new: &NewJob) -> Answer {
         if let Some(i) = self.live(new.id) {
             let (job, written) = (&self.jobs[i].job, self.jobs[i].submitted_retries);
-            // Nobody can tell no retries from nothing said, where the action says nothing either.
+            // Zero retries and unspecified retries are indistinguishable if the action has no default.
             let retries = new.retries.or(written.filter(|retries| *retries == 0));
             let is_same = self.jobs[i].submitted == new.spec
                 && written == retries
@@ -224,7 +223,7 @@ impl Model {
         Ok(Reply::Submitted(Arc::new(self.jobs[i].job.clone())))
     }
 
-    /// A job with all that its action and the config of that have for it.
+    /// Creates a job with the defaults from its action and action config.
     fn create_whole(&mut self, new: &NewJob) -> Result<usize, Refusal> {
         self.admit(new)?;
         new.parent.map_or(Ok(()), |parent| self.takes_child(parent))?;
@@ -232,7 +231,7 @@ impl Model {
         let (spec, retries, from_config, left_out) = if new.retry_from.is_none() {
             self.whole(new)?
         } else {
-            // It is as its action declares it now.
+            // A retry must satisfy the action's current declarations.
             if let Some(offer) = self.offered(&new.spec.action) {
                 let parameters = new.spec.parameters.clone().unwrap_or_default();
                 Self::as_declared(&new.spec.action, &offer, &parameters)?;
@@ -253,7 +252,7 @@ impl Model {
         Ok(i)
     }
 
-    /// The answer to a submission of which it is known, or cannot be known, whether it was here.
+    /// Returns the reply if the submission is a duplicate, or if that cannot be ruled out.
     fn had_before(&self, id: JobId, drawn: u64) -> Option<Answer> {
         let forgotten = self.ended.len().saturating_sub(limits::RECENTLY_ENDED_MAX);
         let (forgotten, remembered) = self.ended.split_at(forgotten);
@@ -264,7 +263,7 @@ impl Model {
         (drawn < forgotten_up_to).then_some(Err(Refusal::SubmitTooLate(id)))
     }
 
-    /// The limits that a submission of the simulation can meet.
+    /// Checks the limits that a simulated submission can hit.
     fn admit(&self, new: &NewJob) -> Result<(), Refusal> {
         self.known(&new.spec.action)?;
         over_limit(u64::from(new.retries.unwrap_or(0)), u64::from(limits::RETRIES_MAX))?;
@@ -298,7 +297,9 @@ impl Model {
             retry_from,
             spec,
             status: Status::Waiting,
-            sequence: self.jobs_before + u64::try_from(self.jobs.len()).expect("few") + 1,
+            sequence: self.jobs_before
+                + u64::try_from(self.jobs.len()).expect("a small number")
+                + 1,
             created_at: now,
             scheduled_at,
             last_updated: now,
@@ -334,7 +335,7 @@ impl Model {
 
     fn delete(&mut self, id: JobId) -> Reply {
         match self.live(id) {
-            // History's business.
+            // Finished jobs are the history's concern.
             None => self.events.push(Event::Deleted(id)),
             Some(i) if Self::is_free(&self.jobs[i].job) => self.end(i, Status::Deleted),
             Some(i) => {
@@ -345,7 +346,7 @@ impl Model {
         Reply::Ok
     }
 
-    /// Its worker ends it, and hears of that as often as somebody asks.
+    /// Asks the worker to stop the job. Every request emits the event again.
     fn ask_to_stop(&mut self, i: usize) {
         self.jobs[i].job.cancel_requested = true;
         if self.jobs[i].job.status == Status::Running {
@@ -357,13 +358,13 @@ impl Model {
 
     fn set_status(&mut self, i: usize, to: Status) {
         let from = self.jobs[i].job.status;
-        assert!(table::has_row(from, to), "the model takes a row that is not there: {from} {to}");
+        assert!(table::has_row(from, to), "invalid status transition: {from} {to}");
         self.rows.insert((from, to));
         self.jobs[i].job.status = to;
         self.jobs[i].job.last_updated = Timestamp::from_ms(self.now);
     }
 
-    /// The job is over as `status`, when its children are.
+    /// Ends the job with `status` once its children have finished.
     fn end(&mut self, i: usize, status: Status) {
         self.conclude(i, Ending::Over(status));
     }
@@ -372,7 +373,7 @@ impl Model {
         self.conclude(i, Ending::Failure);
     }
 
-    /// The job is over as `status`, and gone at once if somebody wanted it deleted.
+    /// Finishes the job with `status`, and deletes it if that was requested.
     fn depart(&mut self, i: usize, status: Status) {
         self.set_status(i, status);
         if self.jobs[i].job.delete_requested && status != Status::Deleted {
@@ -383,7 +384,7 @@ impl Model {
         self.tell(Event::Ended, i);
     }
 
-    /// A job that has failed is tried again, as a new one.
+    /// Creates the retry of a failed job.
     fn retry(&mut self, i: usize) {
         let failed = self.jobs[i].job.clone();
         let now = Timestamp::from_ms(self.now);
@@ -396,7 +397,7 @@ impl Model {
         self.jobs[retry].job.parent = failed.parent;
         self.jobs[retry].job.policy = failed.policy.clone();
         if self.level > 1 {
-            let runs = u32::try_from(failed.attempts.len()).expect("few");
+            let runs = u32::try_from(failed.attempts.len()).expect("a small number");
             let former = failed.former.map_or((failed.id, 0), |line| (line.first, line.attempts));
             let (first, attempts) = (former.0, former.1 + runs);
             self.jobs[retry].job.former = Some(Former { first, attempts });
@@ -414,13 +415,13 @@ impl Model {
     }
 }
 
-/// What a job takes, name by name; nothing where it says nothing.
+/// Returns the job's non-zero capacity needs.
 pub(crate) fn need_of(job: &Job) -> BTreeMap<String, u64> {
     let map = job.spec.capacity_map.iter().flat_map(CapacityMap::iter);
     map.map(|(name, amount)| (name.to_owned(), amount)).filter(|(_, amount)| *amount > 0).collect()
 }
 
-/// Refusals over a limit are compared without their words.
+/// Checks a limit. The description is empty because it is not compared.
 fn over_limit(got: u64, limit: u64) -> Result<(), Refusal> {
     if got <= limit { Ok(()) } else { Err(Refusal::OverLimit { what: "".into(), got, limit }) }
 }

@@ -1,4 +1,4 @@
-//! `where` and `prefer`, in an action or in the defaults of its file.
+//! Parses `where` and `prefer`, in an action or in a file's `[defaults]`.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -7,7 +7,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use stint_core::{Prefer, Selector};
 
-/// The value of one of the two. An empty text says that the default does not hold here.
+/// The value of `where` or `prefer`. An empty string becomes `None`, which turns the default off.
 #[derive(Debug, Clone)]
 pub(crate) struct Choice<T>(pub(crate) Option<T>);
 
@@ -18,7 +18,7 @@ impl<'de, T: FromStr<Err: Display>> Deserialize<'de> for Choice<T> {
     }
 }
 
-/// Where the actions of a file run that do not say it.
+/// The default placement for the actions of one file.
 #[derive(Debug, Default)]
 pub(crate) struct Placed {
     pub(crate) selector: Option<Choice<Selector>>,
@@ -26,7 +26,7 @@ pub(crate) struct Placed {
 }
 
 impl Placed {
-    /// Gives an action what it has left out.
+    /// Applies the defaults to the keys that the action does not set.
     pub(crate) fn fill(&self, action: &mut super::Written) {
         action.selector = action.selector.take().or_else(|| self.selector.clone());
         action.prefer = action.prefer.take().or_else(|| self.prefer.clone());

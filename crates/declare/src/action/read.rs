@@ -46,7 +46,7 @@ impl Reading<'_> {
             return Some(found);
         }
         let (least, most) = (range.start(), range.end());
-        self.wrong(value, key, &format!("{found} is out of range: it is {least} to {most}"));
+        self.wrong(value, key, &format!("{found} is out of range: expected {least} to {most}"));
         None
     }
 

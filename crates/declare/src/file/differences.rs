@@ -1,4 +1,4 @@
-//! What would change if a cluster were as a file says.
+//! Computes the differences between the cluster's declarations and a file.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,51 +8,45 @@ use stint_core::RuleKey;
 
 use super::{File, rules};
 
-/// One thing that users declare.
+/// One declared item.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
-    /// The settings of the set of this name.
+    /// The settings of the named set.
     Set(String),
     /// The alerts about the cluster itself.
     Cluster,
-    /// Who is told by default in this set.
+    /// The default notifiers of the named set.
     Defaults(String),
-    /// The notifier of this name.
     Notifier(String),
-    /// The shared limit of this name.
+    /// A shared limit.
     Limit(String),
-    /// The check of this name.
     Check(String),
-    /// The days of this name.
     Calendar(String),
-    /// What this action runs, and its rules.
+    /// An action's definition and rules.
     Action(String),
-    /// What every job of this action is told.
+    /// The extra parameters for all jobs of the named action.
     ActionConfig(String),
-    /// When an action runs by itself: the schedule of that name, or the one without.
     Schedule {
-        /// The action.
         action: String,
-        /// Which of its schedules.
+        /// `None` for the action's unnamed schedule.
         name: Option<String>,
     },
 }
 
-/// Something that is not as it is wanted.
+/// An item that has to be added, changed or removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
-    /// What it is.
     pub subject: Subject,
-    /// Its keys as they are; `None` if it is not there.
+    /// Its current keys as TOML, or `None` if it does not exist.
     pub now: Option<String>,
-    /// Its keys as they are wanted; `None` if it is to be removed.
+    /// Its desired keys as TOML, or `None` if it is to be removed.
     pub wanted: Option<String>,
-    /// The action, cron or sender itself stays as it is, if there is one.
+    /// Whether only its rules change, and not the action, cron or sender itself.
     pub is_of_rules_alone: bool,
 }
 
-/// What has to change for a cluster that has `now` to have what is `wanted`, in the order of the subjects. What is
-/// there and not wanted stays, unless it is to be pruned.
+/// Returns the changes that turn `now` into `wanted`, sorted by subject. Items that are missing from `wanted`
+/// are removed only if `prune` is set.
 pub fn differences(now: &File, wanted: &File, prune: bool) -> Vec<Difference> {
     let mut tables: BTreeMap<Subject, (Table, Table)> = BTreeMap::new();
     now.texts(None, |subject, text| tables.entry(subject).or_default().0.own = Some(text));
@@ -70,7 +64,7 @@ pub fn differences(now: &File, wanted: &File, prune: bool) -> Vec<Difference> {
     each.map(|(subject, (now, wanted))| Difference::new(subject, now, wanted)).collect()
 }
 
-/// The keys of one subject: those of the thing itself, and those of its rules, which the cluster keeps apart.
+/// The TOML keys of one item, split into its own and those of its rules, which the cluster stores separately.
 #[derive(Default, PartialEq, Eq)]
 struct Table {
     own: Option<String>,
@@ -89,10 +83,11 @@ impl Difference {
         // A set exists as long as it has declarations, so its settings are changed and not added or removed.
         if (subject.action().is_some() || matches!(subject, Subject::Set(_))) && now.own.is_none() {
             if wanted.own.is_none() {
-                // An action or a cron does not come or go with its rules.
+                // Adding or removing only rules shows as a change, because the action or cron itself is
+                // unaffected.
                 (now.own, wanted.own) = (Some(String::new()), Some(String::new()));
             } else if now.rules == wanted.rules {
-                // It is new, though its rules have waited for it.
+                // Show the item as new, even though its rules already exist.
                 now.rules = None;
             }
         }
@@ -101,7 +96,7 @@ impl Difference {
 }
 
 impl Subject {
-    /// The action that it is, or belongs to.
+    /// Returns the name of the action that the item belongs to, if any.
     pub fn action(&self) -> Option<&str> {
         match self {
             Self::Action(action) | Self::ActionConfig(action) | Self::Schedule { action, .. } => {
@@ -119,7 +114,7 @@ impl Subject {
 }
 
 impl From<&RuleKey> for Subject {
-    /// That in whose table the rule stands.
+    /// Returns the item whose table contains the rule.
     fn from(key: &RuleKey) -> Self {
         use stint_core::Subject as Of;
         match key.clone() {
@@ -138,8 +133,8 @@ impl From<&RuleKey> for Subject {
 }
 
 impl File {
-    /// Gives all that is in it but rules, with its keys. A schedule that does not say whether it is paused is as
-    /// it is there.
+    /// Calls `give` with each item and its TOML keys, excluding rules. A schedule without `paused` takes that
+    /// value from the current declarations.
     fn texts(&self, there: Option<&Self>, mut give: impl FnMut(Subject, String)) {
         for (name, sender) in &self.senders {
             give(Subject::Notifier(name.clone()), sender.definition());
@@ -183,7 +178,7 @@ impl fmt::Display for Subject {
 }
 
 impl fmt::Display for Difference {
-    /// A line that names it, and below it those of its lines that go and come.
+    /// Formats a heading, followed by the removed and added lines.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (now, wanted) = (self.now.as_deref(), self.wanted.as_deref());
         let sign = match (now, wanted) {

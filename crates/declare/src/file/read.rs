@@ -1,4 +1,4 @@
-//! From texts to what they declare together.
+//! Parses and merges jobs files.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -30,10 +30,10 @@ use crate::{Action, Sender};
 
 mod ruled;
 
-/// Reads what several texts say together. An action may be in one and its schedules in another.
+/// Parses and merges several sources. An action and its schedules may be in different ones.
 ///
 /// # Errors
-/// All that is wrong, in the order in which it stands there.
+/// Returns all problems, in source order.
 pub fn read(sources: &[Source]) -> Result<File, Vec<Problem>> {
     let mut reading = Reading::default();
     for (number, source) in sources.iter().enumerate() {
@@ -43,17 +43,17 @@ pub fn read(sources: &[Source]) -> Result<File, Vec<Problem>> {
     reading.finish(sources)
 }
 
-/// A place in one of the texts, by its number.
+/// The index of a source and a byte range in it.
 type Location = (usize, Range<usize>);
 
-/// What was read so far.
+/// The declarations and errors collected so far.
 #[derive(Default)]
 struct Reading {
-    /// Which text it is.
+    /// The index of the current source.
     number: usize,
-    /// Where its actions run by default.
+    /// The placement defaults of the current source.
     placed: Placed,
-    /// Some text has a key.
+    /// Whether any source has at least one key.
     has_something: bool,
     set: Option<String>,
     exclusive: Option<bool>,
@@ -62,17 +62,17 @@ struct Reading {
     known: schedule::Known,
     action_configs: BTreeMap<String, (Parameters, Location)>,
     calendars: BTreeMap<String, (super::Calendar, Location)>,
-    /// Who is told by default. It becomes a rule when the set is known.
+    /// The default notifiers. They become a rule once the set's name is known.
     notify: Option<Notify>,
     rules: BTreeMap<RuleKey, Rule>,
     senders: BTreeMap<String, Sender>,
-    /// How many notifiers there are.
+    /// The number of notifiers so far.
     notifiers: usize,
     wrongs: Vec<(usize, Wrong)>,
     problems: Vec<Problem>,
 }
 
-/// What holds where nothing else is said.
+/// The `[defaults]` table.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Defaults {
@@ -90,7 +90,7 @@ struct ActionConfig {
     parameters: BTreeMap<String, Value>,
 }
 
-/// The tables and keys of a file.
+/// The top-level keys of a jobs file.
 const KEYS: &[&str] = &[
     "set",
     "exclusive",
@@ -104,7 +104,7 @@ const KEYS: &[&str] = &[
     "cluster",
 ];
 
-/// Those of a replica's own file, which may have actions as well.
+/// The top-level keys of a replica's configuration, which may also contain actions.
 const KEYS_OF_A_REPLICA: &[&str] =
     &["replica", "machine", "tls", "raft", "worker", "webhook", "log", "traces"];
 
@@ -174,7 +174,9 @@ impl Reading {
         }
         match &self.set {
             Some(other) if other != name => {
-                let what = format!("set: another file says \"{other}\": declare them apart");
+                let what = format!(
+                    "set: another file names the set \"{other}\": apply the two sets separately"
+                );
                 wrongs.push(Wrong::new(&place, &what));
             }
             Some(_) | None => self.set = Some(name.to_owned()),
@@ -192,8 +194,8 @@ impl Reading {
         wrongs.push(Wrong::new(&value.span(), what));
     }
 
-    /// One action with its rules and schedules. Of an action that is declared elsewhere, or is built in, there
-    /// are only these.
+    /// Reads an action with its rules and schedules. A built-in action, or one that is declared elsewhere,
+    /// has only rules and schedules here.
     fn action(
         &mut self,
         name: &Spanned<String>,
@@ -223,7 +225,7 @@ impl Reading {
                         entry.insert((action, place));
                     }
                     Entry::Occupied(_) => {
-                        let what = format!("{path}: another file has this action as well");
+                        let what = format!("{path}: this action is also declared in another file");
                         wrongs.push(Wrong::new(&name.span(), &what));
                     }
                 }
@@ -235,7 +237,9 @@ impl Reading {
         let Some(schedules) = schedules else { return };
         let place = schedules.span();
         let DeValue::Array(schedules) = schedules.into_inner() else {
-            let what = format!("{path}.schedules: write a [[{path}.schedules]] for each of them");
+            let what = format!(
+                "{path}.schedules: expected an array of tables: write one [[{path}.schedules]] per schedule"
+            );
             return wrongs.push(Wrong::new(&place, &what));
         };
         for value in schedules {
@@ -265,8 +269,10 @@ impl Reading {
             }
             Entry::Occupied(_) => {
                 let what = match &schedule.name {
-                    Some(name) => format!("{path}: there is another one with the name \"{name}\""),
-                    None => format!("{path}: only one can be without a name: add `name = \"...\"`"),
+                    Some(name) => format!("{path}: another schedule is already named \"{name}\""),
+                    None => {
+                        format!("{path}: only one schedule can be unnamed: add `name = \"...\"`")
+                    }
                 };
                 wrongs.push(Wrong::new(&place, &what));
             }
@@ -288,7 +294,7 @@ impl Reading {
         let parameters = parameters.map(|(name, value)| (name, value.0)).collect();
         let entry = (parameters, (self.number, action.span()));
         if self.action_configs.insert(action.get_ref().clone(), entry).is_some() {
-            let what = format!("{path}: another file has it as well");
+            let what = format!("{path}: also declared in another file");
             wrongs.push(Wrong::new(&action.span(), &what));
         }
     }
@@ -308,17 +314,17 @@ impl Reading {
         let calendar = calendar::calendar(&path, source, &read.value, wrongs);
         let days = calendar.dates.len();
         if days > CALENDAR_DAYS_MAX {
-            let what = format!("{path}: it has {days} days; it can have {CALENDAR_DAYS_MAX}");
+            let what = format!("{path}: too many days ({days}); the limit is {CALENDAR_DAYS_MAX}");
             wrongs.push(Wrong::new(&name.span(), &what));
         }
         let entry = (calendar, (self.number, name.span()));
         if self.calendars.insert(name.get_ref().clone(), entry).is_some() {
-            let what = format!("{path}: another file has it as well");
+            let what = format!("{path}: also declared in another file");
             wrongs.push(Wrong::new(&name.span(), &what));
         }
     }
 
-    /// What has to hold between the parts, wherever they stand.
+    /// Validates the schedules' parameters against their actions and action configs, across all sources.
     fn between(&mut self) {
         let mut wrongs = Vec::new();
         let mut rules: Option<(&String, Rules)> = None;
@@ -330,7 +336,7 @@ impl Reading {
             if let Err(Mismatch { parameter, problem }) = can_be_told(&schedule.parameters) {
                 wrong(&format!("parameters: the parameter {parameter:?} {problem}"));
             }
-            // Those of one action come one after the other.
+            // The schedules are sorted by action, so its rules are compiled only once.
             if rules.as_ref().is_none_or(|(of, _)| *of != action) {
                 let known = self.actions.get(action);
                 rules = known.map(|(known, _)| (action, known.whole_declarations().into()));
@@ -351,19 +357,19 @@ impl Reading {
     }
 
     fn finish(mut self, sources: &[Source]) -> Result<File, Vec<Problem>> {
-        // An export that has failed leaves such a file, and whoever prunes by it would lose everything.
+        // A failed export leaves an empty file, and pruning with it would delete everything.
         let is_empty = self.set.is_none() && self.wrongs.is_empty() && self.problems.is_empty();
         if is_empty && !self.has_something {
             let name = sources.first().map_or("", |source| source.name.as_str());
-            let what = "nothing is declared here; what declares that a set has nothing is its \
-                        `set = \"NAME\"` alone";
+            let what =
+                "nothing is declared here; to declare an empty set, write just `set = \"NAME\"`";
             self.problems.push(Problem::of_file(name, what));
         }
-        // What an action that is wrong would say of its schedules is not known.
+        // Schedules cannot be validated against an action that failed to parse.
         if self.wrongs.is_empty() && self.problems.is_empty() {
             self.between();
         }
-        // To find the line of each takes a look at all of its text.
+        // Truncate first, because computing each line number scans the source.
         self.wrongs.sort_by_key(|(source, wrong)| (*source, wrong.place.start));
         self.wrongs.truncate(PROBLEMS_MAX);
         let told = self
@@ -407,11 +413,11 @@ fn without_places<T>(all: BTreeMap<String, (T, Location)>) -> BTreeMap<String, T
     all.into_iter().map(|(name, (value, _))| (name, value)).collect()
 }
 
-/// What is said of a key that no file has.
+/// Returns the error message for an unknown top-level key.
 fn unknown(key: &str) -> String {
     if KEYS_OF_A_REPLICA.contains(&key) {
         return format!(
-            "{key}: this is for a replica's own configuration, not for all of the cluster"
+            "{key}: this key belongs in a replica's own configuration, not in a jobs file"
         );
     }
     let known = KEYS.join(", ");
@@ -419,20 +425,20 @@ fn unknown(key: &str) -> String {
     format!("unknown key \"{key}\"; expected one of {known} (in version {version})")
 }
 
-/// The time zone of schedules that name none.
+/// Validates the default time zone.
 fn zone(zone: Spanned<String>, wrongs: &mut Vec<Wrong>) -> Option<String> {
     if stint_schedule::Zone::named(zone.get_ref()).is_some() {
         return Some(zone.into_inner());
     }
     let what = format!(
-        "defaults.time_zone: there is no time zone {:?}: write it like \"Europe/Berlin\"",
+        "defaults.time_zone: unknown time zone {:?}: write it like \"Europe/Berlin\"",
         zone.get_ref()
     );
     wrongs.push(Wrong::new(&zone.span(), &what));
     None
 }
 
-/// Goes through the tables of a table.
+/// Calls `read` for each entry of a table.
 fn each<'a>(
     value: Spanned<DeValue<'a>>,
     path: &str,
@@ -441,7 +447,7 @@ fn each<'a>(
 ) {
     let place = value.span();
     let DeValue::Table(tables) = value.into_inner() else {
-        let what = format!("{path}: write a [{path}.NAME] for each of them");
+        let what = format!("{path}: expected tables: write one [{path}.NAME] per entry");
         return wrongs.push(Wrong::new(&place, &what));
     };
     for (name, value) in tables {
@@ -450,7 +456,7 @@ fn each<'a>(
     }
 }
 
-/// What an action runs, whichever worker it is on.
+/// Validates an action's definition, independently of any worker.
 fn action(
     name: &Spanned<String>,
     path: &str,
@@ -461,8 +467,7 @@ fn action(
     let place = name.span();
     if BUILT_IN_ACTIONS.contains(&name.get_ref().as_str()) {
         let what = format!(
-            "{path}: this action is built in: it can have schedules, limits, alarms and `notify` \
-             here, and no other keys"
+            "{path}: this action is built in: only schedules, limits, alarms and `notify` can be set for it"
         );
         wrongs.push(Wrong::new(&place, &what));
         return None;
@@ -476,8 +481,9 @@ fn action(
         value.get_ref().working_dir.as_ref().filter(|dir| !dir.get_ref().is_absolute())
         && value.get_ref().container.is_none()
     {
-        let what =
-            format!("{path}.working_dir: write it from /: no worker knows this file's place");
+        let what = format!(
+            "{path}.working_dir: must be an absolute path, because workers do not know where this file is"
+        );
         wrongs.push(Wrong::new(&dir.span(), &what));
     }
     let action = match crate::action::action(name.get_ref(), value) {
@@ -496,7 +502,8 @@ fn action(
     Some(action)
 }
 
-/// The parser of an action lists the keys that it expects, and has never seen those that were split off.
+/// Adds the schedule and rule keys to an unknown-key error. They were split off before parsing, so serde does
+/// not list them.
 fn expect_rules_too(wrong: &mut Wrong) {
     let known = "\"interpreter\", ";
     let more = KEYS_OF_AN_ACTION.join("\", \"");

@@ -1,4 +1,4 @@
-//! The keys that say how many jobs may run and who is told of them: what can be written, and what it means.
+//! Parses and validates the keys for limits, alerts, notifiers and checks.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -26,7 +26,7 @@ use values::{Count, Key, Names, Starts};
 pub(super) use values::{Period, Told};
 pub(super) use write::keys;
 
-/// The keys of an action that are no part of what it runs.
+/// The keys of an action's table that become rules and are not part of its definition.
 pub(super) const KEYS_OF_AN_ACTION: &[&str] = &[
     "max_running",
     "concurrency_key",
@@ -40,7 +40,7 @@ pub(super) const KEYS_OF_AN_ACTION: &[&str] = &[
     "notify",
 ];
 
-/// What can happen to a check, which has no queue, no ticks and no worker.
+/// The occasions that apply to a check, which has no queue, ticks or worker.
 pub const OCCASIONS_OF_A_CHECK: [Occasion; 5] =
     [Occasion::Failure, Occasion::Recovery, Occasion::Success, Occasion::Slow, Occasion::Missing];
 
@@ -92,7 +92,7 @@ struct Storm {
     within: Option<Period>,
 }
 
-/// Reads the [`KEYS_OF_AN_ACTION`].
+/// Parses the [`KEYS_OF_AN_ACTION`].
 pub(super) fn of_action(
     path: &str,
     value: Spanned<DeValue<'_>>,
@@ -107,9 +107,9 @@ pub(super) fn of_action(
         };
         let (found, most) = (count.get_ref().0.get(), limits::RUNNING_PER_KEY_MAX);
         if !has_key {
-            wrong("there is no key to count by: add `concurrency_key = \"{param:NAME}\"`");
+            wrong("this requires a concurrency key: add `concurrency_key = \"{param:NAME}\"`");
         } else if found > most {
-            wrong(&format!("{found} is out of range: it is 1 to {most}"));
+            wrong(&format!("{found} is out of range: expected 1 to {most}"));
         }
     }
     let OfAction { max_running, rate, burst, late, slow, expect_every, notify, .. } = written;
@@ -122,13 +122,13 @@ pub(super) fn of_action(
     Some((limits, alerts(notify, [late, slow, expect_every])))
 }
 
-/// Who is told, with `late`, `slow` and `expect_every`.
+/// Builds alerts from `notify` and the values of `late`, `slow` and `expect_every`.
 pub(super) fn alerts(notify: Told, alarms: [Option<Period>; 3]) -> Alerts {
     let [late, slow, expect_every] = alarms.map(|alarm| alarm.map(|period| period.0));
     Alerts { notify: notify.0, late, slow, expect_every }
 }
 
-/// Reads a `[limits.NAME]`.
+/// Parses a `[limits.NAME]` table.
 pub(super) fn limit(
     path: &str,
     value: Spanned<DeValue<'_>>,
@@ -136,10 +136,10 @@ pub(super) fn limit(
 ) -> Option<Limit> {
     let what = match value.get_ref().as_table() {
         None => {
-            "write a [limits.NAME] for each limit that actions share; limits on requests are for a \
-             replica's own configuration"
+            "expected a [limits.NAME] table for each shared limit; request limits belong in a replica's \
+             own configuration"
         }
-        Some(keys) if keys.is_empty() => "it limits nothing: add `max_running` or `rate`",
+        Some(keys) if keys.is_empty() => "the limit is empty: add `max_running` or `rate`",
         Some(_) => {
             burst_has_a_rate(path, &value, wrongs);
             return table::<OfLimit>(path, value, wrongs).map(|read| read.value.into());
@@ -161,12 +161,12 @@ impl From<OfLimit> for Limit {
 
 fn burst_has_a_rate(path: &str, table: &Spanned<DeValue<'_>>, wrongs: &mut Vec<Wrong>) {
     if let (Some(burst), None) = (table.get_ref().get("burst"), table.get_ref().get("rate")) {
-        let what = format!("{path}.burst: it needs a rate: add one like `rate = \"30/m\"`");
+        let what = format!("{path}.burst: this requires a rate: add one like `rate = \"30/m\"`");
         wrongs.push(Wrong::new(&burst.span(), &what));
     }
 }
 
-/// Reads a `[checks.NAME]`.
+/// Parses a `[checks.NAME]` table.
 pub(super) fn check(
     path: &str,
     value: Spanned<DeValue<'_>>,
@@ -177,15 +177,16 @@ pub(super) fn check(
         for never in notify.get_ref().0.keys().filter(|one| !OCCASIONS_OF_A_CHECK.contains(one)) {
             let (never, known) =
                 (never.name(), OCCASIONS_OF_A_CHECK.map(Occasion::name).join(", "));
-            let what =
-                format!("{path}.notify.{never}: this never happens to a check; it has {known}");
+            let what = format!(
+                "{path}.notify.{never}: this event does not apply to a check; expected one of {known}"
+            );
             wrongs.push(Wrong::new(&notify.span(), &what));
         }
     }
     Some(alerts(notify.map(Spanned::into_inner).unwrap_or_default(), [None, slow, expect_every]))
 }
 
-/// Reads a `[notifiers.NAME]`. It has a sender unless it runs an action.
+/// Parses a `[notifiers.NAME]` table. Returns a sender too, unless the notifier runs an action.
 pub(super) fn notifier(
     name: &str,
     mut value: Spanned<DeValue<'_>>,
@@ -206,7 +207,8 @@ pub(super) fn notifier(
     if value.get_ref().is_table()
         && ["mail", "webhook", "action"].into_iter().filter(has).count() != 1
     {
-        let what = format!("{path}: a notifier has exactly one of `mail`, `webhook` and `action`");
+        let what =
+            format!("{path}: a notifier needs exactly one of `mail`, `webhook` and `action`");
         wrongs.push(Wrong::new(&value.span(), &what));
         return None;
     }
@@ -225,7 +227,7 @@ pub(super) fn notifier(
     Some((notifier(format!("{SENDER_PREFIX}{name}"), Parameters::new()), Some(sender.ok()?)))
 }
 
-/// The parameters of a notifier, which its jobs get together with those of a notification.
+/// Validates a notifier's parameters, which must not collide with those of a notification.
 fn beside_a_notification(
     path: &str,
     written: Spanned<BTreeMap<String, Value>>,
@@ -239,7 +241,7 @@ fn beside_a_notification(
     let own = written.into_inner().into_iter();
     let own: Parameters = own.map(|(name, value)| (name, value.0)).collect();
     let mut all = own.clone();
-    // The worker adds the last two.
+    // The worker adds `link` and `retry`.
     for name in Notification::PARAMETERS.into_iter().chain(["link", "retry"]) {
         if own.contains_key(name) {
             wrong(name, "is set by each notification: choose another name");
@@ -252,7 +254,7 @@ fn beside_a_notification(
     own
 }
 
-/// The first key in a replica's own file that can only be declared for the whole cluster.
+/// Returns an error for the first key in a replica's configuration that is only valid in a jobs file.
 pub fn misplaced(root: &DeTable<'_>) -> Option<Wrong> {
     let within = |key: &str| root.get(key).and_then(|value| value.get_ref().as_table());
     let tables = ["defaults", "notifiers", "checks", "calendars", "action_configs"].into_iter();
@@ -276,8 +278,8 @@ pub fn misplaced(root: &DeTable<'_>) -> Option<Wrong> {
         .chain(of_actions)
         .min_by_key(|(place, _)| place.start)?;
     let what = format!(
-        "{key}: this is for the whole cluster, not for one replica: move it to a file of its own, and \
-         declare that with `stint apply`"
+        "{key}: this is a cluster-wide declaration, not a replica setting: move it to a jobs file and \
+         run `stint apply`"
     );
     Some(Wrong::new(&place, &what))
 }

@@ -141,7 +141,7 @@ pub(super) fn schedule(
     });
     if let Some(retries) = written.retries.as_ref().filter(|r| *r.get_ref() > limits::RETRIES_MAX) {
         let (found, most) = (retries.get_ref(), limits::RETRIES_MAX);
-        let what = format!("{path}.retries: {found} is out of range: it is 0 to {most}");
+        let what = format!("{path}.retries: {found} is out of range: expected 0 to {most}");
         wrongs.push(Wrong::new(&retries.span(), &what));
     }
     let mut bounded = |key: &str, time: Option<Spanned<Time>>, most: Span| -> Option<Timeout> {

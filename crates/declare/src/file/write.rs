@@ -1,4 +1,4 @@
-//! Declarations as a file that a person can go on with.
+//! Serializes declarations to a jobs file that a person can edit.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use super::{File, Schedule, rules};
 use crate::Sender;
 use crate::toml_text::{Keys, amounts, key, line, list, parameters};
 
-/// The text of it, which [`read`](super::read) reads as the same.
+/// Serializes a file. [`read`](super::read) parses the result back to an equal value.
 pub fn write(file: &File) -> String {
     let mut text = String::new();
     let mut table = |header: &str, keys: &str| {
@@ -71,29 +71,29 @@ pub fn write(file: &File) -> String {
     text
 }
 
-/// A comment on the rule of a schedule that is gone, which has no table to stand in.
+/// Formats the rule of a deleted schedule as a comment, because it has no table to go in.
 fn left_behind(cron: &CronKey, rule: &Rule) -> String {
     let (action, keys) = (line(&cron.action), rules::keys(rule));
     let text = format!(
-        "# The {cron} of {action} was deleted or replaced by hand. This holds until it is pruned:\n{keys}"
+        "# The {cron} of {action} was deleted or replaced manually. These rules apply until they are pruned:\n{keys}"
     );
     text.trim_end().replace('\n', "\n#   ")
 }
 
 impl File {
-    /// The keys of a calendar.
+    /// Returns the TOML keys of a calendar.
     pub(super) fn calendar(&self, name: &str) -> Option<String> {
         let dates = &self.calendars.get(name)?.dates;
         let dates: Vec<_> = dates.iter().map(ToString::to_string).collect();
         let mut keys = Keys::default();
-        // A year or so on each line.
+        // Seven dates are roughly a year of holidays.
         let lines: Vec<_> =
             dates.chunks(7).map(|some| format!("    \"{}\",\n", some.join("\", \""))).collect();
         keys.add("dates", &format!("[\n{}]", lines.concat()));
         Some(keys.into_text())
     }
 
-    /// The keys of what the jobs of an action are told.
+    /// Returns the TOML keys of an action config.
     pub(super) fn action_config(&self, action: &str) -> Option<String> {
         let mut keys = Keys::default();
         keys.add("parameters", &parameters(self.action_configs.get(action)?));
@@ -102,7 +102,7 @@ impl File {
 }
 
 impl Schedule {
-    /// Its keys, with whether it is paused, if that is to be said.
+    /// Returns the schedule's TOML keys, with `paused` taken from the argument.
     pub(super) fn text(&self, paused: Option<bool>) -> String {
         let Self {
             action: _,

@@ -1,4 +1,4 @@
-//! A sender as text: what [`Sender::parse`] reads, and what the cluster keeps.
+//! Serializes a sender to the TOML that the cluster stores and [`Sender::parse`] reads.
 
 use super::{
     BACKOFF, DEADLINE, Destination, Encoding, Form, Mail, MailTls, Mailbox, RETRIES, Sender,
@@ -8,8 +8,8 @@ use crate::action::write_backoff;
 use crate::toml_text::{Keys, line, list, text};
 
 impl Sender {
-    /// The keys of its table, without a header. Tables within it are written with dots, so that it can stand
-    /// below any.
+    /// Returns the sender's keys as TOML, without a table header. Nested tables use dotted keys, so the text
+    /// is valid under any header.
     pub fn definition(&self) -> String {
         let Self {
             destination,

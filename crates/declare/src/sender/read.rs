@@ -1,5 +1,5 @@
-//! From what is written of a sender to what it means. All that is wrong is told at once, and never with a
-//! value that may be a secret.
+//! Validates a notifier's table and converts it to a [`Sender`]. All errors are reported together, and none
+//! includes a value that may be a secret.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -21,7 +21,7 @@ use crate::limits::{HEADERS_MAX, MAILBOX_BYTES_MAX, RECEIVERS_MAX, URL_BYTES_MAX
 use crate::text::duration;
 use crate::wrong::Wrong;
 
-/// What was found wrong so far in the table of one notifier.
+/// Collects the errors in one notifier's table.
 struct Reading<'a> {
     name: &'a str,
     wrongs: Vec<Wrong>,
@@ -33,7 +33,7 @@ impl Reading<'_> {
         self.wrongs.push(Wrong::new(&value.span(), &message));
     }
 
-    /// What a text means, unless it is wrong or not there.
+    /// Parses an optional string value. Records the error and returns `None` if it is invalid.
     fn read<'t, T>(
         &mut self,
         key: &str,
@@ -45,7 +45,7 @@ impl Reading<'_> {
     }
 }
 
-/// Reads the table of the notifier `name`.
+/// Validates the table of the notifier `name`.
 pub(crate) fn sender(name: &str, written: Spanned<Written>) -> Result<Sender, Vec<Wrong>> {
     let mut reading = Reading { name, wrongs: Vec::new() };
     let (place, written) = (written.span(), written.into_inner());
@@ -59,14 +59,14 @@ pub(crate) fn sender(name: &str, written: Spanned<Written>) -> Result<Sender, Ve
             reading.read("webhook.ca", &table.ca, ca),
         ),
         (Some(_), Some(table)) => {
-            let what = "there is `mail` as well; declare a notifier for each";
+            let what = "`mail` is also set; declare a separate notifier for each";
             reading.wrong(&table.url, "webhook", what);
             (None, None)
         }
         (None, None) => {
             let what = format!(
-                "notifiers.{name}: missing key \"mail\", \"webhook\" or \"action\": one of them \
-                 says where its messages go"
+                "notifiers.{name}: missing key \"mail\", \"webhook\" or \"action\": set one of them to \
+                 say where messages go"
             );
             reading.wrongs.push(Wrong::missing(&place, &what));
             (None, None)
@@ -74,11 +74,11 @@ pub(crate) fn sender(name: &str, written: Spanned<Written>) -> Result<Sender, Ve
     };
     let page_url = reading.read("page_url", &written.page_url, page_url);
     if let Some(retries) = written.retries.as_ref().filter(|count| *count.get_ref() > RETRIES_MAX) {
-        let what = format!("{} is out of range: it is 0 to {RETRIES_MAX}", retries.get_ref());
+        let what = format!("{} is out of range: expected 0 to {RETRIES_MAX}", retries.get_ref());
         reading.wrong(retries, "retries", &what);
     }
     if let Some(time) = written.deadline.as_ref().filter(|t| t.get_ref().0.span().as_ms() == 0) {
-        reading.wrong(time, "deadline", "nothing can be sent in no time: write one like \"1m\"");
+        reading.wrong(time, "deadline", "must not be zero: use a duration like \"1m\"");
     }
     let backoff = written.backoff.map_or(BACKOFF, |backoff| {
         read_backoff(*backoff.get_ref(), |what| reading.wrong(&backoff, "backoff", what))
@@ -102,7 +102,7 @@ pub(crate) fn sender(name: &str, written: Spanned<Written>) -> Result<Sender, Ve
 fn mail(reading: &mut Reading<'_>, written: &written::Mail) -> Option<Mail> {
     let receivers = &written.to.get_ref().0;
     if !(1..=RECEIVERS_MAX).contains(&receivers.len()) {
-        let what = format!("it has {} addresses; write 1 to {RECEIVERS_MAX}", receivers.len());
+        let what = format!("expected 1 to {RECEIVERS_MAX} addresses, found {}", receivers.len());
         reading.wrong(&written.to, "mail.to", &what);
     }
     let to: Result<Vec<_>, _> = receivers.iter().map(|text| mailbox(text)).collect();
@@ -110,7 +110,7 @@ fn mail(reading: &mut Reading<'_>, written: &written::Mail) -> Option<Mail> {
     let from = reading.read("mail.from", &written.from, mailbox);
     let user = reading.read("mail.user", &written.user, |user| {
         if written.password.is_none() {
-            return Err("it has no password: add password = \"{secret:NAME}\"".to_owned());
+            return Err("this requires a password: add password = \"{secret:NAME}\"".to_owned());
         }
         line_with_secrets(user)
     });
@@ -120,18 +120,19 @@ fn mail(reading: &mut Reading<'_>, written: &written::Mail) -> Option<Mail> {
     if tls == MailTls::None {
         let is_here = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         if let Some(password) = written.password.as_ref().filter(|_| !is_here) {
-            let what = "with tls = \"none\" it would cross the network in the clear: leave out one";
+            let what = "with tls = \"none\" the password would be sent in the clear: enable TLS or remove the password";
             reading.wrong(password, "mail.password", what);
         }
         if let Some(ca) = &written.ca {
-            reading.wrong(ca, "mail.ca", "with tls = \"none\" no certificate is checked");
+            reading.wrong(ca, "mail.ca", "has no effect with tls = \"none\"");
         }
     }
     let port = port.unwrap_or(tls.usual_port());
     Some(Mail { to: to?, from: from?, host, port, tls, user, password })
 }
 
-/// `ops@example.org` or `Name <ops@example.org>`. Every server takes these: no quotes, and ASCII alone.
+/// Parses `ops@example.org` or `Name <ops@example.org>`. Only unquoted ASCII addresses are allowed, which
+/// every server accepts.
 fn mailbox(text: &str) -> Result<Mailbox, String> {
     let named = text.strip_suffix('>').and_then(|text| text.split_once('<'));
     let (name, address) = named.unwrap_or(("", text));
@@ -143,7 +144,7 @@ fn mailbox(text: &str) -> Result<Mailbox, String> {
     let is_name = !name.contains(|c: char| c.is_control() || c == '@');
     if !is_plain || !is_name || !email_address::EmailAddress::is_valid(address) {
         return Err(format!(
-            "{text:?} is not one mail address: write it in ASCII, like \"ops@example.org\" or \
+            "{text:?} is not a single mail address: write it in ASCII, like \"ops@example.org\" or \
              \"Operations <ops@example.org>\""
         ));
     }
@@ -155,7 +156,7 @@ fn server(text: &str) -> Result<(String, Option<u16>), String> {
     place.ok_or_else(|| "write a host and a port, like \"smtp.example.org:587\"".to_owned())
 }
 
-/// Nothing if there is more than these two, or if one of them is wrong.
+/// Splits an authority into host and port. Returns `None` if either is invalid or it has user info.
 fn host_and_port(authority: &Authority) -> Option<(String, Option<u16>)> {
     let port = match authority.as_str().strip_prefix(authority.host())? {
         "" => None,
@@ -178,11 +179,11 @@ fn form(reading: &mut Reading<'_>, written: &written::Webhook) -> Option<Form> {
     let named = written.form.as_ref().map(|form| *form.get_ref());
     let is_paged = named == Some(written::Form::PagerDuty);
     if let Some(key) = written.routing_key.as_ref().filter(|_| !is_paged) {
-        reading.wrong(key, "webhook.routing_key", "only form = \"pagerduty\" has one");
+        reading.wrong(key, "webhook.routing_key", "this key requires form = \"pagerduty\"");
     }
     if let Some(template) = &written.template {
         if let Some(form) = &written.form {
-            reading.wrong(form, "webhook.form", "there is a `template` as well; leave out one");
+            reading.wrong(form, "webhook.form", "`template` is also set; use only one of them");
         }
         let encoding = match &written.content_type {
             Some(text) => reading.read("webhook.content_type", text, Encoding::parse)?,
@@ -192,11 +193,7 @@ fn form(reading: &mut Reading<'_>, written: &written::Webhook) -> Option<Form> {
         return reading.read("webhook.template", template, parse).map(Form::Template);
     }
     if let Some(text) = &written.content_type {
-        reading.wrong(
-            text,
-            "webhook.content_type",
-            "it is that of a `template`, and there is none",
-        );
+        reading.wrong(text, "webhook.content_type", "this key requires `template`");
     }
     Some(match named {
         None | Some(written::Form::Json) => Form::Json,
@@ -219,18 +216,18 @@ fn headers(
     written: &BTreeMap<Spanned<String>, Spanned<String>>,
 ) -> BTreeMap<String, String> {
     if let Some(name) = written.keys().nth(HEADERS_MAX) {
-        let what = format!("there are {}; there can be {HEADERS_MAX}", written.len());
+        let what = format!("too many headers ({}); the limit is {HEADERS_MAX}", written.len());
         reading.wrong(name, "webhook.headers", &what);
     }
     let mut headers: BTreeMap<String, String> = BTreeMap::new();
     for (name, value) in written.iter().take(HEADERS_MAX) {
         let name = reading.read("webhook.headers", name, |text| match text.parse::<HeaderName>() {
-            Err(_) => Err(format!("{text:?} is not the name of a header")),
+            Err(_) => Err(format!("{text:?} is not a valid header name")),
             Ok(name) if is_reserved_header(name.as_str()) || name == "content-type" => {
-                Err(format!("{text} is set by the worker: leave it out"))
+                Err(format!("{text} is set by the worker: remove it"))
             }
             Ok(_) if headers.keys().any(|other| other.eq_ignore_ascii_case(text)) => {
-                Err(format!("{text} is there twice"))
+                Err(format!("{text} is set twice"))
             }
             Ok(_) => Ok(text.to_owned()),
         });
@@ -241,7 +238,7 @@ fn headers(
     headers
 }
 
-/// Whether the header of this name, in lower case, is the connection's or the worker's to set.
+/// Checks whether a lowercase header name is reserved for the connection or the worker.
 pub fn is_reserved_header(name: &str) -> bool {
     const RESERVED: &str = "host content-length transfer-encoding connection upgrade te trailer \
                             keep-alive proxy-connection expect idempotency-key";
@@ -257,23 +254,25 @@ pub(super) fn url_with_secrets(text: &str) -> Result<String, String> {
 
 pub(super) fn url(text: &str) -> Result<(), String> {
     if text.len() > URL_BYTES_MAX {
-        return Err(format!("it has {} bytes; it can have {URL_BYTES_MAX}", text.len()));
+        return Err(format!("the URL is {} bytes long; the limit is {URL_BYTES_MAX}", text.len()));
     }
     if !text.starts_with("https://") && !text.starts_with("http://") {
-        return Err("it has to begin with https:// or http://".to_owned());
+        return Err("the URL must start with https:// or http://".to_owned());
     }
-    let uri: Uri = text.parse().map_err(|error| format!("it is not a URL: {error}"))?;
+    let uri: Uri = text.parse().map_err(|error| format!("invalid URL: {error}"))?;
     if uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
-        return Err("it has a user in it; a webhook logs in by the header Authorization".to_owned());
+        return Err(
+            "the URL must not contain credentials; use an Authorization header instead".to_owned()
+        );
     }
     let place = uri.authority().and_then(host_and_port);
-    place.map(drop).ok_or_else(|| "its host or its port is wrong".to_owned())
+    place.map(drop).ok_or_else(|| "the URL has an invalid host or port".to_owned())
 }
 
 fn line_with_secrets(text: &str) -> Result<String, String> {
     let sample = template::with_sample(text, "x")?;
     if sample.is_empty() || HeaderValue::from_str(&sample).is_err() {
-        return Err("write one line that is not empty, without control characters".to_owned());
+        return Err("expected one non-empty line without control characters".to_owned());
     }
     Ok(text.to_owned())
 }
@@ -282,8 +281,7 @@ fn secret(text: &str) -> Result<String, String> {
     if template::is_secret(text) {
         return Ok(text.to_owned());
     }
-    Err("write \"{secret:NAME}\" and put the value into the file NAME in the workers' \
-         secrets_dir: what is declared stays in the log and in backups"
+    Err("write \"{secret:NAME}\" and put the value into the file NAME in the workers' secrets_dir, because declarations are stored in the log and in backups"
         .to_owned())
 }
 

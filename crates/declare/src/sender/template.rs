@@ -1,7 +1,7 @@
-//! The body of a webhook as its owner writes it, with placeholders like `{title}`.
+//! User-defined webhook bodies with placeholders such as `{title}`.
 //!
-//! Most bodies are JSON, so a brace is a placeholder only around one word. Values are escaped for the type
-//! of the body: none can end the string in which it stands.
+//! Most bodies are JSON, so braces form a placeholder only around a single word. Values are escaped for the
+//! content type, so they cannot break out of their string.
 
 use serde::de::IgnoredAny;
 
@@ -9,7 +9,7 @@ use crate::limits::TEMPLATE_BYTES_MAX;
 
 const SECRET: &str = "{secret:";
 
-/// A body with placeholders that can all be filled.
+/// A body template whose placeholders are all valid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Template {
     text: String,
@@ -24,20 +24,19 @@ enum Part {
     Secret(String),
 }
 
-/// The type of a body, which says how values are escaped in it.
+/// The content type of a body, which determines how values are escaped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encoding {
-    /// As within a string.
+    /// Escape values as the contents of a JSON string.
     Json,
-    /// With percent signs.
+    /// Percent-encode values.
     Form,
-    /// Not at all.
+    /// Insert values unchanged.
     Text,
 }
 
-/// What a placeholder stands for.
+/// A notification field that a placeholder refers to. `docs/notifications.md` describes each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[expect(missing_docs, reason = "docs/notifications.md describes each")]
 pub enum Field {
     Id,
     Notifier,
@@ -83,15 +82,18 @@ const FIELDS: [(&str, Field); 18] = [
 impl Template {
     pub(super) fn parse(text: &str, encoding: Encoding) -> Result<Self, String> {
         if text.len() > TEMPLATE_BYTES_MAX {
-            return Err(format!("it has {} bytes; it can have {TEMPLATE_BYTES_MAX}", text.len()));
+            return Err(format!(
+                "the template is {} bytes long; the limit is {TEMPLATE_BYTES_MAX}",
+                text.len()
+            ));
         }
         let template = Self { text: text.to_owned(), parts: parts(text)?, encoding };
         if encoding == Encoding::Json {
-            // An "x" is JSON within a string and nowhere else, not even behind a backslash.
+            // An `x` is valid JSON only inside a string, and not after a backslash.
             let filled = template.fill(&|_| "x".to_owned(), &|_| Ok("x".to_owned()))?;
             serde_json::from_str::<IgnoredAny>(&filled).map_err(|error| {
                 format!(
-                    "it is not JSON once it is filled ({error}): put each placeholder within \
+                    "the template does not produce valid JSON ({error}): put each placeholder within \
                      quotes, or set content_type"
                 )
             })?;
@@ -103,15 +105,14 @@ impl Template {
         &self.text
     }
 
-    /// The type of the body.
     pub fn encoding(&self) -> Encoding {
         self.encoding
     }
 
-    /// The body. What a value has in braces is not looked at.
+    /// Renders the body. Placeholders inside values are not expanded.
     ///
     /// # Errors
-    /// Why a secret is missing.
+    /// Returns the error from `secret` if a secret is missing.
     pub fn fill(
         &self,
         field: &dyn Fn(Field) -> String,
@@ -135,7 +136,7 @@ impl Encoding {
         })
     }
 
-    /// Its name in a header.
+    /// Returns the value for the `Content-Type` header.
     pub fn content_type(self) -> &'static str {
         match self {
             Self::Json => "application/json",
@@ -156,14 +157,14 @@ impl Encoding {
     }
 }
 
-/// The names of the secrets in a text that has been checked.
+/// Returns the names of the secrets in a validated string.
 pub(super) fn secrets(text: &str) -> impl Iterator<Item = &str> {
     text.split(SECRET).skip(1).filter_map(|rest| Some(rest.split_once('}')?.0))
 }
 
-/// A text in which only secrets are filled in, with `sample` in their places.
+/// Replaces each secret placeholder with `sample`. Fails on any other placeholder.
 pub(super) fn with_sample(text: &str, sample: &str) -> Result<String, String> {
-    let only = || "only {secret:NAME} is filled in here".to_owned();
+    let only = || "only {secret:NAME} placeholders are allowed here".to_owned();
     let parts = parts(text).map_err(|_| only())?;
     let filled = parts.iter().map(|part| match part {
         Part::Text(text) => Ok(text.as_str()),
@@ -173,12 +174,12 @@ pub(super) fn with_sample(text: &str, sample: &str) -> Result<String, String> {
     filled.collect()
 }
 
-/// Whether a text begins with a secret.
+/// Checks whether `text` starts with a secret placeholder.
 pub(super) fn begins_with_secret(text: &str) -> bool {
     text.starts_with(SECRET)
 }
 
-/// Whether a text is one secret and nothing else.
+/// Checks whether `text` is exactly one secret placeholder.
 pub(super) fn is_secret(text: &str) -> bool {
     matches!(parts(text).as_deref(), Ok([Part::Secret(_)]))
 }
@@ -207,7 +208,7 @@ fn placeholder(word: &str) -> Result<Part, String> {
     let field = FIELDS.iter().find(|(name, _)| *name == word);
     field.map(|(_, field)| Part::Field(*field)).ok_or_else(|| {
         let known = FIELDS.map(|(name, _)| format!("{{{name}}}")).join(", ");
-        format!("{{{word}}} cannot be filled: there are {known} and {{secret:NAME}}")
+        format!("{{{word}}} is not a known placeholder: expected {known} or {{secret:NAME}}")
     })
 }
 

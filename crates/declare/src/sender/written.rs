@@ -1,4 +1,4 @@
-//! What can be written of a notifier that sends: the shape of its table, word for word.
+//! The TOML schema of a mail or webhook notifier.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,7 +13,7 @@ use super::MailTls;
 use crate::action::{Choice, WrittenBackoff};
 use crate::text::Time;
 
-/// One `[notifiers.NAME]` without an `action`, and without its `storm`.
+/// A `[notifiers.NAME]` table that has no `action`, with its `storm` key removed.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Written {
@@ -64,7 +64,7 @@ pub(super) enum Form {
     Ntfy,
 }
 
-/// A list of addresses, or one without brackets.
+/// A list of addresses. A single address may be written without brackets.
 #[derive(Debug)]
 pub(super) struct Receivers(pub(super) Vec<String>);
 

@@ -197,11 +197,11 @@ const INVALID_CASES: &[(&str, &str, &[&str])] = &[
     ("[actions.say]", "[actions.sleep]", &["\"sleep\" is built in"]),
     ("[actions.say]", "[actions.\"\"]", &["1 to 128 bytes"]),
     ("[actions.say]", "[actions.\"a\\nb\"]", &["or control characters"]),
-    ("[\"echo\", \"{param:what}\"]", "[]", &["actions.say.command", "name a program"]),
+    ("[\"echo\", \"{param:what}\"]", "[]", &["actions.say.command", "must be a program"]),
     (
         "[\"echo\", \"{param:what}\"]",
         "[\"echo\", \"{param:what\"]",
-        &["actions.say.command", "no end"],
+        &["actions.say.command", "not closed"],
     ),
     ("[\"echo\", \"{param:what}\"]", "\"echo\"", &["actions.say.command", "string"]),
     ("backoff = \"1s\"", "shell = \"true\"", &["actions.say.shell", "only one of them"]),

@@ -1,4 +1,4 @@
-//! `everywhere`: which workers a tick is for, and how much of that one entry does.
+//! Selects the target workers of an `everywhere` cron, and bounds the work per entry.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::record::{
 };
 use crate::state::State;
 
-/// The workers that are meant to run the action, each with why it gets no job now.
+/// Returns the workers that should run the action, each with a skip reason if it cannot take a job now.
 pub(crate) fn workers(state: &State, action: &str) -> Vec<(WorkerId, Option<SkipReason>)> {
     let all = state.workers().filter_map(|worker| {
         let offers = offers(state, worker, action)?;
@@ -24,10 +24,10 @@ pub(crate) fn workers(state: &State, action: &str) -> Vec<(WorkerId, Option<Skip
     all.collect()
 }
 
-/// Whether a worker that is meant offers the action; `None` if it is not meant.
+/// Returns whether a target worker offers the action, or `None` if the worker is not a target.
 ///
-/// One that has not yet looked at the latest definition counts: a tick right after `stint apply` is
-/// not lost. One that refuses the action is meant only if a `where` names it.
+/// A worker that has not yet seen the latest definition counts as offering it, so a tick right after `stint
+/// apply` is not lost. A worker that refuses the action is a target only if a `where` selects it.
 fn offers(state: &State, worker: &Worker, action: &str) -> Option<bool> {
     if let Some(own) = worker.actions.get(action) {
         return own.allows(worker).then_some(true);
@@ -38,20 +38,20 @@ fn offers(state: &State, worker: &Worker, action: &str) -> Option<bool> {
     (is_meant && declared.allows(worker)).then_some(offers)
 }
 
-/// That of a job for this worker alone, or for any.
+/// Returns a job policy that pins the job to `worker`, if one is given.
 pub(super) fn policy(worker: Option<WorkerId>) -> Policy {
     let placement = worker.map(|_| Arc::new(Placement { worker, ..Placement::default() }));
     Policy { placement, ..Policy::default() }
 }
 
-/// What is left of [`limits::EVERYWHERE_PER_ENTRY_MAX`] in an entry.
+/// The remaining part of [`limits::EVERYWHERE_PER_ENTRY_MAX`] in the current entry.
 pub(super) struct Budget(usize);
 
 impl Budget {
     pub(super) const FULL: Self = Self(limits::EVERYWHERE_PER_ENTRY_MAX);
 
-    /// Cuts a firing down to the ticks that there is room for, and says whether there is any room. The
-    /// other ticks stay due, and the leader proposes them again.
+    /// Truncates a firing to the ticks that fit the budget, and returns false if none fit. The other ticks
+    /// stay due, and the leader proposes them again.
     pub(super) fn admits(&mut self, state: &State, firing: &mut Firing) -> bool {
         let workers = state.workers.len().max(1);
         let ticks = self.0.div_ceil(workers);

@@ -1,4 +1,4 @@
-//! Ticks come due: each becomes exactly one job, or is skipped for a reason that is kept.
+//! Processes due ticks. Each tick either creates exactly one job or is skipped with a recorded reason.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use crate::record::{
 };
 use crate::state::State;
 
-/// Carries out ticks of several crons. What is void changes nothing, and hinders nothing.
+/// Processes the ticks of several crons. A stale firing is ignored and does not affect the others.
 pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>) -> Answer {
-    at_most("crons of an entry", count(firings.len()), count(limits::FIRINGS_PER_ENTRY_MAX))?;
+    at_most("crons per log entry", count(firings.len()), count(limits::FIRINGS_PER_ENTRY_MAX))?;
     let ticks = firings.iter().map(|firing| firing.ticks.len()).sum();
-    at_most("ticks of an entry", count(ticks), count(limits::TICKS_PER_ENTRY_MAX))?;
+    at_most("ticks per log entry", count(ticks), count(limits::TICKS_PER_ENTRY_MAX))?;
     let mut budget = Budget::FULL;
     for mut firing in firings {
         let cron = state.crons.get(&firing.cron).map(Arc::clone);
@@ -58,7 +58,7 @@ fn carry_out(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firin
     });
 }
 
-/// What people are told of ticks that became no job, unless they have wanted that themselves.
+/// Returns the notification for skipped ticks, or `None` if the operator asked for the skip.
 fn skipped(cron: &Cron, record: &TickRecord) -> Option<Notification> {
     let Fate::Skipped(Skip { reason, job }) = record.fate else { return None };
     if matches!(reason, SkipReason::Calendar | SkipReason::Paused | SkipReason::WorkerDraining) {
@@ -71,14 +71,14 @@ fn skipped(cron: &Cron, record: &TickRecord) -> Option<Notification> {
     Some(Notification { job, detail, ..what })
 }
 
-/// What is told of ticks on a day that the cron's calendars leave out, in time or not.
+/// Returns the record for ticks on a day that the cron's calendars exclude, whether or not they were missed.
 fn left_out(firing: &Firing, now: Timestamp) -> Option<TickRecord> {
     let (last, count) = (firing.last()?, firing.count());
     let fate = Fate::skip(SkipReason::Calendar);
     Some(TickRecord { first: firing.mark, last, count, at: now, fate, worker: None })
 }
 
-/// What becomes of each tick by the policy of its cron.
+/// Fires or skips each tick according to the cron's policy.
 fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) -> Vec<TickRecord> {
     let mut records = Vec::new();
     let now = state.now;
@@ -113,7 +113,7 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
     records
 }
 
-/// Ticks that became nothing for one reason are told of together.
+/// Appends a record, merging consecutive ticks that were skipped for the same reason.
 fn add(records: &mut Vec<TickRecord>, record: TickRecord) {
     if let Some(last) = records.last_mut()
         && last.fate == record.fate
@@ -126,7 +126,7 @@ fn add(records: &mut Vec<TickRecord>, record: TickRecord) {
     }
 }
 
-/// What becomes of a tick on each worker that it is for.
+/// Fires or skips a tick on each target worker.
 fn start_everywhere(
     state: &mut State,
     events: &mut Events,
@@ -141,12 +141,12 @@ fn start_everywhere(
     if fates.is_empty() {
         fates.push((None, Fate::skip(SkipReason::NoWorker)));
     }
-    // A cron's history keeps the last longest, and a job is a record of its own.
+    // Put skips last, because the history drops the oldest records first and a job has its own record anyway.
     fates.sort_by_key(|(_, fate)| matches!(fate, Fate::Skipped(_)));
     fates
 }
 
-/// Makes a job of a tick, if nothing is in its way.
+/// Creates the job for a tick, or returns the reason for skipping it.
 fn start(
     state: &mut State,
     events: &mut Events,
@@ -157,7 +157,7 @@ fn start(
     if let Some(fate) = make_room(state, events, cron, worker) {
         return fate;
     }
-    // The id follows from the cron, its number and the tick, so that a tick is one job.
+    // The id is derived from the cron, its generation and the tick, so each tick maps to one job.
     let base = JobId::from_bytes(cron.id.to_bytes());
     let on = worker.map(|id| format!(" on {id}")).unwrap_or_default();
     let id = submit::free_id(state, base, tick, format!("tick of {}{on}", cron.generation));
@@ -174,7 +174,7 @@ fn start(
     }
 }
 
-/// What the policy says of former jobs that are not over. A fate is that of the tick.
+/// Applies the overlap policy to the cron's unfinished jobs. Returns `Some` if the tick must be skipped.
 fn make_room(
     state: &mut State,
     events: &mut Events,
@@ -198,14 +198,14 @@ fn make_room(
         former.iter().flat_map(|jobs| jobs.iter().take(max)).copied().collect();
     oldest.sort_unstable();
     for job in oldest.into_iter().take(max) {
-        // Each was found live, and none ends another.
+        // This cannot fail: each job was live, and canceling one does not end another.
         drop(cancel::cancel(state, events, job));
     }
     if are_all { None } else { Some(overlap) }
 }
 
-/// The live jobs of a cron. To that without a name belong those of crons that are gone, too: whoever
-/// deletes it and puts it anew wants no two at a time either.
+/// Returns the live jobs of a cron. The unnamed cron also owns the jobs of deleted crons, so that deleting
+/// and recreating it does not allow an overlap.
 fn jobs_of<'a>(state: &'a State, cron: &Cron) -> Vec<&'a BTreeSet<JobId>> {
     let action = cron.spec.action.as_str();
     if cron.name.is_some() {

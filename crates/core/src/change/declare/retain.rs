@@ -1,9 +1,9 @@
-//! Rules outlive a prune for as long as the jobs that they apply to.
+//! Retains pruned rules for as long as unfinished jobs depend on them.
 //!
-//! A removed action keeps its limits and alerts, a removed schedule keeps its alerts, and both keep the shared limits,
-//! notifiers and senders that those name. Alerts are kept as they were in effect, defaults included, so that the
-//! `[defaults]` of a set can go at once. A rule that is taken from an action that stays is not kept: its jobs follow
-//! the declarations, as they do after any other change.
+//! A removed action keeps its limits and alerts, and a removed schedule keeps its alerts. Both also keep the
+//! shared limits, notifiers and senders that those refer to. Alerts are stored with the defaults merged in,
+//! so a set's `[defaults]` can be removed immediately. A rule that is removed from an action that still
+//! exists is not retained: its jobs follow the current declarations, as after any other change.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::state::{RetainedRule, State};
 #[derive(Default)]
 pub(crate) struct Candidates {
     rules: Vec<RetainedRule>,
-    /// The actions of all notifiers. A notifier that is kept needs its action, also while that has no jobs.
+    /// The actions of all notifiers. A retained notifier needs its action even while that action has no jobs.
     senders: BTreeSet<String>,
 }
 
@@ -32,7 +32,7 @@ impl Candidates {
         let rules: Vec<_> = changes.iter().filter_map(|change| candidate(state, change)).collect();
         if !rules.is_empty() {
             let kept = count(state.retained_rules().len());
-            at_most("list of rules kept for unfinished jobs", kept, count(limits::RULES_MAX))?;
+            at_most("number of rules kept for unfinished jobs", kept, count(limits::RULES_MAX))?;
         }
         let declared = state.rules().map_while(|declared| {
             if let Rule::Notifier(_, notifier) = &declared.rule { Some(notifier) } else { None }
@@ -53,7 +53,8 @@ impl Candidates {
         for rule in self.rules {
             state.retained.put(Arc::new(rule));
         }
-        // Alerts name notifiers, which need actions, whose limits name shared limits.
+        // The order matters: alerts refer to notifiers, notifiers to actions, and action limits to shared
+        // limits.
         let keys: Vec<_> = state.retained_rules().map(|retained| retained.rule.key()).collect();
         let drop_unneeded = |state: &mut State, is_of_kind: fn(&RuleKey) -> bool| {
             for key in keys.iter().filter(|key| is_of_kind(key)) {
@@ -137,7 +138,7 @@ pub(crate) fn release(state: &mut State, events: &[Event]) {
     }
 }
 
-/// Releases those of these rules that are not needed, and then the rules that only they needed.
+/// Releases the given rules if they are unused, and then any rules that only they referred to.
 fn release_with_dependencies(state: &mut State, mut keys: Vec<RuleKey>) {
     while let Some(key) = keys.pop() {
         let Some(released) = take_unneeded(state, &key) else { continue };

@@ -8,8 +8,8 @@ use crate::record::{
 };
 
 impl Command {
-    /// The level that the cluster must have before this may be in its log: a version that knows
-    /// only lower ones would not know it, or would understand it otherwise.
+    /// Returns the feature level that the cluster needs before this command may enter the log. Versions below
+    /// that level would fail to decode the command, or would apply it differently.
     pub fn needs_level(&self) -> Level {
         match self {
             Self::ReportSaturation { .. }

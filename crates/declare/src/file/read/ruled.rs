@@ -1,4 +1,4 @@
-//! The tables that hold rules, gathered from all texts.
+//! Collects the rules from all sources.
 
 use stint_core::{ActionLimits, Alerts, Rule, Subject, limits};
 use toml::Spanned;
@@ -10,12 +10,11 @@ use crate::names::is_label;
 use crate::wrong::Wrong;
 
 impl Reading {
-    /// The `notify` of `[defaults]`. It holds for the set, in whichever of its files it stands.
+    /// Records `defaults.notify`, which applies to the whole set regardless of the file that it is in.
     pub(super) fn notify(&mut self, notify: Spanned<Told>, wrongs: &mut Vec<Wrong>) {
         let (place, Told(notify)) = (notify.span(), notify.into_inner());
         if *self.notify.get_or_insert_with(|| notify.clone()) != notify {
-            let what = "defaults.notify: it holds for the whole set, and another file says \
-                        something else: keep one of them";
+            let what = "defaults.notify: this applies to the whole set, and another file has a different value: keep only one";
             wrongs.push(Wrong::new(&place, what));
         }
     }
@@ -36,7 +35,8 @@ impl Reading {
         let path = path("notifiers", name, wrongs);
         self.notifiers += 1;
         if self.notifiers == limits::NOTIFIERS_MAX + 1 {
-            let what = format!("{path}: a cluster can have {} notifiers", limits::NOTIFIERS_MAX);
+            let what =
+                format!("{path}: a cluster can have at most {} notifiers", limits::NOTIFIERS_MAX);
             wrongs.push(Wrong::new(&name.span(), &what));
         }
         let Some((notifier, sender)) = rules::notifier(name.get_ref(), value, wrongs) else {
@@ -92,8 +92,8 @@ impl Reading {
 
     fn rule(&mut self, rule: Rule, path: &str, name: &Spanned<String>, wrongs: &mut Vec<Wrong>) {
         let what = match rule {
-            Rule::Limits(..) => "limits for it",
-            Rule::Alerts(Subject::Action(_), _) => "alarms or `notify` for it",
+            Rule::Limits(..) => "limits for this action",
+            Rule::Alerts(Subject::Action(_), _) => "alarms or `notify` for this action",
             Rule::Notifier(..)
             | Rule::Pool(..)
             | Rule::Default(..)
@@ -104,13 +104,13 @@ impl Reading {
         if self.rules.insert(rule.key(), rule).is_some() {
             wrongs.push(Wrong::new(
                 &name.span(),
-                &format!("{path}: another file has {what} as well"),
+                &format!("{path}: another file also declares {what}"),
             ));
         }
     }
 }
 
-/// The keys that lead to a table. Its name stands in URLs and commands as it is.
+/// Validates a table's name and returns its dotted path. The name is used unescaped in URLs and commands.
 fn path(table: &str, name: &Spanned<String>, wrongs: &mut Vec<Wrong>) -> String {
     let path = format!("{table}.{}", name.get_ref().escape_debug());
     if let Err(why) = is_label(name.get_ref()) {

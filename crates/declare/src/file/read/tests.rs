@@ -133,15 +133,18 @@ fn cross_reference_errors_have_a_location() {
         ),
         (
             "[[actions.a.schedules]]\nschedule = '@daily'\n[[actions.a.schedules]]\nschedule = '@hourly'",
-            "only one can be without a name",
+            "only one schedule can be unnamed",
         ),
-        ("[actions.a]\nshell = 'a'\nworking_dir = 'b'", "actions.a.working_dir: write it from /"),
+        (
+            "[actions.a]\nshell = 'a'\nworking_dir = 'b'",
+            "actions.a.working_dir: must be an absolute path",
+        ),
         ("[calendars.a]\nfile = '/etc/passwd'", "files are not read here"),
         ("exclusive = 'yes'", "exclusive: expected true or false"),
-        ("[defaults]\ntime_zone = 'Berlin'", "no time zone"),
+        ("[defaults]\ntime_zone = 'Berlin'", "unknown time zone"),
         ("[replica]\nid = '1'", "replica's own configuration"),
         ("[actions]\na = 1", "actions.a: expected a table"),
-        ("actions = 1", "write a [actions.NAME]"),
+        ("actions = 1", "write one [actions.NAME]"),
         ("[actions.a]\nshell = 'a'\nwhere = 'zone = eu'", "3:9: actions.a.where: at character 6"),
         ("[defaults]\nprefer = 'near'", "defaults.prefer: expected \"spread\""),
         ("[actions.a]\nshell = 'a'\nreuse = 1000000000", "actions.a.reuse: 1000000000 is out of"),
@@ -208,7 +211,7 @@ fn several_files_are_merged() {
     let problems = read(&[action, again]).unwrap_err();
     assert_eq!(
         problems[0].to_string(),
-        "c.toml:1:10: actions.a: another file has this action as well"
+        "c.toml:1:10: actions.a: this action is also declared in another file"
     );
 }
 

@@ -34,7 +34,7 @@ pub(in crate::file) fn read(
 ) -> Option<ClusterAlerts> {
     let is_of_replica = ["id", "members"].iter().any(|key| value.get_ref().get(*key).is_some());
     if is_of_replica {
-        let what = "cluster: this is for a replica's own configuration, not for all of the cluster";
+        let what = "cluster: this key belongs in a replica's own configuration, not in a jobs file";
         wrongs.push(Wrong::new(&value.span(), what));
         return None;
     }

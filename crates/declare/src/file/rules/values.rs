@@ -29,7 +29,7 @@ impl<'de> Deserialize<'de> for Count {
 
             fn visit_i64<E: Error>(self, number: i64) -> Result<Count, E> {
                 let out =
-                    |_| E::custom(format!("{number} is out of range: it is 1 to {}", u32::MAX));
+                    |_| E::custom(format!("{number} is out of range: expected 1 to {}", u32::MAX));
                 let count = NonZeroU32::new(u32::try_from(number).map_err(out)?);
                 count.map(Count).ok_or_else(|| E::custom(NOTHING))
             }

@@ -1,4 +1,4 @@
-//! Rules as text. Those that mean the same have the same text.
+//! Serializes rules to canonical TOML. Equivalent rules produce identical text.
 
 use std::num::NonZeroU32;
 
@@ -9,7 +9,7 @@ use stint_core::{
 use crate::limits::{STORM_MAX_DEFAULT, STORM_WITHIN_DEFAULT};
 use crate::toml_text::{self, Keys, line, list, table};
 
-/// The keys that a rule adds to the table of its subject.
+/// Returns the keys that a rule adds to its subject's table.
 pub(in crate::file) fn keys(rule: &Rule) -> String {
     let mut keys = Keys::default();
     match rule {
