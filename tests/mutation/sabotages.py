@@ -140,8 +140,8 @@ SABOTAGES = [
      consensus("compaction::")),
     # The gateway.
     ("a role is not looked at", "crates/gateway/src/api/access.rs",
-     "Proof::User(token) if token.role >= needed => return Ok(()),",
-     "Proof::User(token) if token.role <= needed || token.role >= needed => return Ok(()),",
+     "Auth::User(token) if token.role >= needed => return Ok(()),",
+     "Auth::User(token) if token.role <= needed || token.role >= needed => return Ok(()),",
      gateway("access::")),
     ("a token lasts for ever", "crates/gateway/src/api/access.rs",
      "token.is_valid_at(self.replica.now())\n                && user",
@@ -156,8 +156,8 @@ SABOTAGES = [
      "    let (declared, limit) = (body.size_hint().lower(), limit << 8);",
      gateway("bad_input::")),
     ("an idempotency key is as good as none", "crates/gateway/src/api/idempotency.rs",
-     "        id_of(hashed(&[PURPOSE, user.as_bytes(), &self.0]))",
-     "        id_of(hashed(&[PURPOSE, user.as_bytes(), Builder::nil().as_uuid().as_bytes()]))",
+     "        id_of(hash_parts(&[JOB_DOMAIN, user.as_bytes(), &self.0]))",
+     "        id_of(hash_parts(&[JOB_DOMAIN, user.as_bytes(), Builder::nil().as_uuid().as_bytes()]))",
      gateway("idempot")),
     # The guardians of runs.
     ("a guardian may be paged out", "crates/worker/src/guardian/memory.rs",

@@ -3,11 +3,11 @@
 mod bucket;
 mod clients;
 mod connections;
-mod shares;
-mod turns;
+mod quota;
+mod slots;
 
 pub(crate) use clients::{Client, Clients, Permit};
 pub use connections::raise_open_files;
 pub(crate) use connections::{Connected, Connections};
-pub(crate) use shares::{Share, Shares, Taken};
-pub(crate) use turns::{Turn, Turns};
+pub(crate) use quota::{Quota, QuotaExceeded, QuotaPermit};
+pub(crate) use slots::{FairSlots, Slot};

@@ -40,7 +40,7 @@ use stint_consensus::{ClusterStatus, Replica};
 use stint_core::{Command, Refusal, Reply, State};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
-pub(crate) use access::{Caller, Whence, WhoCalls};
+pub(crate) use access::{Caller, CallerInfo, RequestContext};
 pub(crate) use action_configs::ActionConfigForm;
 pub(crate) use actions::{ActionView, ActionsQuery};
 pub(crate) use attention::Attention;
@@ -60,7 +60,7 @@ pub(crate) use jobs::{JobView, JobsQuery, JobsReader, Submission, latest};
 pub(crate) use logs::{LogQuery, LogReader, Page, source};
 pub(crate) use members::Invited;
 pub(crate) use notifiers::NotifierView;
-pub(crate) use selection::{Selection, place_behind};
+pub(crate) use selection::{Selection, cursor_after};
 pub(crate) use settings::{SettingsForm, SettingsView};
 pub(crate) use statistics::Statistics;
 pub(crate) use tokens::TokenRequest;
@@ -68,16 +68,16 @@ pub(crate) use workers::{InvitationForm, WorkersPage, WorkersQuery};
 
 pub(crate) use crate::api_error::ApiError;
 
-use crate::admission::{Clients, Connections, Share, Shares, Taken, Turn, Turns};
+use crate::admission::{Clients, Connections, FairSlots, Quota, QuotaExceeded, QuotaPermit, Slot};
 use crate::config::Config;
 use crate::limits;
 use crate::metrics::Metrics;
 use crate::process_info::ProcessInfo;
 use follow::Hub;
-use jobs::done;
+use jobs::expect_done;
 
 /// The permits that a log stream or watch holds: one for the replica and one for its connection.
-type Seat = (Share, OwnedSemaphorePermit);
+type StreamPermits = (QuotaPermit, OwnedSemaphorePermit);
 
 /// The cluster as this replica sees it.
 pub(crate) struct ClusterView {
@@ -96,11 +96,11 @@ pub(crate) struct Api {
     is_leaving: AtomicBool,
     process_info: Arc<ProcessInfo>,
     hub: Arc<Hub>,
-    followers: Arc<Shares>,
+    followers: Arc<Quota>,
     clients: Arc<Clients>,
-    calls: Arc<Turns>,
-    pages: Arc<Turns>,
-    beginnings: Arc<Turns>,
+    calls: Arc<FairSlots>,
+    pages: Arc<FairSlots>,
+    stream_starts: Arc<FairSlots>,
     backups: Arc<Semaphore>,
     stopping: watch::Receiver<bool>,
 }
@@ -109,12 +109,12 @@ impl Api {
     /// Creates the API for `replica`. Streams and background tasks end when `stopping` becomes true.
     pub(crate) fn new(replica: Replica, config: &Config, stopping: watch::Receiver<bool>) -> Self {
         let hub = Arc::new(Hub::default());
-        let followers_each = config.followers_max / limits::FOLLOWERS_PER_ONE_OF_A_CLIENT;
-        let followers = Arc::new(Shares::new(config.followers_max, followers_each));
+        let followers_each = config.followers_max / limits::FOLLOWERS_CLIENT_DIVISOR;
+        let followers = Arc::new(Quota::new(config.followers_max, followers_each));
         let clients = Arc::new(Clients::new(config));
-        let calls = Arc::new(Turns::new(config.calls_at_once));
-        let pages = Arc::new(Turns::with_one_reserved(config.pages_at_once));
-        let beginnings = Arc::new(Turns::with_one_reserved(config.pages_at_once));
+        let calls = Arc::new(FairSlots::new(config.calls_at_once));
+        let pages = Arc::new(FairSlots::with_one_reserved(config.pages_at_once));
+        let stream_starts = Arc::new(FairSlots::with_one_reserved(config.pages_at_once));
         let backups = Arc::new(Semaphore::new(limits::BACKUPS_MAX));
         let metrics = Metrics::new(replica.clone(), Arc::new(Connections::new(config)));
         let is_open = config.is_open;
@@ -131,7 +131,7 @@ impl Api {
             clients,
             calls,
             pages,
-            beginnings,
+            stream_starts,
             backups,
             stopping,
         }
@@ -152,14 +152,14 @@ impl Api {
     }
 
     /// Admits a log stream or watch.
-    fn place(&self, caller: &Caller) -> Result<Seat, ApiError> {
+    fn admit_stream(&self, caller: &Caller) -> Result<StreamPermits, ApiError> {
         let client = caller.client();
         self.clients.charge_stream(&client, tokio::time::Instant::now())?;
-        let on_connection = caller.place_on_connection()?;
+        let on_connection = caller.acquire_connection_permit()?;
         let share = self.followers.take(client.clone()).map_err(|taken| {
             let message = match taken {
-                Taken::All => "too many log streams and watches are open".to_owned(),
-                Taken::Own(each) => format!(
+                QuotaExceeded::Total => "too many log streams and watches are open".to_owned(),
+                QuotaExceeded::PerClient(each) => format!(
                     "{client}: {each} log streams and watches are open on this replica, which is \
                      the limit per client"
                 ),
@@ -170,28 +170,29 @@ impl Api {
     }
 
     /// Waits for a call slot, which a write or a single-record read needs.
-    async fn turn_to_call(&self, caller: &Caller) -> Result<Turn, stint_consensus::Error> {
-        turn(&self.calls, caller).await
+    async fn acquire_call_slot(&self, caller: &Caller) -> Result<Slot, stint_consensus::Error> {
+        acquire_slot(&self.calls, caller).await
     }
 
     /// Waits for a page slot, which CPU-heavy work such as building a list or parsing a large body needs.
-    pub(crate) async fn turn_to_page(
+    pub(crate) async fn acquire_page_slot(
         &self,
         caller: &Caller,
-    ) -> Result<Turn, stint_consensus::Error> {
-        turn(&self.pages, caller).await
+    ) -> Result<Slot, stint_consensus::Error> {
+        acquire_slot(&self.pages, caller).await
     }
 
     /// Waits for a slot to start a watch. Its first batch costs as much as a page.
-    async fn turn_to_begin(&self, caller: &Caller) -> Result<Turn, stint_consensus::Error> {
-        turn(&self.beginnings, caller).await
+    async fn acquire_stream_slot(&self, caller: &Caller) -> Result<Slot, stint_consensus::Error> {
+        acquire_slot(&self.stream_starts, caller).await
     }
 
     /// Returns this replica's view of the cluster. Works without a leader.
     pub(crate) fn cluster_status(&self) -> ClusterView {
         let status = self.replica.status();
-        let warnings =
-            self.replica.with_state(|state| warnings::of(&status, state, &self.metrics.offers));
+        let warnings = self
+            .replica
+            .with_state(|state| warnings::collect(&status, state, &self.metrics.offers));
         ClusterView { status, warnings }
     }
 
@@ -202,7 +203,7 @@ impl Api {
         look: impl FnOnce(&State) -> T,
     ) -> Result<T, ApiError> {
         self.barrier().await?;
-        let _turn = self.turn_to_page(caller).await?;
+        let _slot = self.acquire_page_slot(caller).await?;
         Ok(self.replica.with_state(look))
     }
 
@@ -215,7 +216,7 @@ impl Api {
         mut some: impl FnMut(&State, &str, &mut Vec<T>) -> Option<String>,
     ) -> Result<Vec<T>, ApiError> {
         self.barrier().await?;
-        let _turn = self.turn_to_page(caller).await?;
+        let _slot = self.acquire_page_slot(caller).await?;
         let (mut all, mut next) = (Vec::new(), Some(after.to_owned()));
         while let Some(after) = next {
             next = self.replica.with_state(|state| some(state, &after, &mut all));
@@ -229,7 +230,7 @@ impl Api {
         caller: &Caller,
         look: impl FnOnce(&State) -> T,
     ) -> Result<T, ApiError> {
-        let _turn = self.turn_to_call(caller).await?;
+        let _slot = self.acquire_call_slot(caller).await?;
         self.barrier().await?;
         Ok(self.replica.with_state(look))
     }
@@ -240,18 +241,18 @@ impl Api {
         caller: &Caller,
         command: Command,
     ) -> Result<Result<Reply, Refusal>, stint_consensus::Error> {
-        let _turn = self.turn_to_call(caller).await?;
+        let _slot = self.acquire_call_slot(caller).await?;
         self.replica.propose_for(&caller.origin(), command).await
     }
 
     /// Proposes a command whose reply carries no data.
-    async fn order(&self, caller: &Caller, command: Command) -> Result<(), ApiError> {
-        done(&self.propose(caller, command).await??)
+    async fn execute(&self, caller: &Caller, command: Command) -> Result<(), ApiError> {
+        expect_done(&self.propose(caller, command).await??)
     }
 
     /// Waits until this replica has applied everything that was committed before the call.
     async fn barrier(&self) -> Result<(), ApiError> {
-        self.replica.barrier().await.map_err(ApiError::of_read)
+        self.replica.barrier().await.map_err(ApiError::from_read_error)
     }
 
     /// Makes readiness probes fail from now on.
@@ -282,12 +283,15 @@ impl Api {
     }
 }
 
-/// Waits for a slot, up to [`limits::TURN_WAIT_MAX`].
-async fn turn(turns: &Arc<Turns>, caller: &Caller) -> Result<Turn, stint_consensus::Error> {
+/// Waits for a slot, up to [`limits::SLOT_WAIT_MAX`].
+async fn acquire_slot(
+    slots: &Arc<FairSlots>,
+    caller: &Caller,
+) -> Result<Slot, stint_consensus::Error> {
     let client = caller.client();
-    let turn = tokio::time::timeout(limits::TURN_WAIT_MAX, turns.take(&client)).await;
-    turn.map_err(|_| {
-        let waited = limits::TURN_WAIT_MAX.as_secs();
+    let slot = tokio::time::timeout(limits::SLOT_WAIT_MAX, slots.take(&client)).await;
+    slot.map_err(|_| {
+        let waited = limits::SLOT_WAIT_MAX.as_secs();
         stint_consensus::Error::Unavailable(format!(
             "{client}: this replica is overloaded and did not start the request within \
              {waited} s; retry, or use another replica"

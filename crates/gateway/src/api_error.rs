@@ -18,7 +18,7 @@ pub(crate) enum ApiError {
     InvalidField { field: String, expected: String, got: String },
     /// One field failed to parse or validate, with a free-form reason.
     #[error("{field}: {problem}")]
-    MeaninglessField { field: String, problem: String },
+    InvalidValue { field: String, problem: String },
     /// The request as a whole is invalid.
     #[error("{0}")]
     InvalidParameters(String),
@@ -88,7 +88,7 @@ pub(crate) enum ApiError {
 
 impl ApiError {
     /// Extracts the reason why reading a body failed from the source chain of axum's error.
-    pub(crate) fn of_body(error: &axum::Error) -> Self {
+    pub(crate) fn from_body_error(error: &axum::Error) -> Self {
         let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(error);
         while let Some(error) = cause {
             if let Some(refusal) = error.downcast_ref::<Self>() {
@@ -103,9 +103,9 @@ impl ApiError {
     pub(crate) const fn code(&self) -> &'static str {
         match self {
             Self::InvalidJson(_) => "INVALID_JSON",
-            Self::InvalidField { .. }
-            | Self::MeaninglessField { .. }
-            | Self::InvalidParameters(_) => "INVALID_PARAMETERS",
+            Self::InvalidField { .. } | Self::InvalidValue { .. } | Self::InvalidParameters(_) => {
+                "INVALID_PARAMETERS"
+            }
             Self::NoSuchJob(_) => "NO_SUCH_JOB",
             Self::NoSuchWorker(_) => "NO_SUCH_WORKER",
             Self::NoSuchAction(_) => "NO_SUCH_ACTION",
@@ -140,7 +140,7 @@ impl ApiError {
             Self::InvalidField { field, expected, got } => {
                 vec![("field", field.clone()), ("expected", expected.clone()), ("got", got.clone())]
             }
-            Self::MeaninglessField { field, problem } => {
+            Self::InvalidValue { field, problem } => {
                 vec![("field", field.clone()), ("problem", problem.clone())]
             }
             Self::NoSuchJob(id) => vec![("jobID", id.clone())],
@@ -179,7 +179,7 @@ impl ApiError {
     }
 
     /// Returns whether the same request may succeed shortly.
-    pub(crate) const fn is_passing(&self) -> bool {
+    pub(crate) const fn is_retryable(&self) -> bool {
         matches!(
             self,
             Self::TooManyRequests(_)
@@ -199,13 +199,13 @@ impl ApiError {
     }
 
     /// Creates an error for a field with a free-form reason.
-    pub(crate) fn meaningless(field: impl Into<String>, problem: impl Into<String>) -> Self {
-        Self::MeaninglessField { field: field.into(), problem: problem.into() }
+    pub(crate) fn invalid_value(field: impl Into<String>, problem: impl Into<String>) -> Self {
+        Self::InvalidValue { field: field.into(), problem: problem.into() }
     }
 
     /// Prefixes the error with the job's index in a batch.
     pub(crate) fn in_batch(mut self, index: usize) -> Self {
-        if let Self::InvalidField { field, .. } | Self::MeaninglessField { field, .. } = &mut self {
+        if let Self::InvalidField { field, .. } | Self::InvalidValue { field, .. } = &mut self {
             *field = format!("jobs[{index}].{field}");
         } else if let Self::InvalidJson(message)
         | Self::InvalidParameters(message)
@@ -234,10 +234,10 @@ impl ApiError {
     }
 
     /// Converts the error of a read. A read changes nothing, so its outcome is never unknown.
-    pub(crate) fn of_read(error: Error) -> Self {
-        if let Error::Unknown(why) = error {
+    pub(crate) fn from_read_error(error: Error) -> Self {
+        if let Error::Unknown(reason) = error {
             Self::NoLeader(format!(
-                "cannot serve a consistent read: {why}; retry, or use another replica"
+                "cannot serve a consistent read: {reason}; retry, or use another replica"
             ))
         } else {
             error.into()
@@ -245,7 +245,7 @@ impl ApiError {
     }
 
     /// Converts the error of a submission. An unknown outcome includes the job's id.
-    pub(crate) fn of_submission(error: Error, job: JobId) -> Self {
+    pub(crate) fn from_submit_error(error: Error, job: JobId) -> Self {
         if let Error::Unknown(_) = error {
             Self::SubmissionUnknown { job, why: error.to_string() }
         } else {
@@ -272,7 +272,7 @@ impl From<ScheduleError> for ApiError {
             | ScheduleError::Ended(_)
             | ScheduleError::Calendar { .. } => "schedule",
         };
-        Self::MeaninglessField { field: field.to_owned(), problem: error.to_string() }
+        Self::InvalidValue { field: field.to_owned(), problem: error.to_string() }
     }
 }
 
@@ -304,19 +304,21 @@ impl From<Refusal> for ApiError {
             Refusal::NoSuchJob(id) => Self::NoSuchJob(id.to_string()),
             Refusal::NoSuchWorker(id) => Self::NoSuchWorker(id.to_string()),
             Refusal::NoSuchAction(action) if action.starts_with(SENDER_PREFIX) => {
-                let why = "these jobs cannot be submitted; the cluster creates them for declared notifiers";
-                Self::NoSuchAction(format!("action \"{action}\": {why}"))
+                let reason = "these jobs cannot be submitted; the cluster creates them for declared notifiers";
+                Self::NoSuchAction(format!("action \"{action}\": {reason}"))
             }
             Refusal::NoSuchAction(_) => Self::NoSuchAction(message),
             Refusal::Undeclared(key) => Self::undeclared(&key),
-            Refusal::BadParameter { action, parameter, problem } => Self::MeaninglessField {
+            Refusal::BadParameter { action, parameter, problem } => Self::InvalidValue {
                 field: format!("parameters.{parameter}"),
                 problem: format!("it {problem} (action \"{action}\")"),
             },
             Refusal::SubmitTooLate(_)
             | Refusal::OtherTicks(_)
             | Refusal::OtherDeclarations { .. } => Self::NoLeader(message),
-            Refusal::Change { refusal, .. } => Self::from(*refusal).of_declarations(message),
+            Refusal::Change { refusal, .. } => {
+                Self::from(*refusal).with_declaration_message(message)
+            }
             Refusal::QueueFull { .. }
             | Refusal::QueueTooLarge { .. }
             | Refusal::TooManyShapes { .. }
@@ -338,9 +340,9 @@ impl From<Refusal> for ApiError {
             | Refusal::WorkerAlive(_)
             | Refusal::NoWorkerFor(_)
             | Refusal::NotOver(_) => Self::Conflict(message),
-            Refusal::Members(why) => Self::of_members(&why, message),
-            Refusal::Machines(why) => Self::of_machines(&why, message),
-            Refusal::BadLabels(problem) => Self::meaningless("labels", problem),
+            Refusal::Members(reason) => Self::from_members_refusal(&reason, message),
+            Refusal::Machines(reason) => Self::from_machines_refusal(&reason, message),
+            Refusal::BadLabels(problem) => Self::invalid_value("labels", problem),
             Refusal::InBatch { index, refusal } => Self::from(*refusal).in_batch(index),
             Refusal::ExpiresTooEarly { expires_at, due_at, .. } => Self::field(
                 "expiresAt",
@@ -369,7 +371,7 @@ impl From<Refusal> for ApiError {
 
 impl ApiError {
     /// Converts the refusal of one declaration into the error for the whole request.
-    fn of_declarations(self, message: String) -> Self {
+    fn with_declaration_message(self, message: String) -> Self {
         if matches!(self, Self::NoLeader(_)) {
             Self::NoLeader(message)
         } else if matches!(self, Self::TooManyRequests(_)) {
@@ -379,8 +381,8 @@ impl ApiError {
         }
     }
 
-    fn of_members(why: &MembersRefusal, message: String) -> Self {
-        match why {
+    fn from_members_refusal(reason: &MembersRefusal, message: String) -> Self {
+        match reason {
             MembersRefusal::InvitationTime => Self::InvalidParameters(message),
             MembersRefusal::TooManyInvitations { .. } => Self::TooManyRequests(message),
             MembersRefusal::NoSuchInvitation
@@ -393,8 +395,8 @@ impl ApiError {
         }
     }
 
-    fn of_machines(why: &MachinesRefusal, message: String) -> Self {
-        match why {
+    fn from_machines_refusal(reason: &MachinesRefusal, message: String) -> Self {
+        match reason {
             MachinesRefusal::BadInvitation => Self::InvalidParameters(message),
             MachinesRefusal::TooManyInvitations => Self::TooManyRequests(message),
             MachinesRefusal::NoSuchInvitation
@@ -423,9 +425,10 @@ mod tests {
     #[test]
     fn a_replica_that_has_failed_says_so_where_it_is_asked_whether_it_is_ready() {
         let failed = Error::Failed("log: the sync failed".to_owned());
-        let said = ApiError::of_read(failed).to_string();
-        assert_eq!(said, "this replica has failed: log: the sync failed; its log says more");
-        let alone = ApiError::of_read(Error::NoLeader("none answered".to_owned())).to_string();
-        assert!(alone.starts_with("no leader: none answered"), "{alone}");
+        let text = ApiError::from_read_error(failed).to_string();
+        assert_eq!(text, "this replica has failed: log: the sync failed; its log says more");
+        let no_leader =
+            ApiError::from_read_error(Error::NoLeader("none answered".to_owned())).to_string();
+        assert!(no_leader.starts_with("no leader: none answered"), "{no_leader}");
     }
 }

@@ -71,15 +71,14 @@ pub(crate) fn router(api: &Arc<Api>) -> Router {
 type Id = Result<RawPathParams, RawPathParamsRejection>;
 
 async fn answer(api: Arc<Api>, operation: Operation, id: Id, request: Request) -> Response {
-    let outcome = operate(&api, operation, id, request).await;
+    let outcome = dispatch(&api, operation, id, request).await;
     let mut response = outcome.unwrap_or_else(|error| status::response(&error));
     // Request metrics need the operation, which the path alone does not determine.
     response.extensions_mut().insert(operation);
     response
 }
 
-#[expect(clippy::too_many_lines, reason = "one line for each operation")]
-async fn operate(
+async fn dispatch(
     api: &Arc<Api>,
     operation: Operation,
     id: Id,
@@ -172,8 +171,8 @@ async fn not_allowed(request: Request) -> Response {
 }
 
 /// Renders an error as a raw HTTP/1.1 response that closes the connection.
-pub(crate) fn last_answer(error: &ApiError) -> Vec<u8> {
-    status::last_answer(error)
+pub(crate) fn closing_response(error: &ApiError) -> Vec<u8> {
+    status::closing_response(error)
 }
 
 /// Returns the response for a request that is rejected before routing.

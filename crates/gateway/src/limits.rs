@@ -14,7 +14,7 @@ pub(crate) const PAGE_MAX: u64 = 1_000;
 pub(crate) const START_MAX: u64 = 1_000_000;
 
 /// The size at which a chunk of a streamed JSON list is sent. Pages with large parameters need several.
-pub(crate) const PIECE_BYTES_MIN: usize = 64 * 1024;
+pub(crate) const CHUNK_BYTES_MIN: usize = 64 * 1024;
 
 /// The default page size of the v0 API.
 pub(crate) const PAGE_DEFAULT: u64 = 10;
@@ -36,10 +36,10 @@ pub(crate) const SMALL_BODY_BYTES_MAX: usize = 64 * 1024;
 pub(crate) const LARGE_BODIES_MAX: usize = 64;
 
 /// One client's share of the large bodies. Parsing a megabyte of JSON delays others by milliseconds.
-pub(crate) const LARGE_BODIES_OF_CLIENT_MAX: usize = 16;
+pub(crate) const LARGE_BODIES_PER_CLIENT_MAX: usize = 16;
 
 /// The number of unknown fields that are checked for typos. Handwritten requests have few.
-pub(crate) const OTHER_NAMES_MAX: usize = 64;
+pub(crate) const UNKNOWN_FIELDS_MAX: usize = 64;
 
 /// The maximum nesting of a JSON body. The parser is recursive, and valid requests nest three levels.
 pub(crate) const JSON_DEPTH_MAX: usize = 64;
@@ -126,7 +126,7 @@ pub(crate) const FOLLOWERS_PER_CONNECTION_MAX: usize = 128;
 pub(crate) const CONNECTION_AGE: Duration = Duration::from_mins(10);
 
 /// During shutdown, how often a connection is checked for having only worker streams left.
-pub(crate) const STOPPING_LOOK_INTERVAL: Duration = Duration::from_millis(50);
+pub(crate) const SHUTDOWN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The number of worker connections that do not count as client connections: two per worker, to cover a
 /// reconnect.
@@ -137,7 +137,7 @@ pub(crate) const WORKER_CONNECTIONS_MAX: usize = 2 * stint_core::limits::WORKERS
 pub(crate) const OPEN_FILES: u64 = 16_384;
 
 /// A write below this size yields first, so that other ready responses can be sent with it.
-pub(crate) const GATHERED_BYTES_MAX: usize = 4 * 1024;
+pub(crate) const COALESCE_BYTES_MAX: usize = 4 * 1024;
 
 /// The HTTP/2 flow control window of a stream.
 pub(crate) const STREAM_WINDOW_BYTES: u32 = 256 * 1024;
@@ -151,7 +151,7 @@ pub(crate) const SEND_BUFFER_BYTES_MAX: usize = 256 * 1024;
 pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The timeout for the reply to a ping.
-pub(crate) const PING_ANSWER_MAX: Duration = Duration::from_secs(20);
+pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The default timeout for a TLS handshake, from the moment the connection is accepted.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -189,7 +189,7 @@ pub(crate) const REQUESTS_MAX: usize = 4_096;
 pub(crate) const FOLLOWERS_MAX: usize = 2_048;
 
 /// One client may use at most the follower limit divided by this.
-pub(crate) const FOLLOWERS_PER_ONE_OF_A_CLIENT: usize = 2;
+pub(crate) const FOLLOWERS_CLIENT_DIVISOR: usize = 2;
 
 /// The default number of concurrent writes and single-record reads. It is high enough for large group commits
 /// even with 10 ms of disk or network latency, and low enough that a waiting request soon gets a slot.
@@ -201,7 +201,7 @@ pub(crate) const PAGES_PER_PROCESSOR: usize = 1;
 
 /// How long a request waits for a slot. Without a leader each slot is held for the full proposal timeout, and
 /// an error is then more useful than waiting.
-pub(crate) const TURN_WAIT_MAX: Duration = Duration::from_secs(10);
+pub(crate) const SLOT_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The default rate limit per client. A replica serves a few tens of thousands of requests a second at best,
 /// so load tests are not throttled, while a runaway loop cannot delay others for long.
@@ -230,10 +230,10 @@ pub(crate) const REQUESTS_AT_ONCE: NonZeroU32 = nonzero(2_048);
 
 /// The number of clients that the rate limiter tracks, about 4 MB. It is four times [`REQUESTS_MAX`], so
 /// there is always an idle client to evict.
-pub(crate) const CLIENTS_REMEMBERED_MAX: usize = 16_384;
+pub(crate) const TRACKED_CLIENTS_MAX: usize = 16_384;
 
 /// How often the token of an idle stream is revalidated. It is also checked before each message.
-pub(crate) const TOKEN_LOOK_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often a watch gets a bookmark, even without events. This bounds how much a resumed watch replays, and
 /// how long a dead connection goes unnoticed.
@@ -301,7 +301,7 @@ pub(crate) const UNDECIDED_TRIES_MAX: u32 = 4;
 pub(crate) const METRICS_ACTIONS_MAX: usize = 100;
 
 /// How long the statistics wait for the job counts. Without a leader they are returned without counts.
-pub(crate) const COUNT_PATIENCE: Duration = Duration::from_secs(1);
+pub(crate) const METRICS_COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The length of one statistics interval.
 pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_secs(30);
@@ -335,10 +335,10 @@ pub(crate) const BULK_IDS_SHOWN: usize = 20;
 
 /// The follower lag, in entries, that triggers a warning. Far fewer are in flight under any load, and the log
 /// does not retain more for long.
-pub(crate) const LAG_WARNED: u64 = 10_000;
+pub(crate) const LAG_WARNING_THRESHOLD: u64 = 10_000;
 
 /// How long a member may remain a learner before a warning. In a small cluster, catching up takes seconds.
-pub(crate) const LEARNER_PATIENCE: Duration = Duration::from_mins(1);
+pub(crate) const LEARNER_WARNING_DELAY: Duration = Duration::from_mins(1);
 
 /// The budget of action-worker comparisons for finding actions that no worker offers. With 1,000 workers, the
 /// first 100 such actions are reported.
@@ -352,20 +352,20 @@ pub(crate) const WORKERS_WARNED_MAX: usize = 3;
 pub(crate) const METRICS_CAPACITIES_MAX: usize = 100;
 
 /// The number of warnings of one kind. The rest are only counted.
-pub(crate) const WARNINGS_EACH_MAX: usize = 8;
+pub(crate) const WARNINGS_PER_KIND_MAX: usize = 8;
 
 /// The number of job shapes that are checked for stuck jobs, which takes milliseconds with many workers.
-pub(crate) const SHAPES_LOOKED_AT: usize = 1_000;
+pub(crate) const SHAPES_SCANNED_MAX: usize = 1_000;
 
 /// The number of attention items of one kind, more than an operator works through. The rest are only counted.
-pub(crate) const ATTENTION_EACH_MAX: usize = 50;
+pub(crate) const ATTENTION_PER_KIND_MAX: usize = 50;
 
 /// How long a failed job without a schedule stays in the attention list. There may be no next run to clear
 /// it.
 pub(crate) const FAILED_SHOWN_FOR: Span = Span::from_ms(24 * 3_600_000);
 
 /// The number of late and slow jobs counted under one state lock, which takes a few milliseconds.
-pub(crate) const OVERDUE_LOOKED_AT: usize = 10_000;
+pub(crate) const OVERDUE_SCANNED_MAX: usize = 10_000;
 
 /// The maximum quoted length of a worker's reason for rejecting an action, about two sentences.
 pub(crate) const REFUSAL_SHOWN_BYTES_MAX: usize = 512;
@@ -393,7 +393,7 @@ pub(crate) const LOG_LINE_BYTES_MAX: usize = 4 * 1024;
 pub(crate) const PAGE_TEXT_BYTES_MAX: usize = 1024 * 1024;
 
 /// The maximum size read from one `/proc` file for diagnostics.
-pub(crate) const MACHINE_BYTES_MAX: u64 = 16 * 1024;
+pub(crate) const HOST_FILE_BYTES_MAX: u64 = 16 * 1024;
 
 /// The number of threads listed in the diagnostics.
 pub(crate) const THREADS_SHOWN: usize = 256;

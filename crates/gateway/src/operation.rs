@@ -111,7 +111,7 @@ impl Operation {
     }
 
     /// Returns whether a run token allows the operation, limited to the run's job and its descendants.
-    pub const fn is_for_runs(self) -> bool {
+    pub const fn allows_run_tokens(self) -> bool {
         matches!(
             self,
             Self::SubmitJob

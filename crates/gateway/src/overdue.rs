@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stint_core::{Filter, Job, Order, State, Status, Timestamp};
 
-use crate::limits::{OVERDUE_LOOKED_AT, SHAPES_LOOKED_AT};
+use crate::limits::{OVERDUE_SCANNED_MAX, SHAPES_SCANNED_MAX};
 
 /// The late and slow jobs, by action.
 #[derive(Debug, Default)]
@@ -28,9 +28,9 @@ pub(crate) struct Group {
 
 impl Overdue {
     /// Counts the overdue jobs. The cost does not depend on the queue length.
-    pub(crate) fn of(state: &State) -> Self {
+    pub(crate) fn from_state(state: &State) -> Self {
         let (mut all, mut jobs) = (Self::default(), state.overdue());
-        for job in jobs.by_ref().take(OVERDUE_LOOKED_AT) {
+        for job in jobs.by_ref().take(OVERDUE_SCANNED_MAX) {
             all.add(job);
         }
         all.is_cut = jobs.next().is_some();
@@ -64,10 +64,10 @@ impl Overdue {
 fn queue_heads(state: &State) -> Vec<Arc<Job>> {
     let running = Filter { is_running: Some(true), ..Filter::default() };
     let mut jobs = state.list(&running, None, usize::MAX);
-    for (action, _, since) in state.due_by_action().take(SHAPES_LOOKED_AT) {
+    for (action, _, since) in state.due_by_action().take(SHAPES_SCANNED_MAX) {
         let (action, statuses) = (Some(action.to_owned()), [Status::Waiting].into());
         let waiting = Filter { action, statuses, since: Some(since), ..Filter::default() };
-        jobs.extend(state.scan(&waiting, Order::OldestFirst, None, 1, SHAPES_LOOKED_AT).jobs);
+        jobs.extend(state.scan(&waiting, Order::OldestFirst, None, 1, SHAPES_SCANNED_MAX).jobs);
     }
     jobs
 }

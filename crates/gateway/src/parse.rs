@@ -14,7 +14,7 @@ use crate::api_error::ApiError;
 use crate::limits;
 
 /// Returns `None` for an empty string or `any`, which mean no filter.
-pub(crate) fn unless_any(text: &str) -> Option<&str> {
+pub(crate) fn optional_filter(text: &str) -> Option<&str> {
     if text.is_empty() || text == "any" { None } else { Some(text) }
 }
 
@@ -37,8 +37,8 @@ pub(crate) fn boolean(field: &str, text: &str) -> Result<bool, ApiError> {
 }
 
 /// Parses a boolean filter.
-pub(crate) fn boolean_unless_any(field: &str, text: &str) -> Result<Option<bool>, ApiError> {
-    unless_any(text).map(|text| boolean(field, text)).transpose()
+pub(crate) fn optional_boolean(field: &str, text: &str) -> Result<Option<bool>, ApiError> {
+    optional_filter(text).map(|text| boolean(field, text)).transpose()
 }
 
 /// Parses a duration in Go's syntax, plus days and weeks. An empty string means none.
@@ -170,7 +170,7 @@ pub(crate) fn first_index(from: Option<u64>, index: Option<u64>) -> Result<Optio
 /// Parses an optional `where` expression.
 pub(crate) fn selector(text: &str) -> Result<Option<Selector>, ApiError> {
     let read = (!text.is_empty()).then(|| text.parse::<Selector>()).transpose();
-    read.map_err(|error| ApiError::meaningless("where", error.to_string()))
+    read.map_err(|error| ApiError::invalid_value("where", error.to_string()))
 }
 
 /// Parses a job's `where` and `prefer`.
@@ -225,7 +225,7 @@ pub(crate) fn quoted(text: &str) -> String {
 }
 
 /// Truncates an action name for an error message. A valid name is never cut.
-pub(crate) fn shown_action(text: &str) -> &str {
+pub(crate) fn truncate_action(text: &str) -> &str {
     let end = text.floor_char_boundary(NAME_BYTES_MAX);
     text.get(..end).unwrap_or_default()
 }
@@ -245,9 +245,9 @@ mod tests {
         for text in ["", "yes", "tRUE", "on", "2", " true"] {
             assert!(boolean("b", text).is_err(), "{text}");
         }
-        assert_eq!(boolean_unless_any("b", ""), Ok(None));
-        assert_eq!(boolean_unless_any("b", "any"), Ok(None));
-        assert_eq!(boolean_unless_any("b", "F"), Ok(Some(false)));
+        assert_eq!(optional_boolean("b", ""), Ok(None));
+        assert_eq!(optional_boolean("b", "any"), Ok(None));
+        assert_eq!(optional_boolean("b", "F"), Ok(Some(false)));
     }
 
     #[test]

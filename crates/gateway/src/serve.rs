@@ -4,10 +4,10 @@ pub(crate) mod connection;
 mod cors;
 mod frontend;
 mod gateway;
+mod headers;
 pub(crate) mod inbound;
-mod marks;
 mod protocol;
-mod wire;
+mod stream;
 mod workers;
 
 pub use cors::{BadOrigin, Origin};

@@ -26,10 +26,10 @@ pub(crate) use configuration::{
     action_config, cron, declarations, declared, history, preview, settings, tick,
 };
 pub(crate) use queue::{bulk, queue};
-pub(crate) use worker::{beside_workers, listed_worker, worker, worker_invited};
+pub(crate) use worker::{listed_worker, worker, worker_invited, workers_envelope};
 
 use crate::api::{
-    self, CronView, Invited, JobView, Page, Subject, WhoCalls, latest, result, source,
+    self, CallerInfo, CronView, Invited, JobView, Page, Subject, latest, result, source,
 };
 use crate::identity::Secret;
 use crate::reason;
@@ -88,7 +88,7 @@ pub(crate) fn audit_page(page: AuditPage) -> v0::ListAuditResponse {
     }
 }
 
-pub(crate) fn who_calls(who: WhoCalls) -> v0::Caller {
+pub(crate) fn caller_info(who: CallerInfo) -> v0::Caller {
     v0::Caller {
         user: who.user,
         role: who.role.map_or("", Role::name).to_owned(),
@@ -189,9 +189,10 @@ fn has_children(job: &Job) -> bool {
     job.children.total > 0
 }
 
-fn wait_detail(why: &WaitReason) -> v0::WaitDetail {
-    let detail = v0::WaitDetail { kind: reason::wait(why).to_owned(), ..v0::WaitDetail::default() };
-    match why {
+fn wait_detail(cause: &WaitReason) -> v0::WaitDetail {
+    let detail =
+        v0::WaitDetail { kind: reason::wait(cause).to_owned(), ..v0::WaitDetail::default() };
+    match cause {
         WaitReason::NotDue(at) => v0::WaitDetail { until: Some(timestamp(*at)), ..detail },
         WaitReason::NoWorkerOffers(action) | WaitReason::Paused(action) => {
             v0::WaitDetail { action: action.clone(), ..detail }
@@ -214,13 +215,13 @@ fn wait_detail(why: &WaitReason) -> v0::WaitDetail {
             ..detail
         },
         WaitReason::Limit { of, max_running } => {
-            v0::WaitDetail { max_running: Some(*max_running), ..of_limit(of, detail) }
+            v0::WaitDetail { max_running: Some(*max_running), ..with_limit(of, detail) }
         }
         WaitReason::Key { key, max_running } => {
             v0::WaitDetail { key: key.clone(), max_running: Some(*max_running), ..detail }
         }
         WaitReason::Rate { of, until } => {
-            v0::WaitDetail { until: Some(timestamp(*until)), ..of_limit(of, detail) }
+            v0::WaitDetail { until: Some(timestamp(*until)), ..with_limit(of, detail) }
         }
         WaitReason::Label { selector, missing } => v0::WaitDetail {
             r#where: selector.to_string(),
@@ -233,7 +234,7 @@ fn wait_detail(why: &WaitReason) -> v0::WaitDetail {
 }
 
 /// Adds the shared limit or the action that `of` refers to.
-fn of_limit(of: &RuleKey, detail: v0::WaitDetail) -> v0::WaitDetail {
+fn with_limit(of: &RuleKey, detail: v0::WaitDetail) -> v0::WaitDetail {
     match of {
         RuleKey::Pool(name) => v0::WaitDetail { limit: name.clone(), ..detail },
         RuleKey::Limits(action) => v0::WaitDetail { action: action.clone(), ..detail },

@@ -180,7 +180,7 @@ impl Table {
         if let Some((client, _)) = self.known.get_key_value(&client) {
             return Some(Arc::clone(client));
         }
-        if self.known.len() >= limits::CLIENTS_REMEMBERED_MAX {
+        if self.known.len() >= limits::TRACKED_CLIENTS_MAX {
             let (_, oldest) = self.idle.pop_first()?;
             self.known.remove(&oldest);
         }

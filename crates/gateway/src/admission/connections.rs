@@ -9,7 +9,7 @@ use stint_measure::Counter;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-use crate::admission::{Client, Share, Shares, Taken};
+use crate::admission::{Client, Quota, QuotaExceeded, QuotaPermit};
 use crate::api_error::ApiError;
 use crate::config::Config;
 use crate::limits;
@@ -19,7 +19,7 @@ use crate::limits;
 pub(crate) struct Connections {
     total: usize,
     free: Arc<Semaphore>,
-    by_address: Arc<Shares>,
+    by_address: Arc<Quota>,
     worker_permits: Arc<Semaphore>,
     refused: Counter,
     /// Throttles the warning about refused connections.
@@ -32,7 +32,7 @@ pub(crate) struct Connections {
 pub(crate) struct Connected {
     /// Dropped before the permit. Otherwise the connection that gets the permit could find this share still
     /// taken, and be refused.
-    _share: Option<Share>,
+    _quota_permit: Option<QuotaPermit>,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -47,7 +47,7 @@ impl Connections {
         Self {
             total: config.connections_max,
             free: Arc::new(Semaphore::new(config.connections_max)),
-            by_address: Arc::new(Shares::new(config.connections_max, per_client)),
+            by_address: Arc::new(Quota::new(config.connections_max, per_client)),
             worker_permits: Arc::new(Semaphore::new(limits::WORKER_CONNECTIONS_MAX)),
             refused: Counter::default(),
             refusal_log: LogThrottle::default(),
@@ -68,7 +68,7 @@ impl Connections {
     ) -> Result<Connected, ApiError> {
         let client = Client::new(None, address);
         match self.by_address.take(client.clone()) {
-            Ok(share) => Ok(Connected { _share: Some(share), _permit: permit }),
+            Ok(share) => Ok(Connected { _quota_permit: Some(share), _permit: permit }),
             Err(taken) => {
                 self.refused.increment();
                 let why = too_many(&client, taken);
@@ -86,7 +86,7 @@ impl Connections {
     /// Takes a slot from the separate pool for worker connections, if one is free.
     pub(crate) fn worker_permit(&self) -> Option<Connected> {
         let permit = Arc::clone(&self.worker_permits).try_acquire_owned().ok()?;
-        Some(Connected { _share: None, _permit: permit })
+        Some(Connected { _quota_permit: None, _permit: permit })
     }
 
     /// Returns the number of open client connections.
@@ -140,10 +140,10 @@ pub fn raise_open_files() {
     }
 }
 
-fn too_many(client: &Client, taken: Taken) -> String {
+fn too_many(client: &Client, taken: QuotaExceeded) -> String {
     match taken {
-        Taken::All => "this replica has reached its connection limit".to_owned(),
-        Taken::Own(per_client) => format!(
+        QuotaExceeded::Total => "this replica has reached its connection limit".to_owned(),
+        QuotaExceeded::PerClient(per_client) => format!(
             "{client}: {per_client} connections to this replica are open, which is the limit per \
              address; close some, or raise limits.connections_per_address"
         ),

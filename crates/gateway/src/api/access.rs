@@ -14,15 +14,16 @@ use super::foreign::HIDDEN_ID;
 use super::{Api, ApiError};
 use crate::admission::Client;
 use crate::identity::{Credentials, PresentedToken};
-use crate::limits::{self, TOKEN_LOOK_INTERVAL};
+use crate::limits::{self, TOKEN_CHECK_INTERVAL};
 use crate::operation::Operation;
 
 /// The error for a run token that is no longer valid.
-pub(super) const RUN_IS_OVER: &str = "the token is not valid: its run has ended or does not exist";
+pub(super) const INVALID_RUN_TOKEN: &str =
+    "the token is not valid: its run has ended or does not exist";
 
 /// The jobs that a run token may access.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reach {
+pub(super) enum RunScope {
     /// The run's own job and its descendants.
     Itself,
     /// Only the descendants of the run's job.
@@ -31,7 +32,7 @@ pub(super) enum Reach {
 
 /// Per-request information that does not depend on authentication.
 #[derive(Debug, Clone)]
-pub(crate) struct Whence {
+pub(crate) struct RequestContext {
     /// The address of the client or its proxy.
     pub(crate) remote: SocketAddr,
     pub(crate) request_id: String,
@@ -44,13 +45,13 @@ pub(crate) struct Whence {
 /// An authenticated caller.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
-    whence: Whence,
-    proof: Proof,
+    context: RequestContext,
+    auth: Auth,
 }
 
 /// The caller's identity, as `GET /caller` reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct WhoCalls {
+pub(crate) struct CallerInfo {
     /// Empty in an open cluster.
     pub(crate) user: String,
     /// `None` for a run token.
@@ -63,7 +64,7 @@ pub(crate) struct WhoCalls {
 
 /// How a caller was authenticated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Proof {
+enum Auth {
     /// The cluster is open and needs no token.
     Open,
     /// A user's token.
@@ -85,20 +86,20 @@ struct Run {
 
 impl Caller {
     /// Creates the caller for a request that presented this check's secret.
-    pub(super) fn of_check(whence: Whence, name: &str) -> Self {
-        Self { whence, proof: Proof::Check(format!("check:{name}")) }
+    pub(super) fn for_check(context: RequestContext, name: &str) -> Self {
+        Self { context, auth: Auth::Check(format!("check:{name}")) }
     }
 
     /// Records the request's job for the log and the trace. Only the first call has an effect.
-    pub(super) fn asks_about(&self, job: JobId) {
-        if self.whence.subject.set(job).is_ok() {
+    pub(super) fn set_job(&self, job: JobId) {
+        if self.context.subject.set(job).is_ok() {
             tracing::Span::current().record("job", tracing::field::display(job));
         }
     }
 
     /// Takes one of the connection's permits for log streams and watches.
-    pub(super) fn place_on_connection(&self) -> Result<OwnedSemaphorePermit, ApiError> {
-        Arc::clone(&self.whence.followers).try_acquire_owned().map_err(|_| {
+    pub(super) fn acquire_connection_permit(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+        Arc::clone(&self.context.followers).try_acquire_owned().map_err(|_| {
             ApiError::TooManyRequests(format!(
                 "{} log streams and watches are open on this connection, which is the limit; close \
                  some, or open another connection",
@@ -111,72 +112,74 @@ impl Caller {
     pub(crate) fn origin(&self) -> Origin {
         Origin {
             user: self.user().unwrap_or_default().to_owned(),
-            token: match &self.proof {
-                Proof::Open | Proof::Check(_) => None,
-                Proof::User(token) => Some(token.id),
-                Proof::Run(run) => Some(run.token),
+            token: match &self.auth {
+                Auth::Open | Auth::Check(_) => None,
+                Auth::User(token) => Some(token.id),
+                Auth::Run(run) => Some(run.token),
             },
-            remote: self.whence.remote.to_string(),
-            request_id: self.whence.request_id.clone(),
+            remote: self.context.remote.to_string(),
+            request_id: self.context.request_id.clone(),
         }
     }
 
     /// Returns the user name, which is never empty. For a run token it is `job:ID`.
     pub(crate) fn user(&self) -> Option<&str> {
-        match &self.proof {
-            Proof::Open => None,
-            Proof::User(token) => Some(&token.user),
-            Proof::Run(run) => Some(&run.name),
-            Proof::Check(name) => Some(name),
+        match &self.auth {
+            Auth::Open => None,
+            Auth::User(token) => Some(&token.user),
+            Auth::Run(run) => Some(&run.name),
+            Auth::Check(name) => Some(name),
         }
     }
 
     /// Returns the role if the caller has a user token.
     pub(crate) fn role(&self) -> Option<Role> {
-        if let Proof::User(token) = &self.proof { Some(token.role) } else { None }
+        if let Auth::User(token) = &self.auth { Some(token.role) } else { None }
     }
 
-    pub(crate) fn who(&self) -> WhoCalls {
-        match &self.proof {
-            Proof::User(token) => WhoCalls {
+    pub(crate) fn who(&self) -> CallerInfo {
+        match &self.auth {
+            Auth::User(token) => CallerInfo {
                 user: token.user.clone(),
                 role: Some(token.role),
                 token: Some(token.id),
                 expires_at: token.expires_at,
             },
-            Proof::Check(name) => WhoCalls { user: name.clone(), ..WhoCalls::default() },
-            Proof::Open => WhoCalls { role: Some(Role::Admin), ..WhoCalls::default() },
-            Proof::Run(run) => {
-                WhoCalls { user: run.name.clone(), token: Some(run.token), ..WhoCalls::default() }
-            }
+            Auth::Check(name) => CallerInfo { user: name.clone(), ..CallerInfo::default() },
+            Auth::Open => CallerInfo { role: Some(Role::Admin), ..CallerInfo::default() },
+            Auth::Run(run) => CallerInfo {
+                user: run.name.clone(),
+                token: Some(run.token),
+                ..CallerInfo::default()
+            },
         }
     }
 
     /// Returns the identity that rate limits apply to.
     pub(crate) fn client(&self) -> Client {
-        Client::new(self.user(), self.whence.remote.ip())
+        Client::new(self.user(), self.context.remote.ip())
     }
 
     /// Returns the calling run, if any. Jobs that it submits become its children.
     pub(crate) fn parent(&self) -> Option<Parent> {
-        if let Proof::Run(run) = &self.proof { Some(run.parent) } else { None }
+        if let Auth::Run(run) = &self.auth { Some(run.parent) } else { None }
     }
 
     /// Checks that the caller's role or run token allows the operation.
     pub(crate) fn may(&self, operation: Operation) -> Result<(), ApiError> {
         let needed = operation.role();
-        let reason = match &self.proof {
-            Proof::Open => return Ok(()),
-            Proof::User(token) if token.role >= needed => return Ok(()),
-            Proof::Run(_) if operation.is_for_runs() => return Ok(()),
-            Proof::User(token) => {
+        let reason = match &self.auth {
+            Auth::Open => return Ok(()),
+            Auth::User(token) if token.role >= needed => return Ok(()),
+            Auth::Run(_) if operation.allows_run_tokens() => return Ok(()),
+            Auth::User(token) => {
                 let (user, role) = (&token.user, token.role);
                 format!(
                     "user {user}: this operation requires the role {needed}, but the token has {role}"
                 )
             }
-            Proof::Check(name) => format!("{name}: a check URL can only be used to send reports"),
-            Proof::Run(run) => format!(
+            Auth::Check(name) => format!("{name}: a check URL can only be used to send reports"),
+            Auth::Run(run) => format!(
                 "{}: a run token can only submit jobs, and read or cancel the job's descendants",
                 run.name
             ),
@@ -192,18 +195,18 @@ impl Api {
     }
 
     /// Authenticates from local state only, which may be stale.
-    pub(crate) fn recognize(
+    pub(crate) fn authenticate_locally(
         &self,
-        whence: &Whence,
+        context: &RequestContext,
         credentials: Option<&Credentials>,
     ) -> Option<Caller> {
-        let by = |proof| Caller { whence: whence.clone(), proof };
+        let caller_with = |auth| Caller { context: context.clone(), auth };
         // Run tokens count in an open cluster too, so that submitted jobs become children.
         if let Some(Credentials { token: PresentedToken::Run(hash), .. }) = credentials {
-            return self.run_of(*hash).map(Proof::Run).map(by);
+            return self.run_of(*hash).map(Auth::Run).map(caller_with);
         }
         if self.is_open() {
-            return Some(by(Proof::Open));
+            return Some(caller_with(Auth::Open));
         }
         let Credentials { user, token: PresentedToken::User(hash, of_file) } = credentials? else {
             return None;
@@ -212,7 +215,7 @@ impl Api {
             token.is_valid_at(self.replica.now())
                 && user.as_ref().is_none_or(|user| *user == token.user)
         })?;
-        Some(by(Proof::User(token)))
+        Some(caller_with(Auth::User(token)))
     }
 
     /// Looks up a user token by hash.
@@ -225,15 +228,15 @@ impl Api {
     fn run_of(&self, hash: TokenHash) -> Option<Run> {
         let token = TokenId::of(hash);
         let job = self.replica.with_state(|state| state.job_of_token(token).map(Arc::clone))?;
-        let is_it = job.token.is_some_and(|known| bool::from(known.0.ct_eq(&hash.0)));
-        let lease = job.lease().filter(|_| is_it)?;
+        let is_match = job.token.is_some_and(|known| bool::from(known.0.ct_eq(&hash.0)));
+        let lease = job.lease().filter(|_| is_match)?;
         Some(Run { parent: Parent { job: job.id, lease }, token, name: format!("job:{}", job.id) })
     }
 
     /// Authenticates a request. The error deliberately does not reveal why a token is invalid.
     pub(crate) async fn authenticate(
         &self,
-        whence: Whence,
+        context: RequestContext,
         credentials: Option<Credentials>,
     ) -> Result<Caller, ApiError> {
         let is_unknown = credentials.as_ref().is_some_and(|sent| match sent.token {
@@ -255,17 +258,18 @@ impl Api {
                 "the token is not valid: it is unknown, revoked or expired, or belongs to another \
                  user"
             }
-            Some(Credentials { token: PresentedToken::Run(_), .. }) => RUN_IS_OVER,
+            Some(Credentials { token: PresentedToken::Run(_), .. }) => INVALID_RUN_TOKEN,
         };
-        self.recognize(&whence, credentials.as_ref()).ok_or(ApiError::NotAuthenticated(reason))
+        self.authenticate_locally(&context, credentials.as_ref())
+            .ok_or(ApiError::NotAuthenticated(reason))
     }
 
     /// Restricts a run token to its job's descendants and, if the scope allows, the job itself.
-    pub(super) async fn within_reach(
+    pub(super) async fn check_run_scope(
         &self,
         caller: &Caller,
         id: JobId,
-        reach: Reach,
+        reach: RunScope,
     ) -> Result<(), ApiError> {
         let Some(Parent { job: own, .. }) = caller.parent() else { return Ok(()) };
         if id == HIDDEN_ID {
@@ -274,7 +278,7 @@ impl Api {
             )));
         }
         let is_live = |state: &State| state.ancestors(id).any(|job| job.id == own);
-        if reach == Reach::Itself && id == own || self.replica.with_state(is_live) {
+        if reach == RunScope::Itself && id == own || self.replica.with_state(is_live) {
             return Ok(());
         }
         // A finished job's ancestors may be in history. `GENERATIONS_MAX` bounds the chain.
@@ -313,27 +317,27 @@ impl Api {
     ) -> Result<T, ApiError> {
         let mut next = pin!(next);
         loop {
-            if !self.is_welcome(caller) {
+            if !self.is_still_authorized(caller) {
                 return Err(ApiError::NotAuthenticated(
                     "the stream was closed because its token was revoked or has expired, or \
                      because the cluster now requires a token",
                 ));
             }
-            if let Ok(outcome) = tokio::time::timeout(TOKEN_LOOK_INTERVAL, next.as_mut()).await {
+            if let Ok(outcome) = tokio::time::timeout(TOKEN_CHECK_INTERVAL, next.as_mut()).await {
                 return outcome;
             }
         }
     }
 
     /// Returns whether the caller's credentials are still valid.
-    fn is_welcome(&self, caller: &Caller) -> bool {
-        match &caller.proof {
-            Proof::Open => self.is_open(),
-            Proof::Check(_) => false,
-            Proof::User(token) => {
+    fn is_still_authorized(&self, caller: &Caller) -> bool {
+        match &caller.auth {
+            Auth::Open => self.is_open(),
+            Auth::Check(_) => false,
+            Auth::User(token) => {
                 token.is_valid_at(self.replica.now()) && self.token(token.id).is_some()
             }
-            Proof::Run(run) => self.replica.with_state(|state| {
+            Auth::Run(run) => self.replica.with_state(|state| {
                 let job = state.job_of_token(run.token);
                 job.is_some_and(|job| job.lease() == Some(run.parent.lease))
             }),

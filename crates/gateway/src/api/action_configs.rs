@@ -6,9 +6,9 @@ use stint_core::limits::NAME_BYTES_MAX;
 use stint_core::{ActionConfig, ActionConfigId, Command, Parameters, State};
 use uuid::Uuid;
 
-use super::jobs::{action_is_named, at_most, bytes_of_parameters};
+use super::jobs::{bytes_of_parameters, check_size, require_action};
 use super::{Api, ApiError, Caller};
-use crate::parse::shown_action;
+use crate::parse::truncate_action;
 
 /// A request to set the default parameters of an action.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,7 +36,7 @@ impl Api {
         action: &str,
     ) -> Result<Arc<ActionConfig>, ApiError> {
         let found = self.find(caller, |state| state.action_config(action).cloned()).await?;
-        found.ok_or_else(|| ApiError::NoSuchActionConfig(shown_action(action).to_owned()))
+        found.ok_or_else(|| ApiError::NoSuchActionConfig(truncate_action(action).to_owned()))
     }
 
     /// Creates or replaces an action's config, with a new id. Returns the config as written, even if another
@@ -47,11 +47,11 @@ impl Api {
         form: ActionConfigForm,
     ) -> Result<ActionConfig, ApiError> {
         let ActionConfigForm { action, parameters } = form;
-        action_is_named(&action)?;
-        at_most("action config", action.len() + bytes_of_parameters(parameters.as_ref()))?;
+        require_action(&action)?;
+        check_size("action config", action.len() + bytes_of_parameters(parameters.as_ref()))?;
         let id = ActionConfigId::from_bytes(Uuid::now_v7().into_bytes());
         let config = ActionConfig { id, action, parameters };
-        self.order(caller, Command::PutActionConfig(config.clone())).await?;
+        self.execute(caller, Command::PutActionConfig(config.clone())).await?;
         Ok(config)
     }
 
@@ -63,8 +63,8 @@ impl Api {
     ) -> Result<(), ApiError> {
         // No action can have such a long name, so keep it out of the log.
         if action.len() > NAME_BYTES_MAX {
-            return Err(ApiError::NoSuchActionConfig(shown_action(&action).to_owned()));
+            return Err(ApiError::NoSuchActionConfig(truncate_action(&action).to_owned()));
         }
-        self.order(caller, Command::DeleteActionConfig { action }).await
+        self.execute(caller, Command::DeleteActionConfig { action }).await
     }
 }

@@ -6,7 +6,7 @@ use stint_core::{
 
 use super::{Api, ApiError, Caller};
 use crate::limits::{ACTION_WORKERS_SHOWN, NAMES_STEP, WORKERS_PER_NAME, listed};
-use crate::parse::shown_action;
+use crate::parse::truncate_action;
 
 /// An action as clients see it.
 #[derive(Debug, Clone)]
@@ -33,7 +33,7 @@ pub(crate) struct ActionsQuery<'a> {
 }
 
 impl ActionView {
-    fn of(state: &State, name: &str) -> Option<Self> {
+    fn from_state(state: &State, name: &str) -> Option<Self> {
         // Notifier actions cannot be submitted, and are listed with the notifiers instead.
         let offer = state.offer(name).filter(|_| !name.starts_with(SENDER_PREFIX))?.clone();
         let mut offering = state
@@ -72,7 +72,7 @@ impl Api {
             let last = names.last().filter(|_| names.len() == step);
             let last = last.map(|name| (*name).to_owned());
             let matching = names.into_iter().filter(|name| name.contains(text));
-            let views = matching.filter_map(|name| ActionView::of(state, name));
+            let views = matching.filter_map(|name| ActionView::from_state(state, name));
             all.extend(views.take(limit.saturating_sub(all.len())));
             last.filter(|_| all.len() < limit)
         })
@@ -84,8 +84,8 @@ impl Api {
         caller: &Caller,
         name: &str,
     ) -> Result<ActionView, ApiError> {
-        let found = self.find(caller, |state| ActionView::of(state, name)).await?;
-        let none = || format!("action \"{}\": no worker offers it", shown_action(name));
+        let found = self.find(caller, |state| ActionView::from_state(state, name)).await?;
+        let none = || format!("action \"{}\": no worker offers it", truncate_action(name));
         found.ok_or_else(|| ApiError::NoSuchAction(none()))
     }
 }

@@ -16,21 +16,21 @@ use stint_core::{
 
 use super::warnings::workers;
 use super::{Api, ApiError, Caller, ClusterView, health, issues, notifiers, warnings};
-use crate::limits::{ATTENTION_EACH_MAX, SATURATED_LISTED_AFTER, SHAPES_LOOKED_AT};
+use crate::limits::{ATTENTION_PER_KIND_MAX, SATURATED_LISTED_AFTER, SHAPES_SCANNED_MAX};
 use crate::offers::{self, Offers};
 use crate::overdue::{Group, Overdue};
 
 /// The problems that need attention, grouped by kind.
 #[derive(Debug)]
 pub(crate) struct Attention {
-    pub(crate) items: BTreeMap<Trouble, Vec<AttentionItem>>,
-    pub(crate) left_out: BTreeMap<Trouble, u64>,
+    pub(crate) items: BTreeMap<ProblemKind, Vec<AttentionItem>>,
+    pub(crate) left_out: BTreeMap<ProblemKind, u64>,
     pub(crate) at: Timestamp,
 }
 
 /// The kinds of problems, most severe first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Trouble {
+pub(crate) enum ProblemKind {
     Critical,
     Failing,
     Missing,
@@ -72,11 +72,11 @@ impl Api {
                 Err(_) if self.replica.status().leader.is_none() => false,
                 Err(error) => return Err(error),
             };
-        let _turn = self.turn_to_page(caller).await?;
+        let _slot = self.acquire_page_slot(caller).await?;
         let (status, mut all) = (self.replica.status(), Attention::new(self.replica.now()));
         if is_current {
             self.replica.with_state(|state| all.add_state(state, &status, &self.metrics.offers));
-            self.forget_jobs_not_kept(&mut all).await?;
+            self.clear_removed_job_ids(&mut all).await?;
         } else if health::no_leader(&status).is_none() {
             return Err(ApiError::NoLeader("a leader has just been elected; try again".to_owned()));
         }
@@ -86,9 +86,9 @@ impl Api {
 
     /// Clears references to jobs that are no longer in history, so that clients do not offer their output or
     /// a retry.
-    async fn forget_jobs_not_kept(&self, all: &mut Attention) -> Result<(), ApiError> {
+    async fn clear_removed_job_ids(&self, all: &mut Attention) -> Result<(), ApiError> {
         let jobs = all.items.values().flatten().map(|item| item.job).collect();
-        let standings = self.replica.job_statuses(jobs).await.map_err(ApiError::of_read)?;
+        let standings = self.replica.job_statuses(jobs).await.map_err(ApiError::from_read_error)?;
         for (item, standing) in all.items.values_mut().flatten().zip(standings) {
             item.job.take_if(|_| standing.is_none_or(|status| status == Status::Deleted));
         }
@@ -102,21 +102,26 @@ impl Attention {
     }
 
     /// Adds an item, or only counts it if its kind is full.
-    fn add(&mut self, trouble: Trouble, item: impl FnOnce() -> AttentionItem) {
-        self.add_up_to(ATTENTION_EACH_MAX, trouble, item);
+    fn add(&mut self, problem: ProblemKind, item: impl FnOnce() -> AttentionItem) {
+        self.add_up_to(ATTENTION_PER_KIND_MAX, problem, item);
     }
 
-    fn add_up_to(&mut self, most: usize, trouble: Trouble, item: impl FnOnce() -> AttentionItem) {
-        let items = self.items.entry(trouble).or_default();
-        if items.len() < most {
+    fn add_up_to(
+        &mut self,
+        max: usize,
+        problem: ProblemKind,
+        item: impl FnOnce() -> AttentionItem,
+    ) {
+        let items = self.items.entry(problem).or_default();
+        if items.len() < max {
             items.push(item());
         } else {
-            *self.left_out.entry(trouble).or_default() += 1;
+            *self.left_out.entry(problem).or_default() += 1;
         }
     }
 
     fn add_state(&mut self, state: &State, status: &ClusterStatus, offers: &Offers) {
-        let mut overdue = Overdue::of(state);
+        let mut overdue = Overdue::from_state(state);
         self.add_runs(state);
         self.add_stuck(state, &mut overdue, &offers.missing(state));
         self.add_overdue(state, &overdue);
@@ -124,34 +129,35 @@ impl Attention {
         self.add_workers(state, status);
         for description in warnings::calendars(state).chain(notifiers::outage_gap(state, status)) {
             let item = || AttentionItem { subject: "cluster", description, ..Default::default() };
-            self.add_up_to(ATTENTION_EACH_MAX / 2, Trouble::Warning, item);
+            self.add_up_to(ATTENTION_PER_KIND_MAX / 2, ProblemKind::Warning, item);
         }
     }
 
     /// Adds actions that no worker can run, and removes their late jobs from `overdue`.
     fn add_stuck(&mut self, state: &State, overdue: &mut Overdue, unoffered: &[String]) {
-        let mut told = BTreeSet::new();
-        for stuck in state.stuck(SHAPES_LOOKED_AT) {
+        let mut reported = BTreeSet::new();
+        for stuck in state.stuck(SHAPES_SCANNED_MAX) {
             let late = overdue.late.remove(&stuck.action);
-            self.add(Trouble::Stuck, || {
-                let why = notifiers::why_nobody_runs(state, &stuck.action);
-                let why = why.unwrap_or_else(|| stuck.reason.to_string());
+            self.add(ProblemKind::Stuck, || {
+                let reason = notifiers::unrunnable_reason(state, &stuck.action);
+                let reason = reason.unwrap_or_else(|| stuck.reason.to_string());
                 let late = late.map_or_else(String::new, |late| format!(" ({} late)", late.count));
-                let says = format!("has {} that cannot run{late}: {why}", jobs(stuck.count));
+                let description =
+                    format!("has {} that cannot run{late}: {reason}", jobs(stuck.count));
                 let since = state.queue_of(&stuck.action).oldest_due;
-                let item = AttentionItem::of_action(state, &stuck.action, &says);
+                let item = AttentionItem::for_action(state, &stuck.action, &description);
                 AttentionItem { since, count: number(stuck.count), ..item }
             });
-            told.insert(stuck.action);
+            reported.insert(stuck.action);
         }
         // Also report notifier and cron actions without jobs yet: their first job would be stuck.
-        let of_notifiers = notifiers::declared(state).map(|(_, _, notifier)| &notifier.action);
-        let of_notifiers = of_notifiers.filter(|action| !offers::is_offered(state, action));
-        for action in of_notifiers.chain(unoffered) {
-            if told.insert(action.clone()) {
-                self.add(Trouble::Stuck, || {
-                    let why = notifiers::why_nobody_runs(state, action).unwrap_or_default();
-                    AttentionItem::of_action(state, action, &format!("cannot run: {why}"))
+        let notifier_actions = notifiers::declared(state).map(|(_, _, notifier)| &notifier.action);
+        let notifier_actions = notifier_actions.filter(|action| !offers::is_offered(state, action));
+        for action in notifier_actions.chain(unoffered) {
+            if reported.insert(action.clone()) {
+                self.add(ProblemKind::Stuck, || {
+                    let reason = notifiers::unrunnable_reason(state, action).unwrap_or_default();
+                    AttentionItem::for_action(state, action, &format!("cannot run: {reason}"))
                 });
             }
         }
@@ -160,29 +166,29 @@ impl Attention {
     fn add_overdue(&mut self, state: &State, overdue: &Overdue) {
         let at_least = if overdue.is_cut { "at least " } else { "" };
         let item = |group: &Group, what: &str| {
-            let says = format!("has {at_least}{} {what}", jobs(group.count));
+            let description = format!("has {at_least}{} {what}", jobs(group.count));
             AttentionItem {
                 since: Some(group.since),
                 count: number(group.count),
                 job: Some(group.first.id),
-                ..AttentionItem::of_action(state, &group.first.spec.action, &says)
+                ..AttentionItem::for_action(state, &group.first.spec.action, &description)
             }
         };
         for group in overdue.late.values() {
-            self.add(Trouble::Late, || match state.why_waiting(&group.first) {
+            self.add(ProblemKind::Late, || match state.why_waiting(&group.first) {
                 None | Some(WaitReason::Soon) => item(group, "that should have started"),
-                Some(why) => item(group, &format!("that should have started: {why}")),
+                Some(reason) => item(group, &format!("that should have started: {reason}")),
             });
         }
         for group in overdue.slow.values() {
-            self.add(Trouble::Slow, || item(group, "running longer than expected"));
+            self.add(ProblemKind::Slow, || item(group, "running longer than expected"));
         }
     }
 
     fn add_paused(&mut self, state: &State, overdue: &Overdue) {
         let queues = state.paused().filter(|(action, _)| !overdue.late.contains_key(*action));
         for (action, pause) in queues {
-            self.add(Trouble::Paused, || AttentionItem {
+            self.add(ProblemKind::Paused, || AttentionItem {
                 subject: "queue",
                 description: warnings::paused(action, pause),
                 since: Some(pause.at),
@@ -195,9 +201,9 @@ impl Attention {
         for cron in state.crons().filter(|cron| cron.is_paused()) {
             let subject = Subject::Schedule(cron.key());
             if !state.health(&subject).is_some_and(|health| health.is_failing()) {
-                self.add(Trouble::Paused, || AttentionItem {
+                self.add(ProblemKind::Paused, || AttentionItem {
                     since: cron.pause.as_ref().map(|pause| pause.from),
-                    ..AttentionItem::of(state, &subject, "is paused")
+                    ..AttentionItem::for_subject(state, &subject, "is paused")
                 });
             }
         }
@@ -206,40 +212,42 @@ impl Attention {
     fn add_workers(&mut self, state: &State, status: &ClusterStatus) {
         for worker in state.workers() {
             let id = worker.id;
-            let item = |says: &str, since| AttentionItem {
+            let item = |message: &str, since| AttentionItem {
                 subject: "worker",
-                description: format!("worker {} {says}", workers::name(worker)),
+                description: format!("worker {} {message}", workers::name(worker)),
                 since,
                 worker: Some(id),
                 ..AttentionItem::default()
             };
-            if let Some(says) = workers::disconnected(state, worker) {
+            if let Some(message) = workers::disconnected(state, worker) {
                 let since =
                     (worker.status == WorkerStatus::Dead).then_some(worker.heartbeat_expiration);
-                self.add(Trouble::Dead, || item(&says, since));
+                self.add(ProblemKind::Dead, || item(&message, since));
             } else if workers::is_missed(status, worker) {
-                let says = if worker.machine.is_some() {
+                let message = if worker.machine.is_some() {
                     "is dead: bring its host back, or revoke the worker"
                 } else {
                     "is dead: bring its replica back, or remove it from the cluster"
                 };
-                self.add(Trouble::Dead, || item(says, Some(worker.heartbeat_expiration)));
+                self.add(ProblemKind::Dead, || item(message, Some(worker.heartbeat_expiration)));
             }
             if let (WorkerStatus::Running, Some(drain)) = (worker.status, worker.draining) {
-                let says = "is draining and takes no jobs";
-                self.add(Trouble::Draining, || item(says, Some(drain.since)));
+                let message = "is draining and takes no jobs";
+                self.add(ProblemKind::Draining, || item(message, Some(drain.since)));
             }
             if let Some(saturated) = worker.saturated_at(state.now())
                 && saturated.since.plus(SATURATED_LISTED_AFTER) <= state.now()
                 && (!saturated.report.oversized.is_empty() || state.has_work_for(id))
             {
                 let bottleneck = saturated.report.bottleneck;
-                let says = format!("is saturated ({bottleneck}) and holds back new jobs");
-                self.add(Trouble::Saturated, || item(&says, Some(saturated.since)));
+                let message = format!("is saturated ({bottleneck}) and holds back new jobs");
+                self.add(ProblemKind::Saturated, || item(&message, Some(saturated.since)));
             }
-            if let Some(says) = workers::complaint(worker) {
+            if let Some(message) = workers::complaint(worker) {
                 // Leave space for the replicas' own warnings, which are added later.
-                self.add_up_to(ATTENTION_EACH_MAX / 2, Trouble::Warning, || item(&says, None));
+                self.add_up_to(ATTENTION_PER_KIND_MAX / 2, ProblemKind::Warning, || {
+                    item(&message, None)
+                });
             }
         }
     }
@@ -247,23 +255,25 @@ impl Attention {
     /// Adds the cluster's warnings, except for unreachable replicas whose worker is already listed as dead.
     /// The single-replica warning is omitted too, or a deliberate cluster of one would never show as healthy.
     fn add_replicas(&mut self, status: ClusterStatus) {
-        let dead = self.items.get(&Trouble::Dead).into_iter().flatten();
+        let dead = self.items.get(&ProblemKind::Dead).into_iter().flatten();
         let dead: Vec<_> = dead.filter_map(|item| item.worker).collect();
         let dead = status.members.iter().filter(|member| dead.contains(&member.id));
-        let told: Vec<_> = dead.filter_map(|member| warnings::silence(&status, member)).collect();
+        let reported: Vec<_> =
+            dead.filter_map(|member| warnings::silence(&status, member)).collect();
         let mut warnings = warnings::of_replicas(&status);
-        warnings.retain(|warning| !told.contains(warning) && warning != warnings::ALONE);
-        for issue in issues::of(&ClusterView { status, warnings }) {
-            let trouble = if issue.is_critical { Trouble::Critical } else { Trouble::Warning };
+        warnings.retain(|warning| !reported.contains(warning) && warning != warnings::SINGLE_VOTER);
+        for issue in issues::collect(&ClusterView { status, warnings }) {
+            let problem =
+                if issue.is_critical { ProblemKind::Critical } else { ProblemKind::Warning };
             let (subject, description) = ("cluster", issue.description);
-            self.add(trouble, || AttentionItem { subject, description, ..Default::default() });
+            self.add(problem, || AttentionItem { subject, description, ..Default::default() });
         }
     }
 }
 
 impl AttentionItem {
     /// Creates an item about `subject`, including the names that clients need to pause or resume it.
-    fn of(state: &State, subject: &Subject, says: &str) -> Self {
+    fn for_subject(state: &State, subject: &Subject, message: &str) -> Self {
         let (kind, name, cron) = match subject {
             Subject::Action(action) => match action.strip_prefix(SENDER_PREFIX) {
                 Some(name) => ("notifier", name, None),
@@ -276,8 +286,8 @@ impl AttentionItem {
             Subject::Condition(_) => ("cluster", "", None),
         };
         let description = match kind {
-            "notifier" => format!("the notifier \"{name}\" {says}"),
-            _ => format!("{subject} {says}"),
+            "notifier" => format!("the notifier \"{name}\" {message}"),
+            _ => format!("{subject} {message}"),
         };
         Self {
             subject: kind,
@@ -291,12 +301,12 @@ impl AttentionItem {
         }
     }
 
-    fn of_action(state: &State, action: &str, says: &str) -> Self {
-        Self::of(state, &Subject::Action(action.to_owned()), says)
+    fn for_action(state: &State, action: &str, description: &str) -> Self {
+        Self::for_subject(state, &Subject::Action(action.to_owned()), description)
     }
 }
 
-impl Trouble {
+impl ProblemKind {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Critical => "critical",

@@ -45,9 +45,9 @@ impl Api {
         };
         let before = before.map(|after| after.parse().map_err(|_| invalid(after))).transpose()?;
         let filter = AuditFilter { user: query.user, since: query.since, before };
-        let _turn = self.turn_to_page(caller).await?;
+        let _slot = self.acquire_page_slot(caller).await?;
         let found = self.replica.audit(&filter, start, limit).await;
-        found.map_err(ApiError::of_read)
+        found.map_err(ApiError::from_read_error)
     }
 }
 

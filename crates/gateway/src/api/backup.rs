@@ -29,7 +29,7 @@ impl Api {
              use another replica";
             ApiError::TooManyRequests(message.to_owned())
         })?;
-        let backup = self.replica.backup().await.map_err(ApiError::of_read)?;
+        let backup = self.replica.backup().await.map_err(ApiError::from_read_error)?;
         let (caller, stopping) = (caller.clone(), self.stopping.clone());
         Ok(BackupReader { api: Arc::clone(self), caller, backup, stopping, _permit: permit })
     }
@@ -45,7 +45,7 @@ impl BackupReader {
                 () = stopped(&mut self.stopping) => {
                     Err(stint_consensus::Error::ShuttingDown.into())
                 }
-                chunk = self.backup.next() => chunk.transpose().map_err(ApiError::of_read),
+                chunk = self.backup.next() => chunk.transpose().map_err(ApiError::from_read_error),
             }
         };
         api.while_authorized(&caller, next).await

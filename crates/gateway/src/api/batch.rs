@@ -11,8 +11,8 @@ use stint_core::limits::BATCH_MAX;
 use stint_core::{Accepted, Command, JobId, NewJob, Refusal, Reply, State};
 use uuid::Builder;
 
-use super::idempotency::{check_repeated, other};
-use super::jobs::{impossible, of_child, within_reason};
+use super::idempotency::{check_repeated, key_conflict};
+use super::jobs::{check_spec_size, submission_refusal, unexpected_reply};
 use super::patterns::Patterns;
 use super::{Api, ApiError, Caller, IdempotencyKey, Submission};
 use crate::limits::SMALL_BATCH_MAX;
@@ -73,25 +73,25 @@ impl Api {
         let jobs = Arc::new(if batch.jobs.len() <= SMALL_BATCH_MAX {
             self.checked(caller, batch)?
         } else {
-            let _turn = self.turn_to_page(caller).await?;
+            let _slot = self.acquire_page_slot(caller).await?;
             in_place(|| self.checked(caller, batch))?
         });
         let mut all: Vec<_> =
             jobs.iter().map(|job| Accepted { id: job.id, is_new: true }).collect();
-        for index in self.submitted_before(caller, &jobs, keyed).await? {
+        for index in self.existing_indexes(caller, &jobs, keyed).await? {
             all.get_mut(index).expect("the index is within the batch").is_new = false;
         }
         let jobs = Arc::unwrap_or_clone(jobs).into_iter().enumerate().zip(&all);
-        let (places, jobs): (Vec<usize>, Vec<NewJob>) =
+        let (indexes, jobs): (Vec<usize>, Vec<NewJob>) =
             jobs.filter_map(|(job, accepted)| accepted.is_new.then_some(job)).unzip();
         // After an unknown outcome, finding this job proves that the whole batch was committed. Prefer one
         // without a unique key, because such a job may not be created.
         let witness = jobs.iter().find(|job| job.policy.unique_key.is_none()).or(jobs.first());
         let Some(witness) = witness.map(|job| job.id) else { return Ok(all) };
         let reply = self.propose(caller, Command::SubmitAll(jobs)).await;
-        let reply = reply.map_err(|error| ApiError::of_submission(error, witness))?;
-        let reply = reply.map_err(|refusal| refused(refusal, &places))?;
-        let Reply::SubmittedAll(responses) = reply else { return Err(impossible(&reply)) };
+        let reply = reply.map_err(|error| ApiError::from_submit_error(error, witness))?;
+        let reply = reply.map_err(|refusal| refusal_error(refusal, &indexes))?;
+        let Reply::SubmittedAll(responses) = reply else { return Err(unexpected_reply(&reply)) };
         for (proposed, response) in all.iter_mut().filter(|job| job.is_new).zip(responses) {
             *proposed = self.accepted_without_foreign(caller, proposed.id, response).await;
         }
@@ -102,17 +102,17 @@ impl Api {
     fn checked(&self, caller: &Caller, batch: Batch) -> Result<Vec<NewJob>, ApiError> {
         let generated = self.replica.with_state(State::sequence);
         let user = caller.user().unwrap_or_default();
-        let mut fresh = self.fresh_ids(batch.jobs.len() - batch.keyed().count())?;
-        let of_batch = batch.key.map(|key| key.jobs_of(user));
+        let mut fresh = self.generate_ids(batch.jobs.len() - batch.keyed().count())?;
+        let batch_ids = batch.key.map(|key| key.jobs_of(user));
         let (mut patterns, mut first_with) = (Patterns::default(), HashMap::new());
         let mut all: Vec<NewJob> = Vec::with_capacity(batch.jobs.len());
-        for (job, place) in batch.jobs.into_iter().zip(0_u16..) {
-            let index = usize::from(place);
-            within_reason("submission", &job.spec)
+        for (job, position) in batch.jobs.into_iter().zip(0_u16..) {
+            let index = usize::from(position);
+            check_spec_size("submission", &job.spec)
                 .and_then(|()| patterns.check(&self.replica, &job.spec))
                 .map_err(|error| error.in_batch(index))?;
             let own = job.key.as_ref().map(|key| key.job_of(user));
-            let id = own.or_else(|| Some(of_batch.as_ref()?(place))).or_else(|| fresh.next());
+            let id = own.or_else(|| Some(batch_ids.as_ref()?(position))).or_else(|| fresh.next());
             let job =
                 job.into_job(caller, id.expect("each job without a key has an id"), generated);
             let first = own.and_then(|id| all.get(*first_with.entry(id).or_insert(index)));
@@ -127,7 +127,7 @@ impl Api {
     }
 
     /// Generates ascending version 7 UUIDs, because lists order jobs with the same time by id.
-    fn fresh_ids(&self, count: usize) -> Result<std::vec::IntoIter<JobId>, ApiError> {
+    fn generate_ids(&self, count: usize) -> Result<std::vec::IntoIter<JobId>, ApiError> {
         let mut random = vec![[0_u8; 10]; count];
         getrandom::fill(random.as_flattened_mut()).map_err(|error| {
             ApiError::internal(&format!("failed to generate random bytes: {error}"))
@@ -140,30 +140,34 @@ impl Api {
     }
 
     /// Returns those of the given indexes whose job already exists, in the state or in history.
-    async fn submitted_before(
+    async fn existing_indexes(
         &self,
         caller: &Caller,
         jobs: &Arc<Vec<NewJob>>,
-        places: Vec<usize>,
+        indexes: Vec<usize>,
     ) -> Result<Vec<usize>, ApiError> {
-        if places.is_empty() {
-            return Ok(places);
+        if indexes.is_empty() {
+            return Ok(indexes);
         }
         self.barrier().await?;
-        let _turn = self.turn_to_page(caller).await?;
-        let ids = places.into_iter().filter_map(|at| Some((at, jobs.get(at)?.id))).collect();
+        let _slot = self.acquire_page_slot(caller).await?;
+        let ids = indexes.into_iter().filter_map(|at| Some((at, jobs.get(at)?.id))).collect();
         let jobs = Arc::clone(jobs);
         let found = self.replica.map_jobs(ids, move |index, job| {
             let new = jobs.get(index).expect("the index is within the batch");
             check_repeated(job, new).map(|()| index).map_err(|error| error.in_batch(index))
         });
-        found.await.map_err(ApiError::of_read)?.into_iter().collect()
+        found.await.map_err(ApiError::from_read_error)?.into_iter().collect()
     }
 }
 
 /// Converts a refusal, mapping its index among the proposed jobs back to the index in the client's batch.
-fn refused(refusal: Refusal, places: &[usize]) -> ApiError {
-    let Refusal::InBatch { index, refusal } = refusal else { return of_child(refusal) };
-    let error = if let Refusal::IdTaken(id) = *refusal { other(id) } else { of_child(*refusal) };
-    error.in_batch(places.get(index).copied().unwrap_or(index))
+fn refusal_error(refusal: Refusal, indexes: &[usize]) -> ApiError {
+    let Refusal::InBatch { index, refusal } = refusal else { return submission_refusal(refusal) };
+    let error = if let Refusal::IdTaken(id) = *refusal {
+        key_conflict(id)
+    } else {
+        submission_refusal(*refusal)
+    };
+    error.in_batch(indexes.get(index).copied().unwrap_or(index))
 }

@@ -14,8 +14,8 @@ use stint_core::{
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::jobs::{bytes_of_parameters, impossible};
-use super::selection::{place, place_of};
+use super::jobs::{bytes_of_parameters, unexpected_reply};
+use super::selection::{parse_cursor, place};
 use super::{Api, ApiError, Caller, IdempotencyKey, JobView, Selection};
 use crate::limits;
 use crate::parse::quoted;
@@ -105,7 +105,7 @@ impl Cursor {
         Ok(Some(Self {
             id: id.parse().map_err(|_| invalid())?,
             up_to: up_to.parse().map_err(|_| invalid())?,
-            from: place_of("next", after)?,
+            from: parse_cursor("next", after)?,
         }))
     }
 
@@ -147,8 +147,8 @@ impl Api {
             let (filter, from) = (filter.clone(), cursor.from);
             let list = List { filter, from, limit: BULK_MAX, ..List::default() };
             let (jobs, rest) = {
-                let _turn = self.turn_to_page(caller).await?;
-                self.replica.list_jobs(&list).await.map_err(ApiError::of_read)?
+                let _slot = self.acquire_page_slot(caller).await?;
+                self.replica.list_jobs(&list).await.map_err(ApiError::from_read_error)?
             };
             let jobs = jobs.into_iter().filter(|job| operation.applies_to(job));
             let jobs: Vec<_> = jobs.collect();
@@ -215,7 +215,7 @@ impl Api {
                 }
             };
             let reply = self.propose(caller, Command::Bulk(Box::new(bulk))).await??;
-            let Reply::Bulk(responses) = reply else { return Err(impossible(&reply)) };
+            let Reply::Bulk(responses) = reply else { return Err(unexpected_reply(&reply)) };
             for response in responses {
                 match response {
                     Ok(_) => view.changed += 1,

@@ -8,10 +8,10 @@ use stint_core::{
 };
 use subtle::ConstantTimeEq as _;
 
-use super::{Api, ApiError, Caller, Whence};
+use super::{Api, ApiError, Caller, RequestContext};
 use crate::identity::Secret;
 use crate::limits::listed;
-use crate::parse::{quoted, shown_action};
+use crate::parse::{quoted, truncate_action};
 
 /// The path prefix of check URLs, followed by `NAME/SECRET`.
 pub(crate) const PING_PATH: &str = "/ping/";
@@ -43,7 +43,7 @@ impl Api {
         limit: u64,
     ) -> Result<Vec<CheckView>, ApiError> {
         self.list(caller, |state| {
-            let checks = state.rules().filter_map(|rule| CheckView::of(state, rule));
+            let checks = state.rules().filter_map(|rule| CheckView::from_rule(state, rule));
             checks.filter(|check| *check.name > *after).take(listed(limit)).collect()
         })
         .await
@@ -58,7 +58,7 @@ impl Api {
         let (report, run) = (form.read()?, run_id(run)?);
         let check = self.find(caller, |state| CheckView::named(state, name)).await??.name;
         let run = run.filter(|_| self.replica.with_state(State::level) >= Level::SIXTH);
-        self.order(caller, Command::Report { check, report, run }).await?;
+        self.execute(caller, Command::Report { check, report, run }).await?;
         self.replica.with_state(|state| CheckView::named(state, name))
     }
 
@@ -72,32 +72,32 @@ impl Api {
         let secret = Secret::draw().map_err(|error| {
             ApiError::internal(&format!("failed to generate random bytes: {error}"))
         })?;
-        self.order(caller, Command::SetCheckSecret { check, hash: secret.hash() }).await?;
+        self.execute(caller, Command::SetCheckSecret { check, hash: secret.hash() }).await?;
         Ok(format!("{PING_PATH}{name}/{}", secret.reveal()))
     }
 
     /// Authenticates a check URL. The error does not reveal whether the check exists.
-    pub(crate) async fn holder_of_url(
+    pub(crate) async fn authenticate_check_url(
         &self,
-        whence: Whence,
+        context: RequestContext,
         name: &str,
         secret: &str,
     ) -> Result<Caller, ApiError> {
         let unknown = || {
-            let why = "no check has this URL: it is mistyped or was replaced by a newer one";
-            ApiError::NoSuchCheck(why.to_owned())
+            let reason = "no check has this URL: it is mistyped or was replaced by a newer one";
+            ApiError::NoSuchCheck(reason.to_owned())
         };
         let sent = Secret::parse(secret).ok_or_else(unknown)?.hash();
         self.barrier().await?;
         let subject = Subject::Check(name.to_owned());
         let kept = self.replica.with_state(|state| state.health(&subject)?.secret);
-        let is_it = kept.is_some_and(|kept| kept.0.ct_eq(&sent.0).into());
-        if is_it { Ok(Caller::of_check(whence, name)) } else { Err(unknown()) }
+        let is_match = kept.is_some_and(|kept| kept.0.ct_eq(&sent.0).into());
+        if is_match { Ok(Caller::for_check(context, name)) } else { Err(unknown()) }
     }
 }
 
 impl CheckView {
-    fn of(state: &State, declared: &DeclaredRule) -> Option<Self> {
+    fn from_rule(state: &State, declared: &DeclaredRule) -> Option<Self> {
         let Rule::Alerts(subject @ Subject::Check(name), alerts) = &declared.rule else {
             return None;
         };
@@ -113,8 +113,8 @@ impl CheckView {
 
     fn named(state: &State, name: &str) -> Result<Self, ApiError> {
         let key = |name: &str| RuleKey::Alerts(Subject::Check(name.to_owned()));
-        let found = state.rule(&key(name)).and_then(|rule| Self::of(state, rule));
-        found.ok_or_else(|| ApiError::undeclared(&key(shown_action(name))))
+        let found = state.rule(&key(name)).and_then(|rule| Self::from_rule(state, rule));
+        found.ok_or_else(|| ApiError::undeclared(&key(truncate_action(name))))
     }
 
     /// Returns the check's status in the API.
@@ -133,24 +133,25 @@ impl CheckView {
 impl ReportForm {
     fn read(self) -> Result<Report, ApiError> {
         let Self { event, exit_code, output } = self;
-        let wrong = |expected, code| ApiError::field("exitCode", expected, format!("{code}"));
+        let invalid = |expected, code| ApiError::field("exitCode", expected, format!("{code}"));
         match (event.as_str(), exit_code) {
-            (_, Some(code @ 256..)) => Err(wrong("an integer from 0 to 255", code)),
+            (_, Some(code @ 256..)) => Err(invalid("an integer from 0 to 255", code)),
             ("start" | "success", Some(code @ 1..)) => {
-                Err(wrong("0 unless the event is failure", code))
+                Err(invalid("0 unless the event is failure", code))
             }
             ("start", _) => Ok(Report::Start),
             ("" | "success", None | Some(0)) => Ok(Report::Success),
-            ("" | "failure", code) => {
-                Ok(Report::Failure { exit_code: code.map(u32::cast_signed), output: end(&output) })
-            }
+            ("" | "failure", code) => Ok(Report::Failure {
+                exit_code: code.map(u32::cast_signed),
+                output: output_tail(&output),
+            }),
             _ => Err(ApiError::field("event", "start, success or failure", quoted(&event))),
         }
     }
 }
 
 /// Returns the last [`REPORT_OUTPUT_BYTES_MAX`] bytes of the output.
-fn end(output: &str) -> String {
+fn output_tail(output: &str) -> String {
     let from = output.ceil_char_boundary(output.len().saturating_sub(REPORT_OUTPUT_BYTES_MAX));
     output.get(from..).unwrap_or_default().to_owned()
 }

@@ -12,10 +12,10 @@ use stint_core::{
 use stint_schedule::Schedule;
 use uuid::Uuid;
 
-use super::jobs::{done, within_reason};
+use super::jobs::{check_spec_size, expect_done};
 use super::{Api, ApiError, Caller, JobView};
 use crate::limits;
-use crate::parse::{quoted, shown_action};
+use crate::parse::{quoted, truncate_action};
 
 mod next;
 mod view;
@@ -107,7 +107,7 @@ impl Api {
         caller: &Caller,
         key: &CronKey,
     ) -> Result<CronRuns, ApiError> {
-        let _turn = self.turn_to_call(caller).await?;
+        let _slot = self.acquire_call_slot(caller).await?;
         self.barrier().await?;
         self.cron_with_runs(key).await
     }
@@ -118,7 +118,7 @@ impl Api {
         caller: &Caller,
         form: CronForm,
     ) -> Result<CronPut, ApiError> {
-        within_reason("cron", &form.spec)?;
+        check_spec_size("cron", &form.spec)?;
         let CronForm { name, paused, spec, mut retries, schedule, time_zone, policy } = form;
         if self.replica.with_state(|state| can_use_default_retries(state, &spec.action, retries)) {
             retries = None;
@@ -186,7 +186,7 @@ impl Api {
             let undecided = self.undecided(caller, key).await?;
             match self.propose(caller, command(undecided)?).await? {
                 Err(Refusal::OtherTicks(_)) => {}
-                response => return done(&response?),
+                response => return expect_done(&response?),
             }
         }
         Err(Refusal::OtherTicks(truncated_key(key)).into())
@@ -198,7 +198,7 @@ impl Api {
         let (now, cron) = self.replica.with_state(|state| (state.now(), state.cron(key).cloned()));
         let Some(cron) = cron else { return Ok(None) };
         // A cron that was paused for a long time has many.
-        let _turn = self.turn_to_page(caller).await?;
+        let _slot = self.acquire_page_slot(caller).await?;
         let undecided =
             blocking(move || stint_schedule::undecided(&cron, now).ok().flatten()).await;
         undecided.map_err(|error| ApiError::internal(&error.to_string()))
@@ -211,7 +211,7 @@ impl Api {
         key: CronKey,
     ) -> Result<CronRuns, ApiError> {
         let cron = checked_key(key)?;
-        self.order(caller, Command::PauseCron { cron: cron.clone() }).await?;
+        self.execute(caller, Command::PauseCron { cron: cron.clone() }).await?;
         self.cron_with_runs(&cron).await
     }
 
@@ -221,7 +221,7 @@ impl Api {
         key: CronKey,
     ) -> Result<CronRuns, ApiError> {
         let cron = checked_key(key)?;
-        self.order(caller, Command::ResumeCron { cron: cron.clone() }).await?;
+        self.execute(caller, Command::ResumeCron { cron: cron.clone() }).await?;
         self.cron_with_runs(&cron).await
     }
 
@@ -283,7 +283,7 @@ impl Api {
             }
         };
         let count = usize::try_from(count).unwrap_or(usize::MAX);
-        let _turn = self.turn_to_page(caller).await?;
+        let _slot = self.acquire_page_slot(caller).await?;
         let predict = move || {
             let next = |tick: &Timestamp| match &days {
                 Some(days) => schedule.next_on(days, *tick, anchor),
@@ -353,5 +353,5 @@ fn checked_key(key: CronKey) -> Result<CronKey, ApiError> {
 
 /// Truncates the action name for an error message. The cron name is already validated.
 fn truncated_key(key: &CronKey) -> CronKey {
-    CronKey { action: shown_action(&key.action).to_owned(), name: key.name.clone() }
+    CronKey { action: truncate_action(&key.action).to_owned(), name: key.name.clone() }
 }

@@ -6,24 +6,24 @@ use stint_consensus::{Error, blocking};
 use stint_core::{Command, Declare, Refusal, Reply};
 use stint_declare::{File, Problem, Source};
 
-use super::jobs::done;
+use super::jobs::expect_done;
 use super::{Api, ApiError, Caller};
 use crate::limits;
 
 mod affected;
 mod collisions;
-mod fit;
+mod current;
 mod guard;
+mod notify_defaults;
 mod placeholders;
 mod plan;
+mod references;
 mod refusals;
-mod there;
-mod told;
 
 pub(crate) use plan::Difference;
 
+use current::CurrentDeclarations;
 use plan::Plan;
-use there::There;
 
 /// A request to apply declarations.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub(crate) enum Prune {
 
 impl Prune {
     /// Converts the request fields `prune` and `action`. An empty action means all.
-    pub(crate) fn of(is_wanted: bool, action: String) -> Self {
+    pub(crate) fn from_request(is_wanted: bool, action: String) -> Self {
         match (is_wanted, action.is_empty()) {
             (false, _) => Self::Nothing,
             (true, true) => Self::All,
@@ -60,7 +60,7 @@ impl Prune {
     }
 
     /// Returns whether a declaration of this action, or of no action, may be pruned.
-    fn takes(&self, action: Option<&str>) -> bool {
+    fn covers(&self, action: Option<&str>) -> bool {
         match self {
             Self::Nothing => false,
             Self::Action(only) => Some(only.as_str()) == action,
@@ -96,12 +96,12 @@ impl Api {
         action: String,
     ) -> Result<String, ApiError> {
         self.barrier().await?;
-        let there = self.replica.with_state(There::of);
+        let current = self.replica.with_state(CurrentDeclarations::from_state);
         let write = move || {
             let action = Some(action.as_str()).filter(|action| !action.is_empty());
-            Ok(stint_declare::write(&there.file(set.as_deref(), action)?))
+            Ok(stint_declare::write(&current.file(set.as_deref(), action)?))
         };
-        self.work(caller, write).await
+        self.run_blocking(caller, write).await
     }
 
     /// Applies a file atomically. Unchanged declarations are not touched, and if nothing differs nothing is
@@ -121,37 +121,39 @@ impl Api {
             guard::check_memory(&read.text, replica.memory())?;
             wanted(&read, set)
         };
-        let wanted = Arc::new(self.work(caller, parse).await?);
+        let wanted = Arc::new(self.run_blocking(caller, parse).await?);
         let prune = Arc::new(prune);
-        let needs = wanted.needs_level();
+        let required_level = wanted.needs_level();
         let mut refusal = None;
         for _ in 0..limits::DECLARE_TRIES_MAX {
             self.barrier().await?;
-            let has = self.replica.with_state(stint_core::State::level);
-            if has < needs {
-                return Err(Error::LevelTooLow { needs, has }.into());
+            let level = self.replica.with_state(stint_core::State::level);
+            if level < required_level {
+                return Err(Error::LevelTooLow { needs: required_level, has: level }.into());
             }
-            let there = self.replica.with_state(There::of);
+            let current = self.replica.with_state(CurrentDeclarations::from_state);
             let (now, file, source, prune) =
                 (self.replica.now(), Arc::clone(&wanted), Arc::clone(&source), Arc::clone(&prune));
             let plan = move || {
-                let mut checked = collisions::check(&there, &file, (&prune, take_over), &source)?;
+                let mut checked = collisions::check(&current, &file, &prune, take_over, &source)?;
                 checked.warnings.extend(placeholders::warnings(&file));
-                Ok((Plan::new(&there, &checked.wanted, &prune, now, &source)?, checked.warnings))
+                Ok((Plan::new(&current, &checked.wanted, &prune, now, &source)?, checked.warnings))
             };
-            let (Plan { set, revision, differences, left_out, fingerprint, changes }, warnings) =
-                self.work(caller, plan).await?;
+            let (
+                Plan { set, revision, differences, left_out: omitted, fingerprint, changes },
+                warnings,
+            ) = self.run_blocking(caller, plan).await?;
             // With no changes left, this may be a retry of a request whose response was lost.
             if !agreed.is_empty() && agreed != fingerprint && !changes.is_empty() {
-                let why = "the declarations have changed since the plan was shown, so nothing was applied; \
+                let reason = "the declarations have changed since the plan was shown, so nothing was applied; \
                            review the new differences and apply again";
-                return Err(ApiError::Conflict(why.to_owned()));
+                return Err(ApiError::Conflict(reason.to_owned()));
             }
             let declared = Declared {
                 set: set.clone(),
                 is_dry_run,
                 differences,
-                left_out,
+                left_out: omitted,
                 plan: fingerprint,
                 warnings,
             };
@@ -160,16 +162,16 @@ impl Api {
             }
             let is_first = self.replica.with_state(|state| state.declared_number() == 0);
             let new = Declare { set, revision, changes };
-            let answer = if is_dry_run {
+            let response = if is_dry_run {
                 self.dry_run(caller, new).await?.map(|()| Reply::Ok)
             } else {
                 self.propose(caller, Command::Declare(Box::new(new))).await?
             };
-            match answer {
-                Err(other) if is_of_others(&other) => refusal = Some(other),
+            match response {
+                Err(other) if is_concurrent_change(&other) => refusal = Some(other),
                 Ok(_) if is_dry_run => return Ok(declared),
-                answer => {
-                    done(&answer?)?;
+                response => {
+                    expect_done(&response?)?;
                     self.wait_for_workers(is_first).await;
                     return Ok(self.add_refusals(wanted, declared).await);
                 }
@@ -180,18 +182,18 @@ impl Api {
     }
 
     /// Runs CPU-heavy work on a blocking thread, in a page slot.
-    async fn work<T: Send + 'static>(
+    async fn run_blocking<T: Send + 'static>(
         &self,
         caller: &Caller,
         work: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
     ) -> Result<T, ApiError> {
-        let _turn = self.turn_to_page(caller).await?;
+        let _slot = self.acquire_page_slot(caller).await?;
         blocking(work).await.unwrap_or_else(|_| Err(Error::ShuttingDown.into()))
     }
 }
 
 /// Returns whether the refusal is due to a concurrent change since the plan was computed.
-fn is_of_others(refusal: &Refusal) -> bool {
+fn is_concurrent_change(refusal: &Refusal) -> bool {
     let cause: &Refusal =
         if let Refusal::Change { refusal, .. } = refusal { refusal } else { refusal };
     matches!(cause, Refusal::OtherDeclarations { .. } | Refusal::OtherTicks(_))
@@ -199,13 +201,14 @@ fn is_of_others(refusal: &Refusal) -> bool {
 
 /// Parses and validates the file.
 fn wanted(source: &Source, set: Option<String>) -> Result<File, ApiError> {
-    let file = stint_declare::read(std::slice::from_ref(source)).map_err(|all| wrong(&all))?;
+    let file =
+        stint_declare::read(std::slice::from_ref(source)).map_err(|all| problems_error(&all))?;
     let set = set.unwrap_or_else(|| file.set.clone());
     Ok(file.into_set(set))
 }
 
 /// Builds an error with one line per problem, up to a size limit.
-fn wrong(problems: &[Problem]) -> ApiError {
+fn problems_error(problems: &[Problem]) -> ApiError {
     let (mut lines, mut bytes) = (Vec::new(), 0);
     for problem in problems {
         // A problem may quote a whole script.

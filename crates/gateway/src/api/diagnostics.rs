@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 
 use super::{Api, ApiError, Caller};
 use crate::VERSION;
-use crate::limits::{MACHINE_BYTES_MAX, PAGE_TEXT_BYTES_MAX, THREADS_SHOWN};
+use crate::limits::{HOST_FILE_BYTES_MAX, PAGE_TEXT_BYTES_MAX, THREADS_SHOWN};
 use crate::process_info::truncate;
 
 /// A replica's diagnostics. They contain no secrets and no job parameters.
@@ -50,13 +50,13 @@ const FILES: &[(&str, &str)] = &[
 impl Api {
     /// Collects whatever is readable. Only the readiness check depends on other replicas.
     pub(crate) async fn diagnostics(&self, caller: &Caller) -> Result<Diagnostics, ApiError> {
-        let _turn = self.turn_to_page(caller).await?;
+        let _slot = self.acquire_page_slot(caller).await?;
         let readiness = match self.readiness().await {
             Ok(()) => "ready".to_owned(),
             Err(reason) => reason,
         };
         // Reading /proc needs no disk, but there is one file for each of many threads.
-        let reading = tokio::task::spawn_blocking(machine).await;
+        let reading = tokio::task::spawn_blocking(host_info).await;
         let mut machine = reading.unwrap_or_default();
         let runtime = Handle::current().metrics();
         machine.insert(
@@ -96,7 +96,7 @@ fn host_info() -> BTreeMap<String, String> {
 fn read_start(path: &Path) -> Option<String> {
     let mut text = String::new();
     let file = fs::File::open(path).ok()?;
-    file.take(MACHINE_BYTES_MAX).read_to_string(&mut text).ok()?;
+    file.take(HOST_FILE_BYTES_MAX).read_to_string(&mut text).ok()?;
     Some(text)
 }
 

@@ -8,7 +8,7 @@ use stint_core::{Cron, Event, TickRecord, Timestamp, Topic, Worker};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::{Api, ApiError, Caller, JobView, Seat};
+use super::{Api, ApiError, Caller, JobView, StreamPermits};
 use crate::limits;
 use crate::parse::quoted;
 use crate::stopping::stopped;
@@ -120,7 +120,7 @@ pub(crate) struct WatchReader {
     ready: VecDeque<Vec<Message>>,
     bookmark_at: Instant,
     stopping: watch::Receiver<bool>,
-    _permit: Seat,
+    _permit: StreamPermits,
 }
 
 impl Api {
@@ -130,8 +130,8 @@ impl Api {
         caller: &Caller,
         query: WatchQuery,
     ) -> Result<WatchReader, ApiError> {
-        let permit = self.place(caller)?;
-        let _turn = self.turn_to_begin(caller).await?;
+        let permit = self.admit_stream(caller)?;
+        let _slot = self.acquire_stream_slot(caller).await?;
         self.barrier().await?;
         let mut reader = WatchReader {
             api: Arc::clone(self),
@@ -247,7 +247,7 @@ fn message(api: &Api, position: Position, at: Timestamp, event: &Event) -> Optio
     };
     let (name, subject) = match topic {
         // The wait reason at the time of the event cannot be reconstructed.
-        Topic::Job(job) => (job.id.to_string(), Subject::Job(JobView::of(Arc::clone(job)))),
+        Topic::Job(job) => (job.id.to_string(), Subject::Job(JobView::new(Arc::clone(job)))),
         Topic::Deleted(id) => (id.to_string(), Subject::Name),
         Topic::Queue(action) => (action.to_owned(), Subject::Name),
         Topic::Worker(worker) => (worker.id.to_string(), Subject::Worker(Arc::clone(worker))),

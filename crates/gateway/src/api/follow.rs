@@ -16,22 +16,22 @@ use crate::stopping::stopped;
 
 /// The latest update on a followed job.
 #[derive(Debug, Clone, Default)]
-pub(super) enum News {
+pub(super) enum JobUpdate {
     /// Events may have been missed, so the follower must reread the job.
     #[default]
     Unknown,
     /// The current record of an unfinished job.
     Live(Arc<Job>),
     /// The final record of a finished job.
-    Over(Arc<Job>),
+    Finished(Arc<Job>),
     /// The job was deleted.
-    Gone,
+    Deleted,
 }
 
 /// Routes job events to followers.
 #[derive(Debug, Default)]
 pub(super) struct Hub {
-    followed: Mutex<BTreeMap<JobId, watch::Sender<News>>>,
+    followed: Mutex<BTreeMap<JobId, watch::Sender<JobUpdate>>>,
     wake: Notify,
     phase: watch::Sender<Phase>,
 }
@@ -54,14 +54,14 @@ pub(super) struct Following {
     hub: Arc<Hub>,
     id: JobId,
     /// `None` only during `drop`.
-    news: Option<watch::Receiver<News>>,
+    update: Option<watch::Receiver<JobUpdate>>,
 }
 
 impl Hub {
     /// Subscribes to a job. The caller must read the job afterwards to see earlier changes.
     pub(super) async fn follow(self: &Arc<Self>, id: JobId) -> Result<Following, Error> {
-        let news = self.followed.lock().entry(id).or_default().subscribe();
-        let following = Following { hub: Arc::clone(self), id, news: Some(news) };
+        let update = self.followed.lock().entry(id).or_default().subscribe();
+        let following = Following { hub: Arc::clone(self), id, update: Some(update) };
         self.wake.notify_one();
         let mut phase = self.phase.subscribe();
         let reached = phase.wait_for(|phase| *phase != Phase::Idle).await.map(|phase| *phase);
@@ -113,38 +113,38 @@ impl Hub {
 
     fn publish(&self, event: &Event) {
         let followed = self.followed.lock();
-        let publish = |id: &JobId, news| {
+        let publish = |id: &JobId, update| {
             if let Some(follower) = followed.get(id) {
-                follower.send_replace(news);
+                follower.send_replace(update);
             }
         };
         match (event, event.describe().1) {
-            (Event::Compacted(ids), _) => ids.iter().for_each(|id| publish(id, News::Gone)),
-            (Event::Ended(job), _) => publish(&job.id, News::Over(Arc::clone(job))),
+            (Event::Compacted(ids), _) => ids.iter().for_each(|id| publish(id, JobUpdate::Deleted)),
+            (Event::Ended(job), _) => publish(&job.id, JobUpdate::Finished(Arc::clone(job))),
             (_, Topic::Job(job) | Topic::Output(job)) => {
-                publish(&job.id, News::Live(Arc::clone(job)));
+                publish(&job.id, JobUpdate::Live(Arc::clone(job)));
             }
-            (_, Topic::Deleted(id)) => publish(&id, News::Gone),
+            (_, Topic::Deleted(id)) => publish(&id, JobUpdate::Deleted),
             _ => {}
         }
     }
 
     fn wake_all(&self) {
         for follower in self.followed.lock().values() {
-            follower.send_replace(News::Unknown);
+            follower.send_replace(JobUpdate::Unknown);
         }
     }
 }
 
 impl Following {
     /// Waits for the next update. Fails on shutdown.
-    pub(super) async fn next(&mut self) -> Result<News, Error> {
-        let Some(news) = &mut self.news else { return Err(Error::ShuttingDown) };
+    pub(super) async fn next(&mut self) -> Result<JobUpdate, Error> {
+        let Some(update) = &mut self.update else { return Err(Error::ShuttingDown) };
         let mut phase = self.hub.phase.subscribe();
         tokio::select! {
             biased;
-            changed = news.changed() => match changed {
-                Ok(()) => Ok(news.borrow_and_update().clone()),
+            changed = update.changed() => match changed {
+                Ok(()) => Ok(update.borrow_and_update().clone()),
                 Err(_) => Err(Error::ShuttingDown),
             },
             _ = phase.wait_for(|phase| *phase == Phase::Stopped) => Err(Error::ShuttingDown),
@@ -154,9 +154,9 @@ impl Following {
 
 impl Drop for Following {
     fn drop(&mut self) {
-        self.news = None;
+        self.update = None;
         let mut followed = self.hub.followed.lock();
-        if followed.get(&self.id).is_some_and(|news| news.receiver_count() == 0) {
+        if followed.get(&self.id).is_some_and(|update| update.receiver_count() == 0) {
             followed.remove(&self.id);
         }
     }

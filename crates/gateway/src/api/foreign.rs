@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use stint_core::{Accepted, Job, JobId, JobSpec, Policy, State, WaitReason};
 
-use super::access::Reach;
+use super::access::RunScope;
 use super::jobs::JobView;
 use super::{Api, ApiError, Caller};
 use crate::parse::quoted;
@@ -20,7 +20,7 @@ impl Api {
     pub(super) async fn without_foreign(&self, caller: &Caller, mut view: JobView) -> JobView {
         let Some(own) = caller.parent() else { return view };
         if view.is_existing && self.is_foreign(caller, view.job.id).await {
-            return JobView { is_existing: true, ..JobView::of(Arc::new(placeholder(&view.job))) };
+            return JobView { is_existing: true, ..JobView::new(Arc::new(placeholder(&view.job))) };
         }
         if let Some(WaitReason::CapacityInUse { by, .. }) = &mut view.wait_reason {
             self.replica.with_state(|state| by.retain(|id| is_in_family(state, own.job, *id)));
@@ -62,7 +62,7 @@ impl Api {
         let if_live = |state: &State| state.job(id).map(|_| !is_in_family(state, own.job, id));
         match self.replica.with_state(if_live) {
             Some(is_foreign) => is_foreign,
-            None => self.within_reach(caller, id, Reach::Itself).await.is_err(),
+            None => self.check_run_scope(caller, id, RunScope::Itself).await.is_err(),
         }
     }
 }

@@ -9,14 +9,17 @@ use stint_core::WORKER_REFUSED;
 const HEALTHY: &str = "OK";
 
 /// Returns `OK` or the problems of each replica by id, as this replica sees them.
-pub(crate) fn of_all(status: &ClusterStatus) -> BTreeMap<String, String> {
-    let mut all: BTreeMap<_, _> =
-        status.members.iter().map(|member| (member.id.to_string(), of_member(member))).collect();
-    all.insert(status.id.to_string(), of_this(status));
+pub(crate) fn by_replica(status: &ClusterStatus) -> BTreeMap<String, String> {
+    let mut all: BTreeMap<_, _> = status
+        .members
+        .iter()
+        .map(|member| (member.id.to_string(), member_health(member)))
+        .collect();
+    all.insert(status.id.to_string(), local_health(status));
     all
 }
 
-fn of_this(status: &ClusterStatus) -> String {
+fn local_health(status: &ClusterStatus) -> String {
     summarize(no_leader(status).iter().chain(&status.warnings))
 }
 
@@ -37,7 +40,7 @@ pub(crate) fn no_leader(status: &ClusterStatus) -> Option<String> {
     }
 }
 
-fn of_member(member: &MemberStatus) -> String {
+fn member_health(member: &MemberStatus) -> String {
     match member.is_reachable {
         Some(false) => "not responding".to_owned(),
         Some(true) => summarize(member.condition.iter().flat_map(|own| &own.warnings)),
@@ -62,12 +65,12 @@ mod tests {
 
     #[test]
     fn replica_health_is_ok_or_a_problem() {
-        let all = of_all(&status(Some(2), &[WORKER_REFUSED]));
+        let all = by_replica(&status(Some(2), &[WORKER_REFUSED]));
         assert_eq!(all["000000000001"], "OK", "a replica is always reachable from itself");
         assert_eq!(all["000000000002"], "OK");
         assert_eq!(all["000000000003"], "not responding");
         assert_eq!(all["000000000004"], "unknown: ask the leader");
-        let all = of_all(&status(None, &["the disk is full"]));
+        let all = by_replica(&status(None, &["the disk is full"]));
         assert_eq!(all["000000000001"], "no leader is known; the disk is full");
     }
 }

@@ -10,14 +10,14 @@ use sha2::{Digest as _, Sha256};
 use stint_core::{Command, Job, JobId, NewJob, Refusal, Reply, Status};
 use uuid::Builder;
 
-use super::jobs::{impossible, of_child};
+use super::jobs::{submission_refusal, unexpected_reply};
 use super::{Api, ApiError, Caller};
 use crate::limits::IDEMPOTENCY_KEY_BYTES_MAX;
 use crate::parse::quoted;
 
 /// Domain separation prefixes for the hashes.
-const PURPOSE: &[u8] = b"stint idempotency key";
-const PURPOSE_OF_BATCH: &[u8] = b"stint idempotency key of a batch";
+const JOB_DOMAIN: &[u8] = b"stint idempotency key";
+const BATCH_DOMAIN: &[u8] = b"stint idempotency key of a batch";
 
 /// A client's key: 1 to [`IDEMPOTENCY_KEY_BYTES_MAX`] visible ASCII characters.
 #[derive(Clone, PartialEq, Eq)]
@@ -44,16 +44,16 @@ impl IdempotencyKey {
     /// Derives the job id for this key and user: a version 8 UUID (RFC 9562) from a truncated SHA-256.
     /// Another user cannot find a key that yields the same id.
     pub(crate) fn job_of(&self, user: &str) -> JobId {
-        id_of(hashed(&[PURPOSE, user.as_bytes(), &self.0]))
+        id_of(hash_parts(&[JOB_DOMAIN, user.as_bytes(), &self.0]))
     }
 
     /// Returns a function from batch index to job id. The ids share a prefix followed by the index, so they
     /// are adjacent on disk and sort in batch order.
     pub(super) fn jobs_of(&self, user: &str) -> impl Fn(u16) -> JobId + use<> {
-        let batch = hashed(&[PURPOSE_OF_BATCH, user.as_bytes(), &self.0]);
-        move |place| {
-            let own = hashed(&[&batch.to_be_bytes(), &place.to_be_bytes()]);
-            id_of((batch >> 96 << 96) | (u128::from(place) << 80) | (own >> 48))
+        let batch = hash_parts(&[BATCH_DOMAIN, user.as_bytes(), &self.0]);
+        move |position| {
+            let job_hash = hash_parts(&[&batch.to_be_bytes(), &position.to_be_bytes()]);
+            id_of((batch >> 96 << 96) | (u128::from(position) << 80) | (job_hash >> 48))
         }
     }
 
@@ -63,7 +63,7 @@ impl IdempotencyKey {
 }
 
 /// Returns the first 128 bits of the SHA-256 of the parts.
-fn hashed(parts: &[&[u8]]) -> u128 {
+fn hash_parts(parts: &[&[u8]]) -> u128 {
     let mut hash = Sha256::new();
     for part in parts {
         // The length prefix keeps the boundaries between parts unambiguous.
@@ -90,30 +90,30 @@ impl Api {
         new: NewJob,
     ) -> Result<Arc<Job>, ApiError> {
         // The state forgets a job some time after it finishes, but history keeps it.
-        if let Some(job) = self.replica.job(new.id).await.map_err(ApiError::of_read)? {
-            return repeated(job, &new);
+        if let Some(job) = self.replica.job(new.id).await.map_err(ApiError::from_read_error)? {
+            return match_existing(job, &new);
         }
         let reply = self.propose(caller, Command::Submit(new.clone())).await;
-        match reply.map_err(|error| ApiError::of_submission(error, new.id))? {
+        match reply.map_err(|error| ApiError::from_submit_error(error, new.id))? {
             // A different id means that an existing job has the same unique key. The same id may come from a
             // concurrent request with this idempotency key.
             Ok(Reply::Submitted(job)) if job.id != new.id => Ok(job),
-            Ok(Reply::Submitted(job)) => repeated(job, &new),
+            Ok(Reply::Submitted(job)) => match_existing(job, &new),
             Ok(Reply::SubmittedBefore(id)) => {
-                match self.replica.job(id).await.map_err(ApiError::of_read)? {
-                    Some(job) => repeated(job, &new),
+                match self.replica.job(id).await.map_err(ApiError::from_read_error)? {
+                    Some(job) => match_existing(job, &new),
                     None => Err(conflict(id, "which has finished and is no longer in history")),
                 }
             }
-            Ok(reply) => Err(impossible(&reply)),
-            Err(Refusal::IdTaken(id)) => Err(other(id)),
-            Err(refusal) => Err(of_child(refusal)),
+            Ok(reply) => Err(unexpected_reply(&reply)),
+            Err(Refusal::IdTaken(id)) => Err(key_conflict(id)),
+            Err(refusal) => Err(submission_refusal(refusal)),
         }
     }
 }
 
 /// Returns the existing job if `new` is a repeat of its submission.
-fn repeated(job: Arc<Job>, new: &NewJob) -> Result<Arc<Job>, ApiError> {
+fn match_existing(job: Arc<Job>, new: &NewJob) -> Result<Arc<Job>, ApiError> {
     check_repeated(&job, new).map(|()| job)
 }
 
@@ -124,17 +124,17 @@ pub(super) fn check_repeated(job: &Job, new: &NewJob) -> Result<(), ApiError> {
     } else if job.matches_submission(new) {
         Ok(())
     } else {
-        Err(other(job.id))
+        Err(key_conflict(job.id))
     }
 }
 
-pub(super) fn other(job: JobId) -> ApiError {
+pub(super) fn key_conflict(job: JobId) -> ApiError {
     conflict(job, "which was submitted differently")
 }
 
-fn conflict(job: JobId, why: &str) -> ApiError {
+fn conflict(job: JobId, reason: &str) -> ApiError {
     let advice = "use a new key for a new submission";
-    ApiError::Conflict(format!("the idempotency key belongs to job {job}, {why}; {advice}"))
+    ApiError::Conflict(format!("the idempotency key belongs to job {job}, {reason}; {advice}"))
 }
 
 #[cfg(test)]

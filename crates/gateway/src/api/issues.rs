@@ -14,7 +14,7 @@ pub(crate) struct Issue {
 }
 
 /// Returns the cluster's warnings, most severe first, followed by each replica's own.
-pub(crate) fn of(view: &ClusterView) -> Vec<Issue> {
+pub(crate) fn collect(view: &ClusterView) -> Vec<Issue> {
     let ClusterView { status, warnings } = view;
     let has_no_leader = health::no_leader(status).is_some();
     let cluster_issues = warnings.iter().enumerate().map(|(position, warning)| Issue {
@@ -22,7 +22,7 @@ pub(crate) fn of(view: &ClusterView) -> Vec<Issue> {
         is_critical: has_no_leader && position == 0,
         description: warning.clone(),
     });
-    let replica_issues = of_replicas(status).map(|(id, warning)| Issue {
+    let replica_issues = replica_warnings(status).map(|(id, warning)| Issue {
         is_critical: false,
         description: format!("replica {id}: {warning}"),
     });
@@ -30,7 +30,9 @@ pub(crate) fn of(view: &ClusterView) -> Vec<Issue> {
 }
 
 /// Returns each replica's own warnings, starting with this replica.
-pub(super) fn of_replicas(status: &ClusterStatus) -> impl Iterator<Item = (WorkerId, &String)> {
+pub(super) fn replica_warnings(
+    status: &ClusterStatus,
+) -> impl Iterator<Item = (WorkerId, &String)> {
     let others = status.members.iter().filter(|member| member.id != status.id);
     let others = others
         .flat_map(|member| member_warnings(member).iter().map(|warning| (member.id, warning)));

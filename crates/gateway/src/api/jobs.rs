@@ -9,9 +9,9 @@ use stint_core::{
 };
 use uuid::Uuid;
 
-use super::access::{RUN_IS_OVER, Reach};
+use super::access::{INVALID_RUN_TOKEN, RunScope};
 use super::patterns::Patterns;
-use super::selection::{place, place_of};
+use super::selection::{parse_cursor, place};
 use super::{Api, ApiError, Caller, IdempotencyKey, Selection};
 use crate::limits;
 use crate::parse::{self, quoted, shown};
@@ -27,7 +27,7 @@ pub(crate) struct JobView {
 
 impl JobView {
     /// Creates a view without a wait reason.
-    pub(crate) fn of(job: Arc<Job>) -> Self {
+    pub(crate) fn new(job: Arc<Job>) -> Self {
         Self { job, wait_reason: None, is_existing: false }
     }
 }
@@ -96,18 +96,18 @@ impl JobsReader {
         make: impl FnOnce(&[JobView]) -> T + Send + 'static,
     ) -> Result<T, ApiError> {
         let Some(page) = &mut self.page else { return Ok(make(&[])) };
-        let _turn = self.api.turn_to_page(&self.caller).await?;
+        let _slot = self.api.acquire_page_slot(&self.caller).await?;
         let replica = self.api.replica.clone();
         let step = page.next_mapped(move |jobs| {
             let views: Vec<_> = replica.with_state(|state| {
                 let mut waits = Waits::new(state);
                 let of =
-                    |job: Arc<Job>| JobView { wait_reason: waits.why(&job), ..JobView::of(job) };
+                    |job: Arc<Job>| JobView { wait_reason: waits.why(&job), ..JobView::new(job) };
                 jobs.into_iter().map(of).collect()
             });
             make(&views)
         });
-        step.await.map_err(ApiError::of_read)
+        step.await.map_err(ApiError::from_read_error)
     }
 
     /// Returns the cursor for the next page, or `None` if this is the last.
@@ -127,7 +127,7 @@ impl Api {
             let expected = format!("an integer of at most {}", limits::START_MAX);
             return Err(ApiError::field("start", expected, query.start.to_string()));
         }
-        let PageStart { after, skip } = place_of("after", &query.after)?;
+        let PageStart { after, skip } = parse_cursor("after", &query.after)?;
         let (api, caller) = (Arc::clone(self), caller.clone());
         let Some(filter) = query.selection.read()? else {
             return Ok(JobsReader { api, caller, page: None });
@@ -135,9 +135,9 @@ impl Api {
         let skip = skip.saturating_add(usize::try_from(query.start).unwrap_or(usize::MAX));
         let from = PageStart { after, skip };
         let list = List { filter, order: query.order, from, limit: page_limit(query.limit) };
-        let _turn = self.turn_to_page(&caller).await?;
+        let _slot = self.acquire_page_slot(&caller).await?;
         let page = self.replica.page_jobs(&list).await;
-        Ok(JobsReader { api, caller, page: Some(page.map_err(ApiError::of_read)?) })
+        Ok(JobsReader { api, caller, page: Some(page.map_err(ApiError::from_read_error)?) })
     }
 
     /// Submits a job. With an idempotency key, a repeat returns the existing job.
@@ -146,7 +146,7 @@ impl Api {
         caller: &Caller,
         new: Submission,
     ) -> Result<JobView, ApiError> {
-        within_reason("submission", &new.spec)?;
+        check_spec_size("submission", &new.spec)?;
         Patterns::default().check(&self.replica, &new.spec)?;
         let generated = self.replica.with_state(stint_core::State::sequence);
         let has_key = new.key.is_some();
@@ -182,11 +182,11 @@ impl Api {
         command: Command,
         id: JobId,
     ) -> Result<JobView, ApiError> {
-        let of_submission = |error| ApiError::of_submission(error, id);
-        let reply = self.propose(caller, command).await.map_err(of_submission)?;
-        let reply = reply.map_err(of_child)?;
+        let submit_error = |error| ApiError::from_submit_error(error, id);
+        let reply = self.propose(caller, command).await.map_err(submit_error)?;
+        let reply = reply.map_err(submission_refusal)?;
         if let Reply::Submitted(job) = reply {
-            caller.asks_about(job.id);
+            caller.set_job(job.id);
             Ok(JobView { is_existing: job.id != id, ..self.view(job) })
         } else if let Reply::SubmittedBefore(id) = reply {
             self.get_job(caller, id).await.map_err(|error| ApiError::SubmissionUnknown {
@@ -194,18 +194,22 @@ impl Api {
                 why: format!("the job was submitted and has finished, but cannot be read: {error}"),
             })
         } else {
-            Err(impossible(&reply))
+            Err(unexpected_reply(&reply))
         }
     }
 
     /// Resolves a full job id or a unique prefix.
-    pub(crate) async fn job_called(&self, caller: &Caller, text: &str) -> Result<JobId, ApiError> {
+    pub(crate) async fn resolve_job_id(
+        &self,
+        caller: &Caller,
+        text: &str,
+    ) -> Result<JobId, ApiError> {
         let ids = parse::job_ids(text)?;
         if ids.start() == ids.end() {
             return Ok(*ids.start());
         }
-        let _turn = self.turn_to_call(caller).await?;
-        let found = self.replica.job_ids(ids, 2).await.map_err(ApiError::of_read)?;
+        let _slot = self.acquire_call_slot(caller).await?;
+        let found = self.replica.job_ids(ids, 2).await.map_err(ApiError::from_read_error)?;
         if caller.parent().is_some() {
             return self.own_job_with_prefix(caller, text, &Vec::from_iter(found)).await;
         }
@@ -222,19 +226,19 @@ impl Api {
 
     /// Returns a job from the state or from history. A deleted job is returned as its tombstone.
     pub(crate) async fn get_job(&self, caller: &Caller, id: JobId) -> Result<JobView, ApiError> {
-        caller.asks_about(id);
-        self.within_reach(caller, id, Reach::Itself).await?;
-        let _turn = self.turn_to_call(caller).await?;
+        caller.set_job(id);
+        self.check_run_scope(caller, id, RunScope::Itself).await?;
+        let _slot = self.acquire_call_slot(caller).await?;
         let view = self.view(self.existing(id).await?);
         Ok(self.without_foreign(caller, view).await)
     }
 
     /// Cancels an unfinished job. Repeating the call has no further effect.
     pub(crate) async fn cancel_job(&self, caller: &Caller, id: JobId) -> Result<(), ApiError> {
-        caller.asks_about(id);
-        self.within_reach(caller, id, Reach::Descendants).await?;
+        caller.set_job(id);
+        self.check_run_scope(caller, id, RunScope::Descendants).await?;
         match self.propose(caller, Command::Cancel { job: id }).await? {
-            Ok(reply) => done(&reply),
+            Ok(reply) => expect_done(&reply),
             Err(Refusal::NoSuchJob(_)) => {
                 let status = self.existing(id).await?.status;
                 Err(ApiError::Conflict(format!(
@@ -247,16 +251,16 @@ impl Api {
 
     /// Deletes a job and its output, canceling it first if necessary. Idempotent.
     pub(crate) async fn delete_job(&self, caller: &Caller, id: JobId) -> Result<(), ApiError> {
-        caller.asks_about(id);
+        caller.set_job(id);
         if self.existing(id).await?.status == Status::Deleted {
             return Ok(());
         }
-        self.order(caller, Command::Delete { job: id }).await
+        self.execute(caller, Command::Delete { job: id }).await
     }
 
     /// Returns the job's record, which may be a tombstone.
     pub(super) async fn existing(&self, id: JobId) -> Result<Arc<Job>, ApiError> {
-        let found = self.replica.job(id).await.map_err(ApiError::of_read)?;
+        let found = self.replica.job(id).await.map_err(ApiError::from_read_error)?;
         found.ok_or_else(|| ApiError::NoSuchJob(id.to_string()))
     }
 
@@ -266,7 +270,7 @@ impl Api {
         } else {
             None
         };
-        JobView { wait_reason, ..JobView::of(job) }
+        JobView { wait_reason, ..JobView::new(job) }
     }
 }
 
@@ -277,9 +281,9 @@ pub(crate) fn latest(job: &Job) -> &[Attempt] {
 }
 
 /// Converts the refusal of a submission. A stale lease means that the submitting run has ended.
-pub(super) fn of_child(refusal: Refusal) -> ApiError {
+pub(super) fn submission_refusal(refusal: Refusal) -> ApiError {
     if let Refusal::StaleLease { .. } = refusal {
-        ApiError::NotAuthenticated(RUN_IS_OVER)
+        ApiError::NotAuthenticated(INVALID_RUN_TOKEN)
     } else {
         refusal.into()
     }
@@ -295,22 +299,22 @@ pub(super) fn page_limit(limit: Option<u64>) -> usize {
 }
 
 /// Expects the reply of a command that returns no data.
-pub(super) fn done(reply: &Reply) -> Result<(), ApiError> {
-    if *reply == Reply::Ok { Ok(()) } else { Err(impossible(reply)) }
+pub(super) fn expect_done(reply: &Reply) -> Result<(), ApiError> {
+    if *reply == Reply::Ok { Ok(()) } else { Err(unexpected_reply(reply)) }
 }
 
 /// Builds the internal error for a reply that does not match the proposed command.
-pub(super) fn impossible(reply: &Reply) -> ApiError {
+pub(super) fn unexpected_reply(reply: &Reply) -> ApiError {
     ApiError::internal(&format!("unexpected reply from the state machine: {reply:?}"))
 }
 
 /// Rejects a spec that the state machine is certain to refuse, before it is replicated.
-pub(super) fn within_reason(what: &str, spec: &JobSpec) -> Result<(), ApiError> {
-    action_is_named(&spec.action)?;
+pub(super) fn check_spec_size(what: &str, spec: &JobSpec) -> Result<(), ApiError> {
+    require_action(&spec.action)?;
     let bytes = spec.action.len()
         + bytes_of_parameters(spec.parameters.as_ref())
         + spec.capacity_map.as_ref().map_or(0, bytes_of);
-    at_most(what, bytes)?;
+    check_size(what, bytes)?;
     // Thousands of tiny parameters pass the size check, but block reads while they are applied.
     let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
     let got = count(spec.parameters.as_ref().map_or(0, Parameters::len));
@@ -322,7 +326,7 @@ pub(super) fn within_reason(what: &str, spec: &JobSpec) -> Result<(), ApiError> 
 }
 
 /// Rejects an empty action, the only field without a default.
-pub(super) fn action_is_named(action: &str) -> Result<(), ApiError> {
+pub(super) fn require_action(action: &str) -> Result<(), ApiError> {
     if action.is_empty() {
         return Err(ApiError::field("action", "the name of an action", "nothing"));
     }
@@ -340,7 +344,7 @@ pub(super) fn bytes_of(map: &CapacityMap) -> usize {
 }
 
 /// Enforces [`limits::SUBMISSION_BYTES_MAX`].
-pub(super) fn at_most(what: &str, bytes: usize) -> Result<(), ApiError> {
+pub(super) fn check_size(what: &str, bytes: usize) -> Result<(), ApiError> {
     let limit = limits::SUBMISSION_BYTES_MAX;
     if bytes <= limit {
         return Ok(());

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use stint_core::{Job, JobId, Line, Status, Stream};
 
-use super::access::Reach;
-use super::follow::{Following, News};
-use super::{Api, ApiError, Caller, Seat};
+use super::access::RunScope;
+use super::follow::{Following, JobUpdate};
+use super::{Api, ApiError, Caller, StreamPermits};
 use crate::limits;
 
 /// The range of output lines to read.
@@ -40,7 +40,7 @@ pub(crate) struct LogReader {
 /// The subscription and permits that a reader needs to wait for new lines.
 struct Follower {
     following: Following,
-    _permit: Seat,
+    _permit: StreamPermits,
 }
 
 impl Api {
@@ -51,7 +51,7 @@ impl Api {
         id: JobId,
         query: LogQuery,
     ) -> Result<LogReader, ApiError> {
-        self.within_reach(caller, id, Reach::Itself).await?;
+        self.check_run_scope(caller, id, RunScope::Itself).await?;
         let (job, is_final, follower) = if query.is_followed {
             // Subscribe before reading the job, so that no update is missed in between.
             let follower = self.follow(caller, id).await?;
@@ -69,7 +69,7 @@ impl Api {
     }
 
     async fn follow(&self, caller: &Caller, id: JobId) -> Result<Follower, ApiError> {
-        let permit = self.place(caller)?;
+        let permit = self.admit_stream(caller)?;
         Ok(Follower { following: self.hub.follow(id).await?, _permit: permit })
     }
 
@@ -144,9 +144,9 @@ impl LogReader {
     }
 
     async fn fetch(&self, max: usize) -> Result<Page, ApiError> {
-        let _turn = self.api.turn_to_call(&self.caller).await?;
+        let _slot = self.api.acquire_call_slot(&self.caller).await?;
         let lines = self.api.replica.lines(&self.job, self.at, max).await;
-        let mut page = lines.map_err(ApiError::of_read)?;
+        let mut page = lines.map_err(ApiError::from_read_error)?;
         let end = self.end.min(self.known_line_count());
         page.retain(|(number, _)| (self.at..end).contains(number));
         Ok(page)
@@ -177,10 +177,10 @@ impl LogReader {
             return Ok(());
         };
         match follower.following.next().await? {
-            News::Live(job) => self.job = job,
-            News::Over(job) => (self.job, self.is_final) = (job, true),
-            News::Gone => (self.end, self.is_final) = (self.at, true),
-            News::Unknown => {
+            JobUpdate::Live(job) => self.job = job,
+            JobUpdate::Finished(job) => (self.job, self.is_final) = (job, true),
+            JobUpdate::Deleted => (self.end, self.is_final) = (self.at, true),
+            JobUpdate::Unknown => {
                 (self.job, self.is_final) = self.api.read_for_follower(self.job.id).await?;
             }
         }

@@ -23,7 +23,7 @@ impl Api {
         let invited = self.generate_invitation(expires_in, |one| one.member.peer_address).await?;
         let (hash, expires_at) = (invited.invitation.secret.hash(), invited.expires_at);
         let change = MembersChange::Invite { hash, expires_at };
-        self.order(caller, Command::Members(Box::new(change))).await?;
+        self.execute(caller, Command::Members(Box::new(change))).await?;
         Ok(invited)
     }
 

@@ -15,7 +15,7 @@ use uuid::Uuid;
 use super::{Api, ApiError, Caller, JobView, warnings};
 use crate::limits::{NOTIFICATIONS_SHOWN, REFUSAL_SHOWN_BYTES_MAX};
 use crate::offers;
-use crate::parse::shown_action;
+use crate::parse::truncate_action;
 
 /// A notifier as clients see it. Its destination is for administrators only and is omitted.
 #[derive(Debug, Clone)]
@@ -47,11 +47,11 @@ impl Api {
         caller: &Caller,
         name: &str,
     ) -> Result<JobView, ApiError> {
-        let drawn = self.find(caller, |state| state.notifier(name).map(|_| state.sequence()));
-        let none = || ApiError::undeclared(&RuleKey::Notifier(shown_action(name).to_owned()));
-        let drawn = drawn.await?.ok_or_else(none)?;
+        let generated = self.find(caller, |state| state.notifier(name).map(|_| state.sequence()));
+        let none = || ApiError::undeclared(&RuleKey::Notifier(truncate_action(name).to_owned()));
+        let generated = generated.await?.ok_or_else(none)?;
         let job = JobId::from_bytes(Uuid::now_v7().into_bytes());
-        let command = Command::TestNotifier { notifier: name.to_owned(), job, drawn };
+        let command = Command::TestNotifier { notifier: name.to_owned(), job, drawn: generated };
         self.created(caller, command, job).await
     }
 
@@ -77,12 +77,14 @@ impl Api {
                 let limit = NOTIFICATIONS_SHOWN.saturating_sub(found.len());
                 let list =
                     List { filter, order: Order::OldestFirst, from: PageStart::default(), limit };
-                let _turn = self.turn_to_page(caller).await?;
-                let mut page = self.replica.page_jobs(&list).await.map_err(ApiError::of_read)?;
+                let _slot = self.acquire_page_slot(caller).await?;
+                let mut page =
+                    self.replica.page_jobs(&list).await.map_err(ApiError::from_read_error)?;
                 while !page.is_at_end() {
-                    let jobs = page.next().await.map_err(ApiError::of_read)?;
-                    let telling = jobs.into_iter().filter(|job| tells_of(job) == Some(id));
-                    found.extend(telling.map(|job| (ListKey::of(&job), job)));
+                    let jobs = page.next().await.map_err(ApiError::from_read_error)?;
+                    let notifications =
+                        jobs.into_iter().filter(|job| notified_job_id(job) == Some(id));
+                    found.extend(notifications.map(|job| (ListKey::of(&job), job)));
                 }
                 if page.rest().is_none() {
                     break;
@@ -93,7 +95,7 @@ impl Api {
     }
 }
 
-fn tells_of(job: &Job) -> Option<JobId> {
+fn notified_job_id(job: &Job) -> Option<JobId> {
     Notification::from_parameters(job.spec.parameters.as_ref()?)?.job
 }
 
@@ -108,17 +110,17 @@ pub(super) fn declared(state: &State) -> impl Iterator<Item = (&str, &str, &Noti
 fn view(state: &State, (name, set, notifier): (&str, &str, &Notifier)) -> NotifierView {
     let action = &notifier.action;
     let queue = state.queue_of(action);
-    let able = state.workers().filter(|worker| offers::runs(state, worker, action));
-    let able: Vec<_> = able.collect();
+    let capable = state.workers().filter(|worker| offers::runs(state, worker, action));
+    let capable: Vec<_> = capable.collect();
     let paused = queue.pause.as_ref().map(|pause| warnings::paused(action, pause));
-    let draining = able.iter().all(|worker| worker.draining.is_some());
+    let draining = capable.iter().all(|worker| worker.draining.is_some());
     let draining = draining.then(|| "the workers that could send it are draining".to_owned());
     NotifierView {
         name: name.to_owned(),
         set: set.to_owned(),
         kind: kind(state, name, action),
-        workers: able.iter().map(|worker| worker.id).collect(),
-        problem: why_nobody_runs(state, action).or(paused).or(draining),
+        workers: capable.iter().map(|worker| worker.id).collect(),
+        problem: unrunnable_reason(state, action).or(paused).or(draining),
         health: state.health(&Subject::Action(action.clone())).cloned(),
         queue,
     }
@@ -135,7 +137,7 @@ fn kind(state: &State, name: &str, action: &str) -> &'static str {
 }
 
 /// Explains why no live worker can run an action, quoting the workers' reasons. Returns `None` if one can.
-pub(super) fn why_nobody_runs(state: &State, action: &str) -> Option<String> {
+pub(super) fn unrunnable_reason(state: &State, action: &str) -> Option<String> {
     if offers::is_offered(state, action) {
         return None;
     }
@@ -143,8 +145,8 @@ pub(super) fn why_nobody_runs(state: &State, action: &str) -> Option<String> {
     let declared = state.declared_action(action);
     let live = live.filter(|worker| declared.is_none_or(|declared| declared.is_for(worker)));
     let reasons = live.filter_map(|worker| worker.declared.as_ref()?.refused.get(action));
-    let reasons =
-        reasons.filter_map(|why| why.get(..why.floor_char_boundary(REFUSAL_SHOWN_BYTES_MAX)));
+    let reasons = reasons
+        .filter_map(|reason| reason.get(..reason.floor_char_boundary(REFUSAL_SHOWN_BYTES_MAX)));
     let reasons: BTreeSet<_> = reasons.take(WAIT_NAMES_MAX).collect();
     Some(if !reasons.is_empty() {
         format!("workers refuse it: {}", Vec::from_iter(reasons).join("; "))

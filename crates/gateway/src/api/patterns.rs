@@ -34,7 +34,7 @@ impl Patterns {
                 let problem = format!(
                     "it does not match {text}, the pattern that action \"{action}\" declares"
                 );
-                return Err(ApiError::meaningless(format!("parameters.{parameter}"), problem));
+                return Err(ApiError::invalid_value(format!("parameters.{parameter}"), problem));
             }
         }
         Ok(())

@@ -4,7 +4,7 @@ use stint_core::{Command, QueueStatus};
 
 use super::{Api, ApiError, Caller};
 use crate::limits::NAMES_STEP;
-use crate::parse::shown_action;
+use crate::parse::truncate_action;
 
 impl Api {
     /// Lists the queues of all known actions that sort after `after`.
@@ -31,7 +31,7 @@ impl Api {
     ) -> Result<QueueStatus, ApiError> {
         let user = caller.user().unwrap_or_default().to_owned();
         let command = Command::PauseQueue { action: action.to_owned(), by: user, reason };
-        self.order(caller, command).await?;
+        self.execute(caller, command).await?;
         Ok(self.replica.with_state(|state| state.queue_of(action)))
     }
 
@@ -43,11 +43,11 @@ impl Api {
     ) -> Result<QueueStatus, ApiError> {
         let queues = self.list_queues(caller, "").await?;
         if !queues.iter().any(|queue| queue.action == action) {
-            let short_name = shown_action(action);
+            let short_name = truncate_action(action);
             let message = format!("action \"{short_name}\": no such action or queue");
             return Err(ApiError::NoSuchAction(message));
         }
-        self.order(caller, Command::ResumeQueue { action: action.to_owned() }).await?;
+        self.execute(caller, Command::ResumeQueue { action: action.to_owned() }).await?;
         Ok(self.replica.with_state(|state| state.queue_of(action)))
     }
 }

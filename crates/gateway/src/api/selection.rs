@@ -35,12 +35,13 @@ pub(crate) struct Selection {
 impl Selection {
     /// Validates the filter. Returns `None` if the worker id is malformed, so that no job can match.
     pub(crate) fn read(self) -> Result<Option<Filter>, ApiError> {
-        let worker = parse::unless_any(&self.worker).map(|text| parse::replica(text).ok_or(()));
+        let worker =
+            parse::optional_filter(&self.worker).map(|text| parse::replica(text).ok_or(()));
         let worker = worker.transpose();
         let filter = Filter {
-            action: parse::unless_any(&self.action).map(str::to_owned),
+            action: parse::optional_filter(&self.action).map(str::to_owned),
             worker: None,
-            is_running: parse::boolean_unless_any("running", &self.running)?,
+            is_running: parse::optional_boolean("running", &self.running)?,
             statuses: statuses(&self.status)?,
             since: self.since,
             until: self.until,
@@ -61,7 +62,7 @@ impl Selection {
 }
 
 fn statuses(text: &str) -> Result<BTreeSet<Status>, ApiError> {
-    let Some(text) = parse::unless_any(text) else { return Ok(BTreeSet::new()) };
+    let Some(text) = parse::optional_filter(text) else { return Ok(BTreeSet::new()) };
     let status = |name: &str| {
         // Deleted jobs never appear in lists.
         let mut all = Status::ALL.into_iter().filter(|status| *status != Status::Deleted);
@@ -74,13 +75,13 @@ fn statuses(text: &str) -> Result<BTreeSet<Status>, ApiError> {
 }
 
 fn cron(text: &str) -> Result<Option<CronId>, ApiError> {
-    let Some(text) = parse::unless_any(text) else { return Ok(None) };
+    let Some(text) = parse::optional_filter(text) else { return Ok(None) };
     let invalid = || ApiError::field("cron", "the id of a cron", quoted(text));
     parse::uuid(text).map(CronId::from_bytes).map(Some).ok_or_else(invalid)
 }
 
 fn parent(text: &str) -> Result<Option<JobId>, ApiError> {
-    let Some(text) = parse::unless_any(text) else { return Ok(None) };
+    let Some(text) = parse::optional_filter(text) else { return Ok(None) };
     let invalid = || ApiError::field("parent", "the id of a job", quoted(text));
     parse::uuid(text).map(JobId::from_bytes).map(Some).ok_or_else(invalid)
 }
@@ -101,12 +102,12 @@ pub(crate) fn place(place: PageStart) -> String {
 }
 
 /// Returns the cursor that continues after a job.
-pub(crate) fn place_behind(job: &Job) -> String {
+pub(crate) fn cursor_after(job: &Job) -> String {
     place(PageStart { after: Some(ListKey::of(job)), skip: 0 })
 }
 
 /// Decodes a cursor. An empty one means the start of the list.
-pub(crate) fn place_of(field: &str, text: &str) -> Result<PageStart, ApiError> {
+pub(crate) fn parse_cursor(field: &str, text: &str) -> Result<PageStart, ApiError> {
     if text.is_empty() {
         return Ok(PageStart::default());
     }
@@ -135,14 +136,14 @@ mod tests {
         };
         for skip in [0, 7] {
             let start = PageStart { after: Some(key), skip };
-            assert_eq!(place_of("after", &place(start)), Ok(start));
+            assert_eq!(parse_cursor("after", &place(start)), Ok(start));
         }
-        assert_eq!(place_of("after", ""), Ok(PageStart::default()));
+        assert_eq!(parse_cursor("after", ""), Ok(PageStart::default()));
         let id = "07070707-0707-0707-0707-070707070707";
         let invalid =
             [format!("-1.{id}"), format!("1.{id}."), format!("1.{id}.x"), format!("{id}.1")];
         for text in ["1", "1.", ".", "1.2"].into_iter().chain(invalid.iter().map(String::as_str)) {
-            let error = place_of("after", text).unwrap_err();
+            let error = parse_cursor("after", text).unwrap_err();
             assert_eq!(error.code(), "INVALID_PARAMETERS", "{text}");
         }
     }

@@ -53,7 +53,7 @@ impl Api {
         {
             change.forget_workers_after = Change::Keep;
         }
-        self.order(caller, Command::PutSettings(change)).await?;
+        self.execute(caller, Command::PutSettings(change)).await?;
         let settings = self.replica.with_state(|state| state.settings().clone());
         Ok(SettingsView { settings, replica: self.replica.id() })
     }

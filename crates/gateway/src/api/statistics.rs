@@ -22,7 +22,7 @@ impl Api {
     /// Returns the samples after `since` and the job counts. The samples are local, so they are returned even
     /// without a leader.
     pub(crate) async fn statistics(&self, since: Option<Timestamp>) -> Statistics {
-        let counted = timeout(limits::COUNT_PATIENCE, self.replica.count_jobs()).await;
+        let counted = timeout(limits::METRICS_COUNT_TIMEOUT, self.replica.count_jobs()).await;
         let jobs = match counted {
             Ok(Ok(jobs)) => jobs,
             Ok(Err(error)) => {

@@ -40,7 +40,7 @@ impl Api {
         let hash = secret.hash();
         let id = TokenId::of(hash);
         let new = NewToken { user, role, hash, expires_at, description };
-        self.order(caller, Command::CreateToken(Box::new(new))).await?;
+        self.execute(caller, Command::CreateToken(Box::new(new))).await?;
         let token = self.replica.with_state(|state| state.token(id).map(Arc::clone));
         // Another administrator may have listed and revoked the token in the meantime.
         let token = token.ok_or_else(|| ApiError::NoSuchToken(id.to_string()))?;
@@ -48,6 +48,6 @@ impl Api {
     }
 
     pub(crate) async fn revoke_token(&self, caller: &Caller, id: TokenId) -> Result<(), ApiError> {
-        self.order(caller, Command::RevokeToken { id }).await
+        self.execute(caller, Command::RevokeToken { id }).await
     }
 }

@@ -11,22 +11,24 @@ use stint_core::limits::CALENDAR_DAYS_MAX;
 use stint_core::{QueuePause, Selector, State};
 
 use crate::api::health;
-use crate::limits::{LAG_WARNED, LEARNER_PATIENCE, SHAPES_LOOKED_AT, WARNINGS_EACH_MAX};
+use crate::limits::{
+    LAG_WARNING_THRESHOLD, LEARNER_WARNING_DELAY, SHAPES_SCANNED_MAX, WARNINGS_PER_KIND_MAX,
+};
 use crate::offers::Offers;
 
 pub(super) mod workers;
 
 /// The warning for a cluster with a single voter.
-pub(super) const ALONE: &str = "the cluster has only one voter, so it tolerates no failure and its data has no copy; add two replicas";
+pub(super) const SINGLE_VOTER: &str = "the cluster has only one voter, so it tolerates no failure and its data has no copy; add two replicas";
 
 /// Returns all warnings, most severe first.
-pub(crate) fn of(status: &ClusterStatus, state: &State, offers: &Offers) -> Vec<String> {
+pub(crate) fn collect(status: &ClusterStatus, state: &State, offers: &Offers) -> Vec<String> {
     let mut all = of_replicas(status);
-    all.extend(workers::of(status, state));
-    some(&mut all, queues(state));
-    some(&mut all, stuck(state));
-    some(&mut all, offers.missing(state).iter().map(|action| unoffered(state, action)));
-    some(&mut all, calendars(state));
+    all.extend(workers::collect(status, state));
+    append_some(&mut all, queues(state));
+    append_some(&mut all, stuck(state));
+    append_some(&mut all, offers.missing(state).iter().map(|action| unoffered(state, action)));
+    append_some(&mut all, calendars(state));
     all
 }
 
@@ -56,20 +58,20 @@ pub(super) fn of_replicas(status: &ClusterStatus) -> Vec<String> {
         ));
     }
     all.extend(margin(status));
-    some(&mut all, status.members.iter().filter_map(|member| silence(status, member)));
-    some(&mut all, status.members.iter().filter_map(slowness));
+    append_some(&mut all, status.members.iter().filter_map(|member| silence(status, member)));
+    append_some(&mut all, status.members.iter().filter_map(slowness));
     all.extend(versions(status));
     all.extend(time_zones(status));
-    some(&mut all, status.level_warnings.iter().cloned());
-    some(&mut all, status.members.iter().filter_map(clock));
+    append_some(&mut all, status.level_warnings.iter().cloned());
+    append_some(&mut all, status.members.iter().filter_map(clock));
     all.extend(status.standstill.map(standstill));
     all.extend(voters(status));
     all
 }
 
 /// Appends the first few warnings of one kind, and a count of the rest.
-fn some(all: &mut Vec<String>, mut found: impl Iterator<Item = String>) {
-    all.extend(found.by_ref().take(WARNINGS_EACH_MAX));
+fn append_some(all: &mut Vec<String>, mut found: impl Iterator<Item = String>) {
+    all.extend(found.by_ref().take(WARNINGS_PER_KIND_MAX));
     let others = found.count();
     if others > 0 {
         all.push(format!("and {others} more like this"));
@@ -85,7 +87,7 @@ fn margin(status: &ClusterStatus) -> Option<String> {
         return None;
     }
     if voters.len() == 1 {
-        return Some(ALONE.to_owned());
+        return Some(SINGLE_VOTER.to_owned());
     }
     Some(format!(
         "only {heard} of {} voters are reachable and {needed} are needed: one more loss stops all \
@@ -97,7 +99,9 @@ fn margin(status: &ClusterStatus) -> Option<String> {
 pub(super) fn silence(status: &ClusterStatus, member: &MemberStatus) -> Option<String> {
     let is_silent = member.id != status.id && member.is_reachable == Some(false);
     is_silent.then(|| match member.heard_ago {
-        Some(ago) => format!("replica {} has been unreachable for {}", member.id, span(ago)),
+        Some(ago) => {
+            format!("replica {} has been unreachable for {}", member.id, format_duration(ago))
+        }
         None => {
             format!(
                 "replica {} has been unreachable since replica {} became leader",
@@ -110,14 +114,14 @@ pub(super) fn silence(status: &ClusterStatus, member: &MemberStatus) -> Option<S
 fn slowness(member: &MemberStatus) -> Option<String> {
     let behind = |lag| format!("it is {lag} entries behind");
     match (member.lag, member.learner_for) {
-        (lag, Some(since)) if since >= LEARNER_PATIENCE => Some(format!(
+        (lag, Some(since)) if since >= LEARNER_WARNING_DELAY => Some(format!(
             "replica {} has been a learner for {} and has not caught up: {}. It may be receiving \
              a large snapshot; otherwise check its log",
             member.id,
-            span(since),
+            format_duration(since),
             lag.map_or_else(|| "it has not responded yet".to_owned(), behind)
         )),
-        (Some(lag), None) if lag > LAG_WARNED && member.is_reachable != Some(false) => {
+        (Some(lag), None) if lag > LAG_WARNING_THRESHOLD && member.is_reachable != Some(false) => {
             Some(format!("replica {} lags: {}", member.id, behind(lag)))
         }
         _ => None,
@@ -125,39 +129,40 @@ fn slowness(member: &MemberStatus) -> Option<String> {
 }
 
 fn versions(status: &ClusterStatus) -> Option<String> {
-    let each = different(status, "runs", |member| Some(member.build.as_ref()?.version.as_str()))?;
-    Some(format!("replicas run different versions: {each}; finish the upgrade"))
+    let values =
+        list_if_different(status, "runs", |member| Some(member.build.as_ref()?.version.as_str()))?;
+    Some(format!("replicas run different versions: {values}; finish the upgrade"))
 }
 
 /// Warns if replicas have different time zone databases and could disagree on when a cron is due.
 fn time_zones(status: &ClusterStatus) -> Option<String> {
-    let each = different(status, "has", MemberStatus::time_zone_rules)?;
+    let values = list_if_different(status, "has", MemberStatus::time_zone_rules)?;
     Some(format!(
-        "replicas have different time zone databases: {each}; the leader's decides when a cron is \
+        "replicas have different time zone databases: {values}; the leader's decides when a cron is \
          due. Update `tzdata` or stint on the outdated hosts"
     ))
 }
 
 /// Lists each replica's value if they are not all equal.
-fn different(
+fn list_if_different(
     status: &ClusterStatus,
     verb: &str,
-    of: fn(&MemberStatus) -> Option<&str>,
+    value_of: fn(&MemberStatus) -> Option<&str>,
 ) -> Option<String> {
-    let known = status.members.iter().filter_map(|member| Some((of(member)?, member.id)));
+    let known = status.members.iter().filter_map(|member| Some((value_of(member)?, member.id)));
     let known: Vec<_> = known.collect();
     let kinds: BTreeSet<_> = known.iter().map(|(what, _)| what).collect();
-    let each = known.iter().map(|(what, id)| format!("{id} {verb} {what}"));
-    let each: Vec<_> = each.take(WARNINGS_EACH_MAX).collect();
-    (kinds.len() > 1).then(|| each.join(", "))
+    let values = known.iter().map(|(what, id)| format!("{id} {verb} {what}"));
+    let values: Vec<_> = values.take(WARNINGS_PER_KIND_MAX).collect();
+    (kinds.len() > 1).then(|| values.join(", "))
 }
 
 fn clock(member: &MemberStatus) -> Option<String> {
     let ahead = member.clock_ahead_ms?;
-    let off = span(Duration::from_millis(ahead.unsigned_abs()));
-    let how = if ahead > 0 { "ahead of" } else { "behind" };
+    let off = format_duration(Duration::from_millis(ahead.unsigned_abs()));
+    let direction = if ahead > 0 { "ahead of" } else { "behind" };
     Some(format!(
-        "the clock of replica {} is {off} {how} cluster time; check its NTP setup",
+        "the clock of replica {} is {off} {direction} cluster time; check its NTP setup",
         member.id
     ))
 }
@@ -167,7 +172,7 @@ fn standstill(ahead: Duration) -> String {
     format!(
         "the clocks of most replicas were set back: crons and scheduled jobs stand still for {}, until \
          the clocks catch up; check their NTP setup",
-        span(ahead)
+        format_duration(ahead)
     )
 }
 
@@ -189,7 +194,7 @@ pub(super) fn paused(action: &str, pause: &QueuePause) -> String {
 }
 
 fn stuck(state: &State) -> impl Iterator<Item = String> {
-    state.stuck(SHAPES_LOOKED_AT).into_iter().map(|stuck| {
+    state.stuck(SHAPES_SCANNED_MAX).into_iter().map(|stuck| {
         let (count, action) = (stuck.count, stuck.action);
         let jobs = if count == 1 { "job" } else { "jobs" };
         format!(
@@ -228,9 +233,9 @@ fn unoffered(state: &State, action: &str) -> String {
 }
 
 /// Formats a duration in one rounded unit.
-fn span(of: Duration) -> String {
-    match of.as_secs() {
-        0 => format!("{} ms", of.as_millis()),
+fn format_duration(duration: Duration) -> String {
+    match duration.as_secs() {
+        0 => format!("{} ms", duration.as_millis()),
         seconds @ 1..120 => format!("{seconds} s"),
         seconds @ 120..7_200 => format!("{} min", seconds / 60),
         seconds => format!("{} h", seconds / 3_600),

@@ -7,7 +7,7 @@ use stint_core::{
     Worker, WorkerId, WorkerStatus, check_labels,
 };
 
-use super::jobs::{at_most, bytes_of};
+use super::jobs::{bytes_of, check_size};
 use super::{Api, ApiError, Caller, Invited, issues};
 use crate::offers::DeclaredActions;
 use crate::{limits, parse};
@@ -78,7 +78,7 @@ impl Api {
     /// Collects the rejection notices, without duplicates from a worker that tried several replicas.
     fn refused_workers(&self) -> Vec<String> {
         let status = self.replica.status();
-        let notices = issues::of_replicas(&status).map(|(_, notice)| notice);
+        let notices = issues::replica_warnings(&status).map(|(_, notice)| notice);
         let mut refused: Vec<_> =
             notices.filter(|notice| notice.starts_with(WORKER_REFUSED)).cloned().collect();
         refused.sort();
@@ -93,12 +93,12 @@ impl Api {
         form: InvitationForm,
     ) -> Result<(Invited, u32), ApiError> {
         let InvitationForm { labels, uses, expires_in } = form;
-        check_labels(&labels).map_err(|problem| ApiError::meaningless("labels", problem))?;
+        check_labels(&labels).map_err(|problem| ApiError::invalid_value("labels", problem))?;
         let invited = self.generate_invitation(expires_in, |one| one.member.client_address).await?;
         let (hash, expires_at) = (invited.invitation.secret.hash(), invited.expires_at);
         let uses = uses.unwrap_or(1);
         let change = MachinesChange::Invite { hash, labels, uses, expires_at };
-        self.order(caller, Command::Machines(Box::new(change))).await?;
+        self.execute(caller, Command::Machines(Box::new(change))).await?;
         Ok((invited, uses))
     }
 
@@ -108,7 +108,7 @@ impl Api {
         caller: &Caller,
         worker: WorkerId,
     ) -> Result<(), ApiError> {
-        self.order(caller, Command::Machines(Box::new(MachinesChange::Revoke { worker }))).await
+        self.execute(caller, Command::Machines(Box::new(MachinesChange::Revoke { worker }))).await
     }
 
     /// Releases the disconnected runs of a worker whose host is off.
@@ -117,7 +117,7 @@ impl Api {
         caller: &Caller,
         worker: WorkerId,
     ) -> Result<(), ApiError> {
-        self.order(caller, Command::Disconnect(Disconnect::ConfirmOff { worker })).await
+        self.execute(caller, Command::Disconnect(Disconnect::ConfirmOff { worker })).await
     }
 
     /// Replaces a worker's capacity. The change persists across restarts.
@@ -127,8 +127,8 @@ impl Api {
         worker: WorkerId,
         capacity: CapacityMap,
     ) -> Result<(), ApiError> {
-        at_most("capacity map", bytes_of(&capacity))?;
-        self.order(caller, Command::SetCapacity { worker, capacity }).await
+        check_size("capacity map", bytes_of(&capacity))?;
+        self.execute(caller, Command::SetCapacity { worker, capacity }).await
     }
 
     /// Stops assigning jobs to a worker, even across restarts. Running jobs continue for up to `limit`.
@@ -140,7 +140,7 @@ impl Api {
         limit: Option<Timeout>,
     ) -> Result<(), ApiError> {
         let limit = limit.map(|limit| limit.span());
-        self.order(caller, Command::Drain { worker, limit }).await
+        self.execute(caller, Command::Drain { worker, limit }).await
     }
 
     /// Ends a drain. Idempotent.
@@ -149,6 +149,6 @@ impl Api {
         caller: &Caller,
         worker: WorkerId,
     ) -> Result<(), ApiError> {
-        self.order(caller, Command::Resume { worker }).await
+        self.execute(caller, Command::Resume { worker }).await
     }
 }

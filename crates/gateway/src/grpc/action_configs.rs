@@ -28,7 +28,7 @@ impl Service {
         let configs =
             self.0.list_action_configs(&caller(&request)?, &request.get_ref().after).await?;
         let configs = configs.iter().map(|config| shape::action_config(config));
-        let (action_configs, next) = page::part(configs, |config| &config.action);
+        let (action_configs, next) = page::take_page(configs, |config| &config.action);
         Ok(Response::new(v0::ListActionConfigsResponse { action_configs, next }))
     }
 

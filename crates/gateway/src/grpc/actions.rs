@@ -27,7 +27,7 @@ impl Service {
         let query = ActionsQuery { after, text, limit: *limit };
         let actions = self.0.list_actions(&caller(&request)?, query).await?;
         let actions = actions.into_iter().map(shape::action);
-        let (actions, next) = page::part(actions, |action| &action.name);
+        let (actions, next) = page::take_page(actions, |action| &action.name);
         Ok(Response::new(v0::ListActionsResponse { actions, next }))
     }
 

@@ -44,7 +44,7 @@ impl Service {
     ) -> Result<Response<v0::ListChecksResponse>, Status> {
         let v0::ListChecksRequest { after, limit } = request.get_ref();
         let checks = self.0.list_checks(&caller(&request)?, after, *limit).await?;
-        let (checks, next) = page::part(checks.iter().map(shape::check), |check| &check.name);
+        let (checks, next) = page::take_page(checks.iter().map(shape::check), |check| &check.name);
         Ok(Response::new(v0::ListChecksResponse { checks, next }))
     }
 

@@ -38,7 +38,7 @@ impl Service {
         let query = CronsQuery { is_all, action, text, after, limit };
         let crons = self.0.list_crons(&caller, query).await?;
         let crons = crons.iter().map(|cron| shape::cron(cron.into()));
-        let (crons, next) = page::part(crons, |cron| &cron.action);
+        let (crons, next) = page::take_page(crons, |cron| &cron.action);
         let last = crons.last().filter(|_| !next.is_empty());
         let next_name = last.map(|cron| cron.name.clone()).unwrap_or_default();
         Ok(Response::new(v0::ListCronsResponse { crons, next, next_name }))

@@ -37,7 +37,7 @@ impl Service {
         let v0::DeclareRequest { text, set, dry_run, prune, action, plan, take_over } =
             request.into_inner();
         let set = parse::label("set", &set)?;
-        let prune = Prune::of(prune, action);
+        let prune = Prune::from_request(prune, action);
         let form = DeclareForm { text, set, is_dry_run: dry_run, prune, take_over, plan };
         Ok(Response::new(shape::declared(self.0.declare(&caller, form).await?)))
     }

@@ -9,7 +9,7 @@ use stint_proto::v0::jobs_server::Jobs;
 use tonic::{Request, Response, Status};
 
 use super::deadline::Deadline;
-use super::status::of_keyed;
+use super::status::for_submission;
 use super::{caller, form, page, service};
 use crate::api::{Api, Batch, JobsQuery, LogQuery, LogReader};
 use crate::parse;
@@ -69,7 +69,7 @@ impl Service {
         let submission = form::submission(request.into_inner())?;
         let has_key = submission.key.is_some();
         let job = self.0.submit_job(&caller, submission).await;
-        let job = job.map_err(|error| of_keyed(has_key, &error))?;
+        let job = job.map_err(|error| for_submission(has_key, &error))?;
         Ok(Response::new(shape::job(&job)))
     }
 
@@ -82,7 +82,7 @@ impl Service {
         let batch = Batch::read(jobs, form::submission)?.with_key(form::key(&idempotency_key)?);
         let is_repeatable = batch.is_repeatable();
         let jobs = self.0.submit_jobs(&caller, batch).await;
-        let jobs = jobs.map_err(|error| of_keyed(is_repeatable, &error))?;
+        let jobs = jobs.map_err(|error| for_submission(is_repeatable, &error))?;
         Ok(Response::new(shape::submitted(&jobs)))
     }
 
@@ -91,7 +91,7 @@ impl Service {
         request: Request<v0::GetJobRequest>,
     ) -> Result<Response<v0::Job>, Status> {
         let caller = caller(&request)?;
-        let id = self.0.job_called(&caller, &request.get_ref().id).await?;
+        let id = self.0.resolve_job_id(&caller, &request.get_ref().id).await?;
         let job = self.0.get_job(&caller, id).await?;
         Ok(Response::new(shape::job(&job)))
     }
@@ -119,7 +119,7 @@ impl Service {
         request: Request<v0::ListJobAttemptsRequest>,
     ) -> Result<Response<v0::ListJobAttemptsResponse>, Status> {
         let caller = caller(&request)?;
-        let id = self.0.job_called(&caller, &request.get_ref().id).await?;
+        let id = self.0.resolve_job_id(&caller, &request.get_ref().id).await?;
         let job = self.0.get_job(&caller, id).await?;
         Ok(Response::new(shape::attempts(&job)))
     }
@@ -129,7 +129,7 @@ impl Service {
         request: Request<v0::ListJobNotificationsRequest>,
     ) -> Result<Response<v0::ListJobNotificationsResponse>, Status> {
         let caller = caller(&request)?;
-        let id = self.0.job_called(&caller, &request.get_ref().id).await?;
+        let id = self.0.resolve_job_id(&caller, &request.get_ref().id).await?;
         Ok(Response::new(shape::notifications(&self.0.job_notifications(&caller, id).await?)))
     }
 
@@ -142,7 +142,7 @@ impl Service {
         let key = form::key(&request.idempotency_key)?;
         let has_key = key.is_some();
         let job = self.0.retry_job(&caller, parse::job_id(&request.id)?, key).await;
-        let job = job.map_err(|error| of_keyed(has_key, &error))?;
+        let job = job.map_err(|error| for_submission(has_key, &error))?;
         Ok(Response::new(shape::job(&job)))
     }
 
@@ -154,7 +154,7 @@ impl Service {
         let form = form::bulk_form(request.into_inner())?;
         let has_key = form.key.is_some();
         let view = self.0.bulk_jobs(&caller, form).await;
-        let view = view.map_err(|error| of_keyed(has_key, &error))?;
+        let view = view.map_err(|error| for_submission(has_key, &error))?;
         Ok(Response::new(shape::bulk(view)))
     }
 
@@ -165,7 +165,7 @@ impl Service {
         let deadline = request.extensions().get::<Deadline>().copied();
         let caller = caller(&request)?;
         let request = request.into_inner();
-        let id = self.0.job_called(&caller, &request.id).await?;
+        let id = self.0.resolve_job_id(&caller, &request.id).await?;
         let query =
             LogQuery { offset: request.offset, limit: request.limit, is_followed: request.stream };
         let reader = self.0.job_logs(&caller, id, query).await?;

@@ -13,7 +13,7 @@ use hyper::body::{Frame, SizeHint};
 use stint_consensus::in_place;
 use tower::Service as _;
 
-use crate::admission::Turn;
+use crate::admission::Slot;
 use crate::api::{Api, ApiError, Caller};
 use crate::limits;
 use crate::operation::Operation;
@@ -24,7 +24,7 @@ const PREFIX_BYTES: usize = 5;
 /// A fully buffered body that holds the caller's page slot. Decoding drops it, which releases the slot.
 struct BufferedBody {
     bytes: Option<Bytes>,
-    _turn: Turn,
+    _slot: Slot,
 }
 
 /// Buffers the single request message of an operation and passes it to the router.
@@ -47,11 +47,11 @@ pub(crate) async fn forward(
         let response = router.call(Request::from_parts(head, Body::from(bytes))).await;
         return Ok(response.unwrap_or_else(|never| match never {}));
     }
-    let turn = Box::pin(api.turn_to_page(caller)).await?;
+    let slot = Box::pin(api.acquire_page_slot(caller)).await?;
     if operation == Operation::SubmitJobs {
         in_place(|| super::batch::check_count(&bytes))?;
     }
-    let buffered = Body::new(BufferedBody { bytes: Some(bytes), _turn: turn });
+    let buffered = Body::new(BufferedBody { bytes: Some(bytes), _slot: slot });
     let mut response = pin!(router.call(Request::from_parts(head, buffered)));
     let response = poll_fn(|cx| in_place(|| response.as_mut().poll(cx))).await;
     Ok(response.unwrap_or_else(|never| match never {}))
@@ -67,7 +67,7 @@ async fn read(mut body: Body, max: usize) -> Result<Bytes, ApiError> {
     let mut first = Bytes::new();
     let mut joined = BytesMut::new();
     while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
-        let frame = frame.map_err(|error| ApiError::of_body(&error))?;
+        let frame = frame.map_err(|error| ApiError::from_body_error(&error))?;
         let Ok(data) = frame.into_data() else { continue };
         if first.is_empty() && joined.is_empty() {
             // Most messages arrive in one frame, which needs no copy.

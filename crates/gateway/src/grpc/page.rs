@@ -3,7 +3,7 @@
 use prost::Message;
 use stint_proto::v0;
 
-use crate::api::{JobView, place_behind};
+use crate::api::{JobView, cursor_after};
 use crate::{limits, shape};
 
 /// The overhead of a nested message: its tag and length.
@@ -28,7 +28,7 @@ impl JobsPage {
                 return false;
             }
             self.jobs.push(job);
-            self.cursor = Some(place_behind(&view.job));
+            self.cursor = Some(cursor_after(&view.job));
         }
         true
     }
@@ -46,15 +46,15 @@ impl JobsPage {
 }
 
 /// Returns the items that fit into one message and, if some do not, the name of the last one that does.
-pub(super) fn part<T: Message>(
+pub(super) fn take_page<T: Message>(
     items: impl Iterator<Item = T>,
     name: impl Fn(&T) -> &String,
 ) -> (Vec<T>, String) {
-    part_beside(0, items, name)
+    take_page_with_overhead(0, items, name)
 }
 
 /// Does the same for a message whose other fields already take `bytes`.
-pub(super) fn part_beside<T: Message>(
+pub(super) fn take_page_with_overhead<T: Message>(
     mut bytes: usize,
     items: impl Iterator<Item = T>,
     name: impl Fn(&T) -> &String,

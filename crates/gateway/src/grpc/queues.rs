@@ -25,7 +25,8 @@ impl Service {
         request: Request<v0::ListQueuesRequest>,
     ) -> Result<Response<v0::ListQueuesResponse>, Status> {
         let queues = self.0.list_queues(&caller(&request)?, &request.get_ref().after).await?;
-        let (queues, next) = page::part(queues.iter().map(shape::queue), |queue| &queue.action);
+        let (queues, next) =
+            page::take_page(queues.iter().map(shape::queue), |queue| &queue.action);
         Ok(Response::new(v0::ListQueuesResponse { queues, next }))
     }
 

@@ -15,7 +15,7 @@ const fn code(error: &ApiError) -> Code {
     match error {
         ApiError::InvalidJson(_)
         | ApiError::InvalidField { .. }
-        | ApiError::MeaninglessField { .. }
+        | ApiError::InvalidValue { .. }
         | ApiError::InvalidParameters(_)
         | ApiError::NotAcceptable
         | ApiError::UnsupportedMediaType(_) => Code::InvalidArgument,
@@ -53,7 +53,7 @@ pub(crate) fn status(error: &ApiError) -> Status {
 
 /// Converts the error of a call that may have an idempotency key. With a key, an unknown outcome is safe to
 /// retry, so it becomes `UNAVAILABLE`.
-pub(super) fn of_keyed(has_key: bool, error: &ApiError) -> Status {
+pub(super) fn for_submission(has_key: bool, error: &ApiError) -> Status {
     let is_unknown =
         matches!(error, ApiError::OutcomeUnknown(_) | ApiError::SubmissionUnknown { .. });
     if has_key && is_unknown { with_code(Code::Unavailable, error) } else { status(error) }
@@ -63,11 +63,11 @@ fn with_code(code: Code, error: &ApiError) -> Status {
     let metadata: HashMap<String, String> =
         error.detail().into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
     let mut details = ErrorDetails::with_error_info(error.code(), DOMAIN, metadata);
-    if let ApiError::InvalidField { field, .. } | ApiError::MeaninglessField { field, .. } = error {
+    if let ApiError::InvalidField { field, .. } | ApiError::InvalidValue { field, .. } = error {
         details.add_bad_request_violation(field, error.to_string());
     }
     // Only suggest a retry where it is safe.
-    if error.is_passing() && code != Code::DeadlineExceeded {
+    if error.is_retryable() && code != Code::DeadlineExceeded {
         details.set_retry_info(Some(limits::RETRY_AFTER));
     }
     Status::with_error_details(code, error.to_string(), details)
@@ -95,7 +95,7 @@ mod tests {
             (Error::ShuttingDown.into(), Code::Unavailable, "NO_LEADER", true),
             (Error::Unknown(cause()).into(), Code::DeadlineExceeded, "NO_LEADER", false),
             (
-                ApiError::of_submission(Error::Unknown(cause()), job),
+                ApiError::from_submit_error(Error::Unknown(cause()), job),
                 Code::DeadlineExceeded,
                 "NO_LEADER",
                 false,
@@ -122,10 +122,10 @@ mod tests {
             assert_eq!(details.retry_info().is_some(), may_retry, "{error}");
             let is_unknown = info.metadata.get("outcome").is_some_and(|text| text == "unknown");
             assert_eq!(is_unknown, code == Code::DeadlineExceeded, "{error}");
-            let keyed = of_keyed(true, &error);
+            let keyed = for_submission(true, &error);
             assert_eq!(keyed.code(), if is_unknown { Code::Unavailable } else { code }, "{error}");
             assert_eq!(keyed.get_details_error_info().unwrap().metadata, info.metadata);
-            assert_eq!(of_keyed(false, &error).code(), code, "{error}");
+            assert_eq!(for_submission(false, &error).code(), code, "{error}");
         }
     }
 }

@@ -33,10 +33,11 @@ impl Service {
         let v0::ListWorkersRequest { after, r#where, limit, status, id } = request.get_ref();
         let query = WorkersQuery { selector: r#where, status, id, after, limit: *limit };
         let found = self.0.list_workers(&caller(&request)?, query).await?;
-        let list = shape::beside_workers(&found);
+        let list = shape::workers_envelope(&found);
         let workers =
             found.workers.iter().map(|worker| shape::listed_worker(worker, &found.declared));
-        let (workers, cut) = page::part_beside(list.encoded_len(), workers, |worker| &worker.id);
+        let (workers, cut) =
+            page::take_page_with_overhead(list.encoded_len(), workers, |worker| &worker.id);
         let next = if cut.is_empty() { list.next } else { cut };
         Ok(Response::new(v0::ListWorkersResponse { workers, next, ..list }))
     }

@@ -17,8 +17,8 @@ pub(super) async fn checks(api: &Api, caller: &Caller, query: &str) -> Result<Re
     let query = Query::parse(query)?;
     let limit = query.number("limit")?.unwrap_or(0);
     let checks = api.list_checks(caller, query.text("after"), limit).await?;
-    let checks = list::body("checks", checks, |piece, check| {
-        serde_json::to_writer(piece, &shape::check(check))
+    let checks = list::body("checks", checks, |chunk, check| {
+        serde_json::to_writer(chunk, &shape::check(check))
     });
     Ok(answer::json_bytes(StatusCode::OK, checks))
 }
@@ -49,6 +49,6 @@ pub(super) async fn test(api: &Api, caller: &Caller, name: &str) -> Result<Respo
 }
 
 pub(super) async fn of_job(api: &Api, caller: &Caller, id: &str) -> Result<Response, ApiError> {
-    let jobs = api.job_notifications(caller, api.job_called(caller, id).await?).await?;
+    let jobs = api.job_notifications(caller, api.resolve_job_id(caller, id).await?).await?;
     Ok(answer::json(StatusCode::OK, &shape::notifications(&jobs)))
 }

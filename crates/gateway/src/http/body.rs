@@ -57,7 +57,7 @@ async fn parsed<T: Send + 'static>(
     if body.len() <= limits::SMALL_BODY_BYTES_MAX {
         return parse(&body);
     }
-    let _turn = api.turn_to_page(caller).await?;
+    let _slot = api.acquire_page_slot(caller).await?;
     let parsed = blocking(move || parse(&body)).await;
     parsed.unwrap_or_else(|_| Err(stint_consensus::Error::ShuttingDown.into()))
 }
@@ -138,7 +138,7 @@ async fn next_frame(body: &mut Body) -> Result<Option<Bytes>, ApiError> {
                     return Ok(Some(data));
                 }
             }
-            Some(Err(error)) => return Err(ApiError::of_body(&error)),
+            Some(Err(error)) => return Err(ApiError::from_body_error(&error)),
         }
     }
 }

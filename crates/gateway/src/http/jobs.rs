@@ -164,12 +164,12 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<IdempotencyKey>, ApiErr
 }
 
 pub(super) async fn get(api: &Api, caller: &Caller, id: &str) -> Result<Response, ApiError> {
-    let job = api.get_job(caller, api.job_called(caller, id).await?).await?;
+    let job = api.get_job(caller, api.resolve_job_id(caller, id).await?).await?;
     Ok(answer::json(StatusCode::OK, &shape::job(&job)))
 }
 
 pub(super) async fn attempts(api: &Api, caller: &Caller, id: &str) -> Result<Response, ApiError> {
-    let job = api.get_job(caller, api.job_called(caller, id).await?).await?;
+    let job = api.get_job(caller, api.resolve_job_id(caller, id).await?).await?;
     Ok(answer::json(StatusCode::OK, &shape::attempts(&job)))
 }
 

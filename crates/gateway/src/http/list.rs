@@ -58,7 +58,7 @@ impl<T, W: Fn(&mut Vec<u8>, &T) -> serde_json::Result<()>> Rest<T, W> {
                 break;
             }
             chunk.push(b',');
-            if chunk.len() >= limits::PIECE_BYTES_MIN {
+            if chunk.len() >= limits::CHUNK_BYTES_MIN {
                 return;
             }
         }
@@ -86,7 +86,7 @@ mod tests {
             let pieces = pieces(count, bytes).await;
             assert!(pieces.len() >= pieces_min, "{} pieces of {count} things", pieces.len());
             let longest = pieces.iter().map(Vec::len).max().unwrap();
-            assert!(longest < limits::PIECE_BYTES_MIN + bytes + 1_000, "{longest} bytes");
+            assert!(longest < limits::CHUNK_BYTES_MIN + bytes + 1_000, "{longest} bytes");
             let json: serde_json::Value = serde_json::from_slice(&pieces.concat()).unwrap();
             assert_eq!(json["things"].as_array().unwrap().len(), count);
         }

@@ -50,7 +50,7 @@ pub(super) async fn get(
     query: &str,
     headers: &HeaderMap,
 ) -> Result<Response, ApiError> {
-    let id = api.job_called(caller, id).await?;
+    let id = api.resolve_job_id(caller, id).await?;
     let query = Query::parse(query)?;
     let is_followed = query.boolean("stream")?;
     let offset = query.number("offset")?.unwrap_or(0);

@@ -13,7 +13,7 @@ use stint_web::{Asset, Frame, Login, Notice, Page, VERSION as ASSETS};
 use super::query::Query;
 use super::{answer, body};
 use crate::VERSION;
-use crate::api::{Api, ApiError, Caller, Whence};
+use crate::api::{Api, ApiError, Caller, RequestContext};
 use crate::identity::session::{RequestSite, Session};
 use crate::identity::{Credentials, PresentedToken, Secret};
 use crate::operation::Operation;
@@ -41,7 +41,7 @@ pub(crate) enum Visit {
 
 impl Visit {
     /// Classifies a request. Returns `None` if it is not for the web UI.
-    pub(crate) fn of<B>(request: &Request<B>) -> Option<Self> {
+    pub(crate) fn from_request<B>(request: &Request<B>) -> Option<Self> {
         let path = request.uri().path();
         let is_read = [Method::GET, Method::HEAD].contains(request.method());
         if let Some(rest) = path.strip_prefix(ASSETS_PATH).filter(|_| is_read) {
@@ -89,14 +89,14 @@ pub(crate) async fn receive(
     api: &Api,
     session: Session,
     visit: Visit,
-    whence: Whence,
+    context: RequestContext,
     request: Request<Body>,
 ) -> Response {
     let mut response = match visit {
         Visit::Asset(asset, is_current) => return serve(asset, is_current, request.headers()),
         Visit::Page(page) => {
             let credentials = session.for_navigation(request.headers());
-            let caller = api.authenticate(whence, credentials).await;
+            let caller = api.authenticate(context, credentials).await;
             show(api, page, caller, &request)
         }
         Visit::Moved(address) => redirect(&address),
@@ -106,8 +106,10 @@ pub(crate) async fn receive(
             let next = query.map(|query| query.text("next").to_owned()).unwrap_or_default();
             login(api, StatusCode::OK, "", &next)
         }
-        Visit::SignIn => sign_in(api, session, whence, request).await,
-        Visit::SignOut if RequestSite::of(&request) == RequestSite::CrossOrigin => redirect("/"),
+        Visit::SignIn => sign_in(api, session, context, request).await,
+        Visit::SignOut if RequestSite::from_request(&request) == RequestSite::CrossOrigin => {
+            redirect("/")
+        }
         Visit::SignOut => {
             let mut response = redirect(LOGIN_PATH);
             response.headers_mut().insert(header::SET_COOKIE, session.end());
@@ -152,8 +154,13 @@ fn show(
 }
 
 /// Handles the sign-in form, and starts a session if the token is valid.
-async fn sign_in(api: &Api, session: Session, whence: Whence, request: Request<Body>) -> Response {
-    if matches!(RequestSite::of(&request), RequestSite::CrossOrigin) {
+async fn sign_in(
+    api: &Api,
+    session: Session,
+    context: RequestContext,
+    request: Request<Body>,
+) -> Response {
+    if matches!(RequestSite::from_request(&request), RequestSite::CrossOrigin) {
         return login(api, StatusCode::FORBIDDEN, "The form was sent from another site.", "/");
     }
     let form = match body::read_form(request).await {
@@ -169,7 +176,7 @@ async fn sign_in(api: &Api, session: Session, whence: Whence, request: Request<B
         return login(api, StatusCode::UNAUTHORIZED, problem, &next);
     };
     let credentials = Credentials { user: None, token: PresentedToken::of(&secret) };
-    match api.authenticate(whence, Some(credentials)).await {
+    match api.authenticate(context, Some(credentials)).await {
         Ok(_) => {
             let mut response = redirect(local_path(&next));
             response.headers_mut().insert(header::SET_COOKIE, session.begin(&secret));
@@ -274,7 +281,7 @@ mod tests {
     fn pages_are_served_only_when_html_is_requested() {
         let visit = |method: &str, path: &str, accept: &str| {
             let request = Request::builder().method(method).uri(path).header("accept", accept);
-            Visit::of(&request.body(()).unwrap())
+            Visit::from_request(&request.body(()).unwrap())
         };
         let browser = "text/html,application/xhtml+xml,*/*;q=0.8";
         assert_eq!(visit("GET", "/", browser), Some(Visit::Page(Page::Attention)));

@@ -9,14 +9,14 @@ use stint_core::limits::REPORT_OUTPUT_BYTES_MAX;
 
 use super::query::Query;
 use super::{body, status};
-use crate::api::{Api, ApiError, PING_PATH, ReportForm, Whence};
+use crate::api::{Api, ApiError, PING_PATH, ReportForm, RequestContext};
 use crate::identity::Secret;
 use crate::operation::Operation;
 use crate::parse::shown;
 
 /// Handles a request whose path begins with [`PING_PATH`].
-pub(crate) async fn receive(api: &Api, whence: Whence, request: Request) -> Response {
-    let mut response = match report(api, whence, request).await {
+pub(crate) async fn receive(api: &Api, context: RequestContext, request: Request) -> Response {
+    let mut response = match report(api, context, request).await {
         Ok(()) => "ok\n".into_response(),
         Err(error) => status::response(&error),
     };
@@ -27,7 +27,7 @@ pub(crate) async fn receive(api: &Api, whence: Whence, request: Request) -> Resp
     response
 }
 
-async fn report(api: &Api, whence: Whence, request: Request) -> Result<(), ApiError> {
+async fn report(api: &Api, context: RequestContext, request: Request) -> Result<(), ApiError> {
     let (head, body) = request.into_parts();
     if ![Method::GET, Method::HEAD, Method::POST].contains(&head.method) {
         return Err(ApiError::NotAllowed(shown(head.method.as_str()).to_owned()));
@@ -36,7 +36,7 @@ async fn report(api: &Api, whence: Whence, request: Request) -> Result<(), ApiEr
     let (name, rest) = path.split_once('/').unwrap_or_default();
     // A trailing slash means `URL/$CODE` with the variable unset, which must not count as a success.
     let (secret, end) = rest.split_once('/').unwrap_or((rest, "0"));
-    let caller = api.holder_of_url(whence, name, secret).await?;
+    let caller = api.authenticate_check_url(context, name, secret).await?;
     let (event, exit_code) = match (end, end.parse::<u8>()) {
         ("start", _) => ("start", None),
         ("fail", _) => ("failure", None),
@@ -47,9 +47,9 @@ async fn report(api: &Api, whence: Whence, request: Request) -> Result<(), ApiEr
         }
         (_, Ok(code)) => ("", Some(code.into())),
         (_, Err(_)) => {
-            let why =
+            let reason =
                 "the URL of a check takes /start, /fail, /log or an exit code from /0 to /255";
-            return Err(ApiError::InvalidParameters(why.to_owned()));
+            return Err(ApiError::InvalidParameters(reason.to_owned()));
         }
     };
     let output = body::end(body, REPORT_OUTPUT_BYTES_MAX).await;

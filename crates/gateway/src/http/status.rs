@@ -12,7 +12,7 @@ const fn status(error: &ApiError) -> StatusCode {
     match error {
         ApiError::InvalidJson(_)
         | ApiError::InvalidField { .. }
-        | ApiError::MeaninglessField { .. }
+        | ApiError::InvalidValue { .. }
         | ApiError::InvalidParameters(_) => StatusCode::BAD_REQUEST,
         ApiError::NoSuchJob(_)
         | ApiError::NoSuchWorker(_)
@@ -74,7 +74,7 @@ pub(super) fn shape(error: &ApiError) -> impl Serialize {
 }
 
 /// Renders an error as a raw HTTP/1.1 response, for a connection that is being refused.
-pub(super) fn last_answer(error: &ApiError) -> Vec<u8> {
+pub(super) fn closing_response(error: &ApiError) -> Vec<u8> {
     let body = answer::text(&shape(error));
     let head = format!(
         "HTTP/1.1 {}\r\ncontent-type: {JSON}\r\nretry-after: {}\r\nconnection: close\r\n\
@@ -89,7 +89,7 @@ pub(super) fn last_answer(error: &ApiError) -> Vec<u8> {
 /// Converts an error to a response.
 pub(super) fn response(error: &ApiError) -> Response {
     let mut response = answer::json(status(error), &shape(error));
-    if error.is_passing() {
+    if error.is_retryable() {
         let seconds = HeaderValue::from(limits::RETRY_AFTER.as_secs());
         response.headers_mut().insert(header::RETRY_AFTER, seconds);
     }
@@ -121,7 +121,7 @@ mod tests {
     async fn retryable_errors_set_retry_after() {
         let reason = || "the reason".to_owned();
         let full = || ApiError::from(Refusal::QueueFull { limit: 5 });
-        for (error, status, code, is_passing) in [
+        for (error, status, code, is_retryable) in [
             (Error::NoLeader(reason()).into(), 503, "NO_LEADER", true),
             (Error::Unavailable(reason()).into(), 503, "NO_LEADER", true),
             (Error::ShuttingDown.into(), 503, "NO_LEADER", true),
@@ -135,7 +135,7 @@ mod tests {
             let response = response(&error);
             assert_eq!(response.status(), status, "{error}");
             let retry_after = response.headers().get(header::RETRY_AFTER);
-            assert_eq!(retry_after.map(HeaderValue::as_bytes), is_passing.then_some(&b"1"[..]));
+            assert_eq!(retry_after.map(HeaderValue::as_bytes), is_retryable.then_some(&b"1"[..]));
             let text = text(response.into_body()).await;
             assert!(text.contains(&format!("\"code\":\"{code}\"")), "{text}");
         }
@@ -144,7 +144,7 @@ mod tests {
     #[tokio::test]
     async fn unknown_outcome_includes_the_job_id() {
         let job = JobId::from_bytes([0xab; 16]);
-        let error = ApiError::of_submission(Error::Unknown("no quorum".to_owned()), job);
+        let error = ApiError::from_submit_error(Error::Unknown("no quorum".to_owned()), job);
         let id = "abababab-abab-abab-abab-abababababab";
         let expected = format!(
             "{{\"errors\":[{{\"code\":\"NO_LEADER\",\"message\":\"outcome unknown: no quorum; it may \

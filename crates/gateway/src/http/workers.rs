@@ -21,7 +21,7 @@ pub(super) async fn list(api: &Api, caller: &Caller, query: &str) -> Result<Resp
         limit: query.number("limit")?.unwrap_or(0),
     };
     let page = api.list_workers(caller, query).await?;
-    let empty = answer::text(&shape::beside_workers(&page));
+    let empty = answer::text(&shape::workers_envelope(&page));
     let declared = page.declared;
     let workers = list::within(empty, page.workers, move |chunk, worker| {
         serde_json::to_writer(chunk, &shape::listed_worker(worker, &declared))

@@ -48,7 +48,7 @@ impl Credentials {
 
     /// Parses `Bearer TOKEN` (RFC 6750) or `Basic` with a user and token (RFC 7617). Returns `None` for
     /// anything else, including a repeated header.
-    pub(crate) fn of(headers: &HeaderMap) -> Option<Self> {
+    pub(crate) fn from_headers(headers: &HeaderMap) -> Option<Self> {
         let (user, token) = Self::texts(headers)?;
         Some(Self { user, token: PresentedToken::parse(&token)? })
     }
@@ -81,7 +81,8 @@ mod tests {
         for value in values {
             headers.append(header::AUTHORIZATION, value.parse().unwrap());
         }
-        Credentials::of(&headers).map(|credentials| credentials.user.unwrap_or("-".to_owned()))
+        Credentials::from_headers(&headers)
+            .map(|credentials| credentials.user.unwrap_or("-".to_owned()))
     }
 
     #[test]

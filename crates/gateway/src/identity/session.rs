@@ -38,7 +38,7 @@ pub(crate) enum RequestSite {
 
 impl RequestSite {
     /// Reads `Sec-Fetch-Site` or `Origin`. Page scripts cannot set either header.
-    pub(crate) fn of<B>(request: &Request<B>) -> Self {
+    pub(crate) fn from_request<B>(request: &Request<B>) -> Self {
         let headers = request.headers();
         if let Some(site) = headers.get(SITE_HEADER) {
             return match site.as_bytes() {
@@ -104,7 +104,7 @@ impl Session {
         }
         let Some(secret) = self.secret(request.headers()) else { return Ok(None) };
         let is_safe = is_safe(request.method());
-        let is_same_origin = match RequestSite::of(request) {
+        let is_same_origin = match RequestSite::from_request(request) {
             RequestSite::SameOrigin => true,
             // Browsers always report the origin of a write.
             RequestSite::UserInitiated | RequestSite::Unknown => is_safe,

@@ -14,16 +14,16 @@ use crate::limits::METRICS_HEALTHY_MAX;
 use crate::overdue::{Group, Overdue};
 
 /// A copy of the health records, so that they can be rendered without the state lock.
-pub(super) struct Healths {
+pub(super) struct HealthMetrics {
     shown: Vec<Arc<Health>>,
     left_out: usize,
     overdue: Overdue,
 }
 
-impl Healths {
+impl HealthMetrics {
     /// Copies all unhealthy records, and the first healthy ones of each kind.
-    pub(super) fn of(state: &State) -> Self {
-        let (mut shown, mut left_out) = (Vec::new(), 0);
+    pub(super) fn from_state(state: &State) -> Self {
+        let (mut shown, mut omitted) = (Vec::new(), 0);
         let mut healthy = BTreeMap::<_, usize>::new();
         for health in state.healths().filter(|one| !matches!(one.subject, Subject::Condition(_))) {
             let count = healthy.entry(kind(&health.subject)).or_default();
@@ -31,10 +31,10 @@ impl Healths {
             if health.is_troubled() || *count <= METRICS_HEALTHY_MAX {
                 shown.push(Arc::clone(health));
             } else {
-                left_out += 1;
+                omitted += 1;
             }
         }
-        Self { shown, left_out, overdue: Overdue::of(state) }
+        Self { shown, left_out: omitted, overdue: Overdue::from_state(state) }
     }
 
     pub(super) fn write(&self, page: &mut Page) {

@@ -26,7 +26,7 @@ pub(super) type Labels = Vec<(&'static str, String)>;
 enum Values {
     Plain(Vec<(Labels, f64)>),
     /// Histograms.
-    LatencyHistogram(Vec<(Labels, Distribution)>),
+    Histogram(Vec<(Labels, Distribution)>),
 }
 
 /// The families of one scrape.
@@ -65,8 +65,7 @@ impl Page {
         name: &'static str,
         times: impl IntoIterator<Item = (Labels, Distribution)>,
     ) {
-        self.0
-            .push(Family { name, numbers: Values::LatencyHistogram(times.into_iter().collect()) });
+        self.0.push(Family { name, numbers: Values::Histogram(times.into_iter().collect()) });
     }
 
     pub(super) fn text(self) -> String {
@@ -93,7 +92,7 @@ impl Family {
         let kind = match &self.numbers {
             Values::Plain(_) if is_counter => MetricType::Counter,
             Values::Plain(_) => MetricType::Gauge,
-            Values::LatencyHistogram(_) => MetricType::Histogram,
+            Values::Histogram(_) => MetricType::Histogram,
         };
         let mut family = encoder.encode_descriptor(self.name, help, None, kind)?;
         match &self.numbers {
@@ -107,7 +106,7 @@ impl Family {
                     }
                 }
             }
-            Values::LatencyHistogram(numbers) => {
+            Values::Histogram(numbers) => {
                 for (labels, times) in numbers {
                     let mut metric = family.encode_family(labels)?;
                     let buckets: Vec<_> =

@@ -6,7 +6,7 @@ use stint_consensus::{ClusterStatus, RaftStats};
 use stint_core::{State, Timestamp, WORKER_REFUSED};
 use stint_measure::LatencyHistogram;
 
-use super::health::Healths;
+use super::health::HealthMetrics;
 use super::jobs::{ActionMetrics, Jobs};
 use super::page::Page;
 use super::process::{Process, number};
@@ -34,7 +34,7 @@ impl Metrics {
         });
         counted(&mut page, &jobs);
         drop(jobs);
-        self.replica.with_state(Healths::of).write(&mut page);
+        self.replica.with_state(HealthMetrics::from_state).write(&mut page);
         self.requests(&mut page);
         process(&mut page);
         page.text()

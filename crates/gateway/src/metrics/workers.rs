@@ -8,7 +8,7 @@ use stint_core::{CapacityMap, State, Timestamp, Worker, WorkerId, WorkerStatus};
 use super::page::Page;
 use super::process::number;
 use super::scrape::seconds_between;
-use crate::limits::{METRICS_ACTIONS_MAX, METRICS_CAPACITIES_MAX, SHAPES_LOOKED_AT};
+use crate::limits::{METRICS_ACTIONS_MAX, METRICS_CAPACITIES_MAX, SHAPES_SCANNED_MAX};
 use crate::offers::Offers;
 
 /// Adds the totals over all workers.
@@ -34,7 +34,7 @@ pub(super) fn all(page: &mut Page, state: &State) {
 
 /// Adds the jobs and actions that no worker can run.
 pub(super) fn unserved_actions(page: &mut Page, state: &State, offers: &Offers) {
-    let stuck = state.stuck(SHAPES_LOOKED_AT).into_iter().take(METRICS_ACTIONS_MAX);
+    let stuck = state.stuck(SHAPES_SCANNED_MAX).into_iter().take(METRICS_ACTIONS_MAX);
     let unoffered = offers.missing(state).into_iter().take(METRICS_ACTIONS_MAX);
     page.by("stint_jobs_stuck", "action", stuck.map(|stuck| (stuck.action, number(stuck.count))));
     page.by("stint_action_unoffered", "action", unoffered.map(|action| (action, 1.0)));

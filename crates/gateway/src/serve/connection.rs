@@ -21,7 +21,7 @@ use crate::config::Config;
 use crate::limits;
 use crate::serve::frontend::Frontend;
 use crate::serve::inbound::LargeBody;
-use crate::serve::wire::ClientStream;
+use crate::serve::stream::ClientStream;
 use crate::stopping::stopped;
 
 /// The activity of a connection, from which its timeouts are evaluated.
@@ -31,8 +31,8 @@ pub(crate) struct Activity {
     opened: Instant,
     /// Whether the peer presented a valid worker certificate.
     is_certified: bool,
-    places: Arc<Connections>,
-    place: Mutex<Connected>,
+    connections: Arc<Connections>,
+    permit: Mutex<Connected>,
     followers: Arc<Semaphore>,
     requests: AtomicUsize,
     /// The number of `requests` that are worker streams. A proxy may multiplex several with other requests.
@@ -53,7 +53,7 @@ pub(crate) struct InFlight {
     activity: Arc<Activity>,
     _request: Option<OwnedSemaphorePermit>,
     large_body: OnceLock<LargeBody>,
-    place: OnceLock<Permit>,
+    permit: OnceLock<Permit>,
     is_worker: bool,
 }
 
@@ -79,8 +79,8 @@ impl Activity {
             peer,
             opened: Instant::now(),
             is_certified: matches!(stream, Socket::Left(Stream::Right(tls)) if tls.is_certified()),
-            places: connections,
-            place: Mutex::new(permit),
+            connections,
+            permit: Mutex::new(permit),
             followers: Arc::new(Semaphore::new(limits::FOLLOWERS_PER_CONNECTION_MAX)),
             requests: AtomicUsize::new(0),
             workers: AtomicUsize::new(0),
@@ -131,7 +131,7 @@ impl Activity {
     pub(crate) fn writes(&self, bytes: &[u8]) {
         let is_reset = |frame: &[u8]| matches!(frame, [0, 0, 4, 3, 0, _, _, _, _, 0, 0, 0, 1]);
         if !self.has_seen_request.load(Ordering::Relaxed) && bytes.windows(13).any(is_reset) {
-            self.places.log_malformed(self.peer.ip());
+            self.connections.log_malformed(self.peer.ip());
         }
     }
 
@@ -160,8 +160,8 @@ impl Activity {
     /// Starts tracking an accepted worker stream. It does not count against the limits on client requests and
     /// connections.
     pub(crate) fn begin_worker_stream(self: &Arc<Self>) -> Arc<InFlight> {
-        if let Some(permit) = self.places.worker_permit() {
-            *self.place.lock() = permit;
+        if let Some(permit) = self.connections.worker_permit() {
+            *self.permit.lock() = permit;
         }
         self.workers.fetch_add(1, Ordering::Relaxed);
         self.count(None, true)
@@ -180,7 +180,7 @@ impl Activity {
             activity,
             _request: request,
             large_body: OnceLock::new(),
-            place: OnceLock::new(),
+            permit: OnceLock::new(),
             is_worker,
         })
     }
@@ -215,18 +215,18 @@ impl InFlight {
     /// Returns the admitted client, or the peer's address if the request has not been admitted.
     pub(crate) fn client(&self) -> Client {
         let anonymous = || Client::new(None, self.activity.peer.ip());
-        self.place.get().map_or_else(anonymous, |permit| permit.client().clone())
+        self.permit.get().map_or_else(anonymous, |permit| permit.client().clone())
     }
 
     /// Holds the client's concurrency permit until the request ends, and charges its rate limit.
     pub(crate) fn occupy(&self, permit: Permit) -> Result<(), ApiError> {
         // A request is admitted only once, so the cell is empty.
-        self.place.get_or_init(|| permit).consume_token(Instant::now())
+        self.permit.get_or_init(|| permit).consume_token(Instant::now())
     }
 
     /// Returns whether the request holds one of its client's concurrency permits.
     pub(crate) fn has_permit(&self) -> bool {
-        self.place.get().is_some()
+        self.permit.get().is_some()
     }
 }
 
@@ -283,7 +283,7 @@ pub(crate) async fn serve(
         let pause = match (is_stopping, activity.has_only_workers()) {
             // Worker streams never end by themselves, and their leases would expire if they stayed here.
             (true, true) => return,
-            (true, false) => limits::STOPPING_LOOK_INTERVAL,
+            (true, false) => limits::SHUTDOWN_POLL_INTERVAL,
             (false, true) => config.idle_timeout,
             (false, false) => period,
         };
@@ -304,7 +304,7 @@ fn builder() -> Builder<TokioExecutor> {
         .http2()
         .timer(TokioTimer::new())
         .keep_alive_interval(limits::PING_INTERVAL)
-        .keep_alive_timeout(limits::PING_ANSWER_MAX)
+        .keep_alive_timeout(limits::PING_TIMEOUT)
         .max_concurrent_streams(limits::STREAMS_PER_CONNECTION_MAX)
         .initial_stream_window_size(limits::STREAM_WINDOW_BYTES)
         .initial_connection_window_size(limits::CONNECTION_WINDOW_BYTES)

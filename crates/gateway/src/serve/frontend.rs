@@ -23,8 +23,8 @@ use tokio::time::Instant;
 use tower::Service as _;
 use tracing::{Instrument as _, Level, Span};
 
-use crate::admission::{Client, Clients, Connections, Shares};
-use crate::api::{Api, ApiError, Caller, PING_PATH, Whence};
+use crate::admission::{Client, Clients, Connections, Quota};
+use crate::api::{Api, ApiError, Caller, PING_PATH, RequestContext};
 use crate::config::Config;
 use crate::grpc::Deadline;
 use crate::http::page::{self, Visit};
@@ -36,8 +36,8 @@ use crate::metrics::{Code, Route};
 use crate::operation::Operation;
 use crate::serve::connection::{Activity, InFlight};
 use crate::serve::cors::Cors;
+use crate::serve::headers::ResponseHeaders;
 use crate::serve::inbound::Inbound;
-use crate::serve::marks::ResponseHeaders;
 use crate::serve::protocol::Protocol;
 use crate::serve::workers::{self, Workers};
 use crate::{grpc, limits};
@@ -57,10 +57,10 @@ pub(crate) struct Frontend {
     config: Config,
     requests: Arc<Semaphore>,
     clients: Arc<Clients>,
-    large_bodies: Arc<Shares>,
+    large_bodies: Arc<Quota>,
     cors: Cors,
     session: Session,
-    marks: ResponseHeaders,
+    response_headers: ResponseHeaders,
     workers: Workers,
     refusals: Refusals,
 }
@@ -80,13 +80,13 @@ impl Frontend {
             http,
             grpc,
             requests: Arc::new(Semaphore::new(config.requests_max)),
-            large_bodies: Arc::new(Shares::new(
+            large_bodies: Arc::new(Quota::new(
                 limits::LARGE_BODIES_MAX,
-                limits::LARGE_BODIES_OF_CLIENT_MAX,
+                limits::LARGE_BODIES_PER_CLIENT_MAX,
             )),
             cors: Cors::new(Arc::clone(&config.allowed_origins)),
             session: Session { is_encrypted: tls.is_some() },
-            marks: ResponseHeaders::new(replica),
+            response_headers: ResponseHeaders::new(replica),
             workers: Workers::new(&config, tls.is_some_and(Server::certifies_workers)),
             refusals: Refusals::default(),
             config,
@@ -110,7 +110,7 @@ impl Frontend {
         let started = Instant::now();
         let (method, uri) = (request.method().clone(), request.uri().clone());
         let path = uri.path();
-        let id = self.marks.id(request.headers());
+        let id = self.response_headers.id(request.headers());
         let protocol =
             if grpc::is_grpc(request.headers()) { Protocol::Grpc } else { Protocol::Http };
         let permit = Arc::clone(&self.requests).try_acquire_owned().ok();
@@ -129,8 +129,9 @@ impl Frontend {
             let request_id = id.to_str().unwrap_or_default().to_owned();
             let subject = Arc::clone(&subject);
             let followers = activity.followers();
-            let whence = Whence { remote: activity.peer(), request_id, subject, followers };
-            let dispatched = pin!(self.dispatch(protocol, whence, request, &in_flight));
+            let context =
+                RequestContext { remote: activity.peer(), request_id, subject, followers };
+            let dispatched = pin!(self.dispatch(protocol, context, request, &in_flight));
             let reply = dispatched.instrument(span.clone()).await;
             match failpoint!("gateway::frontend::answer") {
                 Ok(()) => reply,
@@ -171,7 +172,7 @@ impl Frontend {
         {
             in_flight = activity.begin_worker_stream();
         }
-        self.marks.put(id, response.headers_mut());
+        self.response_headers.put(id, response.headers_mut());
         if let Some(readable) = readable {
             readable.mark(response.headers_mut());
         }
@@ -182,7 +183,7 @@ impl Frontend {
     async fn dispatch(
         &self,
         protocol: Protocol,
-        whence: Whence,
+        context: RequestContext,
         request: Request<Incoming>,
         in_flight: &Arc<InFlight>,
     ) -> Response<Body> {
@@ -202,7 +203,7 @@ impl Frontend {
             request.extensions_mut().insert(deadline);
         }
         // Pin the future here, so that it is not copied into each future that wraps it.
-        let reply = pin!(self.pass(protocol, whence, request, in_flight));
+        let reply = pin!(self.pass(protocol, context, request, in_flight));
         let reply = AssertUnwindSafe(reply).catch_unwind();
         if let Err(reason) = failpoint!("gateway::frontend::request") {
             return protocol.refusal(&ApiError::internal(&reason.to_string()));
@@ -229,12 +230,12 @@ impl Frontend {
     async fn pass(
         &self,
         protocol: Protocol,
-        whence: Whence,
+        context: RequestContext,
         mut request: Request<Body>,
         in_flight: &InFlight,
     ) -> Response<Body> {
         let (preflight, visit) = match protocol {
-            Protocol::Http => (self.cors.preflight(&request), Visit::of(&request)),
+            Protocol::Http => (self.cors.preflight(&request), Visit::from_request(&request)),
             Protocol::Grpc => (None, None),
         };
         let is_worker =
@@ -242,7 +243,7 @@ impl Frontend {
         let credentials = self.credentials(protocol, &request);
         let is_ping = protocol == Protocol::Http && request.uri().path().starts_with(PING_PATH);
         if is_worker || is_ping || preflight.is_some() || visit.is_some() || credentials.is_err() {
-            let anonymous = Client::new(None, whence.remote.ip());
+            let anonymous = Client::new(None, context.remote.ip());
             let admitted = self.clients.admit(anonymous, Instant::now());
             if let Err(error) = admitted.and_then(|permit| in_flight.occupy(permit)) {
                 return protocol.refusal(&error);
@@ -257,14 +258,14 @@ impl Frontend {
             return response.unwrap_or_else(|error| protocol.refusal(&error));
         }
         if is_ping {
-            return Box::pin(ping::receive(&self.api, whence, request)).await;
+            return Box::pin(ping::receive(&self.api, context, request)).await;
         }
         if let Some(visit) = visit {
-            return Box::pin(page::receive(&self.api, self.session, visit, whence, request)).await;
+            return Box::pin(page::receive(&self.api, self.session, visit, context, request)).await;
         }
         let admitted = match credentials {
             Ok(credentials) => {
-                self.admit(protocol, request.uri().path(), whence, credentials, in_flight).await
+                self.admit(protocol, request.uri().path(), context, credentials, in_flight).await
             }
             Err(error) => Err(error),
         };
@@ -300,12 +301,12 @@ impl Frontend {
         protocol: Protocol,
         request: &Request<Body>,
     ) -> Result<Option<Credentials>, ApiError> {
-        let sent = Credentials::of(request.headers());
+        let sent = Credentials::from_headers(request.headers());
         if protocol == Protocol::Grpc || Credentials::are_from_program(request.headers()) {
             return Ok(sent);
         }
         let is_foreign = !session::is_safe(request.method())
-            && session::RequestSite::of(request) == session::RequestSite::CrossOrigin
+            && session::RequestSite::from_request(request) == session::RequestSite::CrossOrigin
             && !self.cors.allows(request.headers());
         if is_foreign {
             return Err(ApiError::NotAuthorized(
@@ -325,7 +326,7 @@ impl Frontend {
         &self,
         protocol: Protocol,
         path: &str,
-        whence: Whence,
+        context: RequestContext,
         credentials: Option<Credentials>,
         in_flight: &InFlight,
     ) -> Result<Option<Caller>, ApiError> {
@@ -334,15 +335,15 @@ impl Frontend {
         }
         // Charge an unrecognized caller to its address before running a barrier for it, so that guessing
         // tokens is rate limited.
-        let known = self.api.recognize(&whence, credentials.as_ref());
-        let client = Client::new(known.as_ref().and_then(Caller::user), whence.remote.ip());
+        let known = self.api.authenticate_locally(&context, credentials.as_ref());
+        let client = Client::new(known.as_ref().and_then(Caller::user), context.remote.ip());
         in_flight.occupy(self.clients.admit(client, Instant::now())?)?;
         if protocol.is_public(path) {
             return Ok(None);
         }
         let caller = match known {
             Some(caller) => caller,
-            None => Box::pin(self.api.authenticate(whence, credentials)).await?,
+            None => Box::pin(self.api.authenticate(context, credentials)).await?,
         };
         if let (Protocol::Grpc, Some(operation)) = (protocol, Operation::of_grpc(path)) {
             caller.may(operation)?;

@@ -180,7 +180,7 @@ async fn open(
 /// peers.
 fn configure_socket(stream: &TcpStream) {
     let keepalive =
-        TcpKeepalive::new().with_time(limits::PING_INTERVAL).with_interval(limits::PING_ANSWER_MAX);
+        TcpKeepalive::new().with_time(limits::PING_INTERVAL).with_interval(limits::PING_TIMEOUT);
     let outcome =
         stream.set_nodelay(true).and_then(|()| SockRef::from(stream).set_tcp_keepalive(&keepalive));
     if let Err(error) = outcome {
@@ -202,7 +202,7 @@ async fn drain(mut connections: JoinSet<()>, grace: Duration) {
 /// Writes an error to a refused plain-text connection. It never blocks, so a client that is not reading is
 /// simply disconnected.
 fn reject(stream: &TcpStream, reason: &ApiError) {
-    let response = http::last_answer(reason);
+    let response = http::closing_response(reason);
     if let Err(error) = stream.try_write(&response) {
         tracing::debug!(%error, "failed to send the rejection");
     }

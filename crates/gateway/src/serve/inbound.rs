@@ -11,7 +11,7 @@ use thiserror::Error;
 use tokio::time::Sleep;
 use tonic::Status;
 
-use crate::admission::{Share, Shares, Taken};
+use crate::admission::{Quota, QuotaExceeded, QuotaPermit};
 use crate::api::ApiError;
 use crate::grpc;
 use crate::limits;
@@ -28,12 +28,12 @@ pub(crate) struct Inbound {
     is_started: bool,
     /// Whether a large-body permit has been requested, successfully or not.
     is_large: bool,
-    large_bodies: Arc<Shares>,
+    large_bodies: Arc<Quota>,
     in_flight: Arc<InFlight>,
 }
 
 /// A permit to hold a large body until its request ends.
-pub(crate) type LargeBody = Share;
+pub(crate) type LargeBody = QuotaPermit;
 
 /// A failure to read a body. tonic finds the gRPC status in its source chain.
 #[derive(Debug, Error)]
@@ -63,7 +63,7 @@ impl Inbound {
     pub(crate) fn new(
         incoming: Incoming,
         timeout: Duration,
-        large_bodies: Arc<Shares>,
+        large_bodies: Arc<Quota>,
         in_flight: Arc<InFlight>,
     ) -> Self {
         Self {
@@ -105,8 +105,10 @@ impl Inbound {
         let client = self.in_flight.client();
         let permit = self.large_bodies.take(client.clone()).map_err(|taken| {
             let message = match taken {
-                Taken::All => "too many large requests are in progress; try again".to_owned(),
-                Taken::Own(each) => format!(
+                QuotaExceeded::Total => {
+                    "too many large requests are in progress; try again".to_owned()
+                }
+                QuotaExceeded::PerClient(each) => format!(
                     "{client}: {each} large requests are in progress on this replica, which is the \
                      limit per client; try again when one has finished"
                 ),

@@ -11,14 +11,14 @@ use crate::limits::SAMPLE_INTERVAL;
 use crate::metrics::Sample;
 
 pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
-    let current_issues = issues::of(&view)
+    let current_issues = issues::collect(&view)
         .into_iter()
         .map(|issue| v0::Issue { critical: issue.is_critical, description: issue.description });
     let current_issues = current_issues.collect();
     let ClusterView { status, warnings: cluster_warnings } = view;
     v0::GetClusterStatusResponse {
         current_issues,
-        replica_health: health::of_all(&status),
+        replica_health: health::by_replica(&status),
         replica: status.id.to_string(),
         leader: status.leader.map_or_else(String::new, |leader| leader.to_string()),
         term: status.term,

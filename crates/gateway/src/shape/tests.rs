@@ -54,7 +54,7 @@ fn finished() -> Job {
 }
 
 fn json(job: Job, wait_reason: Option<WaitReason>) -> String {
-    let view = JobView { wait_reason, ..JobView::of(Arc::new(job)) };
+    let view = JobView { wait_reason, ..JobView::new(Arc::new(job)) };
     serde_json::to_string(&super::job(&view)).unwrap()
 }
 

@@ -43,7 +43,7 @@ pub(crate) fn listed_worker(listed: &Worker, declared: &DeclaredActions) -> v0::
 }
 
 /// Builds the response without its workers, which each protocol adds within its own size limit.
-pub(crate) fn beside_workers(page: &WorkersPage) -> v0::ListWorkersResponse {
+pub(crate) fn workers_envelope(page: &WorkersPage) -> v0::ListWorkersResponse {
     let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
     let (total, live) = page.counts.unzip();
     v0::ListWorkersResponse {

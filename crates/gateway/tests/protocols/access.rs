@@ -157,7 +157,7 @@ fn viewers_are_read_only_and_tokens_need_admin() {
         let is_inner = ["/tokens", "/audit", "/meta", "/declarations"]
             .iter()
             .any(|inner| path.starts_with(inner));
-        let is_of_admins = is_inner && !is_for_all
+        let is_admin_only = is_inner && !is_for_all
             || [
                 Operation::CreateCheckUrl,
                 Operation::InviteWorker,
@@ -165,7 +165,7 @@ fn viewers_are_read_only_and_tokens_need_admin() {
                 Operation::ConfirmWorkerOff,
             ]
             .contains(&operation);
-        let expected = match (is_of_admins, method == http::Method::GET) {
+        let expected = match (is_admin_only, method == http::Method::GET) {
             (true, _) => Role::Admin,
             (false, true) => Role::Viewer,
             (false, false) => Role::Operator,

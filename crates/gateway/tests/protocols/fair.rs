@@ -20,7 +20,7 @@ use tonic::transport::Channel;
 use tower::Service as _;
 
 use crate::access::{bearer, create_token, with_two};
-use crate::crowd::listen;
+use crate::client_limits::listen;
 use crate::grpc::channel;
 use crate::harness::{FakeWorker, HttpResponse, TestCluster, until, with_timeout};
 

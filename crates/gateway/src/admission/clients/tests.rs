@@ -39,7 +39,7 @@ fn table_is_bounded_and_keeps_busy_clients() {
     for n in 0..100_000 {
         assert!(admit(&clients, fake_client(n), now).is_ok(), "{n}");
     }
-    let max = limits::CLIENTS_REMEMBERED_MAX;
+    let max = limits::TRACKED_CLIENTS_MAX;
     assert_eq!(sizes(&clients), (max, max - 1));
     assert!(admit(&clients, user("ann"), now).is_err(), "an active client was evicted");
     drop(busy);
@@ -66,7 +66,7 @@ fn rejected_clients_are_not_evicted_while_active() {
 fn full_table_rejects_only_new_clients() {
     let clients = clients(100, 2);
     let now = Instant::now();
-    let max = u32::try_from(limits::CLIENTS_REMEMBERED_MAX).unwrap();
+    let max = u32::try_from(limits::TRACKED_CLIENTS_MAX).unwrap();
     let mut permits: Vec<_> =
         (0..max).map(|n| admit(&clients, fake_client(n), now).unwrap()).collect();
     assert_eq!(admit(&clients, fake_client(max), now).unwrap_err().code(), "TOO_MANY_REQUESTS");

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use stint_core::{Failing, Health, SENDER_PREFIX, State, Status, Subject, Timestamp};
 
-use super::{Attention, AttentionItem, Trouble};
+use super::{Attention, AttentionItem, ProblemKind};
 use crate::api::warnings::workers;
 use crate::limits::FAILED_SHOWN_FOR;
 
@@ -15,41 +15,41 @@ impl Attention {
         // A missing success of these actions is reported with their schedule.
         let explained: BTreeSet<_> = schedules.filter_map(|one| one.subject.action()).collect();
         for health in state.troubled() {
-            let Some(trouble) = trouble(health, self.at) else { continue };
+            let Some(problem) = problem(health, self.at) else { continue };
             let is_explained =
                 matches!(&health.subject, Subject::Action(name) if explained.contains(&**name));
-            if trouble != Trouble::Missing || !is_explained {
-                self.add(trouble, || item(state, health, trouble));
+            if problem != ProblemKind::Missing || !is_explained {
+                self.add(problem, || item(state, health, problem));
             }
         }
     }
 }
 
 /// Returns the most severe problem, if any.
-fn trouble(health: &Health, now: Timestamp) -> Option<Trouble> {
+fn problem(health: &Health, now: Timestamp) -> Option<ProblemKind> {
     let is_by_hand =
         matches!(&health.subject, Subject::Action(name) if !name.starts_with(SENDER_PREFIX));
     match health.failing {
         // Replicas and workers are listed from their current state.
         _ if matches!(health.subject, Subject::Condition(_)) => None,
-        Some(_) if !is_by_hand => Some(Trouble::Failing),
-        Some(failing) if now < failing.last.at.plus(FAILED_SHOWN_FOR) => Some(Trouble::Failed),
-        _ if health.missing.raised().is_some() => Some(Trouble::Missing),
-        _ => health.slow.raised().map(|_| Trouble::Slow),
+        Some(_) if !is_by_hand => Some(ProblemKind::Failing),
+        Some(failing) if now < failing.last.at.plus(FAILED_SHOWN_FOR) => Some(ProblemKind::Failed),
+        _ if health.missing.raised().is_some() => Some(ProblemKind::Missing),
+        _ => health.slow.raised().map(|_| ProblemKind::Slow),
     }
 }
 
-fn item(state: &State, health: &Arc<Health>, trouble: Trouble) -> AttentionItem {
+fn item(state: &State, health: &Arc<Health>, problem: ProblemKind) -> AttentionItem {
     let subject = &health.subject;
-    let failing = health.failing.filter(|_| trouble != Trouble::Missing);
-    let mut says: Vec<_> = failing.iter().map(failures).collect();
+    let failing = health.failing.filter(|_| problem != ProblemKind::Missing);
+    let mut description: Vec<_> = failing.iter().map(failures).collect();
     let action = subject.action().map(|action| Subject::Action(action.to_owned()));
-    says.extend(missing(state, subject).or_else(|| missing(state, &action?)));
-    says.extend(health.slow.raised().map(|_| "is running longer than expected".to_owned()));
+    description.extend(missing(state, subject).or_else(|| missing(state, &action?)));
+    description.extend(health.slow.raised().map(|_| "is running longer than expected".to_owned()));
     if let Subject::Schedule(key) = subject {
         match state.cron(key) {
-            None => says.push("was deleted".to_owned()),
-            Some(cron) if cron.is_paused() => says.push("is paused".to_owned()),
+            None => description.push("was deleted".to_owned()),
+            Some(cron) if cron.is_paused() => description.push("is paused".to_owned()),
             Some(_) => {}
         }
     }
@@ -59,7 +59,7 @@ fn item(state: &State, health: &Arc<Health>, trouble: Trouble) -> AttentionItem 
         count: failing.map_or(0, |failing| failing.count),
         job: failing.and_then(|failing| failing.last.job),
         health: Some(Arc::clone(health)),
-        ..AttentionItem::of(state, subject, &says.join(" and "))
+        ..AttentionItem::for_subject(state, subject, &description.join(" and "))
     }
 }
 
@@ -103,16 +103,16 @@ mod tests {
         let failing = Some(Failing { since: at, count: 1, last, line: None });
         let failed = |subject| Health { failing, ..Health::new(subject) };
         let (by_hand, later) = (failed(Subject::Action("sync".into())), at.plus(FAILED_SHOWN_FOR));
-        assert_eq!(trouble(&by_hand, at), Some(Trouble::Failed));
-        assert_eq!(trouble(&by_hand, later), None);
+        assert_eq!(problem(&by_hand, at), Some(ProblemKind::Failed));
+        assert_eq!(problem(&by_hand, later), None);
         let expected = Health { missing: Alarm::Raised(at), ..by_hand };
-        assert_eq!(trouble(&expected, later), Some(Trouble::Missing));
+        assert_eq!(problem(&expected, later), Some(ProblemKind::Missing));
         for subject in [
             Subject::Schedule("sync".into()),
             Subject::Check("sync".into()),
             Subject::Action("notify ops".into()),
         ] {
-            assert_eq!(trouble(&failed(subject), later), Some(Trouble::Failing));
+            assert_eq!(problem(&failed(subject), later), Some(ProblemKind::Failing));
         }
     }
 }

@@ -148,7 +148,7 @@ impl Api {
         crons: Vec<Arc<Cron>>,
     ) -> Result<Vec<CronRuns>, ApiError> {
         let last = crons.iter().map(|cron| last_job(cron)).collect();
-        let last = self.replica.job_statuses(last).await.map_err(ApiError::of_read)?;
+        let last = self.replica.job_statuses(last).await.map_err(ApiError::from_read_error)?;
         let next = self.next_runs(&crons).await?;
         let healths: Vec<_> =
             self.replica.with_state(|state| crons.iter().map(|cron| health(state, cron)).collect());
@@ -164,7 +164,7 @@ impl Api {
     pub(super) async fn with_runs(&self, cron: Arc<Cron>) -> Result<CronRuns, ApiError> {
         let jobs: Vec<_> = cron.history.records.iter().rev().map(job_of).collect();
         let newest = jobs.iter().position(Option::is_some);
-        let ticks = self.replica.job_statuses(jobs).await.map_err(ApiError::of_read)?;
+        let ticks = self.replica.job_statuses(jobs).await.map_err(ApiError::from_read_error)?;
         let last = newest.and_then(|newest| ticks.get(newest).copied().flatten());
         let next_run = self.next_run(&cron);
         let health = self.replica.with_state(|state| health(state, &cron));

@@ -3,32 +3,33 @@
 use stint_core::{CronKey, Level, RuleKey};
 use stint_declare::{File, Subject};
 
-use super::there::There;
+use super::current::CurrentDeclarations;
 
 /// Returns the number of jobs that a difference affects, and a line that says how. `previous` is what
 /// `wanted` replaces or prunes.
 pub(super) fn jobs(
-    there: &There,
-    (former, wanted): (&File, &File),
+    current: &CurrentDeclarations,
+    previous: &File,
+    wanted: &File,
     subject: &Subject,
 ) -> Option<(u64, String)> {
     let (jobs, effect) = if let Subject::Action(name) = subject {
         let alerts = RuleKey::Alerts(stint_core::Subject::Action(name.clone()));
-        let is_changed = |key| former.rules.get(key) != wanted.rules.get(key);
-        let effect = if former.actions.contains_key(name) && !wanted.actions.contains_key(name) {
-            after_removal(there)
+        let is_changed = |key| previous.rules.get(key) != wanted.rules.get(key);
+        let effect = if previous.actions.contains_key(name) && !wanted.actions.contains_key(name) {
+            after_removal(current)
         } else if [RuleKey::Limits(name.clone()), alerts].iter().any(is_changed) {
             "will follow the new limits and notifications"
         } else {
             return None;
         };
-        (there.unfinished(name, None), effect)
+        (current.unfinished(name, None), effect)
     } else if let Subject::Schedule { action, name } = subject {
         let (action, name) = (action.clone(), name.clone());
         let is_removed = wanted.schedule(&action, name.as_deref()).is_none();
-        let was_there = former.schedule(&action, name.as_deref()).is_some();
-        let cron = there.cron(&CronKey { action, name }).filter(|_| was_there && is_removed)?;
-        (there.unfinished(&cron.spec.action, Some(cron.id)), after_removal(there))
+        let was_there = previous.schedule(&action, name.as_deref()).is_some();
+        let cron = current.cron(&CronKey { action, name }).filter(|_| was_there && is_removed)?;
+        (current.unfinished(&cron.spec.action, Some(cron.id)), after_removal(current))
     } else {
         return None;
     };
@@ -36,8 +37,8 @@ pub(super) fn jobs(
     (jobs > 0).then(|| (jobs, format!("{jobs} unfinished {noun} {effect}")))
 }
 
-fn after_removal(there: &There) -> &'static str {
-    if there.level >= Level::SIXTH {
+fn after_removal(current: &CurrentDeclarations) -> &'static str {
+    if current.level >= Level::SIXTH {
         "will still run, with the same limits and notifications"
     } else {
         "will still run, but WITHOUT any limits and notifications that are removed here. To keep them, upgrade \

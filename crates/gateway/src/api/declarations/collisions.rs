@@ -10,8 +10,8 @@ use stint_core::{Level, Rule, RuleKey};
 use stint_declare::{File, Source, Subject};
 use stint_schedule::day_of;
 
-use super::there::There;
-use super::{Prune, wrong};
+use super::current::CurrentDeclarations;
+use super::{Prune, problems_error};
 use crate::api::ApiError;
 
 /// The number of sets that get their own warning, and of declarations named in each. The differences list
@@ -27,23 +27,24 @@ pub(super) struct Checked<'a> {
 
 /// Refuses a file that takes from or for an exclusive set, unless the caller asks to `take_over`.
 pub(super) fn check<'a>(
-    there: &There,
+    current: &CurrentDeclarations,
     wanted: &'a File,
-    (prune, take_over): (&Prune, bool),
+    prune: &Prune,
+    take_over: bool,
     source: &Source,
 ) -> Result<Checked<'a>, ApiError> {
-    let stays_exclusive = there.is_exclusive(&wanted.set) && *prune != Prune::All;
+    let stays_exclusive = current.is_exclusive(&wanted.set) && *prune != Prune::All;
     let is_exclusive = wanted.exclusive.unwrap_or(stays_exclusive);
-    let taken = if take_over { BTreeSet::new() } else { taken(there, wanted, prune) };
+    let taken = if take_over { BTreeSet::new() } else { taken(current, wanted, prune) };
     let (mut file, mut refused) = (Cow::Borrowed(wanted), Vec::new());
     let mut moved: BTreeMap<&str, Vec<&Subject>> = BTreeMap::new();
     for (subject, owner) in &taken {
-        if !is_exclusive && !there.is_exclusive(owner) {
+        if !is_exclusive && !current.is_exclusive(owner) {
             moved.entry(owner).or_default().push(subject);
-        } else if is_shared(there, wanted, subject) {
-            leave_out(file.to_mut(), subject);
+        } else if is_shared(current, wanted, subject) {
+            remove_subject(file.to_mut(), subject);
         } else {
-            let exclusive = if there.is_exclusive(owner) { owner } else { wanted.set.as_str() };
+            let exclusive = if current.is_exclusive(owner) { owner } else { wanted.set.as_str() };
             let what = format!(
                 "{subject} belongs to the set \"{owner}\", and the set \"{exclusive}\" is exclusive: rename \
                  it, or move it to \"{}\" with --take-over (takeOver in the API)",
@@ -53,17 +54,17 @@ pub(super) fn check<'a>(
         }
     }
     if !refused.is_empty() {
-        return Err(wrong(&source.problems(refused)));
+        return Err(problems_error(&source.problems(refused)));
     }
     let mut warnings = warnings(&wanted.set, &moved);
-    if wanted.exclusive == Some(true) && there.level >= Level::SIXTH {
+    if wanted.exclusive == Some(true) && current.level >= Level::SIXTH {
         let marker = Rule::Exclusive(wanted.set.clone());
         file.to_mut().rules.insert(marker.key(), marker);
     } else if wanted.exclusive == Some(true) {
         warnings.push(format!(
             "the cluster has feature level {} and cannot store `exclusive` before level {}, so other sets can \
              still take from the set \"{}\". Apply this file again when all replicas are upgraded",
-            there.level,
+            current.level,
             Level::SIXTH,
             wanted.set
         ));
@@ -72,30 +73,34 @@ pub(super) fn check<'a>(
 }
 
 /// Returns each declaration that the file would take or replace, with the set that has it now.
-fn taken<'a>(there: &'a There, wanted: &'a File, prune: &Prune) -> BTreeSet<(Subject, &'a str)> {
-    let rules = there.rules().filter(|rule| rule.set != wanted.set);
-    let rules = rules.filter(|rule| there.is_replaced(rule, wanted, prune));
+fn taken<'a>(
+    current: &'a CurrentDeclarations,
+    wanted: &'a File,
+    prune: &Prune,
+) -> BTreeSet<(Subject, &'a str)> {
+    let rules = current.rules().filter(|rule| rule.set != wanted.set);
+    let rules = rules.filter(|rule| current.is_replaced(rule, wanted, prune));
     let rules = rules.map(|declared| (Subject::from(&declared.rule.key()), declared.set.as_str()));
     // A cron that was created directly through the API belongs to no set.
-    let others = super::plan::of_other_sets(there, wanted);
+    let others = super::plan::owned_by_other_sets(current, wanted);
     others.filter_map(|(subject, set)| Some((subject, set?))).chain(rules).collect()
 }
 
 /// Returns whether both sets declare the same notifier, limit or calendar. Files of several hosts often do, and
 /// nothing is lost if it stays with the set that has it.
-fn is_shared(there: &There, wanted: &File, subject: &Subject) -> bool {
+fn is_shared(current: &CurrentDeclarations, wanted: &File, subject: &Subject) -> bool {
     let is_same_rule =
-        |key: RuleKey| there.rule(&key).map(|now| &now.rule) == wanted.rules.get(&key);
+        |key: RuleKey| current.rule(&key).map(|now| &now.rule) == wanted.rules.get(&key);
     match subject {
         Subject::Limit(name) => is_same_rule(RuleKey::Pool(name.clone())),
         Subject::Notifier(name) => {
             is_same_rule(RuleKey::Notifier(name.clone()))
                 && wanted.senders.get(name).is_none_or(|sender| {
-                    there.sender(name).is_some_and(|now| now.definition == sender.definition())
+                    current.sender(name).is_some_and(|now| now.definition == sender.definition())
                 })
         }
         Subject::Calendar(name) => {
-            there.calendar(name).zip(wanted.calendars.get(name)).is_some_and(|(now, new)| {
+            current.calendar(name).zip(wanted.calendars.get(name)).is_some_and(|(now, new)| {
                 new.dates.iter().copied().map(day_of).eq(now.days.iter().copied())
             })
         }
@@ -109,7 +114,7 @@ fn is_shared(there: &There, wanted: &File, subject: &Subject) -> bool {
     }
 }
 
-fn leave_out(file: &mut File, subject: &Subject) {
+fn remove_subject(file: &mut File, subject: &Subject) {
     if let Subject::Limit(name) = subject {
         file.rules.remove(&RuleKey::Pool(name.clone()));
     } else if let Subject::Notifier(name) = subject {

@@ -18,14 +18,14 @@ impl Api {
         }
         let Command::Declare(new) = command else { unreachable!("it was made above") };
         let replica = self.replica.clone();
-        self.work(caller, move || Ok(replica.with_state(State::dry_run)(*new))).await
+        self.run_blocking(caller, move || Ok(replica.with_state(State::dry_run)(*new))).await
     }
 }
 
 /// Refuses a text that would take this replica past its memory limit while it is parsed.
 pub(super) fn check_memory(text: &str, memory: MemoryUsage) -> Result<(), ApiError> {
     let needed = stint_declare::memory_to_read(text)
-        .map_err(|why| ApiError::InvalidParameters(format!("text: {why}")))?;
+        .map_err(|reason| ApiError::InvalidParameters(format!("text: {reason}")))?;
     if needed <= memory.limit_bytes.saturating_sub(memory.used_bytes) {
         return Ok(());
     }

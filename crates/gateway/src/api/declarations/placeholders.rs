@@ -2,7 +2,7 @@
 
 use stint_declare::File;
 
-use crate::limits::WARNINGS_EACH_MAX;
+use crate::limits::WARNINGS_PER_KIND_MAX;
 
 pub(super) fn warnings(file: &File) -> impl Iterator<Item = String> {
     let all = file.actions.iter().filter_map(|(name, action)| {
@@ -14,5 +14,5 @@ pub(super) fn warnings(file: &File) -> impl Iterator<Item = String> {
         };
         Some(format!("action {name}: {placeholder} stays literal text in `shell`; {fix}"))
     });
-    all.take(WARNINGS_EACH_MAX)
+    all.take(WARNINGS_PER_KIND_MAX)
 }

@@ -11,8 +11,8 @@ use stint_declare::{File, Schedule, Source, Subject, differences};
 use stint_schedule::{ScheduleError, day_of};
 use uuid::Uuid;
 
-use super::there::There;
-use super::{Prune, affected, fit};
+use super::current::CurrentDeclarations;
+use super::{Prune, affected, references};
 use crate::api::ApiError;
 use crate::limits;
 
@@ -50,31 +50,31 @@ pub(super) struct Plan {
 impl Plan {
     /// Plans the changes. `source` provides the line numbers for errors.
     pub(super) fn new(
-        there: &There,
+        current: &CurrentDeclarations,
         wanted: &File,
         prune: &Prune,
         now: Timestamp,
         source: &Source,
     ) -> Result<Self, ApiError> {
-        let former = there.beside(wanted, prune)?;
-        fit::check(there, &former, wanted, source)?;
+        let previous = current.baseline_for(wanted, prune)?;
+        references::check(current, &previous, wanted, source)?;
         // `exclusive = false` removes a rule without pruning.
         let removes = *prune != Prune::Nothing || wanted.exclusive == Some(false);
-        let found = differences(&former, wanted, removes);
+        let found = differences(&previous, wanted, removes);
         let found = found.into_iter().map(|difference| (difference.subject.clone(), difference));
         // The order of `Subject` puts calendars and actions before the declarations that refer to them.
         let mut found: BTreeMap<Subject, stint_declare::Difference> = found.collect();
-        take_over(there, wanted, &mut found);
-        let (mut told, mut left_out, mut bytes) = (Vec::new(), 0, 0);
+        take_over(current, wanted, &mut found);
+        let (mut listed, mut omitted, mut bytes) = (Vec::new(), 0, 0);
         let mut changes = Vec::with_capacity(found.len());
-        let anchor = now.max(there.now);
+        let anchor = now.max(current.now);
         let mut first_runs = FirstRuns::new();
         let mut digest = Sha256::new_with_prefix(&wanted.set);
         for difference in found.values() {
             add_to(&mut digest, difference);
-            if !difference.is_of_rules_alone {
+            if !difference.is_rules_only {
                 changes.extend(change(
-                    there,
+                    current,
                     wanted,
                     &difference.subject,
                     anchor,
@@ -82,23 +82,23 @@ impl Plan {
                 )?);
             }
             if bytes >= limits::DIFFERENCES_BYTES_MAX {
-                left_out += 1;
+                omitted += 1;
                 continue;
             }
             // Job counts are not in the fingerprint, because they change while the user reviews the plan.
-            let jobs = affected::jobs(there, (&former, wanted), &difference.subject);
+            let jobs = affected::jobs(current, &previous, wanted, &difference.subject);
             let difference = Difference::of(difference, jobs);
             bytes += difference.text.len();
-            told.push(difference);
+            listed.push(difference);
         }
-        changes.extend(of_rules(there, &former, wanted));
+        changes.extend(of_rules(current, &previous, wanted));
         // Remove calendars last, when no schedule refers to them any more.
         changes.sort_by_key(|change| matches!(change, DeclaredChange::RemoveCalendar { .. }));
-        let (set, revision) = (wanted.set.clone(), there.revision);
+        let (set, revision) = (wanted.set.clone(), current.revision);
         let number =
             digest.finalize().iter().take(16).fold(0, |sum, byte| sum << 8 | u128::from(*byte));
         let fingerprint = format!("{number:032x}");
-        Ok(Self { set, revision, differences: told, left_out, fingerprint, changes })
+        Ok(Self { set, revision, differences: listed, left_out: omitted, fingerprint, changes })
     }
 }
 
@@ -139,10 +139,14 @@ fn add_to(digest: &mut Sha256, difference: &stint_declare::Difference) {
 }
 
 /// Returns the changes for rules that are removed, added, modified or moved into this set.
-fn of_rules(there: &There, former: &File, wanted: &File) -> impl Iterator<Item = DeclaredChange> {
-    let gone = former.rules.keys().filter(|key| !wanted.rules.contains_key(key));
+fn of_rules(
+    current: &CurrentDeclarations,
+    previous: &File,
+    wanted: &File,
+) -> impl Iterator<Item = DeclaredChange> {
+    let gone = previous.rules.keys().filter(|key| !wanted.rules.contains_key(key));
     let new = wanted.rules.iter().filter(|(key, rule)| {
-        there.rule(key).is_none_or(|now| now.set != wanted.set || now.rule != **rule)
+        current.rule(key).is_none_or(|now| now.set != wanted.set || now.rule != **rule)
     });
     let new = new.map(|(_, rule)| DeclaredChange::PutRule(Box::new(rule.clone())));
     gone.cloned().map(DeclaredChange::RemoveRule).chain(new)
@@ -150,21 +154,23 @@ fn of_rules(there: &There, former: &File, wanted: &File) -> impl Iterator<Item =
 
 /// Adds a difference for each declaration that moves into the file's set, with lines that name both sets.
 fn take_over(
-    there: &There,
+    current: &CurrentDeclarations,
     wanted: &File,
     found: &mut BTreeMap<Subject, stint_declare::Difference>,
 ) {
     // For each subject, its previous sets and whether more than its rules is moved.
-    let mut taken: BTreeMap<Subject, (BTreeSet<&str>, bool)> = of_other_sets(there, wanted)
+    let mut taken: BTreeMap<Subject, (BTreeSet<&str>, bool)> = owned_by_other_sets(current, wanted)
         .map(|(subject, set)| (subject, (set.into_iter().collect(), true)))
         .collect();
     for key in wanted.rules.keys() {
-        let Some(former) = there.rule(key).filter(|one| one.set != wanted.set) else { continue };
+        let Some(previous) = current.rule(key).filter(|one| one.set != wanted.set) else {
+            continue;
+        };
         let subject = Subject::from(key);
-        let sends =
+        let notifier_changes =
             matches!(&subject, Subject::Notifier(name) if wanted.senders.contains_key(name));
-        let (sets, _) = taken.entry(subject).or_insert((BTreeSet::new(), sends));
-        sets.insert(&former.set);
+        let (sets, _) = taken.entry(subject).or_insert((BTreeSet::new(), notifier_changes));
+        sets.insert(&previous.set);
     }
     let line = |set: &str| format!("set = \"{set}\"\n");
     for (subject, (sets, is_whole)) in taken {
@@ -174,32 +180,32 @@ fn take_over(
                 subject,
                 now: same.clone(),
                 wanted: same,
-                is_of_rules_alone: true,
+                is_rules_only: true,
             }
         });
-        difference.is_of_rules_alone &= !is_whole;
+        difference.is_rules_only &= !is_whole;
         difference.now.get_or_insert_default().extend(sets.into_iter().map(line));
         difference.wanted.get_or_insert_default().push_str(&line(&wanted.set));
     }
 }
 
 /// Returns the actions, schedules and calendars in the file that currently belong to another set or to none.
-pub(super) fn of_other_sets<'a>(
-    there: &'a There,
+pub(super) fn owned_by_other_sets<'a>(
+    current: &'a CurrentDeclarations,
     wanted: &'a File,
 ) -> impl Iterator<Item = (Subject, Option<&'a str>)> {
     let actions = wanted.actions.keys().filter_map(move |name| {
-        let former = there.action(name).filter(|former| former.set != wanted.set)?;
-        Some((Subject::Action(name.clone()), Some(former.set.as_str())))
+        let previous = current.action(name).filter(|previous| previous.set != wanted.set)?;
+        Some((Subject::Action(name.clone()), Some(previous.set.as_str())))
     });
     let schedules = wanted.schedules.iter().filter_map(move |schedule| {
-        let former = there.cron(&schedule.key())?;
-        let is_other = former.set.as_ref() != Some(&wanted.set);
-        is_other.then(|| (subject(schedule), former.set.as_deref()))
+        let previous = current.cron(&schedule.key())?;
+        let is_other = previous.set.as_ref() != Some(&wanted.set);
+        is_other.then(|| (subject(schedule), previous.set.as_deref()))
     });
     let calendars = wanted.calendars.keys().filter_map(move |name| {
-        let former = there.calendar(name).filter(|former| former.set != wanted.set)?;
-        Some((Subject::Calendar(name.clone()), Some(former.set.as_str())))
+        let previous = current.calendar(name).filter(|previous| previous.set != wanted.set)?;
+        Some((Subject::Calendar(name.clone()), Some(previous.set.as_str())))
     });
     actions.chain(schedules).chain(calendars)
 }
@@ -211,7 +217,7 @@ fn subject(schedule: &Schedule) -> Subject {
 /// Returns the change that makes one subject match the file, or removes it if the file lacks it. Rules are
 /// handled separately.
 fn change(
-    there: &There,
+    current: &CurrentDeclarations,
     wanted: &File,
     subject: &Subject,
     anchor: Timestamp,
@@ -261,14 +267,14 @@ fn change(
         },
         Subject::Schedule { action, name } => {
             let key = CronKey { action: action.clone(), name: name.clone() };
-            let former = there.cron(&key);
+            let previous = current.cron(&key);
             match wanted.schedule(action, name.as_deref()) {
                 None => {
-                    let undecided = former.and_then(|cron| undecided(cron, anchor)).map(Box::new);
+                    let undecided = previous.and_then(|cron| undecided(cron, anchor)).map(Box::new);
                     DeclaredChange::DeleteCron { cron: key, undecided }
                 }
                 Some(schedule) => {
-                    let new = new_cron(schedule, former.map(|cron| &**cron), anchor, first_runs);
+                    let new = new_cron(schedule, previous.map(|cron| &**cron), anchor, first_runs);
                     DeclaredChange::PutCron(Box::new(new?))
                 }
             }
@@ -281,7 +287,7 @@ type FirstRuns = BTreeMap<(String, Option<String>), Result<Timestamp, ScheduleEr
 
 fn new_cron(
     wanted: &Schedule,
-    former: Option<&Cron>,
+    previous: Option<&Cron>,
     anchor: Timestamp,
     first_runs: &mut FirstRuns,
 ) -> Result<NewCron, ApiError> {
@@ -314,7 +320,7 @@ fn new_cron(
         policy: wanted.policy.clone(),
         anchor,
         next_run,
-        undecided: former.filter(is_other).and_then(|cron| undecided(cron, anchor)),
+        undecided: previous.filter(is_other).and_then(|cron| undecided(cron, anchor)),
     })
 }
 
@@ -325,8 +331,8 @@ fn undecided(cron: &Cron, now: Timestamp) -> Option<Firing> {
     let mut named = stint_schedule::undecided(cron, now).ok().flatten()?;
     let until = now.plus(limits::DECLARE_AHEAD);
     let is_soon = |tick: &&Timestamp| cron.put_off(**tick) <= until;
-    let least = usize::from(named.passed.is_none());
-    let kept = named.ticks.iter().take_while(is_soon).count().max(least);
+    let min = usize::from(named.passed.is_none());
+    let kept = named.ticks.iter().take_while(is_soon).count().max(min);
     if let Some(next) = named.ticks.get(kept) {
         named.next_run = Some(*next);
         named.ticks.truncate(kept);

@@ -54,13 +54,13 @@ pub(in crate::api) fn cluster(voters: u64) -> ClusterStatus {
     }
 }
 
-fn of(status: &ClusterStatus, state: &State) -> Vec<String> {
-    super::of(status, state, &Offers::default())
+fn warnings_in(status: &ClusterStatus, state: &State) -> Vec<String> {
+    collect(status, state, &Offers::default())
 }
 
 /// Returns the warnings for a cluster without workers or jobs.
 fn warnings_for(status: &ClusterStatus) -> Vec<String> {
-    of(status, &State::default())
+    warnings_in(status, &State::default())
 }
 
 /// Applies a change to a cluster of three and returns the single resulting warning.
@@ -221,13 +221,13 @@ fn warns_only_about_jobs_no_worker_can_run() {
     for number in 1..4 {
         submit(&mut state, number, ("scan", 1));
     }
-    assert_eq!(of(&cluster(3), &state), NO_WARNINGS);
+    assert_eq!(warnings_in(&cluster(3), &state), NO_WARNINGS);
     submit(&mut state, 4, ("gpu", 1));
     submit(&mut state, 5, ("gpu", 1));
     submit(&mut state, 6, ("gpu", 2));
     let expected =
         "3 jobs of the action \"scan\" cannot run on any worker: no live worker has the capacity";
-    let all = of(&cluster(3), &state);
+    let all = warnings_in(&cluster(3), &state);
     assert!(all.len() == 1 && all[0].starts_with(expected), "{all:?}");
     // The pause warning replaces the one about stuck jobs.
     let pause = |reason: &str| Command::PauseQueue {
@@ -237,23 +237,23 @@ fn warns_only_about_jobs_no_worker_can_run() {
     };
     apply(&mut state, pause("disk"));
     let expected = "the queue of the action \"scan\" is paused by ann (disk): no new jobs start";
-    assert_eq!(of(&cluster(3), &state), [expected]);
+    assert_eq!(warnings_in(&cluster(3), &state), [expected]);
 }
 
 #[test]
 fn warns_about_workers_that_take_no_jobs() {
     let mut state = state_with_worker();
     apply(&mut state, Command::Drain { worker: id(1), limit: None });
-    let all = of(&cluster(3), &state);
+    let all = warnings_in(&cluster(3), &state);
     assert!(all[0].starts_with("worker 000000000001 is draining"), "{all:?}");
     let renewal = state.worker(id(1)).unwrap().renewal;
     apply(&mut state, Command::Expire { worker: id(1), epoch: Epoch(1), renewal });
-    let all = of(&cluster(3), &state);
+    let all = warnings_in(&cluster(3), &state);
     assert!(all.len() == 1 && all[0].starts_with("worker 000000000001 is dead"), "{all:?}");
     // There is no warning for the worker of a removed replica.
     let others = ClusterStatus { members: (2..=4).map(member).collect(), ..cluster(3) };
     let others = ClusterStatus { id: id(2), leader: Some(id(2)), ..others };
-    assert_eq!(of(&others, &state), NO_WARNINGS);
+    assert_eq!(warnings_in(&others, &state), NO_WARNINGS);
 }
 
 #[test]

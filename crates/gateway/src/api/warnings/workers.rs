@@ -9,7 +9,7 @@ use stint_core::{State, Worker, WorkerStatus};
 use crate::limits::WORKERS_WARNED_MAX;
 
 /// Returns warnings for workers that are dead, are draining, or report warnings of their own.
-pub(super) fn of(status: &ClusterStatus, state: &State) -> Vec<String> {
+pub(super) fn collect(status: &ClusterStatus, state: &State) -> Vec<String> {
     let dead = warn_each(state, "are dead", |worker| {
         let description = "is dead: its lease has expired and it runs no jobs";
         disconnected(state, worker)

@@ -55,7 +55,7 @@ pub(super) fn is_duration(message: &str, field: &str) -> bool {
 }
 
 /// Returns the constraints on each element of a field, and those on the field as a whole.
-pub(super) fn of(message: &str, field: &str) -> (Value, Value) {
+pub(super) fn for_field(message: &str, field: &str) -> (Value, Value) {
     (value_rules(message, field), field_rules(message, field))
 }
 

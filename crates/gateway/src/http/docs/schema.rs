@@ -136,7 +136,7 @@ impl<'a> Definitions<'a> {
             message.descriptor.nested_type.iter().find(|item| item.name() == type_of(field));
         let element = entry.and_then(|entry| entry.field.last()).unwrap_or(field);
         let mut value = self.value(element, usage);
-        let (value_rules, field_rules) = rules::of(name, field.name());
+        let (value_rules, field_rules) = rules::for_field(name, field.name());
         merge(&mut value, value_rules);
         if entry.is_some() && usage == Usage::Body {
             merge(&mut value, json!({"x-nullable": true}));

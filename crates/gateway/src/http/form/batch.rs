@@ -27,7 +27,7 @@ pub(in crate::http) fn batch(body: Json<'_>) -> Result<Batch, ApiError> {
     for (name, value) in fields {
         if !name.eq_ignore_ascii_case("jobs") {
             let reason = "a batch has only `jobs`; send a key for the whole batch as the Idempotency-Key header";
-            return Err(ApiError::meaningless(shown(&name), reason));
+            return Err(ApiError::invalid_value(shown(&name), reason));
         }
         if !value.get().starts_with(['[', '{'])
             && let Some(other) = serde_json::from_str(value.get()).map_err(not_json)?
@@ -64,7 +64,7 @@ fn fields_of(text: &str) -> Result<Fields, ApiError> {
     }
     let fields = Json(text.as_bytes()).fields(JOB)?;
     let Some(name) = fields.others.first() else { return Ok(fields) };
-    Err(ApiError::meaningless(
+    Err(ApiError::invalid_value(
         name,
         format!("there is no such field; a job has {}", JOB.join(", ")),
     ))

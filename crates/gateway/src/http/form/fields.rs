@@ -26,7 +26,7 @@ pub(super) type Names = &'static [&'static str];
 pub(in crate::http) struct Fields {
     names: Names,
     found: Map<String, Value>,
-    /// Unknown field names, up to [`limits::OTHER_NAMES_MAX`].
+    /// Unknown field names, up to [`limits::UNKNOWN_FIELDS_MAX`].
     pub(super) others: Vec<String>,
 }
 
@@ -98,7 +98,7 @@ impl Fields {
 
     /// Records an unknown field name.
     fn record_unknown(&mut self, name: &str) {
-        if self.others.len() < limits::OTHER_NAMES_MAX {
+        if self.others.len() < limits::UNKNOWN_FIELDS_MAX {
             self.others.push(shown(name).to_owned());
         }
     }
@@ -107,7 +107,7 @@ impl Fields {
         let misspelled =
             self.others.iter().find_map(|sent| Some((sent, closest_name(self.names, sent)?)));
         misspelled.map_or(Ok(()), |(sent, suggestion)| {
-            Err(ApiError::MeaninglessField {
+            Err(ApiError::InvalidValue {
                 field: format!("{place}{sent}"),
                 problem: format!("there is no such field; do you mean {place}{suggestion}?"),
             })

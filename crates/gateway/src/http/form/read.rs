@@ -186,7 +186,7 @@ pub(in crate::http) fn declarations(body: Json<'_>) -> Result<DeclareForm, ApiEr
         is_dry_run: fields.if_given("dryRun", boolean)?.unwrap_or(false),
         plan: fields.text("plan")?,
         take_over: fields.if_given("takeOver", boolean)?.unwrap_or(false),
-        prune: Prune::of(
+        prune: Prune::from_request(
             fields.if_given("prune", boolean)?.unwrap_or(false),
             fields.text("action")?,
         ),

@@ -6,28 +6,29 @@ use std::collections::BTreeSet;
 use stint_core::{Alerts, Notify, Occasion, Rule, RuleKey, SET_DEFAULT, Subject};
 use stint_declare::{File, OCCASIONS_OF_A_CHECK};
 
-use super::there::There;
+use super::current::CurrentDeclarations;
 
 /// Adds an explicit `notify` wherever moving a subject into the file's set would change its notifiers.
-pub(super) fn keep(there: &There, file: &mut File) {
-    if !there.rules().any(|declared| matches!(declared.rule, Rule::Default(..))) {
+pub(super) fn preserve(current: &CurrentDeclarations, file: &mut File) {
+    if !current.rules().any(|declared| matches!(declared.rule, Rule::Default(..))) {
         return;
     }
-    let default = |set: Option<&str>| notify(&there.rule(&RuleKey::Default(set?.to_owned()))?.rule);
+    let default =
+        |set: Option<&str>| notify(&current.rule(&RuleKey::Default(set?.to_owned()))?.rule);
     for subject in subjects(file) {
-        let whole = subject.action().map_or(subject.clone(), |name| Subject::Action(name.into()));
-        let keys = [&subject, &whole].map(|one| RuleKey::Alerts(one.clone()));
-        let sets = [set_of(there, &subject), set_of(there, &whole), Some(SET_DEFAULT)];
-        let own = keys.iter().map(|key| notify(&there.rule(key)?.rule));
-        let now: Vec<_> = own.chain(sets.map(default)).flatten().collect();
+        let action = subject.action().map_or(subject.clone(), |name| Subject::Action(name.into()));
+        let keys = [&subject, &action].map(|one| RuleKey::Alerts(one.clone()));
+        let sets = [set_of(current, &subject), set_of(current, &action), Some(SET_DEFAULT)];
+        let own = keys.iter().map(|key| notify(&current.rule(key)?.rule));
+        let before: Vec<_> = own.chain(sets.map(default)).flatten().collect();
         let defaults = [Some(file.set.as_str()), Some(SET_DEFAULT)].map(default);
         let is_check = subject.action().is_none();
         // Failure comes first, because the alarms fall back to it.
         for occasion in Occasion::DECLARED {
             let own = keys.iter().map(|key| notify(file.rules.get(key)?));
-            let then: Vec<_> = own.chain(defaults).flatten().collect();
-            let names = told(&now, occasion);
-            if names == told(&then, occasion)
+            let after: Vec<_> = own.chain(defaults).flatten().collect();
+            let names = notifiers_for(&before, occasion);
+            if names == notifiers_for(&after, occasion)
                 || is_check && !OCCASIONS_OF_A_CHECK.contains(&occasion)
             {
                 continue;
@@ -42,7 +43,7 @@ pub(super) fn keep(there: &There, file: &mut File) {
 
 /// Returns every subject with a table in the file. Actions sort before the schedules that inherit from them.
 fn subjects(file: &File) -> BTreeSet<Subject> {
-    let of_rules = file.rules.keys().filter_map(|key| match key {
+    let rule_subjects = file.rules.keys().filter_map(|key| match key {
         RuleKey::Limits(action) => Some(Subject::Action(action.clone())),
         RuleKey::Alerts(subject) => Some(subject.clone()),
         RuleKey::Notifier(_)
@@ -52,20 +53,26 @@ fn subjects(file: &File) -> BTreeSet<Subject> {
         | RuleKey::Cluster => None,
     });
     let schedules = file.schedules.iter().map(|schedule| Subject::Schedule(schedule.key()));
-    file.actions.keys().cloned().map(Subject::Action).chain(schedules).chain(of_rules).collect()
+    file.actions
+        .keys()
+        .cloned()
+        .map(Subject::Action)
+        .chain(schedules)
+        .chain(rule_subjects)
+        .collect()
 }
 
 /// Returns the set whose defaults apply to the subject. Mirrors `core/state/rules.rs`.
-fn set_of<'a>(there: &'a There, subject: &Subject) -> Option<&'a str> {
-    let of_rule = |key: RuleKey| there.rule(&key).map(|rule| rule.set.as_str());
+fn set_of<'a>(current: &'a CurrentDeclarations, subject: &Subject) -> Option<&'a str> {
+    let set_of_rule = |key: RuleKey| current.rule(&key).map(|rule| rule.set.as_str());
     let own = match subject {
-        Subject::Schedule(cron) => there.cron(cron).and_then(|cron| cron.set.as_deref()),
-        Subject::Action(name) => there.action(name).map(|action| action.set.as_str()),
+        Subject::Schedule(cron) => current.cron(cron).and_then(|cron| cron.set.as_deref()),
+        Subject::Action(name) => current.action(name).map(|action| action.set.as_str()),
         Subject::Check(_) | Subject::Condition(_) => None,
     };
-    own.or_else(|| of_rule(RuleKey::Alerts(subject.clone()))).or_else(|| {
+    own.or_else(|| set_of_rule(RuleKey::Alerts(subject.clone()))).or_else(|| {
         let Subject::Action(name) = subject else { return None };
-        of_rule(RuleKey::Limits(name.clone()))
+        set_of_rule(RuleKey::Limits(name.clone()))
     })
 }
 
@@ -81,9 +88,9 @@ fn notify(rule: &Rule) -> Option<&Notify> {
 }
 
 /// Returns the notifiers from the first table that configures the occasion, or `None` if there are none.
-fn told<'a>(all: &[&'a Notify], occasion: Occasion) -> Option<&'a BTreeSet<String>> {
-    let said = |occasion| all.iter().find_map(|notify| notify.get(&occasion));
+fn notifiers_for<'a>(all: &[&'a Notify], occasion: Occasion) -> Option<&'a BTreeSet<String>> {
+    let configured = |occasion| all.iter().find_map(|notify| notify.get(&occasion));
     let is_alarm = matches!(occasion, Occasion::Late | Occasion::Slow | Occasion::Missing);
-    let names = said(occasion).or_else(|| said(Occasion::Failure).filter(|_| is_alarm));
+    let names = configured(occasion).or_else(|| configured(Occasion::Failure).filter(|_| is_alarm));
     names.filter(|names| !names.is_empty())
 }

@@ -10,25 +10,25 @@ use super::Client;
 
 /// A fixed number of permits, with a limit for each client.
 #[derive(Debug)]
-pub(crate) struct Shares {
+pub(crate) struct Quota {
     per_client: usize,
     table: Mutex<Table>,
 }
 
 /// A permit, which returns to the pool when it is dropped.
 #[derive(Debug)]
-pub(crate) struct Share {
-    shares: Arc<Shares>,
+pub(crate) struct QuotaPermit {
+    quota: Arc<Quota>,
     client: Client,
 }
 
 /// The reason why no permit is available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Taken {
+pub(crate) enum QuotaExceeded {
     /// All permits are in use.
-    All,
+    Total,
     /// The client has reached its limit, which is the contained value.
-    Own(usize),
+    PerClient(usize),
 }
 
 #[derive(Debug)]
@@ -38,32 +38,32 @@ struct Table {
     taken: HashMap<Client, usize>,
 }
 
-impl Shares {
+impl Quota {
     /// Creates a pool of `total` permits, of which one client may hold `each`.
     pub(crate) fn new(total: usize, per_client: usize) -> Self {
         let table = Table { free: total, taken: HashMap::new() };
         Self { per_client: per_client.max(1), table: Mutex::new(table) }
     }
 
-    pub(crate) fn take(self: &Arc<Self>, client: Client) -> Result<Share, Taken> {
+    pub(crate) fn take(self: &Arc<Self>, client: Client) -> Result<QuotaPermit, QuotaExceeded> {
         let mut table = self.table.lock();
         let own = table.taken.get(&client).copied().unwrap_or(0);
         if own >= self.per_client {
-            return Err(Taken::Own(self.per_client));
+            return Err(QuotaExceeded::PerClient(self.per_client));
         }
         if table.free == 0 {
-            return Err(Taken::All);
+            return Err(QuotaExceeded::Total);
         }
         table.free -= 1;
         table.taken.insert(client.clone(), own + 1);
         drop(table);
-        Ok(Share { shares: Arc::clone(self), client })
+        Ok(QuotaPermit { quota: Arc::clone(self), client })
     }
 }
 
-impl Drop for Share {
+impl Drop for QuotaPermit {
     fn drop(&mut self) {
-        let mut table = self.shares.table.lock();
+        let mut table = self.quota.table.lock();
         table.free += 1;
         if let Entry::Occupied(mut taken) = table.taken.entry(self.client.clone()) {
             *taken.get_mut() -= 1;
@@ -81,16 +81,16 @@ mod tests {
     #[test]
     fn permits_are_limited_per_client_and_released() {
         let user = |name: &str| Client::User(name.to_owned());
-        let shares = Arc::new(Shares::new(3, 2));
-        let first = shares.take(user("ann")).unwrap();
-        let second = shares.take(user("ann")).unwrap();
-        assert_eq!(shares.take(user("ann")).unwrap_err(), Taken::Own(2));
-        let third = shares.take(user("bob")).unwrap();
-        assert_eq!(shares.take(user("bob")).unwrap_err(), Taken::All);
+        let quota = Arc::new(Quota::new(3, 2));
+        let first = quota.take(user("ann")).unwrap();
+        let second = quota.take(user("ann")).unwrap();
+        assert_eq!(quota.take(user("ann")).unwrap_err(), QuotaExceeded::PerClient(2));
+        let third = quota.take(user("bob")).unwrap();
+        assert_eq!(quota.take(user("bob")).unwrap_err(), QuotaExceeded::Total);
         drop(first);
-        let again = shares.take(user("bob")).unwrap();
+        let again = quota.take(user("bob")).unwrap();
         drop((second, third, again));
-        let table = shares.table.lock();
+        let table = quota.table.lock();
         assert_eq!((table.free, table.taken.len()), (3, 0));
     }
 }

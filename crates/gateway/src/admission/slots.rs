@@ -10,7 +10,7 @@ use super::Client;
 
 /// A fixed number of work slots. A request never waits while a slot that its client may use is free.
 #[derive(Debug)]
-pub(crate) struct Turns {
+pub(crate) struct FairSlots {
     /// The maximum number of slots that one client may hold.
     per_client: usize,
     queue: Mutex<WaitQueue>,
@@ -18,9 +18,9 @@ pub(crate) struct Turns {
 
 /// A held slot. Dropping it passes it to the client that has waited the longest.
 #[derive(Debug)]
-pub(crate) struct Turn {
+pub(crate) struct Slot {
     /// `None` only once the slot has been released.
-    owner: Option<(Arc<Turns>, Arc<Client>)>,
+    owner: Option<(Arc<FairSlots>, Arc<Client>)>,
 }
 
 #[derive(Debug)]
@@ -40,17 +40,17 @@ struct WaitQueue {
 struct ClientQueue {
     /// The client's key in `order`.
     position: u64,
-    requests: BTreeMap<u64, oneshot::Sender<Turn>>,
+    requests: BTreeMap<u64, oneshot::Sender<Slot>>,
 }
 
 /// Removes a waiting request from the queue when it is canceled.
 struct Ticket {
-    turns: Arc<Turns>,
+    slots: Arc<FairSlots>,
     client: Arc<Client>,
     number: u64,
 }
 
-impl Turns {
+impl FairSlots {
     /// Creates slots that a single client may use up.
     pub(crate) fn new(slots: usize) -> Self {
         Self::with(slots.max(1), slots.max(1))
@@ -71,22 +71,22 @@ impl Turns {
     }
 
     /// Waits for a slot. Cancel safe.
-    pub(crate) async fn take(self: &Arc<Self>, client: &Client) -> Turn {
+    pub(crate) async fn take(self: &Arc<Self>, client: &Client) -> Slot {
         let (ticket, granted) = {
             let mut queue = self.queue.lock();
             if queue.free > 0 && queue.held_by(client) < self.per_client {
                 let client = Arc::new(client.clone());
                 queue.free -= 1;
                 queue.hold(&client);
-                return Turn { owner: Some((Arc::clone(self), client)) };
+                return Slot { owner: Some((Arc::clone(self), client)) };
             }
             let (granted, receiver) = oneshot::channel();
             let (client, number) = queue.join(client, granted);
-            (Ticket { turns: Arc::clone(self), client, number }, receiver)
+            (Ticket { slots: Arc::clone(self), client, number }, receiver)
         };
-        let turn = granted.await;
+        let slot = granted.await;
         drop(ticket);
-        turn.expect("a sender is dropped only after its request is canceled")
+        slot.expect("a sender is dropped only after its request is canceled")
     }
 }
 
@@ -108,7 +108,7 @@ impl WaitQueue {
     }
 
     /// Queues a request behind its client's others. A client that was not waiting joins at the back.
-    fn join(&mut self, client: &Client, request: oneshot::Sender<Turn>) -> (Arc<Client>, u64) {
+    fn join(&mut self, client: &Client, request: oneshot::Sender<Slot>) -> (Arc<Client>, u64) {
         self.last += 1;
         let number = self.last;
         let client = match self.waiting.get_key_value(client) {
@@ -126,7 +126,7 @@ impl WaitQueue {
 
     /// Pops the oldest request of the first waiting client and moves that client to the back. Clients at
     /// their limit are skipped; there are few, because the limit is nearly all slots.
-    fn next(&mut self, per_client: usize) -> Option<(oneshot::Sender<Turn>, Arc<Client>)> {
+    fn next(&mut self, per_client: usize) -> Option<(oneshot::Sender<Slot>, Arc<Client>)> {
         let is_eligible = |client: &Arc<Client>| self.held_by(client) < per_client;
         let (position, _) = self.order.iter().find(|(_, client)| is_eligible(client))?;
         let position = *position;
@@ -155,14 +155,14 @@ impl WaitQueue {
     }
 }
 
-impl Drop for Turn {
+impl Drop for Slot {
     fn drop(&mut self) {
-        let Some((turns, mut client)) = self.owner.take() else { return };
+        let Some((slots, mut client)) = self.owner.take() else { return };
         loop {
             let next = {
-                let mut queue = turns.queue.lock();
+                let mut queue = slots.queue.lock();
                 queue.release(&client);
-                let next = queue.next(turns.per_client);
+                let next = queue.next(slots.per_client);
                 if next.is_none() {
                     queue.free += 1;
                 }
@@ -170,10 +170,10 @@ impl Drop for Turn {
             };
             let Some((request, owner)) = next else { return };
             client = owner;
-            match request.send(Turn { owner: Some((Arc::clone(&turns), Arc::clone(&client))) }) {
+            match request.send(Slot { owner: Some((Arc::clone(&slots), Arc::clone(&client))) }) {
                 Ok(()) => return,
                 // The request was just canceled, so offer the slot to the next one.
-                Err(mut turn) => turn.owner = None,
+                Err(mut slot) => slot.owner = None,
             }
         }
     }
@@ -181,7 +181,7 @@ impl Drop for Turn {
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        self.turns.queue.lock().leave(&self.client, self.number);
+        self.slots.queue.lock().leave(&self.client, self.number);
     }
 }
 
@@ -198,8 +198,8 @@ mod tests {
         Client::new(None, Ipv4Addr::from(n).into())
     }
 
-    fn is_empty(turns: &Turns, free: usize) -> bool {
-        let queue = turns.queue.lock();
+    fn is_empty(slots: &FairSlots, free: usize) -> bool {
+        let queue = slots.queue.lock();
         let is_held = !queue.held.is_empty();
         queue.free == free
             && queue.waiting.is_empty()
@@ -209,77 +209,81 @@ mod tests {
 
     #[tokio::test]
     async fn waiting_clients_are_served_round_robin() {
-        let turns = Arc::new(Turns::new(1));
-        let held = turns.take(&client(1)).await;
+        let slots = Arc::new(FairSlots::new(1));
+        let held = slots.take(&client(1)).await;
         let mut waiting = FuturesUnordered::new();
-        let wait = async |n: u32, turns: Arc<Turns>| (n, turns.take(&client(n)).await);
+        let wait = async |n: u32, slots: Arc<FairSlots>| (n, slots.take(&client(n)).await);
         for _ in 0..1_000 {
-            waiting.push(wait(1, Arc::clone(&turns)));
+            waiting.push(wait(1, Arc::clone(&slots)));
         }
         assert!(waiting.next().now_or_never().is_none(), "the only slot is held");
         for _ in 0..3 {
-            waiting.push(wait(2, Arc::clone(&turns)));
+            waiting.push(wait(2, Arc::clone(&slots)));
         }
         assert!(waiting.next().now_or_never().is_none());
         drop(held);
         let mut served = Vec::new();
-        while let Some((n, turn)) = waiting.next().await {
+        while let Some((n, slot)) = waiting.next().await {
             served.push(n);
-            drop(turn);
+            drop(slot);
         }
         assert_eq!(served[..8], [1, 2, 1, 2, 1, 2, 1, 1], "alternating while both wait");
         assert_eq!(served.len(), 1_003);
-        assert!(is_empty(&turns, 1));
+        assert!(is_empty(&slots, 1));
     }
 
     #[tokio::test]
     async fn a_lone_client_can_use_every_slot() {
-        let turns = Arc::new(Turns::new(8));
+        let slots = Arc::new(FairSlots::new(8));
         let client = client(1);
-        let held = join_all((0..8).map(|_| turns.take(&client))).await;
-        assert!(turns.take(&client).now_or_never().is_none());
+        let held = join_all((0..8).map(|_| slots.take(&client))).await;
+        assert!(slots.take(&client).now_or_never().is_none());
         drop(held);
-        assert!(is_empty(&turns, 8));
+        assert!(is_empty(&slots, 8));
     }
 
     #[tokio::test]
     async fn reserved_slot_stays_free_for_other_clients() {
-        let turns = Arc::new(Turns::with_one_reserved(3));
+        let slots = Arc::new(FairSlots::with_one_reserved(3));
         let (heavy, light) = (client(1), client(2));
-        let first = turns.take(&heavy).await;
-        let second = turns.take(&heavy).await;
-        let mut waiting: Vec<_> = (0..100).map(|_| Box::pin(turns.take(&heavy))).collect();
-        assert!(waiting.iter_mut().all(|turn| turn.as_mut().now_or_never().is_none()));
+        let first = slots.take(&heavy).await;
+        let second = slots.take(&heavy).await;
+        let mut waiting: Vec<_> = (0..100).map(|_| Box::pin(slots.take(&heavy))).collect();
+        assert!(waiting.iter_mut().all(|slot| slot.as_mut().now_or_never().is_none()));
         for _ in 0..3 {
-            drop(turns.take(&light).now_or_never().expect("the reserved slot"));
+            drop(slots.take(&light).now_or_never().expect("the reserved slot"));
         }
-        assert!(waiting.iter_mut().all(|turn| turn.as_mut().now_or_never().is_none()));
+        assert!(waiting.iter_mut().all(|slot| slot.as_mut().now_or_never().is_none()));
         // The busy client gets a slot as soon as it releases one of its own.
         drop(first);
-        let mut granted = waiting.iter_mut().filter_map(|turn| turn.as_mut().now_or_never());
+        let mut granted = waiting.iter_mut().filter_map(|slot| slot.as_mut().now_or_never());
         let third = granted.next().expect("the released slot");
         assert!(granted.next().is_none());
         drop((waiting, second, third));
-        assert!(is_empty(&turns, 3));
-        assert_eq!(Turns::with_one_reserved(1).per_client, 1, "a single slot cannot be reserved");
+        assert!(is_empty(&slots, 3));
+        assert_eq!(
+            FairSlots::with_one_reserved(1).per_client,
+            1,
+            "a single slot cannot be reserved"
+        );
     }
 
     #[tokio::test]
     async fn canceled_waiters_do_not_leak_slots() {
-        let turns = Arc::new(Turns::new(1));
-        let held = turns.take(&client(0)).await;
+        let slots = Arc::new(FairSlots::new(1));
+        let held = slots.take(&client(0)).await;
         for n in 0..10_000 {
-            assert!(turns.take(&client(n % 100)).now_or_never().is_none());
+            assert!(slots.take(&client(n % 100)).now_or_never().is_none());
         }
-        assert!(is_empty(&turns, 0));
+        assert!(is_empty(&slots, 0));
         // A request that is granted a slot but dropped before it is polled again.
         let client_1 = client(1);
-        let mut late = Box::pin(turns.take(&client_1));
+        let mut late = Box::pin(slots.take(&client_1));
         assert!(late.as_mut().now_or_never().is_none());
         drop(held);
-        assert!(!is_empty(&turns, 1));
+        assert!(!is_empty(&slots, 1));
         drop(late);
-        assert!(is_empty(&turns, 1));
-        assert!(turns.take(&client(2)).now_or_never().is_some());
+        assert!(is_empty(&slots, 1));
+        assert!(slots.take(&client(2)).now_or_never().is_some());
     }
 }

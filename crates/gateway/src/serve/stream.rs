@@ -35,7 +35,7 @@ impl ClientStream {
         let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
         self.has_yielded = !self.has_yielded
             && self.stalled.is_none()
-            && bytes < limits::GATHERED_BYTES_MAX
+            && bytes < limits::COALESCE_BYTES_MAX
             && self.activity.is_busy();
         if self.has_yielded {
             cx.waker().wake_by_ref();

@@ -12,11 +12,11 @@ use stint_core::{
 use stint_declare::{Action, File, Problem, Schedule, Sender, Subject};
 use stint_schedule::date_of;
 
-use super::{Prune, told};
+use super::{Prune, notify_defaults};
 use crate::api::ApiError;
 
 /// A snapshot of all declarations, each kind sorted by name. Records are shared, so taking it is cheap.
-pub(super) struct There {
+pub(super) struct CurrentDeclarations {
     /// Lets the state machine detect changes made after the snapshot.
     pub(super) revision: u64,
     pub(super) now: Timestamp,
@@ -34,8 +34,8 @@ pub(super) struct There {
     unfinished: BTreeMap<(String, Option<CronId>), usize>,
 }
 
-impl There {
-    pub(super) fn of(state: &State) -> Self {
+impl CurrentDeclarations {
+    pub(super) fn from_state(state: &State) -> Self {
         let declared = state.declared_actions().cloned();
         let (senders, actions) = declared.partition(|one| one.name.starts_with(SENDER_PREFIX));
         let unfinished = state.unfinished_jobs();
@@ -62,7 +62,7 @@ impl There {
 
     pub(super) fn cron(&self, key: &CronKey) -> Option<&Arc<Cron>> {
         let wanted = (key.action.as_str(), key.name.as_deref());
-        let at = self.crons.binary_search_by(|cron| rank(cron).cmp(&wanted));
+        let at = self.crons.binary_search_by(|cron| cron_sort_key(cron).cmp(&wanted));
         at.ok().and_then(|at| self.crons.get(at))
     }
 
@@ -117,7 +117,7 @@ impl There {
             (set.is_none() || of == set) && action.is_none_or(|action| action == name)
         };
         // The compaction cron is managed through the settings.
-        let is_of_settings = |cron: &Cron| {
+        let is_from_settings = |cron: &Cron| {
             cron.set.is_none() && cron.name.is_none() && cron.spec.action == COMPACTION_ACTION
         };
         let mut file = File { set: self.name(set), ..File::default() };
@@ -125,7 +125,7 @@ impl There {
             file.actions.insert(declared.name.clone(), read(declared)?);
         }
         for cron in &self.crons {
-            if is_in(cron.set.as_deref(), &cron.spec.action) && !is_of_settings(cron) {
+            if is_in(cron.set.as_deref(), &cron.spec.action) && !is_from_settings(cron) {
                 let schedule = schedule(cron);
                 let paused = schedule.paused.filter(|is_paused| *is_paused);
                 file.schedules.push(Schedule { paused, ..schedule });
@@ -142,11 +142,13 @@ impl There {
         let is_in = |one: &&Arc<Calendar>| set.is_none_or(|set| set == one.set);
         if action.is_none() {
             file.exclusive = self.is_exclusive(&file.set).then_some(true);
-            file.calendars = self.calendars.iter().filter(is_in).map(|one| days(one)).collect();
+            file.calendars =
+                self.calendars.iter().filter(is_in).map(|one| calendar_entry(one)).collect();
         }
         for declared in self.rules.iter().filter(|one| set.is_none_or(|set| set == one.set)) {
-            let is_of_others = matches!(&declared.rule, Rule::Default(of, _) if *of != file.set);
-            if !is_of_others
+            let is_foreign_default =
+                matches!(&declared.rule, Rule::Default(of, _) if *of != file.set);
+            if !is_foreign_default
                 && !matches!(declared.rule, Rule::Exclusive(_))
                 && (action.is_none() || Subject::from(&declared.rule.key()).action() == action)
             {
@@ -154,7 +156,7 @@ impl There {
             }
         }
         if set.is_none() {
-            told::keep(self, &mut file);
+            notify_defaults::preserve(self, &mut file);
         }
         Ok(file)
     }
@@ -174,18 +176,18 @@ impl There {
 
     /// Returns the set name for an export: the requested set, else the cluster's only set, else the default.
     fn name(&self, set: Option<&str>) -> String {
-        let of_crons = self.crons.iter().filter_map(|cron| cron.set.as_deref());
-        let of_calendars = self.calendars.iter().map(|calendar| calendar.set.as_str());
+        let cron_sets = self.crons.iter().filter_map(|cron| cron.set.as_deref());
+        let calendar_sets = self.calendars.iter().map(|calendar| calendar.set.as_str());
         let sets = self.actions.iter().map(|action| action.set.as_str());
         let sets = sets.chain(self.rules.iter().map(|rule| rule.set.as_str()));
-        let sets: BTreeSet<_> = sets.chain(of_crons).chain(of_calendars).collect();
+        let sets: BTreeSet<_> = sets.chain(cron_sets).chain(calendar_sets).collect();
         let only = sets.first().filter(|_| sets.len() == 1).copied();
         set.or(only).unwrap_or(SET_DEFAULT).to_owned()
     }
 
     /// Returns the current version of everything that `wanted` declares, plus the declarations of its set
     /// that will be pruned.
-    pub(super) fn beside(&self, wanted: &File, prune: &Prune) -> Result<File, ApiError> {
+    pub(super) fn baseline_for(&self, wanted: &File, prune: &Prune) -> Result<File, ApiError> {
         let mut file = File { set: wanted.set.clone(), ..File::default() };
         for declared in &self.actions {
             let name = &declared.name;
@@ -194,29 +196,35 @@ impl There {
                 let is_same = action.definition() == declared.definition;
                 let action = if is_same { action.clone() } else { read(declared)? };
                 file.actions.insert(name.clone(), action);
-            } else if prune.takes(Some(name)) && declared.set == wanted.set {
+            } else if prune.covers(Some(name)) && declared.set == wanted.set {
                 file.actions.insert(name.clone(), read(declared)?);
             }
         }
-        let theirs: BTreeSet<_> = wanted.schedules.iter().map(rank_of).collect();
-        let is_of_set = |cron: &Cron| {
-            prune.takes(Some(&cron.spec.action)) && cron.set.as_ref() == Some(&wanted.set)
+        let desired_keys: BTreeSet<_> = wanted.schedules.iter().map(schedule_sort_key).collect();
+        let is_in_set = |cron: &Cron| {
+            prune.covers(Some(&cron.spec.action)) && cron.set.as_ref() == Some(&wanted.set)
         };
         let crons = self.crons.iter();
-        let crons = crons.filter(|cron| theirs.contains(&rank(cron)) || is_of_set(cron));
+        let crons =
+            crons.filter(|cron| desired_keys.contains(&cron_sort_key(cron)) || is_in_set(cron));
         file.schedules = crons.map(|cron| schedule(cron)).collect();
-        let is_asked = |calendar: &&Arc<Calendar>| {
+        let is_replaced_or_pruned = |calendar: &&Arc<Calendar>| {
             wanted.calendars.contains_key(&calendar.name)
-                || prune.takes(None) && calendar.set == wanted.set
+                || prune.covers(None) && calendar.set == wanted.set
         };
-        file.calendars = self.calendars.iter().filter(is_asked).map(|one| days(one)).collect();
+        file.calendars = self
+            .calendars
+            .iter()
+            .filter(is_replaced_or_pruned)
+            .map(|one| calendar_entry(one))
+            .collect();
         for config in &self.configs {
             // An action config has no set, so it is pruned with its action.
-            let goes = || {
+            let is_pruned = || {
                 file.actions.contains_key(&config.action)
                     && !wanted.actions.contains_key(&config.action)
             };
-            if wanted.action_configs.contains_key(&config.action) || goes() {
+            if wanted.action_configs.contains_key(&config.action) || is_pruned() {
                 let parameters = config.parameters.clone().unwrap_or_default();
                 file.action_configs.insert(config.action.clone(), parameters);
             }
@@ -238,7 +246,7 @@ impl There {
     ) -> bool {
         let key = declared.rule.key();
         let (subject, is_ours) = (Subject::from(&key), declared.set == wanted.set);
-        if wanted.rules.contains_key(&key) || is_ours && prune.takes(subject.action()) {
+        if wanted.rules.contains_key(&key) || is_ours && prune.covers(subject.action()) {
             return true;
         }
         if let Subject::Set(_) = subject {
@@ -257,11 +265,11 @@ impl There {
     }
 }
 
-fn rank(cron: &Arc<Cron>) -> (&str, Option<&str>) {
+fn cron_sort_key(cron: &Arc<Cron>) -> (&str, Option<&str>) {
     (&cron.spec.action, cron.name.as_deref())
 }
 
-fn rank_of(schedule: &Schedule) -> (&str, Option<&str>) {
+fn schedule_sort_key(schedule: &Schedule) -> (&str, Option<&str>) {
     (&schedule.action, schedule.name.as_deref())
 }
 
@@ -280,7 +288,7 @@ fn unreadable(kind: &str, name: &str, problems: &[Problem]) -> ApiError {
 }
 
 /// Converts a stored calendar to its entry in a file.
-fn days(calendar: &Calendar) -> (String, stint_declare::Calendar) {
+fn calendar_entry(calendar: &Calendar) -> (String, stint_declare::Calendar) {
     let dates = calendar.days.iter().copied().filter_map(date_of).collect();
     (calendar.name.clone(), stint_declare::Calendar { dates, ..Default::default() })
 }

@@ -9,55 +9,63 @@ use stint_core::{
 };
 use stint_declare::{File, Source, keeps_to};
 
-use super::there::There;
-use super::wrong;
+use super::current::CurrentDeclarations;
+use super::problems_error;
 use crate::api::ApiError;
 
 /// Reports all broken references in one error. `previous` is what the file replaces or prunes.
 pub(super) fn check(
-    there: &There,
-    former: &File,
+    current: &CurrentDeclarations,
+    previous: &File,
     wanted: &File,
     source: &Source,
 ) -> Result<(), ApiError> {
-    let mut then = Then { there, former, wanted, wrongs: BTreeSet::new() };
+    let mut check = ReferenceCheck { current, previous, wanted, problems: BTreeSet::new() };
     for schedule in &wanted.schedules {
         let action = schedule.action.as_str();
-        then.needs_action(&["actions", action], action);
+        check.needs_action(&["actions", action], action);
         for name in schedule.policy.calendars() {
-            let is_left = there.calendar(name).is_some() && !former.calendars.contains_key(name);
-            if !is_left && !wanted.calendars.contains_key(name) {
-                let what = absent(&format!("[calendars.{name}]"), there.calendar(name).is_some());
-                then.wrong(
+            let is_kept =
+                current.calendar(name).is_some() && !previous.calendars.contains_key(name);
+            if !is_kept && !wanted.calendars.contains_key(name) {
+                let message = describe_missing(
+                    &format!("[calendars.{name}]"),
+                    current.calendar(name).is_some(),
+                );
+                check.report(
                     &["actions", action, "schedules", schedule.name.as_deref().unwrap_or("")],
-                    &what,
+                    &message,
                 );
             }
         }
     }
     for action in wanted.action_configs.keys() {
-        then.needs_action(&["action_configs", action], action);
+        check.needs_action(&["action_configs", action], action);
     }
     for rule in wanted.rules.values() {
-        then.rule(rule);
+        check.rule(rule);
     }
-    for left in there.rules().filter(|one| !former.rules.contains_key(&one.rule.key())) {
-        then.rule_that_stays(left);
+    for kept in current.rules().filter(|one| !previous.rules.contains_key(&one.rule.key())) {
+        check.check_remaining_rule(kept);
     }
-    if then.wrongs.is_empty() { Ok(()) } else { Err(wrong(&source.problems(then.wrongs))) }
+    if check.problems.is_empty() {
+        Ok(())
+    } else {
+        Err(problems_error(&source.problems(check.problems)))
+    }
 }
 
 /// Checks references against the declarations as they would be after the change.
-struct Then<'a> {
-    there: &'a There,
-    former: &'a File,
+struct ReferenceCheck<'a> {
+    current: &'a CurrentDeclarations,
+    previous: &'a File,
     wanted: &'a File,
     /// The problems found, each with the TOML keys that locate it.
-    wrongs: BTreeSet<(Vec<&'a str>, String)>,
+    problems: BTreeSet<(Vec<&'a str>, String)>,
 }
 
-impl<'a> Then<'a> {
-    fn wrong(&mut self, keys: &[&'a str], what: &str) {
+impl<'a> ReferenceCheck<'a> {
+    fn report(&mut self, keys: &[&'a str], message: &str) {
         // A schedule's name locates its line, but is not part of the key path.
         let path = match keys {
             ["actions", action, "schedules", _, rest @ ..] => {
@@ -65,7 +73,7 @@ impl<'a> Then<'a> {
             }
             _ => keys.to_vec(),
         };
-        self.wrongs.insert((keys.to_vec(), format!("{}: {what}", path.join("."))));
+        self.problems.insert((keys.to_vec(), format!("{}: {message}", path.join("."))));
     }
 
     fn rule(&mut self, rule: &'a Rule) {
@@ -82,7 +90,7 @@ impl<'a> Then<'a> {
             Rule::Notifier(name, notifier) => {
                 let keys = ["notifiers", name, "action"];
                 self.needs_action(&keys, &notifier.action);
-                return self.needs_notifications_taken(&keys, name, notifier);
+                return self.needs_compatible_action(&keys, name, notifier);
             }
             Rule::Limits(action, limits) => {
                 self.needs_action(&["actions", action], action);
@@ -95,10 +103,10 @@ impl<'a> Then<'a> {
                     );
                 }
                 if let Some(per_key) = &limits.per_key {
-                    self.needs_key_filled(
+                    self.needs_valid_key(
                         action,
                         per_key,
-                        self.former.rules.get(&rule.key()) != Some(rule),
+                        self.previous.rules.get(&rule.key()) != Some(rule),
                     );
                 }
                 return;
@@ -125,66 +133,73 @@ impl<'a> Then<'a> {
     }
 
     /// Checks that a rule outside the file keeps everything that it refers to.
-    fn rule_that_stays(&mut self, DeclaredRule { set, rule }: &'a DeclaredRule) {
+    fn check_remaining_rule(&mut self, DeclaredRule { set, rule }: &'a DeclaredRule) {
         let gone = rule.needs().into_iter().filter(|needed| !self.has_rule(needed));
         let mut gone: Vec<_> = gone.map(|needed| needed.to_string()).collect();
         if let Rule::Notifier(name, notifier) = rule {
             let action = &notifier.action;
             if self.wanted.actions.contains_key(action) {
-                self.needs_notifications_taken(&["actions", action], name, notifier);
+                self.needs_compatible_action(&["actions", action], name, notifier);
             } else if self.wanted.action_configs.contains_key(action) {
-                self.needs_notifications_taken(&["action_configs", action], name, notifier);
+                self.needs_compatible_action(&["action_configs", action], name, notifier);
             }
-            if self.former.actions.contains_key(action) && !self.has_action(action) {
+            if self.previous.actions.contains_key(action) && !self.has_action(action) {
                 gone.push(format!("the action \"{action}\""));
             }
         }
         for needed in gone {
             let by = rule.key();
-            let what = format!(
+            let message = format!(
                 "{needed} would be removed, but is still needed by {by}: keep it, or change that in the set \
                  \"{set}\" first"
             );
-            self.wrongs.insert((Vec::new(), what));
+            self.problems.insert((Vec::new(), message));
         }
     }
 
     fn has_action(&self, name: &str) -> bool {
         self.wanted.actions.contains_key(name)
-            || self.there.is_offered(name)
-            || self.there.action(name).is_some() && !self.former.actions.contains_key(name)
+            || self.current.is_offered(name)
+            || self.current.action(name).is_some() && !self.previous.actions.contains_key(name)
     }
 
     fn has_rule(&self, key: &RuleKey) -> bool {
         self.wanted.rules.contains_key(key)
-            || self.there.rule(key).is_some() && !self.former.rules.contains_key(key)
+            || self.current.rule(key).is_some() && !self.previous.rules.contains_key(key)
     }
 
     fn needs_action(&mut self, keys: &[&'a str], name: &str) {
         if !self.has_action(name) {
-            self.wrong(keys, &absent("such action", self.there.action(name).is_some()));
+            self.report(
+                keys,
+                &describe_missing("such action", self.current.action(name).is_some()),
+            );
         }
     }
 
     fn needs_rule(&mut self, keys: &[&'a str], key: &RuleKey, table: &str, name: &str) {
         if !self.has_rule(key) {
-            self.wrong(keys, &absent(&format!("[{table}.{name}]"), self.there.rule(key).is_some()));
+            self.report(
+                keys,
+                &describe_missing(&format!("[{table}.{name}]"), self.current.rule(key).is_some()),
+            );
         }
     }
 
     /// Returns an action's parameter declarations and the defaults from its action config.
     fn parameters(&self, action: &str) -> (Declarations, Parameters) {
-        let left = self.there.action(action).filter(|_| !self.former.actions.contains_key(action));
-        let offer = left.map(|left| &left.offer).or_else(|| self.there.own_offer(action));
+        let kept =
+            self.current.action(action).filter(|_| !self.previous.actions.contains_key(action));
+        let offer = kept.map(|kept| &kept.offer).or_else(|| self.current.own_offer(action));
         let new = self.wanted.actions.get(action).map(stint_declare::Action::whole_declarations);
         let declared = new.or_else(|| offer.map(|offer| offer.declarations.clone()));
-        let config = self.wanted.action_configs.get(action).or_else(|| self.there.config(action));
+        let config = self.wanted.action_configs.get(action).or_else(|| self.current.config(action));
         (declared.unwrap_or_default(), config.cloned().unwrap_or_default())
     }
 
     /// Checks that the parameters in a concurrency key exist. Jobs without the parameter share one key, so a
     /// typo would serialize all of them.
-    fn needs_key_filled(&mut self, action: &'a str, per_key: &PerKey, is_new: bool) {
+    fn needs_valid_key(&mut self, action: &'a str, per_key: &PerKey, is_new: bool) {
         let (declared, config) = self.parameters(action);
         let all = &self.wanted.schedules;
         let first = all.partition_point(|one| one.action.as_str() < action);
@@ -193,7 +208,7 @@ impl<'a> Then<'a> {
             let KeyPart::Parameter(name) = part else { continue };
             let is_given = config.contains_key(name)
                 || schedules().any(|one| one.parameters.contains_key(name));
-            let why = if declared.parameters.contains_key(name) {
+            let reason = if declared.parameters.contains_key(name) {
                 continue;
             } else if declared.is_closed {
                 "the action does not accept this parameter"
@@ -202,30 +217,30 @@ impl<'a> Then<'a> {
             } else {
                 continue;
             };
-            let what = format!(
-                "{{param:{name}}} cannot be filled: {why}; check its name, or add it to `parameters`"
+            let message = format!(
+                "{{param:{name}}} cannot be filled: {reason}; check its name, or add it to `parameters`"
             );
-            self.wrong(&["actions", action, "concurrency_key"], &what);
+            self.report(&["actions", action, "concurrency_key"], &message);
         }
     }
 
-    fn needs_notifications_taken(&mut self, keys: &[&'a str], name: &str, notifier: &Notifier) {
+    fn needs_compatible_action(&mut self, keys: &[&'a str], name: &str, notifier: &Notifier) {
         let action = &notifier.action;
         let (declared, mut given) = self.parameters(action);
         for (name, value) in &notifier.parameters {
             given.insert(name.to_owned(), value.to_owned());
         }
-        if let Err(why) = takes_notifications(declared, &given, name) {
-            self.wrong(
+        if let Err(reason) = accepts_notifications(declared, &given, name) {
+            self.report(
                 keys,
-                &format!("the notifier \"{name}\" could never run \"{action}\": {why}"),
+                &format!("the notifier \"{name}\" could never run \"{action}\": {reason}"),
             );
         }
     }
 }
 
 /// Checks that the action's parameter declarations accept at least some notification, together with `given`.
-fn takes_notifications(
+fn accepts_notifications(
     mut declared: Declarations,
     given: &Parameters,
     notifier: &str,
@@ -250,10 +265,10 @@ fn takes_notifications(
             // The values of the other parameters are not known in advance.
             _ => continue,
         };
-        let alone =
+        let single =
             Declarations { parameters: [(name.to_owned(), rules)].into(), is_closed: false };
         let fits = |value: &&str| {
-            keeps_to(alone.clone(), &[(name.to_owned(), (*value).to_owned())].into()).is_ok()
+            keeps_to(single.clone(), &[(name.to_owned(), (*value).to_owned())].into()).is_ok()
         };
         if !values.iter().any(fits) {
             return Err(format!("its parameter \"{name}\" accepts none of {}", values.join(", ")));
@@ -263,10 +278,10 @@ fn takes_notifications(
 }
 
 /// Describes a reference that would not resolve.
-fn absent(what: &str, is_pruned: bool) -> String {
+fn describe_missing(message: &str, is_pruned: bool) -> String {
     if is_pruned {
-        format!("there is no {what} in this file, and the cluster's would be pruned")
+        format!("there is no {message} in this file, and the cluster's would be pruned")
     } else {
-        format!("there is no {what} in this file or in the cluster")
+        format!("there is no {message} in this file or in the cluster")
     }
 }
