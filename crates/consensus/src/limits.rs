@@ -352,9 +352,9 @@ pub(crate) const BACKUP_SEND_TIMEOUT: Duration = Duration::from_mins(2);
 /// attempt takes a full request timeout.
 pub(crate) const BACKUP_FETCHES_FAILED_MAX: usize = 16;
 
-/// The number of log indexes that a restore skips, like [`stint_core::limits::NUMBERS_PASSED_OVER`]. A client
+/// The number of log indexes that a restore skips, like [`stint_core::limits::RESTORE_COUNTER_GAP`]. A client
 /// that resumes a watch from the old cluster then gets a compaction error instead of unrelated events.
-pub(crate) const INDEXES_SKIPPED: u64 = stint_core::limits::NUMBERS_PASSED_OVER;
+pub(crate) const INDEXES_SKIPPED: u64 = stint_core::limits::RESTORE_COUNTER_GAP;
 
 /// The amount of output that a restore writes between syncs. Unsynced output stays in memory.
 pub(crate) const RESTORED_BYTES_UNSYNCED: usize = 16 * 1024 * 1024;

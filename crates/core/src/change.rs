@@ -46,18 +46,18 @@ impl State {
         let before = self.now;
         self.sequence += 1;
         advance::advance(self, at, &mut events);
-        let reply = self.carry_out(command, &mut events);
-        self.follow_declarations(&events);
+        let reply = self.execute(command, &mut events);
+        self.update_revision(&events);
         health::forget_gone(self, &events);
-        rule::announce_room(self, &mut events);
-        // This must come after `announce_room`: the last job of a removed action may have freed a slot in a
+        rule::wake_if_limit_freed(self, &mut events);
+        // This must come after `wake_if_limit_freed`: the last job of a removed action may have freed a slot in a
         // shared limit.
         declare::retain::release(self, &events);
-        self.follow_patience(before, &mut events);
+        self.update_reservations(before, &mut events);
         Outcome { reply, events }
     }
 
-    fn carry_out(&mut self, command: Command, t: &mut Events) -> Answer {
+    fn execute(&mut self, command: Command, t: &mut Events) -> Answer {
         match command {
             Command::Tick => Ok(Reply::Ok),
             Command::Submit(job) => submit::submit(self, t, job),

@@ -66,7 +66,7 @@ pub use disconnect::{
     Claims, DISCONNECT_TIMEOUT_MAX, DISCONNECT_TIMEOUT_PINNED, Disconnect, DisconnectedRun,
     Previous,
 };
-pub use environment::{can_be_told, variable_of};
+pub use environment::{check_environment, variable_name};
 pub use event::{Event, Topic};
 pub use family::{Children, Ending, Parent};
 pub use health::{Alarm, CheckRun, Failing, Health, LastRun, Report};
@@ -74,15 +74,15 @@ pub use id::{
     ActionConfigId, CronId, Epoch, Generation, Incarnation, JobId, LeaseId, ParseIdError, TokenId,
     WorkerId,
 };
-pub use job::{Attempt, AttemptEnd, CronLink, Former, Job, JobSpec, MaybeMore, More};
+pub use job::{Attempt, AttemptEnd, CronLink, Former, Job, JobSpec, LazyMore, More};
 pub use labels::{Labels, check_labels};
-pub use left_out::{AllLeftOut, LeftOut};
+pub use left_out::{AllLeftOut, DefaultedField};
 pub use level::{LEVELS, Level};
 pub use lines::{Line, Stream};
 pub use machine::{
     FormerMachine, Machine, MachineInvitation, MachinesChange, MachinesRefusal, WORKER_REFUSED,
 };
-pub use members::{Invitation, MembersChange, MembersRefusal, Taker};
+pub use members::{Invitation, Joiner, MembersChange, MembersRefusal};
 pub use notification::{Notification, Storm};
 pub use outcome::{Accepted, Outcome, Refusal, Reply};
 pub(crate) use outcome::{Answer, Events};

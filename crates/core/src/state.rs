@@ -39,7 +39,7 @@ use crons::Crons;
 use declared::Declared;
 pub(crate) use declared::Entries;
 use family::Family;
-use gates::Gates;
+use gates::Limiters;
 use healths::Healths;
 use index::Index;
 use machines::Machines;
@@ -96,7 +96,7 @@ pub struct State {
     pub(crate) calendars: BTreeMap<String, Arc<Calendar>>,
     pub(crate) rules: BTreeMap<RuleKey, Arc<DeclaredRule>>,
     pub(crate) retained: Retained,
-    pub(crate) gates: Gates,
+    pub(crate) gates: Limiters,
     pub(crate) healths: Healths,
     pub(crate) alarms: Alarms,
     pub(crate) storms: Storms,
@@ -122,7 +122,7 @@ impl State {
         let missing = self.healths.first_due().map(|(at, _)| *at);
         let all =
             [due, expires, overdue, missing, self.storms.first_end(), self.gates.next_opening()];
-        let of_workers = [self.next_patience_look(), self.next_forgotten().map(|(at, _)| at)];
+        let of_workers = [self.next_reservation_check(), self.next_forgotten().map(|(at, _)| at)];
         all.into_iter().chain(of_workers).flatten().min()
     }
 
@@ -146,7 +146,7 @@ impl State {
         let is_due = key <= self.due_mark;
         if is_due {
             self.queue.insert(job);
-            self.begin_patience(job);
+            self.start_reservation(job);
         } else {
             self.later.insert(key);
         }
@@ -173,7 +173,7 @@ impl State {
         id: JobId,
         lease: LeaseId,
     ) -> Result<&Arc<Job>, Refusal> {
-        self.check_not_former(worker)?;
+        self.check_not_revoked_or_forgotten(worker)?;
         self.run_holder(worker, epoch)?;
         let job = self.jobs.get(&id).ok_or(Refusal::StaleLease { job: id, lease })?;
         let holds = job
@@ -184,7 +184,7 @@ impl State {
 
     /// Returns the worker if it is alive in this epoch and has not been revoked.
     pub(crate) fn live_worker(&self, id: WorkerId, epoch: Epoch) -> Result<&Worker, Refusal> {
-        self.check_not_former(id)?;
+        self.check_not_revoked_or_forgotten(id)?;
         self.worker_in(id, epoch)
     }
 

@@ -13,7 +13,7 @@ use crate::command_line::CommandLine;
 use crate::confinement::Confinement;
 use crate::container::Container;
 use crate::problem::Problem;
-use crate::wrong::Wrong;
+use crate::wrong::KeyError;
 use crate::{limits, parameters};
 
 mod definition;
@@ -22,7 +22,7 @@ mod read;
 mod written;
 
 pub(crate) use definition::backoff as write_backoff;
-pub(crate) use placed::{Choice, Placed};
+pub(crate) use placed::{Choice, DefaultPlacement};
 pub use read::action;
 pub(crate) use read::backoff as read_backoff;
 pub(crate) use written::Backoff as WrittenBackoff;
@@ -74,8 +74,8 @@ impl Action {
     pub fn parse(name: &str, definition: &str) -> Result<Self, Vec<Problem>> {
         let problem = |wrong| Problem::new("", definition, wrong);
         let written = toml::from_str(definition);
-        let written = written.map_err(|error| vec![problem(Wrong::from(error))])?;
-        action(name, written).map_err(|wrongs| wrongs.into_iter().map(problem).collect())
+        let written = written.map_err(|error| vec![problem(KeyError::from(error))])?;
+        action(name, written).map_err(|errors| errors.into_iter().map(problem).collect())
     }
 
     /// Creates an action that runs `command` with default settings.

@@ -91,12 +91,12 @@ impl CommandLine {
     }
 
     /// Returns the empty command line, with which a container runs its image's default command.
-    pub const fn of_image() -> Self {
+    pub const fn image_default() -> Self {
         Self { program: String::new(), arguments: Vec::new() }
     }
 
-    /// Checks whether this is the empty command line from [`of_image`](Self::of_image).
-    pub const fn is_of_image(&self) -> bool {
+    /// Checks whether this is the empty command line from [`image_default`](Self::of_image).
+    pub const fn is_image_default(&self) -> bool {
         self.program.is_empty()
     }
 

@@ -107,19 +107,19 @@ impl File {
 
     /// Returns the feature level that the cluster needs for these declarations.
     pub fn needs_level(&self) -> Level {
-        let is_of_sixth = |action: &Action| {
+        let needs_sixth = |action: &Action| {
             action.waits_for_background || action.traits.disconnect_timeout.is_some()
         };
-        if self.actions.values().any(is_of_sixth)
+        if self.actions.values().any(needs_sixth)
             || self.rules.contains_key(&RuleKey::Cluster)
             || self.senders.values().any(Sender::needs_sixth_level)
         {
             return Level::SIXTH;
         }
-        let is_of_fifth = |action: &Action| {
+        let needs_fifth = |action: &Action| {
             action.placement.is_some() || action.reuse > 0 || action.container.is_some()
         };
-        if self.actions.values().any(is_of_fifth)
+        if self.actions.values().any(needs_fifth)
             || self.schedules.iter().any(|schedule| schedule.policy.everywhere)
         {
             return Level::FIFTH;

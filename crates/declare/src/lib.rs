@@ -44,4 +44,4 @@ pub use sender::{
 pub use source::Source;
 pub use text::{Length, Size, duration, length};
 pub use toml_text::{key as toml_key, text as toml_string};
-pub use wrong::Wrong;
+pub use wrong::KeyError;

@@ -35,7 +35,7 @@ pub(crate) const LABEL_BYTES_MAX: usize = 64;
 pub(crate) const PROBLEMS_MAX: usize = 100;
 
 /// The most recipients of one mail. Every server must accept this many (RFC 5321).
-pub(crate) const RECEIVERS_MAX: usize = 100;
+pub(crate) const RECIPIENTS_MAX: usize = 100;
 
 /// The longest mail address (RFC 5321), and the longest display name.
 pub(crate) const MAILBOX_BYTES_MAX: usize = 254;

@@ -7,7 +7,7 @@ use stint_core::{CapacityMap, limits};
 use toml::Spanned;
 
 use crate::limits::LABEL_BYTES_MAX;
-use crate::wrong::Wrong;
+use crate::wrong::KeyError;
 
 /// Validates a capacity map. `key` is its path, for error messages.
 ///
@@ -16,7 +16,7 @@ use crate::wrong::Wrong;
 pub fn capacity(
     key: &str,
     given: BTreeMap<Spanned<String>, Spanned<u64>>,
-) -> Result<CapacityMap, Wrong> {
+) -> Result<CapacityMap, KeyError> {
     let count = given.len();
     let mut amounts = Vec::new();
     for (i, (name, amount)) in given.into_iter().enumerate() {
@@ -25,13 +25,13 @@ pub fn capacity(
         if i >= limits::CAPACITY_NAMES_MAX {
             let most = limits::CAPACITY_NAMES_MAX;
             let message = format!("{key} has {count} names; the limit is {most}");
-            return Err(Wrong::new(&place, &message));
+            return Err(KeyError::new(&place, &message));
         }
         is_name("capacity", &name, &place)?;
         if amount > limits::CAPACITY_AMOUNT_MAX {
             let most = limits::CAPACITY_AMOUNT_MAX;
             let message = format!("{key}.{name}: {amount} exceeds the maximum of {most}");
-            return Err(Wrong::new(&value_place, &message));
+            return Err(KeyError::new(&value_place, &message));
         }
         amounts.push((name, amount));
     }
@@ -40,7 +40,7 @@ pub fn capacity(
 
 /// Validates the name of a schedule, set, notifier, limit or check. These rules are stricter than for other
 /// names.
-pub(crate) fn is_label(name: &str) -> Result<(), String> {
+pub(crate) fn check_label(name: &str) -> Result<(), String> {
     let is_of_one = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     if (1..=LABEL_BYTES_MAX).contains(&name.len()) && name.chars().all(is_of_one) {
         return Ok(());
@@ -52,7 +52,7 @@ pub(crate) fn is_label(name: &str) -> Result<(), String> {
 ///
 /// # Errors
 /// Fails if the name is empty or too long, or contains whitespace or control characters.
-pub fn is_name(what: &str, name: &str, place: &Range<usize>) -> Result<(), Wrong> {
+pub fn is_name(what: &str, name: &str, place: &Range<usize>) -> Result<(), KeyError> {
     let most = limits::NAME_BYTES_MAX;
     let message = if name.is_empty() || name.len() > most {
         format!("the {what} name must be 1 to {most} bytes long, not {}", name.len())
@@ -61,5 +61,5 @@ pub fn is_name(what: &str, name: &str, place: &Range<usize>) -> Result<(), Wrong
     } else {
         return Ok(());
     };
-    Err(Wrong::new(place, &message))
+    Err(KeyError::new(place, &message))
 }

@@ -10,20 +10,20 @@ use toml::de::{DeTable, DeValue};
 use crate::limits::PROBLEMS_MAX;
 use crate::problem::Problem;
 use crate::source::Source;
-use crate::wrong::Wrong;
+use crate::wrong::KeyError;
 
 impl Source {
     /// Converts errors that are identified by key path into problems with positions, sorted by line.
     pub fn problems<'a>(
         &self,
-        wrongs: impl IntoIterator<Item = (Vec<&'a str>, String)>,
+        errors: impl IntoIterator<Item = (Vec<&'a str>, String)>,
     ) -> Vec<Problem> {
         let root = self.root();
         let problem = |(keys, what): (Vec<&str>, String)| match places(&root, &keys).last() {
-            Some(place) => self.problem(Wrong::new(place, &what)),
+            Some(place) => self.problem(KeyError::new(place, &what)),
             None => Problem::of_file(&self.name, what),
         };
-        let mut problems: Vec<_> = wrongs.into_iter().take(PROBLEMS_MAX).map(problem).collect();
+        let mut problems: Vec<_> = errors.into_iter().take(PROBLEMS_MAX).map(problem).collect();
         problems.sort();
         problems
     }
@@ -40,7 +40,7 @@ impl Source {
             let nearest = found.max_by_key(|(_, places)| places.len());
             *problem = match nearest.and_then(|(source, mut places)| Some((source, places.pop()?)))
             {
-                Some((source, place)) => source.problem(Wrong::new(&place, &problem.message)),
+                Some((source, place)) => source.problem(KeyError::new(&place, &problem.message)),
                 None => Problem::of_file("", problem.message.as_str()),
             };
         }

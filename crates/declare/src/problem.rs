@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::wrong::Wrong;
+use crate::wrong::KeyError;
 
 /// An error in a file, with a position that a user can find in an editor.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,7 +23,7 @@ impl Problem {
         Self { file: file.to_owned(), line: 0, column: 0, message: message.into() }
     }
 
-    pub(crate) fn new(file: &str, text: &str, wrong: Wrong) -> Self {
+    pub(crate) fn new(file: &str, text: &str, wrong: KeyError) -> Self {
         let before = text.get(..wrong.place.start).unwrap_or(text);
         let line = before.matches('\n').count() + 1;
         let column = before.rsplit('\n').next().map_or(0, |text| text.chars().count()) + 1;

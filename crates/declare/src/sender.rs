@@ -12,7 +12,7 @@ use stint_core::{
 };
 
 use crate::problem::Problem;
-use crate::wrong::Wrong;
+use crate::wrong::KeyError;
 
 mod definition;
 mod read;
@@ -164,8 +164,8 @@ impl Sender {
     pub fn parse(name: &str, definition: &str) -> Result<Self, Vec<Problem>> {
         let problem = |wrong| Problem::new("", definition, wrong);
         let written = toml::from_str(definition);
-        let written = written.map_err(|error| vec![problem(Wrong::from(error))])?;
-        sender(name, written).map_err(|wrongs| wrongs.into_iter().map(problem).collect())
+        let written = written.map_err(|error| vec![problem(KeyError::from(error))])?;
+        sender(name, written).map_err(|errors| errors.into_iter().map(problem).collect())
     }
 
     /// Returns the properties that the state machine needs. All viewers can read them, so they contain no
@@ -229,11 +229,11 @@ impl Mail {
 
 impl MailTls {
     /// Returns the default mode for a port.
-    fn usual_on(port: Option<u16>) -> Self {
-        if port == Some(Self::Implicit.usual_port()) { Self::Implicit } else { Self::Starttls }
+    fn default_for_port(port: Option<u16>) -> Self {
+        if port == Some(Self::Implicit.default_port()) { Self::Implicit } else { Self::Starttls }
     }
 
-    fn usual_port(self) -> u16 {
+    fn default_port(self) -> u16 {
         match self {
             Self::Starttls => 587,
             Self::Implicit => 465,

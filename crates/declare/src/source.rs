@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::problem::Problem;
-use crate::wrong::Wrong;
+use crate::wrong::KeyError;
 
 /// The text of one jobs file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,7 +79,7 @@ impl Source {
         Ok(Self { name: name.to_owned(), text, dir: Some(dir.to_owned()) })
     }
 
-    pub(crate) fn problem(&self, wrong: Wrong) -> Problem {
+    pub(crate) fn problem(&self, wrong: KeyError) -> Problem {
         Problem::new(&self.name, &self.text, wrong)
     }
 }

@@ -14,8 +14,8 @@ impl Keys {
         self.0.extend([name, " = ", value, "\n"]);
     }
 
-    pub(crate) fn add_if(&mut self, is_said: bool, name: &str, value: impl FnOnce() -> String) {
-        if is_said {
+    pub(crate) fn add_if(&mut self, is_set: bool, name: &str, value: impl FnOnce() -> String) {
+        if is_set {
             self.add(name, &value());
         }
     }

@@ -4,22 +4,22 @@ use std::ops::Range;
 
 /// An error at a byte range of a source text, which the caller holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wrong {
+pub struct KeyError {
     pub place: Range<usize>,
     /// The error and how to fix it.
     pub message: String,
     /// Whether the error is a missing key. That may be spurious, if the key was dropped because its value was
     /// invalid.
-    pub(crate) is_of_absence: bool,
+    pub(crate) is_missing_key: bool,
 }
 
-impl Wrong {
+impl KeyError {
     pub(crate) fn new(place: &Range<usize>, message: &str) -> Self {
-        Self { place: place.clone(), message: message.to_owned(), is_of_absence: false }
+        Self { place: place.clone(), message: message.to_owned(), is_missing_key: false }
     }
 
     pub(crate) fn missing(place: &Range<usize>, message: &str) -> Self {
-        Self { is_of_absence: true, ..Self::new(place, message) }
+        Self { is_missing_key: true, ..Self::new(place, message) }
     }
 
     /// Converts a TOML error in the table at `path`.
@@ -30,12 +30,12 @@ impl Wrong {
             Some(key) => format!("{path}.{key}: {message}"),
             None => format!("{path}: {message}"),
         };
-        let is_of_absence = message.contains(": missing key ");
-        Self { place, message, is_of_absence }
+        let is_missing_key = message.contains(": missing key ");
+        Self { place, message, is_missing_key }
     }
 }
 
-impl From<toml::de::Error> for Wrong {
+impl From<toml::de::Error> for KeyError {
     fn from(error: toml::de::Error) -> Self {
         let place = error.span().unwrap_or(0..0);
         let (key, message) = reword_parser_error(error);

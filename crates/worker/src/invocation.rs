@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use stint_core::{Attempt, Job, Mismatch, Parameters, variable_of};
+use stint_core::{Attempt, Job, Mismatch, Parameters, variable_name};
 use stint_declare::Action;
 
 use crate::account::{self, Account, Identity};
@@ -48,7 +48,7 @@ impl Invocation {
         let marks = [
             ("STINT_JOB_ID", job.id.to_string()),
             ("STINT_LEASE", run.lease.to_string()),
-            ("STINT_ATTEMPT", job.attempt_in_line(run).to_string()),
+            ("STINT_ATTEMPT", job.attempt_in_chain(run).to_string()),
             ("STINT_WORKER_ID", run.worker.to_string()),
             ("STINT_ACTION", job.spec.action.clone()),
         ];
@@ -102,10 +102,10 @@ fn environment(
     }
     variables.extend(marks.map(owned));
     // The log has looked at that, unless the job is older than what it looks at.
-    stint_core::can_be_told(parameters).map_err(|Mismatch { parameter, problem }| {
+    stint_core::check_environment(parameters).map_err(|Mismatch { parameter, problem }| {
         format!("the parameter {parameter:?} {problem}")
     })?;
-    let told = parameters.iter().map(|(name, value)| (variable_of(name), value.to_owned()));
+    let told = parameters.iter().map(|(name, value)| (variable_name(name), value.to_owned()));
     variables.extend(told);
     Ok(variables)
 }

@@ -21,7 +21,7 @@ impl Untold {
         let mut failed = BTreeSet::new();
         for event in entry.events.iter() {
             match event {
-                Event::Ended(job) if job.has_failed_for_good() => {
+                Event::Ended(job) if job.has_failed_permanently() => {
                     for notifier in notifiers(entry, job) {
                         *self.0.entry((notifier.clone(), job.spec.action.clone())).or_default() +=
                             1;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use stint_core::{
-    Alarm, AllLeftOut, Attempt, AttemptEnd, Children, CronId, CronLink, Ending, Epoch, Former, Job,
-    JobResult, JobSpec, LeftOut, Line, More, Names, Policy, Priority, Span, Status, Stream,
-    Timeout, Timestamp,
+    Alarm, AllLeftOut, Attempt, AttemptEnd, Children, CronId, CronLink, DefaultedField, Ending,
+    Epoch, Former, Job, JobResult, JobSpec, Line, More, Names, Policy, Priority, Span, Status,
+    Stream, Timeout, Timestamp,
 };
 use stint_proto::log::v1 as pb;
 
@@ -261,18 +261,18 @@ fn names_of(names: Vec<String>) -> Decoded<Names> {
     }
 }
 
-fn left_out(what: LeftOut) -> u32 {
+fn left_out(what: DefaultedField) -> u32 {
     match what {
-        LeftOut::Deadline => 0,
-        LeftOut::StopTimeout => 1,
-        LeftOut::CapacityMap => 2,
-        LeftOut::Retries => 3,
+        DefaultedField::Deadline => 0,
+        DefaultedField::StopTimeout => 1,
+        DefaultedField::CapacityMap => 2,
+        DefaultedField::Retries => 3,
     }
 }
 
 /// Decodes the list of fields that a submission omitted, which must be sorted and unique.
 fn all_left_out(numbers: &[u32]) -> Decoded<AllLeftOut> {
-    let known = LeftOut::ALL.into_iter();
+    let known = DefaultedField::ALL.into_iter();
     let all: AllLeftOut = known.filter(|what| numbers.contains(&left_out(*what))).collect();
     if all.iter().map(left_out).eq(numbers.iter().copied()) {
         Ok(all)

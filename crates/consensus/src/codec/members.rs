@@ -1,6 +1,6 @@
 //! Encodes membership commands, invitations and refusals.
 
-use stint_core::{Invitation, Level, MembersChange, MembersRefusal, Taker};
+use stint_core::{Invitation, Joiner, Level, MembersChange, MembersRefusal};
 use stint_proto::log::v1 as pb;
 use stint_proto::log::v1::members_change::Change as Wire;
 use stint_proto::peer::v1 as peer;
@@ -63,7 +63,7 @@ pub(super) fn invitation(invitation: &Invitation) -> pb::Invitation {
 pub(super) fn invitation_of(invitation: &pb::Invitation) -> Decoded<Invitation> {
     let taken_by = match invitation.taken_by {
         0 => None,
-        replica => Some(Taker {
+        replica => Some(Joiner {
             replica: worker_id(replica)?,
             disk: disk_of(&invitation.disk)?,
             knows: Level::new(invitation.newest_level),
@@ -145,7 +145,7 @@ mod tests {
         let join = MembersChange::Join { hash, replica, disk, knows };
         assert_eq!(change_of(change(&join)), Ok(join));
         let expires_at = Timestamp::from_ms(3);
-        let taken_by = Some(Taker { replica, disk, knows, at: Timestamp::from_ms(2) });
+        let taken_by = Some(Joiner { replica, disk, knows, at: Timestamp::from_ms(2) });
         let taken = Invitation { hash, expires_at, taken_by };
         assert_eq!(invitation_of(&invitation(&taken)), Ok(taken));
     }

@@ -14,11 +14,11 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionOffer, ActionTraits, Attempt, AttemptEnd, Backoff, Bulk, CapacityMap, Change, Children,
-    Command, Compaction, CronId, CronLink, Declaration, Declarations, Defaults, Draining, Ending,
-    Epoch, Exit, ExitCause, Finished, Incarnation, Job, JobId, JobSpec, LeaseId, LeftOut, Level,
-    Line, ListKey, MembersChange, More, NewJob, NewToken, Offer, OnWorkerLoss, Parent, Parts,
-    Policy, Priority, Registration, Retention, Role, SettingsChange, Span, Status, Stream, Timeout,
-    Timestamp, TokenHash, TokenId, Worker, WorkerId, WorkerStatus,
+    Command, Compaction, CronId, CronLink, Declaration, Declarations, DefaultedField, Defaults,
+    Draining, Ending, Epoch, Exit, ExitCause, Finished, Incarnation, Job, JobId, JobSpec, LeaseId,
+    Level, Line, ListKey, MembersChange, More, NewJob, NewToken, Offer, OnWorkerLoss, Parent,
+    Parts, Policy, Priority, Registration, Retention, Role, SettingsChange, Span, Status, Stream,
+    Timeout, Timestamp, TokenHash, TokenId, Worker, WorkerId, WorkerStatus,
 };
 
 pub(crate) use configuration::cron_policy;
@@ -363,7 +363,7 @@ pub(crate) fn job() -> Job {
         retries_left: 1,
         retries_total: 3,
         from_config: ["in".to_owned()].into_iter().collect(),
-        left_out: [LeftOut::Deadline, LeftOut::Retries].into_iter().collect(),
+        left_out: [DefaultedField::Deadline, DefaultedField::Retries].into_iter().collect(),
         policy: policy(),
         more: More {
             worker: Some(worker_id()),

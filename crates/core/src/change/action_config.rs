@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::change::offer;
 use crate::change::submit::action_is_open;
-use crate::record::bounds::{parameters_within_limits, shown};
+use crate::record::bounds::{parameters_within_limits, truncated};
 use crate::record::{ActionConfig, Answer, Event, Events, JobSpec, Refusal, Reply, limits};
 use crate::state::State;
 
@@ -17,7 +17,7 @@ pub(crate) fn put(state: &mut State, events: &mut Events, config: ActionConfig) 
     }
     action_is_open(state, &config.action)?;
     parameters_within_limits(config.parameters.as_ref())?;
-    offer::is_for_a_process(state, &config.action, config.parameters.as_ref())?;
+    offer::check_process_parameters(state, &config.action, config.parameters.as_ref())?;
     if former.is_none() && state.action_configs.len() >= limits::ACTION_CONFIGS_MAX {
         return Err(Refusal::TooManyActionConfigs { limit: limits::ACTION_CONFIGS_MAX });
     }
@@ -29,7 +29,7 @@ pub(crate) fn put(state: &mut State, events: &mut Events, config: ActionConfig) 
 
 pub(crate) fn delete(state: &mut State, events: &mut Events, action: &str) -> Answer {
     let config = state.action_configs.remove(action);
-    let config = config.ok_or_else(|| Refusal::NoSuchActionConfig(shown(action)))?;
+    let config = config.ok_or_else(|| Refusal::NoSuchActionConfig(truncated(action)))?;
     events.push(Event::ActionConfigDeleted(config));
     Ok(Reply::Ok)
 }

@@ -28,7 +28,7 @@ fn promote_due(state: &mut State, events: &mut Events) {
                 state.due_mark = key;
                 let job = Arc::clone(state.expect_job(key.id));
                 state.queue.insert(&job);
-                state.begin_patience(&job);
+                state.start_reservation(&job);
                 events.push(Event::Due(job));
             }
             Some(_) | None => {

@@ -49,7 +49,7 @@ fn raise_of_job(state: &mut State, events: &mut Events, id: JobId, at: Timestamp
         Some(run) => slow(run.started_at, at),
         None => (Occasion::Late, format!("not started within {}", at.since(due_at(&job)))),
     };
-    notify::tell_of(state, events, &job, occasion, detail);
+    notify::notify_job(state, events, &job, occasion, detail);
 }
 
 fn raise_of_subject(state: &mut State, events: &mut Events, subject: Subject, at: Timestamp) {
@@ -61,7 +61,7 @@ fn raise_of_subject(state: &mut State, events: &mut Events, subject: Subject, at
         let Some(host) = expected::raise(state, &subject, at) else { return };
         let detail = format!("no success within {every} on {host}");
         let what = Notification::new(Occasion::Missing, subject, at);
-        return notify::tell(state, events, &Notification { detail, host, ..what });
+        return notify::notify(state, events, &Notification { detail, host, ..what });
     }
     let (occasion, detail) = state.healths.change(&subject, |health| {
         if health.missing.due() == Some(at) {
@@ -72,7 +72,7 @@ fn raise_of_subject(state: &mut State, events: &mut Events, subject: Subject, at
             slow(health.started_at.unwrap_or(at), at)
         }
     });
-    notify::tell(
+    notify::notify(
         state,
         events,
         &Notification { detail, ..Notification::new(occasion, subject, at) },

@@ -31,7 +31,7 @@ pub(crate) fn admit_all(
     events.reserve(2 * batch.jobs.len());
     for job in batch.jobs {
         let retried = Some(job.retry_from).filter(|former| *former != job.id);
-        submit::enter(state, events, job, retried);
+        submit::insert_job(state, events, job, retried);
     }
     Ok(answers)
 }
@@ -65,7 +65,7 @@ impl Batch {
         if let Some(id) = self.is_known(state, &new)?.then_some(new.id).or(twin) {
             return Ok(Accepted { id, is_new: false });
         }
-        let job = submit::draft(state, new, cron)?;
+        let job = submit::build_job(state, new, cron)?;
         self.count(state, &job)?;
         let id = job.id;
         self.unique.extend(key.map(|key| (key, id)));
@@ -76,11 +76,11 @@ impl Batch {
 
     /// Checks whether the same job was already submitted, in this batch or earlier.
     fn is_known(&self, state: &State, new: &NewJob) -> Result<bool, Refusal> {
-        let is_same = |job: &Job| job.is_wanted_by(new);
+        let is_same = |job: &Job| job.matches_ignoring_time(new);
         match self.places.get(&new.id).and_then(|place| self.jobs.get(*place)) {
             Some(job) if is_same(job) => Ok(true),
             Some(_) => Err(Refusal::IdTaken(new.id)),
-            None => Ok(submit::had(state, (new.id, new.drawn), is_same)?.is_some()),
+            None => Ok(submit::find_duplicate(state, (new.id, new.drawn), is_same)?.is_some()),
         }
     }
 
@@ -90,7 +90,7 @@ impl Batch {
             return Err(Refusal::QueueFull { limit: limits::LIVE_JOBS_MAX });
         }
         self.parameter_bytes += job.parameter_bytes();
-        submit::has_room(state, self.parameter_bytes)?;
+        submit::has_free_space(state, self.parameter_bytes)?;
         let (action, shape) = (&job.spec.action, Shape::unpinned(job));
         if !self.shapes.get(action).is_some_and(|new| new.contains(&shape))
             && !state.index.has_shape(action, &shape)

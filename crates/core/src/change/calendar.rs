@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::record::bounds::{at_most, calendar_within_limits, count, shown};
+use crate::record::bounds::{at_most, calendar_within_limits, count, truncated};
 use crate::record::{Calendar, Event, Events, NewCron, Refusal, limits};
 use crate::state::State;
 
@@ -23,7 +23,7 @@ pub(crate) fn put(state: &mut State, events: &mut Events, new: Calendar) -> Resu
 pub(crate) fn remove(state: &mut State, events: &mut Events, name: &str) -> Result<(), Refusal> {
     let is_named = |policy: &crate::record::CronPolicy| policy.calendars().any(|one| one == name);
     if let Some(cron) = state.crons.values().find(|cron| is_named(&cron.policy)) {
-        return Err(Refusal::CalendarInUse { calendar: shown(name), cron: cron.key() });
+        return Err(Refusal::CalendarInUse { calendar: truncated(name), cron: cron.key() });
     }
     if state.calendars.remove(name).is_some() {
         events.push(Event::CalendarDeleted(name.to_owned()));
@@ -32,13 +32,13 @@ pub(crate) fn remove(state: &mut State, events: &mut Events, name: &str) -> Resu
 }
 
 /// Refuses a cron that refers to an unknown calendar.
-pub(crate) fn are_known(state: &State, new: &NewCron) -> Result<(), Refusal> {
+pub(crate) fn check_exist(state: &State, new: &NewCron) -> Result<(), Refusal> {
     let named = count(new.policy.calendars().count());
     at_most("number of calendars in a cron", named, count(limits::CRON_CALENDARS_MAX))?;
     match new.policy.calendars().find(|name| !state.calendars.contains_key(*name)) {
         None => Ok(()),
         Some(name) => {
-            Err(Refusal::NoSuchCalendar { calendar: shown(name), cron: new.key().shown() })
+            Err(Refusal::NoSuchCalendar { calendar: truncated(name), cron: new.key().truncated() })
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Handles reports from checks: external jobs that report their runs, so that a missing run raises an alarm.
 
 use crate::change::{health, notify};
-use crate::record::bounds::{at_most, count, shown};
+use crate::record::bounds::{at_most, count, truncated};
 use crate::record::{
     Alarm, Answer, CheckRun, Events, Health, LastRun, Level, Notification, Refusal, Reply, Report,
     RuleKey, Span, Status, Subject, Timestamp, TokenHash, limits,
@@ -45,7 +45,7 @@ pub(crate) fn report(
         Report::Success => {
             let run = LastRun { job: None, at: now, status: Status::Done, exit_code: Some(0) };
             let recovered = health::succeed(state, &subject, run);
-            health::tell_success(state, events, subject, recovered, (run, None));
+            health::notify_success(state, events, subject, recovered, (run, None));
         }
         Report::Failure { exit_code, output } => {
             let run = LastRun { job: None, at: now, status: Status::Error, exit_code };
@@ -53,7 +53,7 @@ pub(crate) fn report(
             let detail = exit_code.map(|code| format!("exit code {code}")).unwrap_or_default();
             // The output becomes an environment variable, which cannot contain NUL.
             let output = output.replace('\0', "");
-            notify::tell(state, events, &Notification { detail, output, ..what });
+            notify::notify(state, events, &Notification { detail, output, ..what });
         }
     }
     Ok(Reply::Ok)
@@ -101,6 +101,6 @@ pub(crate) fn set_secret(state: &mut State, name: &str, hash: TokenHash) -> Answ
 
 fn declared(state: &State, name: &str) -> Result<Subject, Refusal> {
     let subject = Subject::Check(name.to_owned());
-    let unknown = || Refusal::Undeclared(RuleKey::Alerts(Subject::Check(shown(name))));
+    let unknown = || Refusal::Undeclared(RuleKey::Alerts(Subject::Check(truncated(name))));
     state.alerts(&subject).ok_or_else(unknown).map(|_| subject)
 }

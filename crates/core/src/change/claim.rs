@@ -60,7 +60,7 @@ pub(crate) fn claim(
             worker.capacity_in_use.take(&job.need());
         });
         state.gates.count_start(&job.spec.action, now);
-        state.note_last_worker(&job.spec.action, id);
+        state.record_last_worker(&job.spec.action, id);
         events.push(Event::Claimed(job));
     }
     Ok(Reply::Claimed { count })

@@ -32,7 +32,7 @@ pub(crate) fn report(
         if current.remove(&title).is_none() {
             let what = Notification::new(Occasion::Recovery, Subject::Condition(title), state.now);
             state.healths.remove(&what.subject);
-            notify::tell_by(state, events, &names, &what);
+            notify::notify_via(state, events, &names, &what);
         }
     }
     let run = LastRun { job: None, at: state.now, status: Status::Error, exit_code: None };
@@ -40,7 +40,7 @@ pub(crate) fn report(
         let what = health::fail(state, Subject::Condition(title), run, None);
         // The parameters of a process cannot contain NUL.
         let detail = detail.replace('\0', "");
-        notify::tell_by(state, events, &names, &Notification { detail, ..what });
+        notify::notify_via(state, events, &names, &Notification { detail, ..what });
     }
     Ok(Reply::Ok)
 }

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use crate::change::submit::action_is_open;
 use crate::change::{calendar, offer};
-use crate::record::bounds::{at_most, completed_within_limits, count, run_within_limits, shown};
+use crate::record::bounds::{
+    at_most, completed_within_limits, count, run_within_limits, truncated,
+};
 use crate::record::{
     Answer, Cron, CronKey, CronPolicy, Event, Events, Firing, Level, NewCron, Refusal, Reply,
     SkipReason, Span, Timeout, limits,
@@ -26,7 +28,8 @@ pub(crate) use fire::fire;
 pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> Answer {
     let former = state.crons.get(&new.key()).cloned();
     let keeps = state.level() > Level::FIRST;
-    let is_put = |former: &Arc<Cron>| former.is_put_by(&new) || keeps && former.is_as_wanted(&new);
+    let is_put =
+        |former: &Arc<Cron>| former.was_created_by(&new) || keeps && former.is_as_wanted(&new);
     if former.as_ref().is_some_and(is_put) {
         return Ok(Reply::Ok);
     }
@@ -38,14 +41,14 @@ pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> A
     let former_bytes = former.as_ref().map_or(0, |cron| cron.bytes());
     let bytes = (state.crons.bytes() - former_bytes).saturating_add(new.bytes());
     at_most("bytes of all crons", bytes, limits::CRONS_BYTES_MAX)?;
-    if let Some(former) = former.as_ref().filter(|former| former.does_as(&new)) {
+    if let Some(former) = former.as_ref().filter(|former| former.is_equivalent(&new)) {
         // A manual pause or resume does not detach the cron from its set.
         new.set = new.set.or_else(|| former.set.clone());
     }
     let (generation, paused) = (state.last_generation.next(), new.paused);
     let mut cron = match former {
         None => Cron::new(new, generation),
-        Some(former) if keeps && former.has_schedule_of(&new) => {
+        Some(former) if keeps && former.has_same_schedule(&new) => {
             let NewCron { set, spec, retries, policy, .. } = new;
             Cron { set, spec, retries, policy, ..Cron::clone(&former) }
         }
@@ -77,7 +80,7 @@ pub(crate) fn delete(
     key: &CronKey,
     undecided: Option<&Firing>,
 ) -> Answer {
-    let cron = state.crons.get(key).ok_or_else(|| Refusal::NoSuchCron(key.shown()))?;
+    let cron = state.crons.get(key).ok_or_else(|| Refusal::NoSuchCron(key.truncated()))?;
     let lost = undecided::lost(cron, undecided, state.now, SkipReason::Deleted)?;
     if let Some(cron) = state.crons.remove(key) {
         events.extend(lost.map(|record| cron.ticked(record)));
@@ -88,7 +91,7 @@ pub(crate) fn delete(
 
 fn within_limits(state: &State, new: &NewCron) -> Result<(), Refusal> {
     if let Some(name) = new.name.as_ref().filter(|name| !CronKey::is_name(name)) {
-        return Err(Refusal::BadCronName(shown(name)));
+        return Err(Refusal::BadCronName(truncated(name)));
     }
     let set_bytes = new.set.as_ref().map_or(0, String::len);
     at_most("length of the set name", count(set_bytes), count(limits::NAME_BYTES_MAX))?;
@@ -97,7 +100,7 @@ fn within_limits(state: &State, new: &NewCron) -> Result<(), Refusal> {
     at_most("bytes of the schedule", count(new.schedule.len()), count(limits::SCHEDULE_BYTES_MAX))?;
     let zone_bytes = new.time_zone.as_ref().map_or(0, String::len);
     at_most("length of the time zone name", count(zone_bytes), count(limits::NAME_BYTES_MAX))?;
-    calendar::are_known(state, new)?;
+    calendar::check_exist(state, new)?;
     let CronPolicy { window, jitter, .. } = &new.policy;
     span_within("window in milliseconds", window.as_ref(), limits::WINDOW_MAX)?;
     span_within("jitter in milliseconds", jitter.as_ref(), limits::JITTER_MAX)?;
@@ -110,8 +113,8 @@ fn within_limits(state: &State, new: &NewCron) -> Result<(), Refusal> {
     if !given.parameters.is_empty() {
         completed_within_limits(spec.parameters.as_ref())?;
     }
-    offer::is_as_declared(state, &spec)?;
-    offer::is_for_a_process(state, &spec.action, spec.parameters.as_ref())
+    offer::check_declared_parameters(state, &spec)?;
+    offer::check_process_parameters(state, &spec.action, spec.parameters.as_ref())
 }
 
 fn span_within(what: &'static str, span: Option<&Timeout>, max: Span) -> Result<(), Refusal> {

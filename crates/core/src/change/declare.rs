@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::change::{action_config, calendar, cron, rule};
-use crate::record::bounds::{at_most, count, declared_within_limits, shown};
+use crate::record::bounds::{at_most, count, declared_within_limits, truncated};
 use crate::record::{
     Answer, BUILT_IN_ACTIONS, Calendar, Declare, DeclaredAction, DeclaredChange, DeclaredRule,
     Event, Events, Refusal, Reply, limits,
@@ -70,7 +70,7 @@ fn apply_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Cha
     });
     let has_rules = undo_log.iter().any(|former| former.rule().is_some());
     if has_rules {
-        made = made.and_then(|()| rule::are_whole(state));
+        made = made.and_then(|()| rule::check_consistent(state));
     }
     if let Err(refusal) = made {
         // Undo in reverse order, because two changes may affect the same item.
@@ -135,7 +135,7 @@ fn put(state: &mut State, new: DeclaredAction) -> Result<bool, Refusal> {
         return Ok(false);
     }
     if BUILT_IN_ACTIONS.contains(&new.name.as_str()) {
-        return Err(Refusal::BuiltInAction(shown(&new.name)));
+        return Err(Refusal::BuiltInAction(truncated(&new.name)));
     }
     declared_within_limits(&new)?;
     let new = Arc::new(new);

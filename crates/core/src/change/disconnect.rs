@@ -43,7 +43,7 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, command: Disconnect)
 
 fn reconnect(state: &mut State, events: &mut Events, id: WorkerId, epoch: Epoch) -> Answer {
     state.check_not_removed(id)?;
-    state.check_not_former(id)?;
+    state.check_not_revoked_or_forgotten(id)?;
     let worker = state.run_holder(id, epoch)?;
     // A restore or repair resets the confirmation: the cluster may have lost entries that the worker acted on.
     if !worker.is_confirmed {
@@ -73,7 +73,7 @@ fn release(
     // The roster lists a worker as gone once it has no runs.
     state.relist_worker(id, |_| {});
     lease::announce(state, events, id);
-    machines::forget_if_shut_out(state, events, id);
+    machines::forget_if_revoked(state, events, id);
 }
 
 /// Returns the timeout of a run of `job` that `worker` claims now, or `None` if it ends with the lease.
@@ -141,6 +141,6 @@ pub(crate) fn notify_lost(state: &mut State, events: &mut Events, job: &Job, det
         let what = Notification::new(Occasion::WorkerLost, subject, state.now);
         let host = notify::host_of(state, job);
         let what = Notification { job: Some(job.id), detail, host, ..what };
-        notify::tell_by(state, events, &names, &what);
+        notify::notify_via(state, events, &names, &what);
     }
 }

@@ -39,7 +39,7 @@ pub(crate) fn may_have_child(state: &State, parent: Parent) -> Result<(), Refusa
     if job.status != Status::Running {
         return Err(Refusal::NoMoreChildren(id));
     }
-    job.worker.map_or(Ok(()), |worker| state.check_not_former(worker))?;
+    job.worker.map_or(Ok(()), |worker| state.check_not_revoked_or_forgotten(worker))?;
     let generations = u64::try_from(state.ancestors(id).count()).unwrap_or(u64::MAX) + 1;
     let limit = u64::try_from(limits::GENERATIONS_MAX).unwrap_or(u64::MAX);
     at_most("number of ancestors", generations, limit)?;
@@ -58,7 +58,7 @@ pub(crate) fn end(state: &mut State, events: &mut Events, id: JobId, status: Sta
 /// Ends a job once all its children have finished. Unless the job succeeded, its children are canceled.
 pub(crate) fn conclude(state: &mut State, events: &mut Events, id: JobId, ending: Ending) {
     if state.expect_job(id).children.left == 0 {
-        return carry_out(state, events, id, ending);
+        return execute(state, events, id, ending);
     }
     let job = state.change(id, |job| job.ending = Some(ending));
     let is_unwanted = ending != Ending::Success || job.cancel_requested;
@@ -80,7 +80,7 @@ pub(crate) fn cancel_children(state: &mut State, events: &mut Events, parent: Jo
 }
 
 /// Ends a job whose children have all finished.
-fn carry_out(state: &mut State, events: &mut Events, id: JobId, ending: Ending) {
+fn execute(state: &mut State, events: &mut Events, id: JobId, ending: Ending) {
     let job = state.expect_job(id);
     let is_canceled = job.status == Status::CancelRequest;
     let status = match ending {
@@ -114,6 +114,6 @@ fn carry_out(state: &mut State, events: &mut Events, id: JobId, ending: Ending) 
     if parent.children.left == 0
         && let Some(ending) = parent.ending
     {
-        carry_out(state, events, parent.id, ending);
+        execute(state, events, parent.id, ending);
     }
 }

@@ -101,7 +101,7 @@ pub(crate) fn end_run(state: &mut State, id: JobId, end: AttemptEnd) -> Arc<Job>
     let holder = job.run().expect("a running job has a run").worker;
     state.change_worker(holder, |worker| {
         worker.runs.remove(&id);
-        worker.capacity_in_use.give_back(&job.need());
+        worker.capacity_in_use.release(&job.need());
     });
     drop(job);
     state.change(id, |job| {

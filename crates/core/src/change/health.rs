@@ -18,31 +18,31 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     let exit_code = if let Some(AttemptEnd::Exited(code)) = end { Some(*code) } else { None };
     let run = LastRun { job: Some(job.id), at: state.now, status: job.status, exit_code };
     let retried = job.former.filter(|_| job.cron.is_none());
-    let retried = retried.and_then(|former| state.healths.of_line(former.first));
+    let retried = retried.and_then(|former| state.healths.failing_subject(former.first));
     let subject = retried.cloned().unwrap_or_else(|| state.subject_of(job));
-    let is_told = state.notification_of(job).is_none();
+    let is_reported = state.notification_of(job).is_none();
     if job.status == Status::Done && !state.has_no_rules() {
         expected::note_success(state, &subject, job);
         expected::note_success(state, &subject.whole(), job);
     }
     if job.status == Status::Done && !may_fail_elsewhere(state, &subject, job) {
         let recovered = succeed(state, &subject, run);
-        if is_told {
-            tell_success(state, events, subject, recovered, (run, Some(job)));
+        if is_reported {
+            notify_success(state, events, subject, recovered, (run, Some(job)));
         }
     // An expired retry counts as a failure, because the failure before it was not final and was never
     // reported.
-    } else if job.has_failed_for_good() || job.is_expired && job.retry_from != job.id {
+    } else if job.has_failed_permanently() || job.is_expired && job.retry_from != job.id {
         let what = fail(state, subject, run, Some(job.first()));
-        if is_told {
+        if is_reported {
             let host = notify::host_of(state, job);
-            notify::tell(state, events, &Notification { detail: cause(job, end), host, ..what });
+            notify::notify(state, events, &Notification { detail: cause(job, end), host, ..what });
         }
     } else {
         state.healths.change(&subject, |health| health.last = Some(run));
         if job.is_expired {
             let detail = "the job expired before it started".to_owned();
-            notify::tell_of(state, events, job, Occasion::Skipped, detail);
+            notify::notify_job(state, events, job, Occasion::Skipped, detail);
         }
     }
 }
@@ -77,7 +77,7 @@ pub(crate) fn fail(
         health.failing = Some(Failing { since, count: before + 1, last: run, line });
         health.last = Some(run);
     });
-    about(Occasion::Failure, subject, run)
+    notification_for(Occasion::Failure, subject, run)
 }
 
 /// Records a success for the subject and, for a schedule, also for its action. Returns the subjects that
@@ -101,7 +101,7 @@ pub(crate) fn succeed(state: &mut State, subject: &Subject, run: LastRun) -> Vec
 
 /// Sends recovery and success notifications. A notifier that reports the recovery does not also report the
 /// success.
-pub(crate) fn tell_success(
+pub(crate) fn notify_success(
     state: &mut State,
     events: &mut Events,
     subject: Subject,
@@ -113,16 +113,21 @@ pub(crate) fn tell_success(
     for subject in recovered {
         let names = state.notifiers_of(&subject, Occasion::Recovery);
         others.retain(|name| !names.contains(name));
-        notify::tell_by(state, events, &names, &about(Occasion::Recovery, subject, run));
+        notify::notify_via(
+            state,
+            events,
+            &names,
+            &notification_for(Occasion::Recovery, subject, run),
+        );
     }
     if !others.is_empty() {
         let host = job.map(|job| notify::host_of(state, job)).unwrap_or_default();
-        let what = Notification { host, ..about(Occasion::Success, subject, run) };
+        let what = Notification { host, ..notification_for(Occasion::Success, subject, run) };
         notify::send_or_fold(state, events, &others, &what, is_change);
     }
 }
 
-fn about(occasion: Occasion, subject: Subject, run: LastRun) -> Notification {
+fn notification_for(occasion: Occasion, subject: Subject, run: LastRun) -> Notification {
     let LastRun { job, at, exit_code, .. } = run;
     Notification { job, exit_code, ..Notification::new(occasion, subject, at) }
 }
@@ -175,14 +180,14 @@ pub(crate) fn forget_if_gone(state: &mut State, subject: &Subject) {
 }
 
 fn is_gone(state: &State, subject: &Subject) -> bool {
-    let is_there = match subject {
+    let exists = match subject {
         Subject::Action(name) => state.offers(name) || BUILT_IN_ACTIONS.contains(&name.as_str()),
         Subject::Schedule(cron) => state.crons.get(cron).is_some(),
         Subject::Check(_) => state.alerts(subject).is_some(),
         Subject::Condition(_) => state.cluster_alerts().is_some(),
     };
     // An unfinished job can still report a recovery.
-    !is_there
+    !exists
         && state.retained_alerts(subject).is_none()
         && state.alerts(subject).is_none_or(|alerts| alerts.expect_every.is_none())
 }

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use crate::change::{disconnect, family, finish, machines, notify};
-use crate::record::bounds::{at_most, capacity_within_limits, count, kept_profile};
+use crate::record::bounds::{at_most, capacity_within_limits, count, truncate_profile};
 use crate::record::{
     Answer, Attempt, AttemptEnd, CapacityMap, Claims, Draining, Epoch, Event, Events, JobId,
     LeaseId, Occasion, OnWorkerLoss, Refusal, Registration, Reply, Span, Status, Worker, WorkerId,
@@ -50,7 +50,7 @@ impl Loss {
 /// has claimed yet wait for [`confirm`].
 pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration) -> Answer {
     state.check_not_removed(new.worker)?;
-    state.check_not_former(new.worker)?;
+    state.check_not_revoked_or_forgotten(new.worker)?;
     let former = state.workers.get(&new.worker).map(Arc::clone);
     if let Some(worker) = &former
         && worker.incarnation == new.incarnation
@@ -69,7 +69,7 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
         return Err(Refusal::WorkerInUse(new.worker));
     }
     within_limits(state, &new, former.is_none())?;
-    let profile = new.profile.clone().map(kept_profile).transpose()?;
+    let profile = new.profile.clone().map(truncate_profile).transpose()?;
     if let Some(former) = &former {
         let loss = if new.previous.epoch == former.epoch { Loss::Outage } else { Loss::Death };
         lose_runs(state, events, new.worker, loss, |run| disconnect::has_ended(former, &new, run));
@@ -265,7 +265,7 @@ fn end_epoch(state: &mut State, events: &mut Events, id: WorkerId, status: Worke
         }
     });
     announce(state, events, id);
-    machines::forget_if_shut_out(state, events, id);
+    machines::forget_if_revoked(state, events, id);
 }
 
 /// Applies [`lose`] to each run of the worker for which `has_ended` is true.
@@ -291,7 +291,7 @@ pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss
     let what = if loss == Loss::Outage { "lost its lease" } else { "died" };
     let detail = worker.map(|worker| format!("worker {worker} {what} while it ran the job"));
     if let Some(detail) = &detail {
-        notify::tell_of(state, events, &job, Occasion::WorkerLost, detail.clone());
+        notify::notify_job(state, events, &job, Occasion::WorkerLost, detail.clone());
     }
     let on_loss = job.attempts.last().map(|run| run.traits.on_worker_loss).unwrap_or_default();
     let (status, now) = (loss.status(), state.now);

@@ -66,7 +66,7 @@ mod tests {
         let meanwhile = MembersRefusal::JoinsMeanwhile { replica, knows: Level::new(1) };
         assert_eq!(apply(&mut state, 3, raise(2)), Err(meanwhile.clone().into()));
         assert_eq!(state.level(), Level::FIRST);
-        let still = 1 + limits::JOIN_LASTS.as_ms();
+        let still = 1 + limits::JOIN_DURATION_MAX.as_ms();
         assert_eq!(apply(&mut state, still, raise(2)), Err(meanwhile.into()));
         // By now the replica is either a member that the leader has checked, or it has to join again.
         assert_eq!(apply(&mut state, still + 1, raise(2)), Ok(Reply::Ok));

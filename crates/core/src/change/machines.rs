@@ -76,13 +76,13 @@ fn revoke(state: &mut State, events: &mut Events, id: WorkerId) -> Result<(), Re
         let machine = Arc::new(Machine { is_revoked: true, ..machine.clone() });
         state.change_worker(id, |worker| worker.machine = Some(machine));
         lease::announce(state, events, id);
-        forget_if_shut_out(state, events, id);
+        forget_if_revoked(state, events, id);
     }
     Ok(())
 }
 
 /// Forgets a revoked remote worker, or the worker of a removed replica, once it has stopped and has no runs.
-pub(crate) fn forget_if_shut_out(state: &mut State, events: &mut Events, id: WorkerId) {
+pub(crate) fn forget_if_revoked(state: &mut State, events: &mut Events, id: WorkerId) {
     let over = state.workers.get(&id).filter(|worker| worker.status != WorkerStatus::Running);
     let over = over.filter(|worker| worker.runs.is_empty());
     if over.is_some_and(|worker| worker.is_revoked() || state.is_removed(id)) {

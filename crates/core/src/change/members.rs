@@ -2,8 +2,8 @@
 
 use crate::change::machines;
 use crate::record::{
-    Answer, Events, Invitation, Level, MachinesRefusal, MembersChange, MembersRefusal, Reply,
-    Taker, Timestamp, TokenHash, WorkerId, limits,
+    Answer, Events, Invitation, Joiner, Level, MachinesRefusal, MembersChange, MembersRefusal,
+    Reply, Timestamp, TokenHash, WorkerId, limits,
 };
 use crate::state::State;
 
@@ -14,7 +14,7 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: MembersChang
             return Err(MachinesRefusal::IdInUse(replica).into());
         }
         MembersChange::Join { hash, replica, disk, knows } => {
-            let joiner = Taker { replica, disk, knows, at: state.now };
+            let joiner = Joiner { replica, disk, knows, at: state.now };
             join(state, hash, joiner)?;
         }
         MembersChange::Remove { replica } => remove(state, events, replica),
@@ -47,8 +47,8 @@ fn invite(state: &mut State, hash: TokenHash, expires_at: Timestamp) -> Result<(
     Ok(())
 }
 
-fn join(state: &mut State, hash: TokenHash, joiner: Taker) -> Result<(), MembersRefusal> {
-    let Taker { replica, knows, .. } = joiner;
+fn join(state: &mut State, hash: TokenHash, joiner: Joiner) -> Result<(), MembersRefusal> {
+    let Joiner { replica, knows, .. } = joiner;
     if state.is_removed(replica) {
         return Err(MembersRefusal::ReplicaRemoved(replica));
     }
@@ -76,9 +76,9 @@ fn join(state: &mut State, hash: TokenHash, joiner: Taker) -> Result<(), Members
 pub(crate) fn check_joiners_support(state: &State, to: Level) -> Result<(), MembersRefusal> {
     let mut joiners = state.members.invitations().filter_map(|one| one.taken_by);
     let overlaps =
-        |by: &Taker| by.knows < to && by.is_joining(state.now) && !state.is_removed(by.replica);
+        |by: &Joiner| by.knows < to && by.is_joining(state.now) && !state.is_removed(by.replica);
     match joiners.find(overlaps) {
-        Some(Taker { replica, knows, .. }) => {
+        Some(Joiner { replica, knows, .. }) => {
             Err(MembersRefusal::JoinsMeanwhile { replica, knows })
         }
         None => Ok(()),
@@ -94,5 +94,5 @@ fn remove(state: &mut State, events: &mut Events, replica: WorkerId) {
         removed.pop_front();
     }
     removed.push_back(replica);
-    machines::forget_if_shut_out(state, events, replica);
+    machines::forget_if_revoked(state, events, replica);
 }

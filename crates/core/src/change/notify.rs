@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use crate::change::submit;
-use crate::record::bounds::shown;
+use crate::record::bounds::truncated;
 use crate::record::{
     Answer, Events, Job, JobId, JobSpec, Level, Notification, Notifier, Occasion, Refusal, Reply,
     RuleKey, Storm, Subject, WorkerId, limits,
@@ -19,14 +19,14 @@ use crate::record::{
 use crate::state::State;
 
 /// Sends a notification to the notifiers that are configured for its subject and occasion.
-pub(crate) fn tell(state: &mut State, events: &mut Events, what: &Notification) {
+pub(crate) fn notify(state: &mut State, events: &mut Events, what: &Notification) {
     let names = state.notifiers_of(&what.subject, what.occasion);
-    tell_by(state, events, &names, what);
+    notify_via(state, events, &names, what);
 }
 
 /// Sends a notification about a job, unless the job is itself a notification. That would loop when a mail
 /// server is down.
-pub(crate) fn tell_of(
+pub(crate) fn notify_job(
     state: &mut State,
     events: &mut Events,
     job: &Job,
@@ -36,7 +36,7 @@ pub(crate) fn tell_of(
     if state.notification_of(job).is_none() {
         let what = Notification::new(occasion, state.subject_of(job), state.now);
         let host = host_of(state, job);
-        tell(state, events, &Notification { job: Some(job.id), detail, host, ..what });
+        notify(state, events, &Notification { job: Some(job.id), detail, host, ..what });
     }
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn host_name(state: &State, id: WorkerId) -> String {
 }
 
 /// Sends a notification to the named notifiers.
-pub(crate) fn tell_by(
+pub(crate) fn notify_via(
     state: &mut State,
     events: &mut Events,
     names: &BTreeSet<String>,
@@ -89,7 +89,7 @@ pub(crate) fn send_or_fold(
         let mut last = Notification { notifier: name.clone(), ..what.clone() };
         let Storm { until, mut sent, last: Notification { folded, .. }, .. } =
             take_or_begin(state, &notifier, &last, is_of_changes);
-        if folded == 0 && sent < notifier.storm_max.get() && has_room(state, &notifier) {
+        if folded == 0 && sent < notifier.storm_max.get() && has_free_space(state, &notifier) {
             sent += 1;
             if is_of_changes {
                 // It counts for the storm of its action too, which folds the repetitions.
@@ -157,7 +157,7 @@ pub(crate) fn end_storms(state: &mut State, events: &mut Events) {
         };
         let notifier = state.notifier_in_force(&last.notifier).filter(|_| last.folded > 0);
         let Some(notifier) = notifier.cloned() else { continue };
-        if has_room(state, &notifier) {
+        if has_free_space(state, &notifier) {
             send_in_order(state, events, &notifier, &last);
             last.folded = 0;
         }
@@ -178,12 +178,12 @@ pub(crate) fn test(
     (id, drawn): (JobId, u64),
 ) -> Answer {
     let is_same = |job: &Job| state.notification_of(job).is_some_and(|told| told.notifier == name);
-    if let Some(reply) = submit::had(state, (id, drawn), is_same)? {
+    if let Some(reply) = submit::find_duplicate(state, (id, drawn), is_same)? {
         return Ok(reply);
     }
-    let unknown = || Refusal::Undeclared(RuleKey::Notifier(shown(name)));
+    let unknown = || Refusal::Undeclared(RuleKey::Notifier(truncated(name)));
     let notifier = state.notifier(name).ok_or_else(unknown)?;
-    if !has_room(state, notifier) {
+    if !has_free_space(state, notifier) {
         return Err(Refusal::QueueFull { limit: limits::NOTIFICATIONS_WAITING_MAX });
     }
     let what =
@@ -192,7 +192,7 @@ pub(crate) fn test(
     Ok(Reply::Submitted(submit::notification(state, events, id, spec, Some(0))))
 }
 
-fn has_room(state: &State, notifier: &Notifier) -> bool {
+fn has_free_space(state: &State, notifier: &Notifier) -> bool {
     let live = state.index.keys(Some(&notifier.action), None);
     live.iter().all(|jobs| jobs.len() < limits::NOTIFICATIONS_WAITING_MAX)
 }

@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 
 use crate::change::{action_config, lease};
-use crate::record::bounds::{kept_profile, refused_within_limits};
+use crate::record::bounds::{refused_within_limits, truncate_profile};
 use crate::record::{
-    ActionOffer, AllLeftOut, Answer, BUILT_IN_ACTIONS, Defaults, Events, JobSpec, LeftOut, Level,
-    Mismatch, Offer, Parameters, Refusal, Reply, can_be_told, offers_within_limits,
+    ActionOffer, AllLeftOut, Answer, BUILT_IN_ACTIONS, DefaultedField, Defaults, Events, JobSpec,
+    Level, Mismatch, Offer, Parameters, Refusal, Reply, check_environment, offers_within_limits,
 };
 use crate::state::State;
 
@@ -21,7 +21,7 @@ pub(crate) fn offer(state: &mut State, events: &mut Events, new: Offer) -> Answe
     }
     offers_within_limits(&new.actions, &new.capacity)?;
     new.declared.as_ref().map_or(Ok(()), refused_within_limits)?;
-    let profile = new.profile.map(kept_profile).transpose()?;
+    let profile = new.profile.map(truncate_profile).transpose()?;
     let id = new.worker;
     state.relist_worker(id, |worker| {
         worker.actions = new.actions.into();
@@ -36,7 +36,7 @@ pub(crate) fn offer(state: &mut State, events: &mut Events, new: Offer) -> Answe
 
 /// The values that a job received from defaults and not from its submitter.
 #[derive(Debug, Default)]
-pub(crate) struct Given {
+pub(crate) struct AppliedDefaults {
     /// The names of the defaulted parameters.
     pub(crate) parameters: BTreeSet<String>,
     /// The other defaulted fields.
@@ -49,9 +49,9 @@ pub(crate) fn complete(
     state: &State,
     spec: &mut JobSpec,
     mut retries: Option<u32>,
-) -> (u32, Given) {
+) -> (u32, AppliedDefaults) {
     let parameters = action_config::complete(state, spec);
-    let mut given = Given { parameters, left_out: AllLeftOut::default() };
+    let mut given = AppliedDefaults { parameters, left_out: AllLeftOut::default() };
     // A retained notifier creates jobs of a removed action, and they need its retries and deadline.
     let removed = || {
         let action = state.declared.for_jobs(&spec.action).map(|action| &action.offer);
@@ -62,16 +62,16 @@ pub(crate) fn complete(
         let Defaults { deadline, stop_timeout, capacity_map, retries: default } = &offer.defaults;
         let default = (*default > 0).then_some(default);
         let left_out = &mut given.left_out;
-        fill(&mut spec.deadline, deadline.as_ref(), LeftOut::Deadline, left_out);
-        fill(&mut spec.stop_timeout, stop_timeout.as_ref(), LeftOut::StopTimeout, left_out);
-        fill(&mut spec.capacity_map, capacity_map.as_ref(), LeftOut::CapacityMap, left_out);
-        fill(&mut retries, default, LeftOut::Retries, left_out);
+        fill(&mut spec.deadline, deadline.as_ref(), DefaultedField::Deadline, left_out);
+        fill(&mut spec.stop_timeout, stop_timeout.as_ref(), DefaultedField::StopTimeout, left_out);
+        fill(&mut spec.capacity_map, capacity_map.as_ref(), DefaultedField::CapacityMap, left_out);
+        fill(&mut retries, default, DefaultedField::Retries, left_out);
     }
     (retries.unwrap_or(0), given)
 }
 
 /// Validates a job's parameters against its action's declarations.
-pub(crate) fn is_as_declared(state: &State, spec: &JobSpec) -> Result<(), Refusal> {
+pub(crate) fn check_declared_parameters(state: &State, spec: &JobSpec) -> Result<(), Refusal> {
     let Some(offer) = state.offer(&spec.action) else { return Ok(()) };
     let none = Parameters::new();
     let parameters = spec.parameters.as_ref().unwrap_or(&none);
@@ -80,7 +80,7 @@ pub(crate) fn is_as_declared(state: &State, spec: &JobSpec) -> Result<(), Refusa
 
 /// Refuses parameters that cannot be passed as environment variables. Built-in actions are exempt because
 /// they start no process. So is feature level 1, at which replicas of the first release may accept such jobs.
-pub(crate) fn is_for_a_process(
+pub(crate) fn check_process_parameters(
     state: &State,
     action: &str,
     parameters: Option<&Parameters>,
@@ -89,7 +89,7 @@ pub(crate) fn is_for_a_process(
     if state.level() < Level::SECOND || BUILT_IN_ACTIONS.contains(&action) {
         return Ok(());
     }
-    can_be_told(parameters).map_err(|mismatch| to_refusal(action, mismatch))
+    check_environment(parameters).map_err(|mismatch| to_refusal(action, mismatch))
 }
 
 fn to_refusal(action: &str, Mismatch { parameter, problem }: Mismatch) -> Refusal {
@@ -109,7 +109,7 @@ fn default_parameters(offer: &ActionOffer, spec: &mut JobSpec, given: &mut BTree
 fn fill<T: Clone>(
     own: &mut Option<T>,
     default: Option<&T>,
-    what: LeftOut,
+    what: DefaultedField,
     left_out: &mut AllLeftOut,
 ) {
     if own.is_none() && default.is_some() {

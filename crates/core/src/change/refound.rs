@@ -4,7 +4,7 @@
 //! ahead: a lease or cron generation that is still known outside the cluster is never issued again.
 
 use crate::change::{lease, machines};
-use crate::record::limits::NUMBERS_PASSED_OVER;
+use crate::record::limits::RESTORE_COUNTER_GAP;
 use crate::record::{Events, Generation, LeaseId, Reply};
 use crate::state::{Members, State};
 
@@ -21,7 +21,7 @@ pub(crate) fn refound(state: &mut State, events: &mut Events) -> Reply {
 /// Returns a counter value beyond any that the previous cluster issued. The cap keeps repeated restores from
 /// exhausting the counter.
 fn skip_ahead(number: u64) -> u64 {
-    number.saturating_add(NUMBERS_PASSED_OVER).min(u64::MAX / 2).max(number)
+    number.saturating_add(RESTORE_COUNTER_GAP).min(u64::MAX / 2).max(number)
 }
 
 #[cfg(test)]
@@ -30,7 +30,7 @@ mod tests {
 
     #[test]
     fn skipped_numbers_increase_without_overflowing() {
-        assert_eq!(skip_ahead(7), 7 + NUMBERS_PASSED_OVER);
+        assert_eq!(skip_ahead(7), 7 + RESTORE_COUNTER_GAP);
         let last = skip_ahead(u64::MAX / 2 - 1);
         assert_eq!((last, skip_ahead(last)), (u64::MAX / 2, u64::MAX / 2));
     }

@@ -17,7 +17,7 @@ pub(crate) fn put(state: &mut State, new: DeclaredRule) -> Result<(), Refusal> {
 }
 
 /// Refuses rules that refer to something undeclared, or that together exceed the limits.
-pub(crate) fn are_whole(state: &State) -> Result<(), Refusal> {
+pub(crate) fn check_consistent(state: &State) -> Result<(), Refusal> {
     if let Some((of, needed)) = state.undeclared() {
         let refusal = Box::new(Refusal::Undeclared(needed));
         return Err(Refusal::Change { of: of.to_string(), refusal });
@@ -44,7 +44,7 @@ pub(crate) fn take_effect<'a>(
     // Keep a token bucket only if its rate is unchanged.
     let kept = state.gates.buckets().filter(|(bucket, was)| was.rate == rate_of(state, &bucket.of));
     let buckets = kept.map(|(bucket, _)| bucket.clone()).collect();
-    state.follow_limits(buckets);
+    state.apply_limits(buckets);
     events.extend([Event::RulesDeclared, Event::LimitFreed]);
 }
 
@@ -78,12 +78,12 @@ fn expect(state: &mut State, subject: &Subject, every: Option<Span>) {
 }
 
 /// Wakes the workers if a job of a limited action has freed a slot or left the queue.
-pub(crate) fn announce_room(state: &State, events: &mut Events) {
-    let has_made_room = |event: &Event| {
+pub(crate) fn wake_if_limit_freed(state: &State, events: &mut Events) {
+    let has_freed_slot = |event: &Event| {
         matches!(event, Event::Ended(job) | Event::WorkerLost(job) | Event::AwaitsChildren(job)
             if state.gates.is_limited(&job.spec.action))
     };
-    if events.iter().any(has_made_room) {
+    if events.iter().any(has_freed_slot) {
         events.push(Event::LimitFreed);
     }
 }

@@ -8,10 +8,10 @@ use crate::state::State;
 /// Updates the settings that `change` specifies, and keeps the others.
 pub(crate) fn put(state: &mut State, events: &mut Events, change: SettingsChange) -> Answer {
     let mut settings = state.settings.clone();
-    change.job_history_compaction_enabled.carry_out(&mut settings.job_history_compaction_enabled);
-    change.job_history_to_keep.carry_out(&mut settings.job_history_to_keep);
-    change.job_history_max_age.carry_out(&mut settings.job_history_max_age);
-    change.forget_workers_after.carry_out(&mut settings.forget_workers_after);
+    change.job_history_compaction_enabled.execute(&mut settings.job_history_compaction_enabled);
+    change.job_history_to_keep.execute(&mut settings.job_history_to_keep);
+    change.job_history_max_age.execute(&mut settings.job_history_max_age);
+    change.forget_workers_after.execute(&mut settings.forget_workers_after);
     let is_first =
         settings.job_history_compaction_enabled && !state.settings.job_history_compaction_enabled;
     let bytes = settings.job_history_max_age.as_ref().map_or(0, |age| age.text().len());

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use crate::change::{alarm, family, offer};
-use crate::record::bounds::{at_most, completed_within_limits, count, run_within_limits, shown};
+use crate::record::bounds::{
+    at_most, completed_within_limits, count, run_within_limits, truncated,
+};
 use crate::record::{
     Answer, BUILT_IN_ACTIONS, CronLink, Event, Events, Former, Job, JobId, JobSpec, Level, More,
     NewJob, Policy, Priority, Refusal, Reply, SENDER_PREFIX, Span, Status, Timestamp, limits,
@@ -11,10 +13,12 @@ use crate::record::{
 use crate::state::{Shape, State};
 
 pub(crate) fn submit(state: &mut State, events: &mut Events, new: NewJob) -> Answer {
-    if let Some(reply) = had(state, (new.id, new.drawn), |job| job.is_wanted_by(&new))? {
+    if let Some(reply) =
+        find_duplicate(state, (new.id, new.drawn), |job| job.matches_ignoring_time(&new))?
+    {
         return Ok(reply);
     }
-    if let Some(twin) = twin_of(state, &new) {
+    if let Some(twin) = job_with_same_key(state, &new) {
         return Ok(Reply::Submitted(Arc::clone(twin)));
     }
     admit(state, events, new, None).map(Reply::Submitted)
@@ -22,7 +26,7 @@ pub(crate) fn submit(state: &mut State, events: &mut Events, new: NewJob) -> Ans
 
 /// Detects a repeated submission, and returns `None` if the job is new. `drawn` is the state's sequence
 /// number when the id was generated. `is_same` checks whether a live job with this id matches the request.
-pub(crate) fn had(
+pub(crate) fn find_duplicate(
     state: &State,
     (id, drawn): (JobId, u64),
     is_same: impl FnOnce(&Job) -> bool,
@@ -31,7 +35,7 @@ pub(crate) fn had(
         Some(job) if is_same(job) => Ok(Some(Reply::Submitted(Arc::clone(job)))),
         Some(_) => Err(Refusal::IdTaken(id)),
         None if state.recent.contains(id) => Ok(Some(Reply::SubmittedBefore(id))),
-        None if state.recent.reaches_back_to(drawn) => Ok(None),
+        None if state.recent.remembers_since(drawn) => Ok(None),
         None => Err(Refusal::SubmitTooLate(id)),
     }
 }
@@ -44,16 +48,16 @@ pub(crate) fn admit(
     cron: Option<CronLink>,
 ) -> Result<Arc<Job>, Refusal> {
     let retried = new.retry_from;
-    let job = draft(state, new, cron)?;
+    let job = build_job(state, new, cron)?;
     if !state.index.has_shape(&job.spec.action, &Shape::unpinned(&job)) {
         fits_shapes(state, &job.spec.action, 1)?;
     }
-    has_room(state, job.parameter_bytes())?;
-    Ok(enter(state, events, job, retried))
+    has_free_space(state, job.parameter_bytes())?;
+    Ok(insert_job(state, events, job, retried))
 }
 
 /// Inserts a validated job. `retried` is the finished job that it retries, if any.
-pub(crate) fn enter(
+pub(crate) fn insert_job(
     state: &mut State,
     events: &mut Events,
     mut new: Job,
@@ -67,7 +71,7 @@ pub(crate) fn enter(
 }
 
 /// Validates a submission and builds its job. The caller still has to check the shape and byte limits.
-pub(crate) fn draft(
+pub(crate) fn build_job(
     state: &State,
     mut new: NewJob,
     cron: Option<CronLink>,
@@ -79,13 +83,13 @@ pub(crate) fn draft(
     // A manual retry already has its defaults from the original job.
     let (retries, given) = match new.retry_from {
         None => offer::complete(state, &mut new.spec, new.retries),
-        Some(_) => (new.retries.unwrap_or(0), offer::Given::default()),
+        Some(_) => (new.retries.unwrap_or(0), offer::AppliedDefaults::default()),
     };
     if !given.parameters.is_empty() {
         completed_within_limits(new.spec.parameters.as_ref())?;
     }
-    offer::is_as_declared(state, &new.spec)?;
-    offer::is_for_a_process(state, &new.spec.action, new.spec.parameters.as_ref())?;
+    offer::check_declared_parameters(state, &new.spec)?;
+    offer::check_process_parameters(state, &new.spec.action, new.spec.parameters.as_ref())?;
     Ok(create(
         state,
         (new.id, new.retry_from.unwrap_or(new.id), new.parent.map(|parent| parent.job)),
@@ -98,7 +102,7 @@ pub(crate) fn draft(
 }
 
 /// Returns the live job that holds the new job's unique key.
-fn twin_of<'a>(state: &'a State, new: &NewJob) -> Option<&'a Arc<Job>> {
+fn job_with_same_key<'a>(state: &'a State, new: &NewJob) -> Option<&'a Arc<Job>> {
     let key = new.policy.unique_key.as_ref()?;
     let id = state.index.unique(&new.spec.action, key)?;
     Some(state.expect_job(id))
@@ -119,7 +123,7 @@ pub(crate) fn retry(state: &mut State, events: &mut Events, failed: &Job, id: Jo
         state,
         (id, failed.id, failed.parent),
         (spec, failed.policy.clone()),
-        (offer::Given::default(), former),
+        (offer::AppliedDefaults::default(), former),
         state.now.plus(wait),
         (failed.retries_left - 1, failed.retries_total),
         failed.cron,
@@ -162,7 +166,7 @@ fn create(
     state: &State,
     (id, retry_from, parent): (JobId, JobId, Option<JobId>),
     (spec, policy): (JobSpec, Policy),
-    (given, former): (offer::Given, Option<Former>),
+    (given, former): (offer::AppliedDefaults, Option<Former>),
     scheduled_at: Timestamp,
     (retries_left, retries_total): (u32, u32),
     cron: Option<CronLink>,
@@ -233,20 +237,20 @@ pub(crate) fn action_is_known(state: &State, action: &str) -> Result<(), Refusal
     if BUILT_IN_ACTIONS.contains(&action) || state.offers(action) {
         Ok(())
     } else {
-        Err(Refusal::NoSuchAction(shown(action)))
+        Err(Refusal::NoSuchAction(truncated(action)))
     }
 }
 
 /// Checks that clients may create jobs of this action. Only the cluster creates jobs of a sender action.
 pub(crate) fn action_is_open(state: &State, action: &str) -> Result<(), Refusal> {
     if action.starts_with(SENDER_PREFIX) {
-        return Err(Refusal::NoSuchAction(shown(action)));
+        return Err(Refusal::NoSuchAction(truncated(action)));
     }
     action_is_known(state, action)
 }
 
 /// Checks that `bytes` more bytes of parameters fit within the limit for all live jobs.
-pub(crate) fn has_room(state: &State, bytes: u64) -> Result<(), Refusal> {
+pub(crate) fn has_free_space(state: &State, bytes: u64) -> Result<(), Refusal> {
     let limit = limits::LIVE_PARAMETER_BYTES_MAX;
     if state.parameter_bytes + bytes > limit {
         return Err(Refusal::QueueTooLarge { limit });

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::record::bounds::{at_most, count, shown};
+use crate::record::bounds::{at_most, count, truncated};
 use crate::record::{
     Answer, Event, Events, FIRST_USER, NewToken, Refusal, Reply, Role, Token, TokenHash, TokenId,
     limits,
@@ -32,7 +32,7 @@ pub(crate) fn create(state: &mut State, events: &mut Events, new: NewToken) -> A
     }
     at_most("length of the user name", count(new.user.len()), count(limits::NAME_BYTES_MAX))?;
     if !is_user(&new.user) {
-        return Err(Refusal::BadUser(shown(&new.user)));
+        return Err(Refusal::BadUser(truncated(&new.user)));
     }
     let bytes = count(new.description.len());
     at_most("length of the description", bytes, count(limits::DESCRIPTION_BYTES_MAX))?;

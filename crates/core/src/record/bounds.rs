@@ -17,7 +17,7 @@ pub(crate) fn count(n: usize) -> u64 {
 }
 
 /// Truncates client text for use in a refusal.
-pub(crate) fn shown(text: &str) -> String {
+pub(crate) fn truncated(text: &str) -> String {
     text.chars().take(limits::NAME_BYTES_MAX).collect()
 }
 
@@ -80,7 +80,7 @@ pub fn offers_within_limits(
 }
 
 /// Validates a profile's labels, and truncates its version and warnings.
-pub(crate) fn kept_profile(mut profile: Arc<Profile>) -> Result<Arc<Profile>, Refusal> {
+pub(crate) fn truncate_profile(mut profile: Arc<Profile>) -> Result<Arc<Profile>, Refusal> {
     check_labels(&profile.labels).map_err(Refusal::BadLabels)?;
     let cut = |text: &mut String, most| {
         text.truncate(text.floor_char_boundary(most));

@@ -50,7 +50,7 @@ impl CapacityMap {
     }
 
     /// Subtracts a job's needs from this usage.
-    pub(crate) fn give_back(&mut self, need: &Self) {
+    pub(crate) fn release(&mut self, need: &Self) {
         for (name, amount) in need.iter() {
             let held = self.amount(name);
             assert!(held >= amount, "released {amount} of {name}, but only {held} is held");

@@ -193,26 +193,26 @@ impl Cron {
     }
 
     /// Checks whether an identical command created this cron.
-    pub(crate) fn is_put_by(&self, new: &NewCron) -> bool {
-        self.id == new.id && self.anchor == new.anchor && self.does_as(new)
+    pub(crate) fn was_created_by(&self, new: &NewCron) -> bool {
+        self.id == new.id && self.anchor == new.anchor && self.is_equivalent(new)
     }
 
     /// Checks whether putting `new` would change nothing. A manual put leaves the cron in its set.
     pub fn is_as_wanted(&self, new: &NewCron) -> bool {
-        self.does_as(new)
+        self.is_equivalent(new)
             && (new.set.is_none() || self.set == new.set)
             && new.paused.is_none_or(|is_paused| self.is_paused() == is_paused)
     }
 
     /// Checks whether `new` would create the same jobs at the same times.
-    pub(crate) fn does_as(&self, new: &NewCron) -> bool {
+    pub(crate) fn is_equivalent(&self, new: &NewCron) -> bool {
         self.spec == new.spec
             && self.retries == new.retries
             && self.policy == new.policy
-            && self.has_schedule_of(new)
+            && self.has_same_schedule(new)
     }
 
-    pub(crate) fn has_schedule_of(&self, new: &NewCron) -> bool {
+    pub(crate) fn has_same_schedule(&self, new: &NewCron) -> bool {
         self.schedule == new.schedule && self.time_zone == new.time_zone
     }
 

@@ -6,7 +6,7 @@ use crate::record::limits::VARIABLE_BYTES_MAX;
 use crate::record::{Mismatch, Parameters};
 
 /// Returns the name of the environment variable for a parameter.
-pub fn variable_of(parameter: &str) -> String {
+pub fn variable_name(parameter: &str) -> String {
     let plain = |c: char| {
         let c = c.to_ascii_uppercase();
         if c.is_ascii_uppercase() || c.is_ascii_digit() { c } else { '_' }
@@ -18,13 +18,13 @@ pub fn variable_of(parameter: &str) -> String {
 ///
 /// # Errors
 /// Returns the first parameter that contains NUL, is too long, or collides with another.
-pub fn can_be_told(parameters: &Parameters) -> Result<(), Mismatch> {
+pub fn check_environment(parameters: &Parameters) -> Result<(), Mismatch> {
     if parameters.iter().all(is_plain) {
         return Ok(());
     }
     let mut variables = BTreeMap::new();
     for (name, value) in parameters {
-        let variable = variable_of(name);
+        let variable = variable_name(name);
         // Allow for the `=` and the terminating NUL.
         let most = VARIABLE_BYTES_MAX.saturating_sub(variable.len() + 2);
         let problem = if value.contains('\0') {
@@ -70,7 +70,7 @@ mod tests {
         ] {
             let parameters: Parameters =
                 parameters.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
-            let told = can_be_told(&parameters).err();
+            let told = check_environment(&parameters).err();
             let is_right = match (&told, problem) {
                 (Some(told), Some((name, part))) => {
                     told.parameter == name && told.problem.contains(part)

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::count;
 use crate::record::{
-    ActionTraits, Alarm, AllLeftOut, CapacityMap, Children, CronId, Ending, Epoch, JobId,
-    JobResult, LeaseId, LeftOut, Names, NewJob, OnWorkerLoss, Parameters, Policy, Span, Status,
+    ActionTraits, Alarm, AllLeftOut, CapacityMap, Children, CronId, DefaultedField, Ending, Epoch,
+    JobId, JobResult, LeaseId, Names, NewJob, OnWorkerLoss, Parameters, Policy, Span, Status,
     Timeout, Timestamp, TokenHash, WorkerId,
 };
 
@@ -61,7 +61,7 @@ pub struct Job {
     /// The other fields that came from the action's defaults.
     pub left_out: AllLeftOut,
     /// The rarely used fields, accessible directly on the job through `Deref`.
-    pub more: MaybeMore,
+    pub more: LazyMore,
 }
 
 /// The fields that a plain queued job does not need.
@@ -137,24 +137,24 @@ impl More {
 
 /// A [`More`] that is allocated on the first write.
 #[derive(Debug, Clone, Default)]
-pub struct MaybeMore(Option<Box<More>>);
+pub struct LazyMore(Option<Box<More>>);
 
-impl From<More> for MaybeMore {
+impl From<More> for LazyMore {
     fn from(more: More) -> Self {
         Self((more != More::NONE).then(|| Box::new(more)))
     }
 }
 
-impl PartialEq for MaybeMore {
+impl PartialEq for LazyMore {
     /// Compares by value, so an allocated default equals an unallocated one.
     fn eq(&self, other: &Self) -> bool {
         **self == **other
     }
 }
 
-impl Eq for MaybeMore {}
+impl Eq for LazyMore {}
 
-impl Deref for MaybeMore {
+impl Deref for LazyMore {
     type Target = More;
 
     fn deref(&self) -> &More {
@@ -163,7 +163,7 @@ impl Deref for MaybeMore {
     }
 }
 
-impl DerefMut for MaybeMore {
+impl DerefMut for LazyMore {
     fn deref_mut(&mut self) -> &mut More {
         self.0.get_or_insert_default()
     }
@@ -242,7 +242,7 @@ impl Job {
     }
 
     /// Returns the number of an attempt within the whole retry chain, from 1.
-    pub fn attempt_in_line(&self, attempt: &Attempt) -> u32 {
+    pub fn attempt_in_chain(&self, attempt: &Attempt) -> u32 {
         let before = self.former.as_ref().map_or(0, |former| former.attempts);
         before.saturating_add(attempt.number)
     }
@@ -280,12 +280,13 @@ impl Job {
         };
         has_own
             && self.spec.action == spec.action
-            && self.wrote(LeftOut::CapacityMap, self.spec.capacity_map.as_ref())
+            && self.wrote(DefaultedField::CapacityMap, self.spec.capacity_map.as_ref())
                 == spec.capacity_map.as_ref()
-            && self.wrote(LeftOut::Deadline, self.spec.deadline.as_ref()) == spec.deadline.as_ref()
-            && self.wrote(LeftOut::StopTimeout, self.spec.stop_timeout.as_ref())
+            && self.wrote(DefaultedField::Deadline, self.spec.deadline.as_ref())
+                == spec.deadline.as_ref()
+            && self.wrote(DefaultedField::StopTimeout, self.spec.stop_timeout.as_ref())
                 == spec.stop_timeout.as_ref()
-            && if self.left_out.contains(LeftOut::Retries) {
+            && if self.left_out.contains(DefaultedField::Retries) {
                 retries.is_none()
             } else {
                 self.retries_total == retries.unwrap_or(0)
@@ -293,17 +294,17 @@ impl Job {
     }
 
     /// Checks whether the field is set, by the submitter or by a default.
-    pub(crate) fn has(&self, what: LeftOut) -> bool {
+    pub(crate) fn has(&self, what: DefaultedField) -> bool {
         match what {
-            LeftOut::Deadline => self.spec.deadline.is_some(),
-            LeftOut::StopTimeout => self.spec.stop_timeout.is_some(),
-            LeftOut::CapacityMap => self.spec.capacity_map.is_some(),
-            LeftOut::Retries => self.retries_total > 0,
+            DefaultedField::Deadline => self.spec.deadline.is_some(),
+            DefaultedField::StopTimeout => self.spec.stop_timeout.is_some(),
+            DefaultedField::CapacityMap => self.spec.capacity_map.is_some(),
+            DefaultedField::Retries => self.retries_total > 0,
         }
     }
 
     /// Returns `has` only if the submitter set that field.
-    fn wrote<'a, T>(&self, what: LeftOut, has: Option<&'a T>) -> Option<&'a T> {
+    fn wrote<'a, T>(&self, what: DefaultedField, has: Option<&'a T>) -> Option<&'a T> {
         has.filter(|_| !self.left_out.contains(what))
     }
 
@@ -311,11 +312,12 @@ impl Job {
     ///
     /// A submission without a time matches a job that was scheduled at its creation.
     pub fn matches_submission(&self, new: &NewJob) -> bool {
-        self.is_wanted_by(new) && self.scheduled_at == new.scheduled_at.unwrap_or(self.created_at)
+        self.matches_ignoring_time(new)
+            && self.scheduled_at == new.scheduled_at.unwrap_or(self.created_at)
     }
 
     /// Checks whether `new` describes this job, ignoring the scheduled time.
-    pub(crate) fn is_wanted_by(&self, new: &NewJob) -> bool {
+    pub(crate) fn matches_ignoring_time(&self, new: &NewJob) -> bool {
         self.is_submitted_as(&new.spec, new.retries)
             && self.parent == new.parent.map(|parent| parent.job)
             && self.policy == new.policy
@@ -361,7 +363,7 @@ impl Job {
     }
 
     /// Checks whether the job ended in `error` or was abandoned, and has no retry.
-    pub fn has_failed_for_good(&self) -> bool {
+    pub fn has_failed_permanently(&self) -> bool {
         let is_failure =
             matches!(self.status, Status::Error | Status::WorkerDead | Status::WorkerShutdown);
         is_failure && self.is_over() && self.retried_by.is_none()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::record::bounds::shown;
+use crate::record::bounds::truncated;
 use crate::record::limits::{LABEL_BYTES_MAX, LABELS_MAX};
 
 /// Label values by name. A value may be empty.
@@ -20,7 +20,7 @@ pub fn check_labels(labels: &Labels) -> Result<(), String> {
         if !(1..=LABEL_BYTES_MAX).contains(&name.len()) || !name.chars().all(is_word_char) {
             return Err(format!(
                 "label {:?}: a name must have 1 to {LABEL_BYTES_MAX} letters, digits, `.`, `_`, `-` or `/`",
-                shown(name)
+                truncated(name)
             ));
         }
         if value.len() > LABEL_BYTES_MAX || value.chars().any(char::is_control) {

@@ -2,7 +2,7 @@
 
 /// A job field that the action can supply a default for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum LeftOut {
+pub enum DefaultedField {
     /// [`JobSpec::deadline`](crate::JobSpec::deadline).
     Deadline,
     /// [`JobSpec::stop_timeout`](crate::JobSpec::stop_timeout).
@@ -13,7 +13,7 @@ pub enum LeftOut {
     Retries,
 }
 
-impl LeftOut {
+impl DefaultedField {
     pub const ALL: [Self; 4] =
         [Self::Deadline, Self::StopTimeout, Self::CapacityMap, Self::Retries];
 
@@ -32,21 +32,21 @@ impl LeftOut {
 pub struct AllLeftOut(u8);
 
 impl AllLeftOut {
-    pub fn insert(&mut self, what: LeftOut) {
+    pub fn insert(&mut self, what: DefaultedField) {
         self.0 |= what.bit();
     }
 
-    pub const fn contains(self, what: LeftOut) -> bool {
+    pub const fn contains(self, what: DefaultedField) -> bool {
         self.0 & what.bit() != 0
     }
 
-    pub fn iter(self) -> impl Iterator<Item = LeftOut> {
-        LeftOut::ALL.into_iter().filter(move |what| self.contains(*what))
+    pub fn iter(self) -> impl Iterator<Item = DefaultedField> {
+        DefaultedField::ALL.into_iter().filter(move |what| self.contains(*what))
     }
 }
 
-impl FromIterator<LeftOut> for AllLeftOut {
-    fn from_iter<I: IntoIterator<Item = LeftOut>>(all: I) -> Self {
+impl FromIterator<DefaultedField> for AllLeftOut {
+    fn from_iter<I: IntoIterator<Item = DefaultedField>>(all: I) -> Self {
         let mut set = Self::default();
         all.into_iter().for_each(|what| set.insert(what));
         set

@@ -236,7 +236,7 @@ pub const INVITATION_MAX: Span = Span::from_ms(7 * 24 * 60 * 60 * 1_000);
 
 /// How long a replica counts as joining after it takes an invitation. This is longer than the attempt to add
 /// it can last. During this time the leader may not have checked its feature level yet.
-pub const JOIN_LASTS: Span = Span::from_ms(60_000);
+pub const JOIN_DURATION_MAX: Span = Span::from_ms(60_000);
 
 /// The most replica invitations in the state, far more than a cluster has replicas.
 pub const INVITATIONS_MAX: usize = 64;
@@ -250,7 +250,7 @@ pub const DESCRIPTION_BYTES_MAX: usize = 256;
 /// The amount by which lease ids and cron generations skip ahead after a restore or repair. It exceeds what
 /// the cluster can have issued since the backup (10,000 per second for three years), yet keeps the numbers
 /// exact in JSON after thousands of restores.
-pub const NUMBERS_PASSED_OVER: u64 = 1 << 40;
+pub const RESTORE_COUNTER_GAP: u64 = 1 << 40;
 
 /// The longest stored reason for a run that could not start.
 pub const REASON_BYTES_MAX: usize = 1_024;
@@ -336,11 +336,11 @@ pub const SELECTOR_DEPTH_MAX: usize = 16;
 
 /// How long a due job is reserved for its preferred worker. It is short because that worker may be
 /// partitioned, which goes unnoticed until its lease expires.
-pub const PATIENCE: Span = Span::from_ms(2_000);
+pub const RESERVATION_TIME: Span = Span::from_ms(2_000);
 
 /// The interval at which workers are woken for jobs whose reservation has ended. Each wakeup may cost an
 /// entry.
-pub const PATIENCE_LOOK: Span = Span::from_ms(500);
+pub const RESERVATION_CHECK_INTERVAL: Span = Span::from_ms(500);
 
 /// The most actions whose last worker is remembered: all declared actions, and as many others.
 pub const LAST_WORKERS_MAX: usize = 2 * DECLARED_ACTIONS_MAX;

@@ -40,12 +40,12 @@ pub struct Invitation {
     pub hash: TokenHash,
     pub expires_at: Timestamp,
     /// The replica that has redeemed it.
-    pub taken_by: Option<Taker>,
+    pub taken_by: Option<Joiner>,
 }
 
 /// A replica that has redeemed an invitation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Taker {
+pub struct Joiner {
     pub replica: WorkerId,
     /// The random id of its disk.
     pub disk: [u8; 16],
@@ -55,11 +55,11 @@ pub struct Taker {
     pub at: Timestamp,
 }
 
-impl Taker {
+impl Joiner {
     /// Checks whether it may be about to become a member, in which case the leader has not checked its
     /// feature level yet.
     pub(crate) fn is_joining(&self, now: Timestamp) -> bool {
-        now < self.at.plus(limits::JOIN_LASTS)
+        now < self.at.plus(limits::JOIN_DURATION_MAX)
     }
 }
 

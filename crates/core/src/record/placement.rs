@@ -44,7 +44,7 @@ impl Placement {
     }
 }
 
-/// A strategy for choosing among eligible workers. It applies for [`crate::limits::PATIENCE`] after a job is
+/// A strategy for choosing among eligible workers. It applies for [`crate::limits::RESERVATION_TIME`] after a job is
 /// due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Prefer {

@@ -44,7 +44,7 @@ pub struct SettingsChange {
 }
 
 impl<T> Change<T> {
-    pub(crate) fn carry_out(self, setting: &mut T) {
+    pub(crate) fn execute(self, setting: &mut T) {
         match self {
             Self::Keep => {}
             Self::To(value) => *setting = value,

@@ -106,23 +106,24 @@ impl Timeout {
         if text.is_empty() {
             return Ok(None);
         }
-        let shown = || text.chars().take(64).collect::<String>();
+        let truncated = || text.chars().take(64).collect::<String>();
         if text.starts_with('-') {
-            return Err(ParseTimeoutError::Negative(shown()));
+            return Err(ParseTimeoutError::Negative(truncated()));
         }
         let mut rest = text.strip_prefix('+').unwrap_or(text);
         if rest == "0" {
             return Ok(Some(Self::new(text, Span::ZERO)));
         }
         if rest.is_empty() {
-            return Err(ParseTimeoutError::Malformed(shown()));
+            return Err(ParseTimeoutError::Malformed(truncated()));
         }
         let mut total_ns: u128 = 0;
         while !rest.is_empty() {
-            let (ns, after) = term_ns(rest).ok_or_else(|| ParseTimeoutError::Malformed(shown()))?;
+            let (ns, after) =
+                term_ns(rest).ok_or_else(|| ParseTimeoutError::Malformed(truncated()))?;
             total_ns = total_ns.saturating_add(ns);
             if total_ns > NS_MAX {
-                return Err(ParseTimeoutError::TooLong(shown()));
+                return Err(ParseTimeoutError::TooLong(truncated()));
             }
             rest = after;
         }

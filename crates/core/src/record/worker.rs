@@ -156,7 +156,7 @@ impl Worker {
     }
 
     /// Checks whether it is running fewer jobs than its maximum.
-    pub(crate) fn has_room(&self) -> bool {
+    pub(crate) fn has_free_space(&self) -> bool {
         let runs = u32::try_from(self.runs.len()).unwrap_or(u32::MAX);
         self.profile.as_ref().is_none_or(|profile| runs < profile.runs_max)
     }

@@ -170,7 +170,7 @@ impl State {
 
     /// Increments the revision if the events changed a declaration, and drops removed actions whose last job
     /// finished.
-    pub(crate) fn follow_declarations(&mut self, events: &[Event]) {
+    pub(crate) fn update_revision(&mut self, events: &[Event]) {
         let is_counted = |event: &Event| {
             let is_new = matches!(event, Event::ActionsDeclared { .. });
             is_new || self.level >= Level::THIRD && event.changes_declarations()

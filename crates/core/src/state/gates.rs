@@ -9,7 +9,7 @@ use crate::record::{ActionLimits, Bucket, Limit, RuleKey, Timestamp};
 use crate::state::WaitReason;
 
 #[derive(Debug, Clone, Eq, Default)]
-pub(crate) struct Gates {
+pub(crate) struct Limiters {
     /// The limiters, keyed by a number that is stable when others are removed.
     all: BTreeMap<usize, Limiter>,
     /// The keys into `all` for each action that has a limit.
@@ -26,7 +26,7 @@ struct Limiter {
 }
 
 /// Ignores the limiters' numbers, which have gaps after a removal but not after a restart.
-impl PartialEq for Gates {
+impl PartialEq for Limiters {
     fn eq(&self, other: &Self) -> bool {
         let is_same = |mine: &usize, theirs: &usize| self.all.get(mine) == other.all.get(theirs);
         let mut actions = self.of_action.values().zip(other.of_action.values());
@@ -44,7 +44,7 @@ impl PartialEq for Gates {
 /// The number of jobs that the current claim has taken so far, per limiter.
 pub(crate) type Passed = BTreeMap<usize, u64>;
 
-impl Gates {
+impl Limiters {
     /// Creates the limiters for these shared limits and actions, with no running jobs counted yet.
     pub(crate) fn new<'a>(
         pools: impl Iterator<Item = (&'a str, Limit)>,

@@ -17,7 +17,7 @@ struct Index {
     due: BTreeSet<(Timestamp, Subject)>,
     troubled: BTreeSet<Subject>,
     /// The failing subjects, by the first job of the retry chain that failed last.
-    by_line: BTreeSet<(JobId, Subject)>,
+    by_chain: BTreeSet<(JobId, Subject)>,
 }
 
 impl Healths {
@@ -50,9 +50,9 @@ impl Healths {
     }
 
     /// Returns the subject that is failing because of the retry chain that starts with `first`.
-    pub(crate) fn of_line(&self, first: JobId) -> Option<&Subject> {
+    pub(crate) fn failing_subject(&self, first: JobId) -> Option<&Subject> {
         let (line, subject) =
-            self.index.by_line.range((first, Subject::Action(String::new()))..).next()?;
+            self.index.by_chain.range((first, Subject::Action(String::new()))..).next()?;
         (*line == first).then_some(subject)
     }
 }
@@ -62,21 +62,21 @@ impl Index {
         let subject = || health.subject.clone();
         self.due.extend(health.due().map(|due| (due, subject())));
         self.troubled.extend(health.is_troubled().then(subject));
-        self.by_line.extend(line_of(health).map(|line| (line, subject())));
+        self.by_chain.extend(chain_start(health).map(|line| (line, subject())));
     }
 
     fn remove(&mut self, health: &Health) {
         if let Some(due) = health.due() {
             self.due.remove(&(due, health.subject.clone()));
         }
-        if let Some(line) = line_of(health) {
-            self.by_line.remove(&(line, health.subject.clone()));
+        if let Some(line) = chain_start(health) {
+            self.by_chain.remove(&(line, health.subject.clone()));
         }
         self.troubled.remove(&health.subject);
     }
 }
 
-fn line_of(health: &Health) -> Option<JobId> {
+fn chain_start(health: &Health) -> Option<JobId> {
     health.failing?.line
 }
 

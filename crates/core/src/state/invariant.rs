@@ -137,7 +137,7 @@ pub fn check(state: &State) -> Result<(), Violation> {
     check_family(state)?;
     check_configuration(state)?;
     check_declared(state)?;
-    if !state.are_rules_right() {
+    if !state.rules_are_valid() {
         return Err(Violation::Rules);
     }
     if !state.members.are_within_limits() {

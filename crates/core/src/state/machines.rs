@@ -44,7 +44,7 @@ impl State {
     ) -> Result<(), Refusal> {
         let known = self.workers.get(&worker);
         if known.and_then(|known| known.machine.as_ref()).is_some_and(|own| own.token == token) {
-            return self.check_not_former(worker);
+            return self.check_not_revoked_or_forgotten(worker);
         }
         let invitation = self.machines.invitations.get(&invitation.0);
         let invitation = invitation.ok_or(MachinesRefusal::NoSuchInvitation)?;
@@ -69,7 +69,7 @@ impl State {
     }
 
     /// Refuses a remote worker that was revoked or forgotten.
-    pub fn check_not_former(&self, id: WorkerId) -> Result<(), Refusal> {
+    pub fn check_not_revoked_or_forgotten(&self, id: WorkerId) -> Result<(), Refusal> {
         let is_revoked = match self.workers.get(&id) {
             Some(worker) => worker.is_revoked().then_some(true),
             None => self.machines.former.iter().find(|one| one.id == id).map(|one| one.is_revoked),
@@ -84,7 +84,7 @@ impl State {
     /// Checks whether this id belongs to a current or removed remote worker.
     pub(crate) fn is_remote_worker_id(&self, id: WorkerId) -> bool {
         self.workers.get(&id).is_some_and(|worker| worker.machine.is_some())
-            || self.check_not_former(id).is_err()
+            || self.check_not_revoked_or_forgotten(id).is_err()
     }
 
     /// Returns the next remote worker to be forgotten, and when.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::record::{Invitation, MembersRefusal, Refusal, Taker, TokenHash, WorkerId, limits};
+use crate::record::{Invitation, Joiner, MembersRefusal, Refusal, TokenHash, WorkerId, limits};
 use crate::state::State;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -45,7 +45,7 @@ impl State {
     /// Checks whether this replica redeemed the invitation from this disk.
     pub fn has_taken(&self, hash: TokenHash, replica: WorkerId, disk: [u8; 16]) -> bool {
         let invitation = self.members.invitations.get(&hash.0);
-        let is_by = |by: &Taker| (by.replica, by.disk) == (replica, disk);
+        let is_by = |by: &Joiner| (by.replica, by.disk) == (replica, disk);
         invitation.is_some_and(|one| one.taken_by.as_ref().is_some_and(is_by))
     }
 

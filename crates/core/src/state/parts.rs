@@ -188,7 +188,7 @@ impl State {
         }
         state.preferences =
             Preferences { patient: parts.patient, last_workers: parts.last_workers };
-        state.follow_limits(parts.buckets);
+        state.apply_limits(parts.buckets);
         invariant::check(&state)?;
         Ok(state)
     }

@@ -1,7 +1,7 @@
 //! Implements `prefer`: a job is briefly withheld from a worker if a better one could take it.
 //!
 //! Nothing is stored per job. An action has a reservation until its last job with a preference has been due
-//! for [`limits::PATIENCE`]. During that time, workers are woken whenever the best choice may have changed.
+//! for [`limits::RESERVATION_TIME`]. During that time, workers are woken whenever the best choice may have changed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ impl State {
 
     /// Checks whether a job is reserved for a better worker. `runs` includes the jobs that this claim has
     /// already selected.
-    pub(crate) fn is_kept_from(
+    pub(crate) fn is_reserved_for_others(
         &self,
         (worker, runs): (&Worker, usize),
         (action, shape): (&str, &Shape),
@@ -34,7 +34,7 @@ impl State {
     ) -> bool {
         if shape.worker.is_some()
             || !self.preferences.patient.contains_key(action)
-            || patient_until(self.expect_job(job)) <= self.now
+            || reserved_until(self.expect_job(job)) <= self.now
         {
             return false;
         }
@@ -51,7 +51,7 @@ impl State {
             other.id != worker.id
                 && other.is_ready()
                 && other.draining.is_none()
-                && other.has_room()
+                && other.has_free_space()
                 && other.saturated_at(self.now).is_none()
                 && other.fits(&shape.need)
                 && shape.selects(other)
@@ -77,30 +77,30 @@ impl State {
     }
 
     /// Starts or extends the action's reservation when a job with a preference becomes due.
-    pub(crate) fn begin_patience(&mut self, job: &Job) {
+    pub(crate) fn start_reservation(&mut self, job: &Job) {
         let action = &job.spec.action;
         let own = job.policy.placement.as_ref().and_then(|placement| placement.prefer);
         let prefers = own.or_else(|| self.prefer_of(action)).is_some() || failed_on(job).is_some();
         if job.policy.pinned_to().is_none() && prefers {
             let until = self.preferences.patient.entry(action.clone()).or_default();
-            *until = patient_until(job).max(*until);
+            *until = reserved_until(job).max(*until);
         }
     }
 
     /// Returns the next time at which to wake workers for jobs whose reservation has ended.
-    pub(crate) fn next_patience_look(&self) -> Option<Timestamp> {
-        (!self.preferences.patient.is_empty()).then(|| look_after(self.now))
+    pub(crate) fn next_reservation_check(&self) -> Option<Timestamp> {
+        (!self.preferences.patient.is_empty()).then(|| next_check_after(self.now))
     }
 
     /// Wakes the workers if this entry may have made a reserved job available to them. `before` is the time
     /// of the previous entry.
-    pub(crate) fn follow_patience(&mut self, before: Timestamp, events: &mut Events) {
+    pub(crate) fn update_reservations(&mut self, before: Timestamp, events: &mut Events) {
         let patient = &mut self.preferences.patient;
         patient.retain(|action, _| self.queue.len_of(action) > 0);
         if patient.is_empty() {
             return;
         }
-        let is_time = look_after(before) <= self.now;
+        let is_time = next_check_after(before) <= self.now;
         if is_time {
             patient.retain(|_, until| *until > self.now);
         }
@@ -121,7 +121,7 @@ impl State {
     }
 
     /// Records the worker that claimed a job of this action.
-    pub(crate) fn note_last_worker(&mut self, action: &str, worker: WorkerId) {
+    pub(crate) fn record_last_worker(&mut self, action: &str, worker: WorkerId) {
         let all = &mut self.preferences.last_workers;
         if let Some(last) = all.get_mut(action) {
             *last = worker;
@@ -137,12 +137,12 @@ impl State {
 }
 
 /// Returns the end of a job's reservation, which restarts if the job loses its worker.
-fn patient_until(job: &Job) -> Timestamp {
-    job.scheduled_at.max(job.last_updated).plus(limits::PATIENCE)
+fn reserved_until(job: &Job) -> Timestamp {
+    job.scheduled_at.max(job.last_updated).plus(limits::RESERVATION_TIME)
 }
 
-fn look_after(at: Timestamp) -> Timestamp {
-    let step_ms = limits::PATIENCE_LOOK.as_ms();
+fn next_check_after(at: Timestamp) -> Timestamp {
+    let step_ms = limits::RESERVATION_CHECK_INTERVAL.as_ms();
     at.plus(Span::from_ms(step_ms - at.as_ms() % step_ms))
 }
 

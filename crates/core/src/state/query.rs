@@ -92,7 +92,7 @@ pub struct Filter {
     pub priority: Option<Priority>,
     /// Only jobs with this unique key.
     pub unique_key: Option<String>,
-    /// Only jobs whose failure is final: see [`Job::has_failed_for_good`].
+    /// Only jobs whose failure is final: see [`Job::has_failed_permanently`].
     pub is_failed: bool,
     /// Only jobs whose [`Job::sequence`] is at most this.
     pub created_up_to: Option<u64>,
@@ -117,7 +117,7 @@ impl Filter {
             && self.text.as_ref().is_none_or(|text| has_text(job, text))
             && self.priority.is_none_or(|priority| priority == job.policy.priority)
             && (self.unique_key.is_none() || self.unique_key == job.policy.unique_key)
-            && (!self.is_failed || job.has_failed_for_good())
+            && (!self.is_failed || job.has_failed_permanently())
             && self.created_up_to.is_none_or(|last| job.sequence <= last)
     }
 

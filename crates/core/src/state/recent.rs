@@ -36,7 +36,7 @@ impl Recent {
     }
 
     /// Checks whether every job that finished since command `drawn` is still remembered.
-    pub(crate) fn reaches_back_to(&self, drawn: u64) -> bool {
+    pub(crate) fn remembers_since(&self, drawn: u64) -> bool {
         drawn >= self.floor
     }
 

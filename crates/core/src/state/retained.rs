@@ -161,7 +161,7 @@ impl State {
     }
 
     /// Checks that each retained rule is needed, and that the rules it names exist.
-    pub(crate) fn are_retained_rules_right(&self) -> bool {
+    pub(crate) fn retained_rules_are_valid(&self) -> bool {
         let is_whole =
             |rule: &Rule| rule.needs().iter().all(|key| self.rule_in_force(key).is_some());
         self.retained.values().all(|one| self.is_needed(one) && is_whole(&one.rule))

@@ -10,7 +10,7 @@ use crate::record::{
     limits,
 };
 use crate::state::State;
-use crate::state::gates::Gates;
+use crate::state::gates::Limiters;
 
 impl State {
     /// Returns all declared rules, sorted by key.
@@ -152,9 +152,9 @@ impl State {
 
     /// Applies the current limits to all jobs, including queued and running ones. Only the jobs of actions
     /// whose per-key limit changed are visited.
-    pub(crate) fn follow_limits(&mut self, buckets: Vec<Bucket>) {
+    pub(crate) fn apply_limits(&mut self, buckets: Vec<Bucket>) {
         let limits = self.limits_by_action();
-        self.gates = self.gates_anew(&limits, buckets);
+        self.gates = self.build_limiters(&limits, buckets);
         let keyed = self.queue.keyed_actions().chain(limits.keys()).cloned();
         for action in keyed.collect::<BTreeSet<_>>() {
             let per_key = limits.get(&action).and_then(|limits| limits.per_key.as_ref());
@@ -167,26 +167,30 @@ impl State {
         }
     }
 
-    /// Stops limiting an action that has no jobs. Unlike [`Self::follow_limits`] it does not visit other rules.
+    /// Stops limiting an action that has no jobs. Unlike [`Self::apply_limits`] it does not visit other rules.
     pub(crate) fn drop_limits(&mut self, action: &str) {
         self.gates.remove_action(action);
         self.queue.set_per_key(action, None, std::iter::empty());
     }
 
     /// Checks that no rule has a dangling reference, and that the limiters match the running jobs.
-    pub(crate) fn are_rules_right(&self) -> bool {
+    pub(crate) fn rules_are_valid(&self) -> bool {
         let buckets = self.gates.buckets().map(|(bucket, _)| bucket.clone()).collect();
         self.undeclared().is_none()
-            && self.are_retained_rules_right()
-            && self.gates == self.gates_anew(&self.limits_by_action(), buckets)
+            && self.retained_rules_are_valid()
+            && self.gates == self.build_limiters(&self.limits_by_action(), buckets)
     }
 
-    fn gates_anew(&self, limits: &BTreeMap<String, ActionLimits>, buckets: Vec<Bucket>) -> Gates {
+    fn build_limiters(
+        &self,
+        limits: &BTreeMap<String, ActionLimits>,
+        buckets: Vec<Bucket>,
+    ) -> Limiters {
         let pools = self.rules_in_force().filter_map(|rule| {
             let Rule::Pool(name, limit) = rule else { return None };
             Some((name.as_str(), *limit))
         });
-        let mut gates = Gates::new(pools, limits, buckets);
+        let mut gates = Limiters::new(pools, limits, buckets);
         let runs = self.workers.values().flat_map(|worker| worker.runs.keys());
         for job in runs.filter_map(|id| self.jobs.get(id)) {
             gates.count_run(&job.spec.action, true);
@@ -203,7 +207,7 @@ impl State {
         let limits = self.rules_in_force().filter_map(|rule| match rule {
             Rule::Limits(action, limits) => Some((action.clone(), limits.clone())),
             Rule::Notifier(_, Notifier { action, .. }) => {
-                action.starts_with(SENDER_PREFIX).then(|| (action.clone(), of_a_sender()))
+                action.starts_with(SENDER_PREFIX).then(|| (action.clone(), sender_limits()))
             }
             Rule::Pool(..)
             | Rule::Default(..)
@@ -216,7 +220,7 @@ impl State {
 }
 
 /// Returns a sender's built-in limits: a few messages at once, and those about one action or check in order.
-fn of_a_sender() -> ActionLimits {
+fn sender_limits() -> ActionLimits {
     let key = ["action", "check"].map(|name| KeyPart::Parameter(name.to_owned())).into();
     ActionLimits {
         own: Limit { max_running: NonZeroU32::new(limits::SENDING_MAX), rate: None },

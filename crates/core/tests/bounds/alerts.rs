@@ -22,7 +22,7 @@ fn a_recovery_follows_the_failures_that_were_held_back() {
     assert_eq!((1..=5).flat_map(|code| cluster.job_exits(code)).count(), 2);
     assert_eq!(cluster.job_exits(0), ["ops failure x3 exit code 5", "ops recovery"]);
     assert_eq!(cluster.job_exits(6), ["ops failure exit code 6"]);
-    assert_eq!(cluster.tells_after(60_000), NOTHING);
+    assert_eq!(cluster.notifications_after(60_000), NOTHING);
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn flapping_is_bounded_and_ends_on_the_current_state() {
         let sent: Vec<_> = codes.flat_map(|code| cluster.job_exits(code)).collect();
         // While recoveries are held back, the receiver believes that the subject is failing.
         assert_eq!((sent.len(), sent[4].as_str()), (5, "ops failure exit code 1"));
-        let folded = cluster.tells_after(60_000);
+        let folded = cluster.notifications_after(60_000);
         assert!(folded.len() == 2 && folded[1].starts_with(expected), "{folded:?}");
         if last == 0 {
             assert_eq!(cluster.job_exits(9), ["ops failure exit code 9"]);
@@ -47,13 +47,13 @@ fn a_condition_is_reported_once_at_its_start_and_its_end() {
     let report = |titles: &[&str]| {
         Command::ReportConditions(titles.iter().map(|it| ((*it).into(), (*it).into())).collect())
     };
-    assert_eq!(cluster.tells(report(&["a"])), NOTHING);
+    assert_eq!(cluster.notifications(report(&["a"])), NOTHING);
     let (notify, span) = (["ops".to_owned()].into(), Span::from_ms(1));
     let alerts = ClusterAlerts { notify, grace: span, heartbeat: None, heartbeat_every: span };
     cluster.rule([put(Rule::Cluster(alerts))]);
-    assert_eq!(cluster.tells(report(&["a"])), ["ops failure a"]);
-    assert_eq!(cluster.tells(report(&["a"])), NOTHING);
-    assert_eq!(cluster.tells(report(&["b"])), ["ops recovery", "ops failure b"]);
+    assert_eq!(cluster.notifications(report(&["a"])), ["ops failure a"]);
+    assert_eq!(cluster.notifications(report(&["a"])), NOTHING);
+    assert_eq!(cluster.notifications(report(&["b"])), ["ops recovery", "ops failure b"]);
     cluster.rule([DeclaredChange::RemoveRule(RuleKey::Cluster)]);
     assert_eq!(cluster.state.conditions().count(), 0);
 }
@@ -75,15 +75,15 @@ fn short_runs_without_ids_do_not_hide_a_hang() {
     cluster.ok(report(Report::Start, None));
     for _ in 0..5 {
         cluster.ok(report(Report::Start, None));
-        assert_eq!(cluster.tells_after(1_000), NOTHING);
+        assert_eq!(cluster.notifications_after(1_000), NOTHING);
         cluster.ok(report(Report::Success, None));
     }
-    assert_eq!(cluster.tells_after(1_000), ["ops slow still running after 6s"]);
+    assert_eq!(cluster.notifications_after(1_000), ["ops slow still running after 6s"]);
     // The first run never reports its end.
     cluster.ok(report(Report::Start, None));
     cluster.ok(report(Report::Success, None));
     assert_eq!(cluster.state.troubled().count(), 0);
-    assert_eq!(cluster.tells_after(60_000), NOTHING);
+    assert_eq!(cluster.notifications_after(60_000), NOTHING);
 }
 
 #[test]
@@ -91,9 +91,9 @@ fn runs_with_ids_may_always_overlap() {
     let mut cluster = with_check();
     cluster.ok(report(Report::Start, Some(0)));
     for id in 1..10 {
-        assert_eq!(cluster.tells_after(2_000), NOTHING);
+        assert_eq!(cluster.notifications_after(2_000), NOTHING);
         cluster.ok(report(Report::Start, Some(id)));
         cluster.ok(report(Report::Success, Some(id - 1)));
     }
-    assert_eq!(cluster.tells_after(6_000), ["ops slow still running after 6s"]);
+    assert_eq!(cluster.notifications_after(6_000), ["ops slow still running after 6s"]);
 }

@@ -70,7 +70,7 @@ fn a_batch_counts_against_limits_as_a_whole() {
         let reply = cluster.apply(Command::SubmitAll(jobs)).reply;
         assert_eq!(reply, Err(Refusal::InBatch { index, refusal: refusal.into() }));
     }
-    cluster.refused_over("batch", Command::SubmitAll(all().chain([0]).map(new_job).collect()));
+    cluster.assert_over_limit("batch", Command::SubmitAll(all().chain([0]).map(new_job).collect()));
     cluster.ok(Command::SubmitAll(all().map(new_job).collect()));
     assert_eq!(cluster.state.due_count_of(ACTION), limits::BATCH_MAX);
     cluster.check();

@@ -195,7 +195,7 @@ fn calendar_limits_are_exact() {
     let names: Vec<_> = (0..=limits::CRON_CALENDARS_MAX).map(|n| n.to_string()).collect();
     let names: Vec<_> = names.iter().map(String::as_str).collect();
     let (first, rest) = names.split_first().expect("at least one name");
-    cluster.refused_over("calendars", put_cron(cron_of(policy(&[first], rest))));
+    cluster.assert_over_limit("calendars", put_cron(cron_of(policy(&[first], rest))));
     cluster.ok(put_cron(cron_of(policy(&[], rest))));
 }
 

@@ -144,7 +144,7 @@ impl Cluster {
     }
 
     /// Asserts that the command exceeds the named limit by exactly one.
-    pub(crate) fn refused_over(&mut self, expected_what: &str, command: Command) {
+    pub(crate) fn assert_over_limit(&mut self, expected_what: &str, command: Command) {
         let reply = self.apply(command).reply;
         let Err(Refusal::OverLimit { what, got, limit }) = &reply else {
             panic!("expected a limit on {expected_what}, got {reply:?}")

@@ -67,7 +67,7 @@ fn cron_size_limits_are_exact() {
         ("jitter", jitter(jitter_ms), jitter(jitter_ms + 1)),
     ] {
         let mut cluster = Cluster::with_worker(&[]);
-        cluster.refused_over(what, put_cron(is_too_large));
+        cluster.assert_over_limit(what, put_cron(is_too_large));
         cluster.ok(put_cron(fits));
         cluster.check();
     }
@@ -96,7 +96,7 @@ fn action_config_size_limits_are_exact() {
     ] {
         let mut cluster = Cluster::with_worker(&[]);
         let put = |parameters| Command::PutActionConfig(config_of(ACTION, Some(parameters)));
-        cluster.refused_over(what, put(is_too_large));
+        cluster.assert_over_limit(what, put(is_too_large));
         cluster.ok(put(fits));
         cluster.check();
     }
@@ -115,7 +115,7 @@ fn config_parameters_count_towards_the_job_limit() {
             spec: JobSpec { parameters: Some(parameters), ..spec(None) },
             ..new_job(number)
         };
-        cluster.refused_over(what, Command::Submit(new(1, is_too_large)));
+        cluster.assert_over_limit(what, Command::Submit(new(1, is_too_large)));
         cluster.submit(new(1, fits));
         // A config parameter that the job overrides does not count.
         if what == "bytes" {
@@ -132,7 +132,7 @@ fn the_max_age_string_has_a_length_limit() {
         let job_history_max_age = Change::To(timeout(bytes));
         Command::PutSettings(SettingsChange { job_history_max_age, ..SettingsChange::default() })
     };
-    cluster.refused_over("maximum age", put(limits::TIMEOUT_BYTES_MAX + 1));
+    cluster.assert_over_limit("maximum age", put(limits::TIMEOUT_BYTES_MAX + 1));
     cluster.ok(put(limits::TIMEOUT_BYTES_MAX));
     cluster.check();
 }

@@ -19,7 +19,7 @@ fn the_depth_of_child_jobs_is_limited() {
         last = cluster.claim(1).remove(0);
     }
     let one_more = child(number(limits::GENERATIONS_MAX + 1), &last);
-    cluster.refused_over("ancestors", Command::Submit(one_more));
+    cluster.assert_over_limit("ancestors", Command::Submit(one_more));
     assert_eq!(cluster.state.ancestors(last.id).count(), limits::GENERATIONS_MAX);
     cluster.check();
 }

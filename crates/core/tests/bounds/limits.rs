@@ -94,7 +94,7 @@ fn submission_size_limits_are_exact() {
         ),
     ] {
         let mut cluster = Cluster::with_worker(&[]);
-        cluster.refused_over(what, Command::Submit(is_too_large));
+        cluster.assert_over_limit(what, Command::Submit(is_too_large));
         cluster.submit(fits);
         cluster.check();
     }
@@ -129,7 +129,7 @@ fn registration_size_limits_are_exact() {
         ("lease", ttl(limits::TTL_MAX.as_ms()), ttl(limits::TTL_MAX.as_ms() + 1)),
     ] {
         let mut cluster = Cluster::with_worker(&[]);
-        cluster.refused_over(what, Command::Register(is_too_large));
+        cluster.assert_over_limit(what, Command::Register(is_too_large));
         cluster.ok(Command::Register(fits));
         cluster.check();
     }
@@ -144,7 +144,7 @@ fn registration_size_limits_are_exact() {
 fn an_operator_set_capacity_is_limited() {
     let mut cluster = Cluster::with_worker(&[]);
     let set = |capacity| Command::SetCapacity { worker: worker(1), capacity };
-    cluster.refused_over("capacity map", set(many_names(limits::CAPACITY_NAMES_MAX + 1)));
+    cluster.assert_over_limit("capacity map", set(many_names(limits::CAPACITY_NAMES_MAX + 1)));
     cluster.ok(set(many_names(limits::CAPACITY_NAMES_MAX)));
     let outcome = cluster.apply(Command::SetCapacity { worker: worker(2), capacity: amounts(&[]) });
     assert_eq!(outcome.reply, Err(Refusal::NoSuchWorker(worker(2))));

@@ -143,6 +143,6 @@ fn remote_workers_leave_slots_for_replicas() {
     assert_eq!(cluster.apply(admit(OPEN, 9_999, 0)).reply, Err(Refusal::TooManyWorkers { limit }));
     cluster.ok(Command::Register(registration(9_999)));
     let renewals = vec![(worker(1), Epoch(1)); limits::WORKERS_MAX + 1];
-    cluster.refused_over("renewals", Command::Renew(renewals));
+    cluster.assert_over_limit("renewals", Command::Renew(renewals));
     assert_eq!(cluster.at_deadline().len(), limits::FORGOTTEN_PER_ENTRY_MAX);
 }

@@ -160,7 +160,7 @@ fn invalid_cron_names_are_refused() {
         assert_eq!(cluster.apply(put_cron(of_name(1, Some(name)))).reply, Err(refusal));
     }
     let set = |bytes| NewCron { set: Some("a".repeat(bytes)), ..of_name(1, None) };
-    cluster.refused_over("set", put_cron(set(limits::NAME_BYTES_MAX + 1)));
+    cluster.assert_over_limit("set", put_cron(set(limits::NAME_BYTES_MAX + 1)));
     cluster.ok(put_cron(set(limits::NAME_BYTES_MAX)));
     cluster.check();
 }

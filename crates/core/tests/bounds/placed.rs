@@ -92,7 +92,7 @@ fn a_reservation_for_a_preferred_worker_expires() {
     cluster.submit(new_job(1));
     cluster.claim_for(1, 1);
     cluster.submit(placed(2, "", Some(Same)));
-    for _ in 0..limits::PATIENCE.as_ms() / limits::PATIENCE_LOOK.as_ms() {
+    for _ in 0..limits::RESERVATION_TIME.as_ms() / limits::RESERVATION_CHECK_INTERVAL.as_ms() {
         assert_eq!(cluster.claim_for(2, 1), []);
         assert_eq!(cluster.at_deadline(), [Event::LimitFreed]);
     }
@@ -116,7 +116,7 @@ fn random_step(cluster: &mut Cluster, rng: &mut Rng) -> Vec<Event> {
         (9, _) if rng.one_in(10) => revoke(by),
         (9, _) => cluster.expiry(by),
         (10, _) => Command::Fire(vec![cluster.next_tick()]),
-        (11..13, _) if cluster.state.check_not_former(worker(by)).is_ok() => {
+        (11..13, _) if cluster.state.check_not_revoked_or_forgotten(worker(by)).is_ok() => {
             cluster.boot(by, labels);
             cluster.place_action(selector, prefer);
             Command::Tick

@@ -34,7 +34,7 @@ fn unique_keys_have_a_length_limit() {
     };
     let mut cluster = Cluster::with_worker(&[]);
     let most = limits::UNIQUE_KEY_BYTES_MAX;
-    cluster.refused_over("unique key", Command::Submit(keyed(1, most + 1)));
+    cluster.assert_over_limit("unique key", Command::Submit(keyed(1, most + 1)));
     let first = cluster.submit(keyed(1, most));
     assert_eq!(cluster.submit(keyed(2, most)).id, first.id, "one at a time");
     assert_ne!(cluster.submit(keyed(3, most - 1)).id, first.id, "a shorter key is different");
@@ -192,7 +192,7 @@ fn bulk_commands_have_a_size_limit() {
     for too_many in
         [Bulk::Cancel(jobs(most + 1)), Bulk::Delete(jobs(most + 1)), Bulk::Retry(retries(most + 1))]
     {
-        cluster.refused_over("jobs at once", bulk(too_many));
+        cluster.assert_over_limit("jobs at once", bulk(too_many));
     }
     assert_eq!(number(cluster.state.jobs().len()), most + 1, "a refused command has no effect");
     cluster.ok(bulk(Bulk::Cancel(jobs(most))));

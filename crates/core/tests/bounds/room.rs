@@ -146,14 +146,14 @@ fn firings_and_ticks_per_entry_are_limited() {
     cluster.ok(put(spec(None), Overlap::Allow));
     let firing = cluster.next_tick();
     let of_crons = |count| Command::Fire(vec![firing.clone(); count]);
-    cluster.refused_over("crons per log entry", of_crons(limits::FIRINGS_PER_ENTRY_MAX + 1));
+    cluster.assert_over_limit("crons per log entry", of_crons(limits::FIRINGS_PER_ENTRY_MAX + 1));
     let of_ticks = |count: usize| {
         let tick = |n: usize| firing.mark.plus(Span::from_ms(1_000 * number(n)));
         let ticks = (0..count).map(tick).collect();
         Command::Fire(vec![Firing { ticks, next_run: Some(tick(count)), ..firing.clone() }])
     };
     let most = limits::TICKS_PER_ENTRY_MAX;
-    cluster.refused_over("ticks per log entry", of_ticks(most + 1));
+    cluster.assert_over_limit("ticks per log entry", of_ticks(most + 1));
     assert!(cluster.state.cron(ACTION).is_some_and(|cron| cron.last_tick.is_none()));
     cluster.now_ms += 1_000 * number(most);
     cluster.ok(of_ticks(most));

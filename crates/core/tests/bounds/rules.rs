@@ -23,7 +23,7 @@ pub(super) fn by(notifier: &str, occasions: &[Occasion]) -> Notify {
     occasions.iter().map(|occasion| (*occasion, [notifier.to_owned()].into())).collect()
 }
 
-pub(super) fn telling(subject: Subject, notify: Notify) -> DeclaredChange {
+pub(super) fn notify_rule(subject: Subject, notify: Notify) -> DeclaredChange {
     put(Rule::Alerts(subject, Alerts { notify, ..Alerts::default() }))
 }
 
@@ -54,30 +54,34 @@ impl Cluster {
         cluster
     }
 
-    pub(super) fn ruling(&self, set: &str, changes: impl Into<Vec<DeclaredChange>>) -> Command {
+    pub(super) fn declare_command(
+        &self,
+        set: &str,
+        changes: impl Into<Vec<DeclaredChange>>,
+    ) -> Command {
         let (set, revision) = (set.to_owned(), self.state.revision());
         Command::Declare(Box::new(Declare { set, revision, changes: changes.into() }))
     }
 
     pub(super) fn rule(&mut self, changes: impl Into<Vec<DeclaredChange>>) -> Vec<Event> {
-        self.ok(self.ruling(SET_DEFAULT, changes)).1
+        self.ok(self.declare_command(SET_DEFAULT, changes)).1
     }
 }
 
 #[test]
 fn rules_with_unknown_references_are_refused() {
     let mut cluster = Cluster::with_notifier(10);
-    cluster.rule([telling(action(), by("ops", &[Occasion::Failure]))]);
+    cluster.rule([notify_rule(action(), by("ops", &[Occasion::Failure]))]);
     let uses = ActionLimits { uses: ["db".to_owned()].into(), ..ActionLimits::default() };
     let ops = RuleKey::Notifier("ops".into());
     for (change, missing) in [
-        (telling(action(), by("opps", &[Occasion::Late])), RuleKey::Notifier("opps".into())),
+        (notify_rule(action(), by("opps", &[Occasion::Late])), RuleKey::Notifier("opps".into())),
         (put(Rule::Limits(ACTION.into(), uses)), RuleKey::Pool("db".into())),
         (DeclaredChange::RemoveRule(ops.clone()), ops),
     ] {
         let before = cluster.state.parts();
         let [sender, chat] = notifier("chat", 1);
-        let reply = cluster.apply(cluster.ruling("shop", [sender, chat, change])).reply;
+        let reply = cluster.apply(cluster.declare_command("shop", [sender, chat, change])).reply;
         let refusal = Box::new(Refusal::Undeclared(missing));
         assert_eq!(reply, Err(Refusal::Change { of: action().to_string(), refusal }));
         assert_eq!(

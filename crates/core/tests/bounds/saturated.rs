@@ -65,5 +65,5 @@ fn a_report_expires_unless_it_is_repeated() {
 fn a_report_names_a_bounded_number_of_actions() {
     let mut cluster = cluster_with_a_job(&[""]);
     let names = (0..=SATURATED_ACTIONS_MAX).map(|number| number.to_string()).collect();
-    cluster.refused_over("oversized actions", report(&cluster, 1, Some(names)));
+    cluster.assert_over_limit("oversized actions", report(&cluster, 1, Some(names)));
 }

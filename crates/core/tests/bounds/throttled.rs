@@ -12,7 +12,7 @@ use stint_core::{
 use stint_promises::{Entry, Limits, Untold};
 
 use super::cluster::{ACTION, Cluster, amounts, exit, new_job, number, registration, worker};
-use super::rules::{action, by, nonzero, put, telling};
+use super::rules::{action, by, nonzero, notify_rule, put};
 use crate::rng::Rng;
 
 const ACTIONS: [&str; 2] = [ACTION, "mix"];
@@ -36,7 +36,7 @@ fn limits_hold_and_never_block_runnable_jobs() {
     for seed in 0..SEEDS {
         let mut cluster = Cluster::with_notifier(2);
         let pool = put(Rule::Pool("db".into(), Limit::default()));
-        cluster.rule([pool, telling(action(), by("ops", &[Occasion::Failure]))]);
+        cluster.rule([pool, notify_rule(action(), by("ops", &[Occasion::Failure]))]);
         let (rng, limits, untold) = (Rng::new(seed), Limits::default(), Untold::default());
         let mut play = Play { seed, rng, cluster, limits, untold, held: Vec::new(), reasons };
         play.restart(1);
@@ -171,7 +171,7 @@ impl Play {
             1 | 2 => put(Rule::Pool("db".into(), limits.own)),
             _ => put(Rule::Limits(action, limits)),
         };
-        self.apply(self.cluster.ruling("shop", [change]));
+        self.apply(self.cluster.declare_command("shop", [change]));
     }
 
     /// Restarts a worker, which loses its runs.

@@ -68,7 +68,7 @@ fn token_size_limits_are_exact() {
         ("description", described(text), described(text + 1)),
     ] {
         let mut cluster = closed();
-        cluster.refused_over(what, create(is_too_large));
+        cluster.assert_over_limit(what, create(is_too_large));
         cluster.ok(create(fits));
         cluster.check();
     }

@@ -12,14 +12,14 @@ use stint_core::{
 use super::cluster::{
     ACTION, Cluster, exit, job, new_cron, new_job, number, put_cron, registration, worker,
 };
-use super::rules::{action, by, notifier, put, telling};
+use super::rules::{action, by, notifier, notify_rule, put};
 
 const NOTHING: [&str; 0] = [];
 const HOUR_MS: u64 = 3_600_000;
 const HOUR: Option<Span> = Some(Span::from_ms(HOUR_MS));
 
 /// Summarizes the notifications that these events create.
-fn told(events: &[Event]) -> Vec<String> {
+fn summaries(events: &[Event]) -> Vec<String> {
     let new = events.iter().filter(|event| matches!(event, Event::Submitted(_)));
     let new = new
         .filter_map(|event| Notification::from_parameters(event.job()?.spec.parameters.as_ref()?));
@@ -42,17 +42,17 @@ pub(super) fn watched(storm_max: u64) -> Cluster {
 }
 
 impl Cluster {
-    pub(super) fn tells(&mut self, command: Command) -> Vec<String> {
+    pub(super) fn notifications(&mut self, command: Command) -> Vec<String> {
         let (_, events) = self.ok(command);
         self.check();
-        told(&events)
+        summaries(&events)
     }
 
     /// Advances time and returns the notifications. Asserts that the leader would have woken up for them.
-    pub(super) fn tells_after(&mut self, ms: u64) -> Vec<String> {
+    pub(super) fn notifications_after(&mut self, ms: u64) -> Vec<String> {
         self.now_ms += ms;
         let is_due = self.state.next_deadline().is_some_and(|at| at.as_ms() <= self.now_ms);
-        let all = self.tells(Command::Tick);
+        let all = self.notifications(Command::Tick);
         assert!(is_due || all.is_empty(), "no deadline was set for {all:?}");
         all
     }
@@ -63,7 +63,7 @@ impl Cluster {
 
     fn next_exits(&mut self, code: i32) -> Vec<String> {
         let job = self.start_next();
-        told(&self.finish(&job, exit(code)))
+        summaries(&self.finish(&job, exit(code)))
     }
 
     pub(super) fn job_exits(&mut self, code: i32) -> Vec<String> {
@@ -84,7 +84,7 @@ impl Cluster {
 #[test]
 fn notifies_of_final_failures_and_recoveries() {
     let mut cluster = watched(10);
-    cluster.rule([telling(action(), by("ops", &[Success]))]);
+    cluster.rule([notify_rule(action(), by("ops", &[Success]))]);
     cluster.submit(NewJob { retries: Some(1), ..new_job(1) });
     assert_eq!(cluster.next_exits(3), NOTHING);
     assert_eq!(cluster.next_exits(4), ["ops failure exit code 4"]);
@@ -95,20 +95,20 @@ fn notifies_of_final_failures_and_recoveries() {
 #[test]
 fn the_most_specific_notify_rule_wins() {
     let mut cluster = watched(10);
-    cluster.ok(cluster.ruling("shop", [DeclaredChange::PutCron(Box::new(new_cron()))]));
+    cluster.ok(cluster.declare_command("shop", [DeclaredChange::PutCron(Box::new(new_cron()))]));
     assert_eq!(cluster.cron_exits(1), ["ops failure exit code 1"]);
     // A rule from another set does not move the schedule to that set.
-    cluster.rule([telling(schedule(), by("ops", &[Skipped]))]);
+    cluster.rule([notify_rule(schedule(), by("ops", &[Skipped]))]);
     for (name, rule) in [
         ("set", put(Rule::Default("shop".into(), by("set", &[Failure])))),
-        ("action", telling(action(), by("action", &[Failure]))),
-        ("schedule", telling(schedule(), by("schedule", &[Failure]))),
+        ("action", notify_rule(action(), by("action", &[Failure]))),
+        ("schedule", notify_rule(schedule(), by("schedule", &[Failure]))),
     ] {
         cluster.rule(notifier(name, 10));
         cluster.rule([rule]);
         assert_eq!(cluster.cron_exits(1), [format!("{name} failure exit code 1")]);
     }
-    cluster.rule([telling(schedule(), [(Failure, [].into())].into())]);
+    cluster.rule([notify_rule(schedule(), [(Failure, [].into())].into())]);
     assert_eq!(cluster.cron_exits(1), NOTHING);
     assert_eq!(cluster.state.health(&schedule()).unwrap().failing.unwrap().count, 5);
     assert_eq!(cluster.cron_exits(0), ["ops recovery"]);
@@ -138,11 +138,11 @@ fn only_jobs_of_a_schedule_recover_it() {
 fn a_storm_is_folded_into_one_notification() {
     let mut cluster = watched(2);
     assert_eq!((1..=7).flat_map(|code| cluster.job_exits(code)).count(), 2);
-    assert_eq!(cluster.tells_after(59_999), NOTHING);
-    assert_eq!(cluster.tells_after(1), ["ops failure x5 exit code 7"]);
+    assert_eq!(cluster.notifications_after(59_999), NOTHING);
+    assert_eq!(cluster.notifications_after(1), ["ops failure x5 exit code 7"]);
     assert_eq!(cluster.job_exits(8), NOTHING);
-    assert_eq!(cluster.tells_after(60_000), ["ops failure x1 exit code 8"]);
-    assert_eq!(cluster.tells_after(60_000), NOTHING);
+    assert_eq!(cluster.notifications_after(60_000), ["ops failure x1 exit code 8"]);
+    assert_eq!(cluster.notifications_after(60_000), NOTHING);
     assert_eq!(cluster.state.next_deadline(), None);
     assert_eq!(cluster.job_exits(9), ["ops failure exit code 9"]);
 }
@@ -152,10 +152,10 @@ fn unsent_notifications_are_bounded_and_counted() {
     let most = limits::NOTIFICATIONS_WAITING_MAX;
     let mut cluster = watched(number(2 * most));
     assert_eq!((0..most + 3).flat_map(|_| cluster.job_exits(1)).count(), most);
-    assert_eq!(cluster.tells_after(60_000), NOTHING);
+    assert_eq!(cluster.notifications_after(60_000), NOTHING);
     let job = cluster.state.jobs().next().unwrap().id;
     cluster.ok(Command::Cancel { job });
-    assert_eq!(cluster.tells_after(60_000), ["ops failure x3 exit code 1"]);
+    assert_eq!(cluster.notifications_after(60_000), ["ops failure x3 exit code 1"]);
 }
 
 #[test]
@@ -167,12 +167,12 @@ fn late_and_slow_jobs_are_reported_once() {
     ))]);
     assert_eq!(cluster.job_exits(0), NOTHING);
     cluster.submit(new_job(1));
-    assert_eq!(cluster.tells_after(HOUR_MS - 1), NOTHING);
-    assert_eq!(cluster.tells_after(1), ["ops late not started within 1h"]);
-    assert_eq!(cluster.tells_after(HOUR_MS), NOTHING);
+    assert_eq!(cluster.notifications_after(HOUR_MS - 1), NOTHING);
+    assert_eq!(cluster.notifications_after(1), ["ops late not started within 1h"]);
+    assert_eq!(cluster.notifications_after(HOUR_MS), NOTHING);
     let job = cluster.start_next();
     assert_eq!(cluster.state.overdue().len(), 0);
-    assert_eq!(cluster.tells_after(HOUR_MS), ["ops slow still running after 1h"]);
+    assert_eq!(cluster.notifications_after(HOUR_MS), ["ops slow still running after 1h"]);
     assert_eq!(cluster.state.overdue().len(), 1);
     cluster.finish(&job, exit(0));
     assert_eq!(cluster.state.overdue().len(), 0);
@@ -186,13 +186,13 @@ fn a_missing_success_alarm_outlives_its_cron() {
         put(Rule::Alerts(schedule(), Alerts { expect_every: HOUR, ..Alerts::default() }));
     cluster.rule([expected.clone()]);
     cluster.ok(Command::PauseCron { cron: ACTION.into() });
-    assert_eq!(cluster.tells_after(HOUR_MS - 1), NOTHING);
+    assert_eq!(cluster.notifications_after(HOUR_MS - 1), NOTHING);
     cluster.rule([expected]);
-    assert_eq!(cluster.tells_after(1), ["ops missing no success within 1h"]);
-    assert_eq!(cluster.tells_after(HOUR_MS), NOTHING);
+    assert_eq!(cluster.notifications_after(1), ["ops missing no success within 1h"]);
+    assert_eq!(cluster.notifications_after(HOUR_MS), NOTHING);
     assert_eq!(cluster.cron_exits(0), ["ops recovery"]);
     cluster.ok(Command::DeleteCron { cron: ACTION.into(), undecided: None });
-    assert_eq!(cluster.tells_after(HOUR_MS), ["ops missing no success within 1h"]);
+    assert_eq!(cluster.notifications_after(HOUR_MS), ["ops missing no success within 1h"]);
     cluster.rule([DeclaredChange::RemoveRule(RuleKey::Alerts(schedule()))]);
     assert_eq!(cluster.state.health(&schedule()), None);
 }
@@ -207,28 +207,28 @@ fn checks_report_failure_recovery_and_slowness() {
     cluster.ok(report(Report::Start));
     cluster.now_ms += HOUR_MS - 1;
     cluster.ok(report(Report::Start));
-    assert_eq!(cluster.tells_after(1), ["ops slow still running after 1h"]);
+    assert_eq!(cluster.notifications_after(1), ["ops slow still running after 1h"]);
     let failure = |bytes| report(Report::Failure { exit_code: Some(2), output: "x".repeat(bytes) });
-    cluster.refused_over("output", failure(limits::REPORT_OUTPUT_BYTES_MAX + 1));
-    assert_eq!(cluster.tells(failure(9)), ["ops failure exit code 2"]);
-    assert_eq!(cluster.tells(report(Report::Success)), ["ops recovery"]);
+    cluster.assert_over_limit("output", failure(limits::REPORT_OUTPUT_BYTES_MAX + 1));
+    assert_eq!(cluster.notifications(failure(9)), ["ops failure exit code 2"]);
+    assert_eq!(cluster.notifications(report(Report::Success)), ["ops recovery"]);
     assert_eq!(cluster.state.troubled().count(), 0);
 }
 
 #[test]
 fn skipped_ticks_and_lost_workers_are_reported() {
     let mut cluster = watched(10);
-    cluster.rule([telling(action(), by("ops", &[Skipped, WorkerLost]))]);
+    cluster.rule([notify_rule(action(), by("ops", &[Skipped, WorkerLost]))]);
     let policy = CronPolicy { overlap: Overlap::Skip, ..CronPolicy::default() };
     cluster.ok(put_cron(NewCron { policy, ..new_cron() }));
-    assert_eq!(cluster.tells(Command::Fire(vec![cluster.next_tick()])), NOTHING);
+    assert_eq!(cluster.notifications(Command::Fire(vec![cluster.next_tick()])), NOTHING);
     cluster.now_ms += 1_000;
-    let skipped = cluster.tells(Command::Fire(vec![cluster.next_tick()]));
+    let skipped = cluster.notifications(Command::Fire(vec![cluster.next_tick()]));
     assert_eq!(skipped, ["ops skipped 1 tick skipped: overlap"]);
     cluster.start_next();
     let anew = Registration { incarnation: Incarnation(2), ..registration(1) };
     let lost = format!("ops worker_lost worker {} died while it ran the job", worker(1));
-    assert_eq!(cluster.tells(Command::Register(anew)), [lost]);
+    assert_eq!(cluster.notifications(Command::Register(anew)), [lost]);
 }
 
 #[test]
@@ -254,7 +254,7 @@ fn notifications_bypass_a_full_worker_and_never_cascade() {
     for occasion in [Failure, Recovery] {
         let [message] = cluster.claim(0).try_into().expect("one at a time");
         assert_eq!(cluster.state.notification_of(&message).unwrap().occasion, occasion);
-        assert_eq!(told(&cluster.finish(&message, exit(1))), NOTHING);
+        assert_eq!(summaries(&cluster.finish(&message, exit(1))), NOTHING);
     }
     assert!(cluster.state.health(&Subject::Action("notify ops".into())).unwrap().is_failing());
 }

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_core::{
-    AllLeftOut, CapacityMap, Command, Ending, Event, Former, Job, JobId, JobSpec, LeaseId, LeftOut,
-    MaybeMore, Names, NewJob, Outcome, Parts, Policy, QueuePause, Refusal, Reply, Status,
+    AllLeftOut, CapacityMap, Command, DefaultedField, Ending, Event, Former, Job, JobId, JobSpec,
+    LazyMore, LeaseId, Names, NewJob, Outcome, Parts, Policy, QueuePause, Refusal, Reply, Status,
     Timestamp, Worker, limits,
 };
 use stint_promises::table;
@@ -51,7 +51,7 @@ pub(crate) struct Model {
     jobs_before: u64,
     pub(crate) last_lease: u64,
     /// Jobs up to this position are due. It only lags behind the clock during a flood of due jobs.
-    due_up_to: (u64, JobIdOrNone),
+    due_up_to: (u64, OptionalJobId),
     /// All jobs ever created, in order.
     pub(crate) jobs: Vec<Entry>,
     /// All workers. Their runs and used capacity are recomputed on demand.
@@ -74,11 +74,11 @@ pub(crate) struct Model {
 }
 
 /// The tie-breaker within one time. `None` sorts before all jobs.
-type JobIdOrNone = Option<JobId>;
+type OptionalJobId = Option<JobId>;
 
 impl Model {
     /// Creates a model from a checkpoint without jobs or workers.
-    pub(crate) fn beginning_at(parts: &Parts) -> Self {
+    pub(crate) fn starting_at(parts: &Parts) -> Self {
         assert!(parts.jobs.is_empty() && parts.workers.is_empty(), "the model begins empty");
         Self {
             now: parts.now.as_ms(),
@@ -94,7 +94,7 @@ impl Model {
     pub(crate) fn apply(&mut self, at: u64, command: &Command) -> Outcome {
         self.sequence += 1;
         self.now = self.now.max(at);
-        self.end_late_ones();
+        self.expire_jobs();
         self.make_due();
         let reply = match command {
             Command::Tick => Ok(Reply::Ok),
@@ -166,7 +166,7 @@ impl Model {
     }
 
     /// Returns whether the job can be claimed once it is due.
-    pub(crate) fn is_free(job: &Job) -> bool {
+    pub(crate) fn is_claimable_status(job: &Job) -> bool {
         [Status::Waiting, Status::WorkerDead, Status::WorkerShutdown].contains(&job.status)
             && job.ending.is_none()
     }
@@ -179,7 +179,7 @@ impl Model {
     fn make_due(&mut self) {
         let mut places: Vec<_> = self
             .live_jobs()
-            .filter(|job| Self::is_free(job) && !self.is_due(job))
+            .filter(|job| Self::is_claimable_status(job) && !self.is_due(job))
             .map(|job| (job.scheduled_at.as_ms(), Some(job.id)))
             .filter(|(time, _)| *time <= self.now)
             .collect();
@@ -192,7 +192,7 @@ impl Model {
         };
         for id in places.into_iter().filter_map(|(_, id)| id) {
             let i = self.live(id).expect("it was just found");
-            self.tell(Event::Due, i);
+            self.emit(Event::Due, i);
         }
     }
 
@@ -209,13 +209,13 @@ impl Model {
             let same = Reply::Submitted(Arc::new(job.clone()));
             return if is_same { Ok(same) } else { Err(Refusal::IdTaken(new.id)) };
         }
-        if let Some(answer) = self.had_before(new.id, new.drawn) {
+        if let Some(answer) = self.find_duplicate(new.id, new.drawn) {
             return answer;
         }
-        if let Some(twin) = self.twin(new) {
+        if let Some(twin) = self.job_with_same_key(new) {
             return Ok(Reply::Submitted(Arc::new(self.jobs[twin].job.clone())));
         }
-        let i = self.create_whole(new)?;
+        let i = self.create_with_defaults(new)?;
         if let Some(job) = new.retry_from {
             self.events.push(Event::Retried { job, by: new.id });
         }
@@ -224,12 +224,12 @@ impl Model {
     }
 
     /// Creates a job with the defaults from its action and action config.
-    fn create_whole(&mut self, new: &NewJob) -> Result<usize, Refusal> {
+    fn create_with_defaults(&mut self, new: &NewJob) -> Result<usize, Refusal> {
         self.admit(new)?;
         new.parent.map_or(Ok(()), |parent| self.takes_child(parent))?;
         let scheduled_at = new.scheduled_at.unwrap_or(Timestamp::from_ms(self.now));
         let (spec, retries, from_config, left_out) = if new.retry_from.is_none() {
-            self.whole(new)?
+            self.with_defaults(new)?
         } else {
             // A retry must satisfy the action's current declarations.
             if let Some(offer) = self.offered(&new.spec.action) {
@@ -241,7 +241,7 @@ impl Model {
         let retry_from = new.retry_from.unwrap_or(new.id);
         let i = self.create(new.id, retry_from, spec, scheduled_at, (retries, retries));
         self.jobs[i].submitted = new.spec.clone();
-        if left_out.contains(LeftOut::Retries) {
+        if left_out.contains(DefaultedField::Retries) {
             self.jobs[i].submitted_retries = None;
         }
         self.jobs[i].job.policy = new.policy.clone();
@@ -253,7 +253,7 @@ impl Model {
     }
 
     /// Returns the reply if the submission is a duplicate, or if that cannot be ruled out.
-    fn had_before(&self, id: JobId, drawn: u64) -> Option<Answer> {
+    fn find_duplicate(&self, id: JobId, drawn: u64) -> Option<Answer> {
         let forgotten = self.ended.len().saturating_sub(limits::RECENTLY_ENDED_MAX);
         let (forgotten, remembered) = self.ended.split_at(forgotten);
         if remembered.iter().any(|(_, ended)| *ended == id) {
@@ -308,7 +308,7 @@ impl Model {
             from_config: Names::default(),
             left_out: AllLeftOut::default(),
             policy: Policy::default(),
-            more: MaybeMore::default(),
+            more: LazyMore::default(),
         };
         let submitted_retries = Some(retries_total);
         self.jobs.push(Entry { job, is_over: false, submitted, submitted_retries });
@@ -316,16 +316,16 @@ impl Model {
     }
 
     fn announce_new(&mut self, i: usize) {
-        self.tell_parent_of(i);
-        self.tell(Event::Submitted, i);
+        self.count_child(i);
+        self.emit(Event::Submitted, i);
         if self.is_due(&self.jobs[i].job) {
-            self.tell(Event::Due, i);
+            self.emit(Event::Due, i);
         }
     }
 
     fn cancel(&mut self, id: JobId) -> Answer {
         let i = self.live(id).ok_or(Refusal::NoSuchJob(id))?;
-        if Self::is_free(&self.jobs[i].job) {
+        if Self::is_claimable_status(&self.jobs[i].job) {
             self.end(i, Status::Cancel);
         } else {
             self.ask_to_stop(i);
@@ -337,7 +337,7 @@ impl Model {
         match self.live(id) {
             // Finished jobs are the history's concern.
             None => self.events.push(Event::Deleted(id)),
-            Some(i) if Self::is_free(&self.jobs[i].job) => self.end(i, Status::Deleted),
+            Some(i) if Self::is_claimable_status(&self.jobs[i].job) => self.end(i, Status::Deleted),
             Some(i) => {
                 self.jobs[i].job.delete_requested = true;
                 self.ask_to_stop(i);
@@ -352,7 +352,7 @@ impl Model {
         if self.jobs[i].job.status == Status::Running {
             self.set_status(i, Status::CancelRequest);
         }
-        self.tell(Event::CancelRequested, i);
+        self.emit(Event::CancelRequested, i);
         self.cancel_children(i);
     }
 
@@ -374,14 +374,14 @@ impl Model {
     }
 
     /// Finishes the job with `status`, and deletes it if that was requested.
-    fn depart(&mut self, i: usize, status: Status) {
+    fn finish_job(&mut self, i: usize, status: Status) {
         self.set_status(i, status);
         if self.jobs[i].job.delete_requested && status != Status::Deleted {
             self.set_status(i, Status::Deleted);
         }
         self.jobs[i].is_over = true;
         self.ended.push((self.sequence, self.jobs[i].job.id));
-        self.tell(Event::Ended, i);
+        self.emit(Event::Ended, i);
     }
 
     /// Creates the retry of a failed job.
@@ -405,7 +405,7 @@ impl Model {
         self.announce_new(retry);
     }
 
-    fn tell(&mut self, event: fn(Arc<Job>) -> Event, i: usize) {
+    fn emit(&mut self, event: fn(Arc<Job>) -> Event, i: usize) {
         self.events.push(event(Arc::new(self.jobs[i].job.clone())));
     }
 

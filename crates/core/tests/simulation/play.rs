@@ -82,11 +82,11 @@ impl Play {
     fn new(start: Start) -> Self {
         let is_aged = start == Start::Aged;
         let parts = if is_aged { aged() } else { Parts::default() };
-        let model = Model::beginning_at(&parts);
+        let model = Model::starting_at(&parts);
         let clock = parts.now.as_ms().max(1_000_000);
         let state = State::from_parts(parts).expect("a valid checkpoint");
         Self {
-            observer: Observer::beginning_at(&state),
+            observer: Observer::starting_at(&state),
             state,
             twin: None,
             model,
@@ -207,7 +207,7 @@ impl Play {
     fn compare_queue(&self, action: &str) -> Result<(), String> {
         let queue = self.state.queue_of(action);
         let jobs = || self.model.live_jobs().filter(|job| job.spec.action == action);
-        let is_due = |job: &&Job| Model::is_free(job) && self.model.is_due(job);
+        let is_due = |job: &&Job| Model::is_claimable_status(job) && self.model.is_due(job);
         same("the due jobs of a queue", &queue.due, &jobs().filter(is_due).count())?;
         let running = jobs().filter(|job| job.status.is_running()).count();
         same("the running jobs of a queue", &queue.running, &running)?;

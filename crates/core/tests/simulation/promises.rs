@@ -36,7 +36,7 @@ fn ensure(holds: bool, broken: impl FnOnce() -> String) -> Checked {
 }
 
 impl Observer {
-    pub(crate) fn beginning_at(state: &State) -> Self {
+    pub(crate) fn starting_at(state: &State) -> Self {
         let parts = state.parts();
         Self {
             now: parts.now,

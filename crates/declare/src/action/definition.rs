@@ -34,7 +34,7 @@ impl Action {
         if let Some((interpreter, script)) = command.as_script() {
             keys.add("shell", &text(script));
             keys.add_if(interpreter != SHELL, "interpreter", || line(interpreter));
-        } else if !command.is_of_image() {
+        } else if !command.is_image_default() {
             keys.add("command", &list(command.elements().iter().map(String::as_str)));
         }
         keys.add_some("container", container.as_ref(), Container::definition);
@@ -55,7 +55,7 @@ impl Action {
         keys.add_some("pids", confinement.pids, |pids| pids.to_string());
         keys.add_some("cpu_time", confinement.cpu_time, length);
         keys.add_some("open_files", confinement.open_files, |files| files.to_string());
-        keys.add_some("private_pids", confinement.private_pids, |is_so| is_so.to_string());
+        keys.add_some("private_pids", confinement.private_pids, |flag| flag.to_string());
         keys.add_some("deadline", defaults.deadline.as_ref(), |time| line(time.text()));
         keys.add_some("stop_timeout", defaults.stop_timeout.as_ref(), |time| line(time.text()));
         keys.add_if(defaults.retries > 0, "retries", || defaults.retries.to_string());

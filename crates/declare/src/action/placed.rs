@@ -20,12 +20,12 @@ impl<'de, T: FromStr<Err: Display>> Deserialize<'de> for Choice<T> {
 
 /// The default placement for the actions of one file.
 #[derive(Debug, Default)]
-pub(crate) struct Placed {
+pub(crate) struct DefaultPlacement {
     pub(crate) selector: Option<Choice<Selector>>,
     pub(crate) prefer: Option<Choice<Prefer>>,
 }
 
-impl Placed {
+impl DefaultPlacement {
     /// Applies the defaults to the keys that the action does not set.
     pub(crate) fn fill(&self, action: &mut super::Written) {
         action.selector = action.selector.take().or_else(|| self.selector.clone());

@@ -19,18 +19,18 @@ use crate::container::Container;
 use crate::limits::REUSE_MAX;
 use crate::names::{capacity, is_name};
 use crate::parameters;
-use crate::wrong::Wrong;
+use crate::wrong::KeyError;
 
 /// Collects the errors in one action's table.
-struct Reading<'a> {
+struct Reader<'a> {
     name: &'a str,
-    wrongs: Vec<Wrong>,
+    errors: Vec<KeyError>,
 }
 
-impl Reading<'_> {
-    fn wrong<T>(&mut self, value: &Spanned<T>, key: &str, what: &str) {
+impl Reader<'_> {
+    fn report<T>(&mut self, value: &Spanned<T>, key: &str, what: &str) {
         let message = format!("actions.{}.{key}: {what}", self.name);
-        self.wrongs.push(Wrong::new(&value.span(), &message));
+        self.errors.push(KeyError::new(&value.span(), &message));
     }
 
     /// Returns the key's value if it is within `range`, and records an error otherwise.
@@ -46,13 +46,13 @@ impl Reading<'_> {
             return Some(found);
         }
         let (least, most) = (range.start(), range.end());
-        self.wrong(value, key, &format!("{found} is out of range: expected {least} to {most}"));
+        self.report(value, key, &format!("{found} is out of range: expected {least} to {most}"));
         None
     }
 
     /// Returns the value, or records the error.
-    fn or_report<T>(&mut self, read: Result<T, Wrong>) -> Option<T> {
-        read.map_err(|wrong| self.wrongs.push(wrong)).ok()
+    fn or_report<T>(&mut self, read: Result<T, KeyError>) -> Option<T> {
+        read.map_err(|wrong| self.errors.push(wrong)).ok()
     }
 }
 
@@ -60,26 +60,26 @@ impl Reading<'_> {
 ///
 /// # Errors
 /// Returns all errors, in the order in which they were found.
-pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<Wrong>> {
-    let mut reading = Reading { name, wrongs: Vec::new() };
-    let command = command(&mut reading, &written);
+pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<KeyError>> {
+    let mut reader = Reader { name, errors: Vec::new() };
+    let command = command(&mut reader, &written);
     let written = written.into_inner();
-    let confinement = confinement(&mut reading, &written);
-    let reuse = reuse(&mut reading, command.as_ref(), &written);
-    let container = container(&mut reading, &written);
-    let disconnect_timeout = disconnect_timeout(&mut reading, &written);
+    let confinement = confinement(&mut reader, &written);
+    let reuse = reuse(&mut reader, command.as_ref(), &written);
+    let container = container(&mut reader, &written);
+    let disconnect_timeout = disconnect_timeout(&mut reader, &written);
     let backoff = written.backoff.map(|written| {
-        backoff(*written.get_ref(), |what| reading.wrong(&written, "backoff", what))
+        backoff(*written.get_ref(), |what| reader.report(&written, "backoff", what))
     });
-    let environment = environment(&mut reading, written.environment);
+    let environment = environment(&mut reader, written.environment);
     let retries =
-        reading.in_range("retries", written.retries.as_ref(), 0..=limits::RETRIES_MAX).unwrap_or(0);
+        reader.in_range("retries", written.retries.as_ref(), 0..=limits::RETRIES_MAX).unwrap_or(0);
     let capacity_map = written
         .capacity
-        .map(|given| reading.or_report(capacity(&format!("actions.{name}.capacity"), given)));
-    let parameters = parameters(&mut reading, command.as_ref(), written.parameters);
-    let Some(command) = command.filter(|_| reading.wrongs.is_empty()) else {
-        return Err(reading.wrongs);
+        .map(|given| reader.or_report(capacity(&format!("actions.{name}.capacity"), given)));
+    let parameters = parameters(&mut reader, command.as_ref(), written.parameters);
+    let Some(command) = command.filter(|_| reader.errors.is_empty()) else {
+        return Err(reader.errors);
     };
     let default = OutputLimits::default();
     Ok(Action {
@@ -120,46 +120,46 @@ pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<Wrong
 }
 
 /// Builds the command line from `command` or `shell`.
-fn command(reading: &mut Reading<'_>, written: &Spanned<Written>) -> Option<CommandLine> {
+fn command(reader: &mut Reader<'_>, written: &Spanned<Written>) -> Option<CommandLine> {
     let Written { command, shell, interpreter, container, .. } = written.get_ref();
     if let (Some(interpreter), None) = (interpreter, shell) {
         let what =
-            format!("actions.{}.interpreter: this key requires a script in `shell`", reading.name);
-        reading.wrongs.push(Wrong::missing(&interpreter.span(), &what));
+            format!("actions.{}.interpreter: this key requires a script in `shell`", reader.name);
+        reader.errors.push(KeyError::missing(&interpreter.span(), &what));
         return None;
     }
     match (command, shell) {
         (Some(command), None) => CommandLine::parse(command.get_ref())
-            .map_err(|error| reading.wrong(command, "command", &error.to_string()))
+            .map_err(|error| reader.report(command, "command", &error.to_string()))
             .ok(),
         (None, Some(script)) => {
-            let reader = interpreter.as_ref().map_or(SHELL, |reader| reader.get_ref());
-            CommandLine::script(reader, script.get_ref())
-                .map_err(|error| reading.wrong(script, "shell", &error.to_string()))
+            let shell = interpreter.as_ref().map_or(SHELL, |path| path.get_ref());
+            CommandLine::script(shell, script.get_ref())
+                .map_err(|error| reader.report(script, "shell", &error.to_string()))
                 .ok()
         }
         (Some(_), Some(script)) => {
             let what = "`command` is also set; use only one of them";
-            reading.wrong(script, "shell", what);
+            reader.report(script, "shell", what);
             None
         }
-        (None, None) if container.is_some() => Some(CommandLine::of_image()),
+        (None, None) if container.is_some() => Some(CommandLine::image_default()),
         (None, None) => {
             let what = format!(
                 "actions.{}: missing key \"command\" or \"shell\": set one of them to say what the action runs",
-                reading.name
+                reader.name
             );
-            reading.wrongs.push(Wrong::missing(&written.span(), &what));
+            reader.errors.push(KeyError::missing(&written.span(), &what));
             None
         }
     }
 }
 
 /// Validates `reuse`, which conflicts with per-job settings that are fixed when the process starts.
-fn reuse(reading: &mut Reading<'_>, command: Option<&CommandLine>, written: &Written) -> u32 {
+fn reuse(reader: &mut Reader<'_>, command: Option<&CommandLine>, written: &Written) -> u32 {
     let Some(reuse) = written.reuse.as_ref().filter(|jobs| *jobs.get_ref() > 0) else { return 0 };
     if written.container.is_some() {
-        reading.wrong(
+        reader.report(
             reuse,
             "reuse",
             "cannot be combined with `container`, because each job gets its own container",
@@ -167,51 +167,51 @@ fn reuse(reading: &mut Reading<'_>, command: Option<&CommandLine>, written: &Wri
     }
     if written.cpu_time.is_some() {
         let what = "cannot be combined with `cpu_time`, which would count all jobs of a process together: use `deadline` instead";
-        reading.wrong(reuse, "reuse", what);
+        reader.report(reuse, "reuse", what);
     }
     if let Some(name) = command.and_then(|command| command.parameters().next()) {
         let what = format!(
             "the command uses {{param:{name}}}, which would keep the first job's value: read parameters \
              from the STINT_PARAM_ variables instead"
         );
-        reading.wrong(reuse, "reuse", &what);
+        reader.report(reuse, "reuse", &what);
     }
-    reading.in_range("reuse", Some(reuse), 0..=REUSE_MAX).unwrap_or(0)
+    reader.in_range("reuse", Some(reuse), 0..=REUSE_MAX).unwrap_or(0)
 }
 
-fn disconnect_timeout(reading: &mut Reading<'_>, written: &Written) -> Option<Span> {
+fn disconnect_timeout(reader: &mut Reader<'_>, written: &Written) -> Option<Span> {
     let written = written.disconnect_timeout.as_ref()?;
     let timeout = span(written.get_ref().0);
     if timeout > DISCONNECT_TIMEOUT_MAX {
-        reading.wrong(written, "disconnect_timeout", "too long: the maximum is 7d");
+        reader.report(written, "disconnect_timeout", "too long: the maximum is 7d");
     }
     Some(timeout)
 }
 
 /// Validates `container`, and rejects keys that a container engine cannot apply.
-fn container(reading: &mut Reading<'_>, written: &Written) -> Option<Container> {
+fn container(reader: &mut Reader<'_>, written: &Written) -> Option<Container> {
     let container = written.container.as_ref()?;
-    for (key, is_said) in [
+    for (key, is_set) in [
         ("umask", written.umask.is_some()),
         ("nice", written.nice.is_some()),
         ("private_pids", written.private_pids.is_some()),
         ("wait_for_background", written.wait_for_background == Some(true)),
     ] {
-        if is_said {
-            reading.wrong(container, key, "not supported in a container: remove it");
+        if is_set {
+            reader.report(container, key, "not supported in a container: remove it");
         }
     }
     if let (Some(group), None) = (&written.group, &written.user) {
-        reading.wrong(group, "group", "in a container, this also requires `user`");
+        reader.report(group, "group", "in a container, this also requires `user`");
     }
     if let Some(dir) = written.working_dir.as_ref().filter(|dir| !dir.get_ref().is_absolute()) {
-        reading.wrong(dir, "working_dir", "must be an absolute path inside the container");
+        reader.report(dir, "working_dir", "must be an absolute path inside the container");
     }
     Some(container.get_ref().clone())
 }
 
 fn environment(
-    reading: &mut Reading<'_>,
+    reader: &mut Reader<'_>,
     written: BTreeMap<Spanned<String>, Spanned<String>>,
 ) -> BTreeMap<String, String> {
     let mut environment = BTreeMap::new();
@@ -223,17 +223,17 @@ fn environment(
                 "{} cannot be set: names that start with STINT_ are reserved for the worker",
                 variable.get_ref()
             );
-            reading.wrong(&variable, "environment", &what);
+            reader.report(&variable, "environment", &what);
         }
         environment.insert(variable.into_inner(), value.into_inner());
     }
     environment
 }
 
-fn confinement(reading: &mut Reading<'_>, written: &Written) -> Confinement {
+fn confinement(reader: &mut Reader<'_>, written: &Written) -> Confinement {
     for (key, name) in [("user", &written.user), ("group", &written.group)] {
         if let Some(name) = name.as_ref().filter(|name| name.get_ref().is_empty()) {
-            reading.wrong(
+            reader.report(
                 name,
                 key,
                 "must not be empty: use a name or a numeric id, or remove the key",
@@ -241,21 +241,21 @@ fn confinement(reading: &mut Reading<'_>, written: &Written) -> Confinement {
         }
     }
     if let Some(size) = written.memory.as_ref().filter(|size| size.get_ref().0 < MEMORY_MIN) {
-        reading.wrong(size, "memory", "must be at least 1MiB");
+        reader.report(size, "memory", "must be at least 1MiB");
     }
     if let Some(time) = written.cpu_time.as_ref().filter(|t| t.get_ref().0 < CPU_TIME_MIN) {
-        reading.wrong(time, "cpu_time", "must be at least 1s");
+        reader.report(time, "cpu_time", "must be at least 1s");
     }
     let text = |name: &Option<Spanned<String>>| name.as_ref().map(|name| name.get_ref().clone());
     Confinement {
         user: text(&written.user),
         group: text(&written.group),
         umask: written.umask.as_ref().map(|umask| umask.get_ref().0),
-        nice: reading.in_range("nice", written.nice.as_ref(), -20..=19),
+        nice: reader.in_range("nice", written.nice.as_ref(), -20..=19),
         memory_bytes: written.memory.as_ref().map(|size| size.get_ref().0),
-        pids: reading.in_range("pids", written.pids.as_ref(), 1..=PIDS_MAX),
+        pids: reader.in_range("pids", written.pids.as_ref(), 1..=PIDS_MAX),
         cpu_time: written.cpu_time.as_ref().map(|time| time.get_ref().0),
-        open_files: reading.in_range("open_files", written.open_files.as_ref(), FILES),
+        open_files: reader.in_range("open_files", written.open_files.as_ref(), FILES),
         private_pids: written.private_pids,
     }
 }
@@ -272,35 +272,35 @@ const PIDS_MAX: u64 = 4_194_304;
 /// The range of `open_files`. The standard streams need three, and loading a program needs a few more.
 const FILES: RangeInclusive<u64> = 8..=1_048_576;
 
-pub(crate) fn backoff(written: written::Backoff, mut wrong: impl FnMut(&str)) -> Backoff {
+pub(crate) fn backoff(written: written::Backoff, mut report: impl FnMut(&str)) -> Backoff {
     let written::Backoff { first, factor_percent, max, jitter_percent } = written;
     let factor_percent = factor_percent.unwrap_or(100);
     let jitter_percent = jitter_percent.unwrap_or(0);
     let longest = Duration::from_millis(limits::BACKOFF_MAX.as_ms());
     let most = limits::BACKOFF_FACTOR_MAX;
     if !(100..=most).contains(&factor_percent) {
-        wrong(&format!("factor_percent is {factor_percent}: expected 100 (no growth) to {most}"));
+        report(&format!("factor_percent is {factor_percent}: expected 100 (no growth) to {most}"));
     }
     if jitter_percent > 100 {
-        wrong(&format!("jitter_percent is {jitter_percent}: expected 0 to 100"));
+        report(&format!("jitter_percent is {jitter_percent}: expected 0 to 100"));
     }
     if first.max(max.unwrap_or_default()) > longest {
-        wrong("a retry delay must be at most 168h (one week)");
+        report("a retry delay must be at most 168h (one week)");
     }
     if max.is_some_and(|max| max < first) {
-        wrong("max is less than first");
+        report("max is less than first");
     }
     Backoff { first: span(first), factor_percent, max: max.map(span), jitter_percent }
 }
 
 fn parameters(
-    reading: &mut Reading<'_>,
+    reader: &mut Reader<'_>,
     command: Option<&CommandLine>,
     written: BTreeMap<Spanned<String>, Spanned<written::Parameter>>,
 ) -> BTreeMap<String, Declaration> {
     let mut declared = BTreeMap::new();
     for (name, parameter) in written {
-        reading.or_report(is_name("parameter", name.get_ref(), &name.span()));
+        reader.or_report(is_name("parameter", name.get_ref(), &name.span()));
         let written::Parameter {
             description,
             required,
@@ -316,7 +316,7 @@ fn parameters(
         let key = format!("parameters.{}", name.get_ref());
         if is_in_command && required == Some(false) && default.is_none() {
             let what = "the command uses this parameter, so it is required unless it has a default";
-            reading.wrong(&name, &key, what);
+            reader.report(&name, &key, what);
             continue;
         }
         let declaration = Declaration {
@@ -339,7 +339,7 @@ fn parameters(
             is_closed: false,
         };
         if let Err(what) = parameters::check(&alone) {
-            reading.wrong(&name, &key, &what);
+            reader.report(&name, &key, &what);
         }
         declared.insert(name.into_inner(), declaration);
     }

@@ -10,7 +10,7 @@ use toml::Spanned;
 
 use super::Calendar;
 use crate::source::Source;
-use crate::wrong::Wrong;
+use crate::wrong::KeyError;
 
 mod components;
 mod days;
@@ -60,22 +60,22 @@ pub(super) fn calendar(
     path: &str,
     source: &Source,
     written: &Written,
-    wrongs: &mut Vec<Wrong>,
+    errors: &mut Vec<KeyError>,
 ) -> Calendar {
-    let before = wrongs.len();
-    check_options(path, written, wrongs);
-    let Some(file) = written.file.as_ref().filter(|_| wrongs.len() == before) else {
+    let before = errors.len();
+    check_options(path, written, errors);
+    let Some(file) = written.file.as_ref().filter(|_| errors.len() == before) else {
         let dates = written.dates.iter().map(|date| date.0).collect();
         return Calendar { dates, ..Calendar::default() };
     };
     read_file(source, file.get_ref(), written).unwrap_or_else(|why| {
-        wrongs.push(Wrong::new(&file.span(), &format!("{path}.file: {why}")));
+        errors.push(KeyError::new(&file.span(), &format!("{path}.file: {why}")));
         Calendar::default()
     })
 }
 
 /// Validates the keys that apply to a `file`.
-fn check_options(path: &str, written: &Written, wrongs: &mut Vec<Wrong>) {
+fn check_options(path: &str, written: &Written, errors: &mut Vec<KeyError>) {
     let is_blank = |texts: &Vec<String>| texts.iter().any(|text| text.trim().is_empty());
     let of_filter = |texts: &Spanned<Vec<String>>| {
         (
@@ -95,7 +95,7 @@ fn check_options(path: &str, written: &Written, wrongs: &mut Vec<Wrong>) {
         let Some((place, problem)) = given else { continue };
         let needless = written.file.is_none().then_some("this key requires `file`");
         if let Some(problem) = needless.or(problem) {
-            wrongs.push(Wrong::new(&place, &format!("{path}.{key}: {problem}")));
+            errors.push(KeyError::new(&place, &format!("{path}.{key}: {problem}")));
         }
     }
 }

@@ -153,7 +153,7 @@ impl File {
             let (action, name) = (schedule.action.clone(), schedule.name.clone());
             let former = there.and_then(|there| there.schedule(&action, name.as_deref()));
             let paused = schedule.paused.or(former.and_then(|former| former.paused));
-            let text = schedule.text(paused.filter(|is_so| *is_so));
+            let text = schedule.text(paused.filter(|flag| *flag));
             give(Subject::Schedule { action, name }, text);
         }
     }

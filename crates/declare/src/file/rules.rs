@@ -6,7 +6,7 @@ use std::num::NonZeroU32;
 use serde::Deserialize;
 use stint_core::{
     ActionLimits, Alerts, Limit, Mismatch, Notification, Notifier, Occasion, Parameters, PerKey,
-    Rate, SENDER_PREFIX, can_be_told, limits,
+    Rate, SENDER_PREFIX, check_environment, limits,
 };
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -16,18 +16,18 @@ use super::tables::{Read, split_off, table};
 use crate::limits::{STORM_MAX_DEFAULT, STORM_WITHIN_DEFAULT};
 use crate::names::is_name;
 use crate::sender::{self, Sender};
-use crate::wrong::Wrong;
+use crate::wrong::KeyError;
 
 pub(super) mod cluster;
 mod values;
 mod write;
 
-use values::{Count, Key, Names, Starts};
-pub(super) use values::{Period, Told};
+use values::{Count, Key, Names, RateValue};
+pub(super) use values::{NotifyTable, Period};
 pub(super) use write::keys;
 
 /// The keys of an action's table that become rules and are not part of its definition.
-pub(super) const KEYS_OF_AN_ACTION: &[&str] = &[
+pub(super) const ACTION_RULE_KEYS: &[&str] = &[
     "max_running",
     "concurrency_key",
     "max_running_per_key",
@@ -46,11 +46,11 @@ pub const OCCASIONS_OF_A_CHECK: [Occasion; 5] =
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct OfAction {
+struct ActionTable {
     max_running: Option<Count>,
     concurrency_key: Option<Key>,
     max_running_per_key: Option<Spanned<Count>>,
-    rate: Option<Starts>,
+    rate: Option<RateValue>,
     burst: Option<Count>,
     #[serde(default)]
     uses: Names<{ limits::USES_MAX }>,
@@ -58,29 +58,29 @@ struct OfAction {
     slow: Option<Period>,
     expect_every: Option<Period>,
     #[serde(default)]
-    notify: Told,
+    notify: NotifyTable,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct OfLimit {
+struct LimitTable {
     max_running: Option<Count>,
-    rate: Option<Starts>,
+    rate: Option<RateValue>,
     burst: Option<Count>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct OfCheck {
+struct CheckTable {
     expect_every: Option<Period>,
     slow: Option<Period>,
-    notify: Option<Spanned<Told>>,
+    notify: Option<Spanned<NotifyTable>>,
 }
 
 /// A notifier that runs an action.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct ByAction {
+struct ActionNotifier {
     action: Spanned<String>,
     parameters: Option<Spanned<BTreeMap<String, Value>>>,
 }
@@ -92,18 +92,19 @@ struct Storm {
     within: Option<Period>,
 }
 
-/// Parses the [`KEYS_OF_AN_ACTION`].
+/// Parses the [`ACTION_RULE_KEYS`].
 pub(super) fn of_action(
     path: &str,
     value: Spanned<DeValue<'_>>,
-    wrongs: &mut Vec<Wrong>,
+    errors: &mut Vec<KeyError>,
 ) -> Option<(ActionLimits, Alerts)> {
     let has_key = value.get_ref().get("concurrency_key").is_some();
-    burst_has_a_rate(path, &value, wrongs);
-    let written = table::<OfAction>(path, value, wrongs)?.value;
+    check_burst_has_rate(path, &value, errors);
+    let written = table::<ActionTable>(path, value, errors)?.value;
     if let Some(count) = &written.max_running_per_key {
         let mut wrong = |what: &str| {
-            wrongs.push(Wrong::new(&count.span(), &format!("{path}.max_running_per_key: {what}")));
+            errors
+                .push(KeyError::new(&count.span(), &format!("{path}.max_running_per_key: {what}")));
         };
         let (found, most) = (count.get_ref().0.get(), limits::RUNNING_PER_KEY_MAX);
         if !has_key {
@@ -112,10 +113,10 @@ pub(super) fn of_action(
             wrong(&format!("{found} is out of range: expected 1 to {most}"));
         }
     }
-    let OfAction { max_running, rate, burst, late, slow, expect_every, notify, .. } = written;
+    let ActionTable { max_running, rate, burst, late, slow, expect_every, notify, .. } = written;
     let of_each = written.max_running_per_key.map_or(NonZeroU32::MIN, |count| count.into_inner().0);
     let limits = ActionLimits {
-        own: OfLimit { max_running, rate, burst }.into(),
+        own: LimitTable { max_running, rate, burst }.into(),
         per_key: written.concurrency_key.map(|key| PerKey { key: key.0, max_running: of_each }),
         uses: written.uses.0,
     };
@@ -123,7 +124,7 @@ pub(super) fn of_action(
 }
 
 /// Builds alerts from `notify` and the values of `late`, `slow` and `expect_every`.
-pub(super) fn alerts(notify: Told, alarms: [Option<Period>; 3]) -> Alerts {
+pub(super) fn alerts(notify: NotifyTable, alarms: [Option<Period>; 3]) -> Alerts {
     let [late, slow, expect_every] = alarms.map(|alarm| alarm.map(|period| period.0));
     Alerts { notify: notify.0, late, slow, expect_every }
 }
@@ -132,7 +133,7 @@ pub(super) fn alerts(notify: Told, alarms: [Option<Period>; 3]) -> Alerts {
 pub(super) fn limit(
     path: &str,
     value: Spanned<DeValue<'_>>,
-    wrongs: &mut Vec<Wrong>,
+    errors: &mut Vec<KeyError>,
 ) -> Option<Limit> {
     let what = match value.get_ref().as_table() {
         None => {
@@ -141,28 +142,28 @@ pub(super) fn limit(
         }
         Some(keys) if keys.is_empty() => "the limit is empty: add `max_running` or `rate`",
         Some(_) => {
-            burst_has_a_rate(path, &value, wrongs);
-            return table::<OfLimit>(path, value, wrongs).map(|read| read.value.into());
+            check_burst_has_rate(path, &value, errors);
+            return table::<LimitTable>(path, value, errors).map(|read| read.value.into());
         }
     };
-    wrongs.push(Wrong::new(&value.span(), &format!("{path}: {what}")));
+    errors.push(KeyError::new(&value.span(), &format!("{path}: {what}")));
     None
 }
 
-impl From<OfLimit> for Limit {
-    fn from(written: OfLimit) -> Self {
+impl From<LimitTable> for Limit {
+    fn from(written: LimitTable) -> Self {
         let burst = written.burst.map(|count| count.0);
         Self {
             max_running: written.max_running.map(|count| count.0),
-            rate: written.rate.map(|Starts { count, per }| Rate { count, per, burst }),
+            rate: written.rate.map(|RateValue { count, per }| Rate { count, per, burst }),
         }
     }
 }
 
-fn burst_has_a_rate(path: &str, table: &Spanned<DeValue<'_>>, wrongs: &mut Vec<Wrong>) {
+fn check_burst_has_rate(path: &str, table: &Spanned<DeValue<'_>>, errors: &mut Vec<KeyError>) {
     if let (Some(burst), None) = (table.get_ref().get("burst"), table.get_ref().get("rate")) {
         let what = format!("{path}.burst: this requires a rate: add one like `rate = \"30/m\"`");
-        wrongs.push(Wrong::new(&burst.span(), &what));
+        errors.push(KeyError::new(&burst.span(), &what));
     }
 }
 
@@ -170,9 +171,9 @@ fn burst_has_a_rate(path: &str, table: &Spanned<DeValue<'_>>, wrongs: &mut Vec<W
 pub(super) fn check(
     path: &str,
     value: Spanned<DeValue<'_>>,
-    wrongs: &mut Vec<Wrong>,
+    errors: &mut Vec<KeyError>,
 ) -> Option<Alerts> {
-    let OfCheck { expect_every, slow, notify } = table(path, value, wrongs)?.value;
+    let CheckTable { expect_every, slow, notify } = table(path, value, errors)?.value;
     if let Some(notify) = &notify {
         for never in notify.get_ref().0.keys().filter(|one| !OCCASIONS_OF_A_CHECK.contains(one)) {
             let (never, known) =
@@ -180,7 +181,7 @@ pub(super) fn check(
             let what = format!(
                 "{path}.notify.{never}: this event does not apply to a check; expected one of {known}"
             );
-            wrongs.push(Wrong::new(&notify.span(), &what));
+            errors.push(KeyError::new(&notify.span(), &what));
         }
     }
     Some(alerts(notify.map(Spanned::into_inner).unwrap_or_default(), [None, slow, expect_every]))
@@ -190,12 +191,12 @@ pub(super) fn check(
 pub(super) fn notifier(
     name: &str,
     mut value: Spanned<DeValue<'_>>,
-    wrongs: &mut Vec<Wrong>,
+    errors: &mut Vec<KeyError>,
 ) -> Option<(Notifier, Option<Sender>)> {
     let path = format!("notifiers.{name}");
     let storm = split_off(&mut value, &["storm"]);
     let storm = storm.and_then(|keys| keys.get_ref().get("storm").cloned());
-    let storm = storm.and_then(|storm| table::<Storm>(&format!("{path}.storm"), storm, wrongs));
+    let storm = storm.and_then(|storm| table::<Storm>(&format!("{path}.storm"), storm, errors));
     let Storm { max, within } = storm.map(|read| read.value).unwrap_or_default();
     let notifier = |action, parameters| Notifier {
         action,
@@ -209,34 +210,34 @@ pub(super) fn notifier(
     {
         let what =
             format!("{path}: a notifier needs exactly one of `mail`, `webhook` and `action`");
-        wrongs.push(Wrong::new(&value.span(), &what));
+        errors.push(KeyError::new(&value.span(), &what));
         return None;
     }
     if has(&"action") {
-        let ByAction { action, parameters } = table(&path, value, wrongs)?.value;
+        let ActionNotifier { action, parameters } = table(&path, value, errors)?.value;
         if let Err(wrong) = is_name("action", action.get_ref(), &action.span()) {
-            wrongs.push(Wrong::new(&wrong.place, &format!("{path}.action: {}", wrong.message)));
+            errors.push(KeyError::new(&wrong.place, &format!("{path}.action: {}", wrong.message)));
         }
-        let parameters = parameters.map(|written| beside_a_notification(&path, written, wrongs));
+        let parameters = parameters.map(|written| notifier_parameters(&path, written, errors));
         return Some((notifier(action.into_inner(), parameters.unwrap_or_default()), None));
     }
-    let Read { value, is_partial } = table::<Spanned<sender::Written>>(&path, value, wrongs)?;
+    let Read { value, is_partial } = table::<Spanned<sender::Written>>(&path, value, errors)?;
     let sender = sender::sender(name, value).map_err(|more| {
-        wrongs.extend(more.into_iter().filter(|wrong| !(is_partial && wrong.is_of_absence)));
+        errors.extend(more.into_iter().filter(|wrong| !(is_partial && wrong.is_missing_key)));
     });
     Some((notifier(format!("{SENDER_PREFIX}{name}"), Parameters::new()), Some(sender.ok()?)))
 }
 
 /// Validates a notifier's parameters, which must not collide with those of a notification.
-fn beside_a_notification(
+fn notifier_parameters(
     path: &str,
     written: Spanned<BTreeMap<String, Value>>,
-    wrongs: &mut Vec<Wrong>,
+    errors: &mut Vec<KeyError>,
 ) -> Parameters {
     let place = written.span();
     let mut wrong = |name: &str, what: &str| {
         let what = format!("{path}.parameters: the parameter {name:?} {what}");
-        wrongs.push(Wrong::new(&place, &what));
+        errors.push(KeyError::new(&place, &what));
     };
     let own = written.into_inner().into_iter();
     let own: Parameters = own.map(|(name, value)| (name, value.0)).collect();
@@ -248,14 +249,14 @@ fn beside_a_notification(
         }
         all.insert(name.to_owned(), String::new());
     }
-    if let Err(Mismatch { parameter, problem }) = can_be_told(&all) {
+    if let Err(Mismatch { parameter, problem }) = check_environment(&all) {
         wrong(&parameter, &problem);
     }
     own
 }
 
 /// Returns an error for the first key in a replica's configuration that is only valid in a jobs file.
-pub fn misplaced(root: &DeTable<'_>) -> Option<Wrong> {
+pub fn misplaced(root: &DeTable<'_>) -> Option<KeyError> {
     let within = |key: &str| root.get(key).and_then(|value| value.get_ref().as_table());
     let tables = ["defaults", "notifiers", "checks", "calendars", "action_configs"].into_iter();
     let tables = tables.filter_map(|key| Some((root.get_key_value(key)?.0.span(), key.to_owned())));
@@ -263,7 +264,7 @@ pub fn misplaced(root: &DeTable<'_>) -> Option<Wrong> {
     let limits = limits.filter(|(_, value)| value.get_ref().is_table());
     let limits = limits.map(|(name, _)| (name.span(), format!("limits.{name}")));
     let of_actions = within("actions").into_iter().flatten().flat_map(|(name, action)| {
-        KEYS_OF_AN_ACTION.iter().chain(&["schedules"]).filter_map(move |key| {
+        ACTION_RULE_KEYS.iter().chain(&["schedules"]).filter_map(move |key| {
             let (found, _) = action.get_ref().as_table()?.get_key_value(*key)?;
             Some((found.span(), format!("actions.{name}.{key}")))
         })
@@ -281,7 +282,7 @@ pub fn misplaced(root: &DeTable<'_>) -> Option<Wrong> {
         "{key}: this is a cluster-wide declaration, not a replica setting: move it to a jobs file and \
          run `stint apply`"
     );
-    Some(Wrong::new(&place, &what))
+    Some(KeyError::new(&place, &what))
 }
 
 #[cfg(test)]

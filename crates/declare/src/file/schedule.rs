@@ -10,10 +10,10 @@ use stint_schedule::ScheduleError;
 use toml::Spanned;
 
 use super::Schedule;
-use super::rules::{self, Period, Told};
-use crate::names::{capacity, is_label};
+use super::rules::{self, NotifyTable, Period};
+use crate::names::{capacity, check_label};
 use crate::text::Time;
-use crate::wrong::Wrong;
+use crate::wrong::KeyError;
 
 /// A schedule table before validation.
 #[derive(Debug, Deserialize)]
@@ -45,7 +45,7 @@ pub(super) struct Written {
     slow: Option<Period>,
     expect_every: Option<Period>,
     #[serde(default)]
-    notify: Told,
+    notify: NotifyTable,
 }
 
 /// A parameter value. Integers and booleans are converted to strings.
@@ -70,8 +70,8 @@ impl<'de> Deserialize<'de> for Value {
                 Ok(Value(number.to_string()))
             }
 
-            fn visit_bool<E: Error>(self, is_so: bool) -> Result<Value, E> {
-                Ok(Value(is_so.to_string()))
+            fn visit_bool<E: Error>(self, flag: bool) -> Result<Value, E> {
+                Ok(Value(flag.to_string()))
             }
         }
         deserializer.deserialize_any(Any)
@@ -121,15 +121,15 @@ pub(super) fn schedule(
     action: &str,
     zone: Option<&str>,
     written: Written,
-    known: &mut Known,
-    wrongs: &mut Vec<Wrong>,
+    known: &mut ScheduleCache,
+    errors: &mut Vec<KeyError>,
 ) -> Option<(Schedule, Alerts)> {
     let path = format!("actions.{action}.schedules");
-    let before = wrongs.len();
+    let before = errors.len();
     if let Some(name) = &written.name
-        && let Err(why) = is_label(name.get_ref())
+        && let Err(why) = check_label(name.get_ref())
     {
-        wrongs.push(Wrong::new(&name.span(), &format!("{path}.name: {why}")));
+        errors.push(KeyError::new(&name.span(), &format!("{path}.name: {why}")));
     }
     let schedule = known.read(&written, zone).map_err(|error| {
         let of_zone = matches!(error, ScheduleError::UnknownTimeZone(_));
@@ -137,12 +137,12 @@ pub(super) fn schedule(
             Some(zone) if of_zone => ("time_zone", zone.span()),
             Some(_) | None => ("schedule", written.schedule.span()),
         };
-        wrongs.push(Wrong::new(&place, &format!("{path}.{key}: {error}")));
+        errors.push(KeyError::new(&place, &format!("{path}.{key}: {error}")));
     });
     if let Some(retries) = written.retries.as_ref().filter(|r| *r.get_ref() > limits::RETRIES_MAX) {
         let (found, most) = (retries.get_ref(), limits::RETRIES_MAX);
         let what = format!("{path}.retries: {found} is out of range: expected 0 to {most}");
-        wrongs.push(Wrong::new(&retries.span(), &what));
+        errors.push(KeyError::new(&retries.span(), &what));
     }
     let mut bounded = |key: &str, time: Option<Spanned<Time>>, most: Span| -> Option<Timeout> {
         let time = time?;
@@ -150,16 +150,16 @@ pub(super) fn schedule(
             let hours = most.as_ms() / 3_600_000;
             let what =
                 format!("{path}.{key}: {} exceeds the maximum of {hours}h", time.get_ref().0);
-            wrongs.push(Wrong::new(&time.span(), &what));
+            errors.push(KeyError::new(&time.span(), &what));
         }
         Some(time.into_inner().0)
     };
     let window = bounded("missed_window", written.missed_window, limits::WINDOW_MAX);
     let jitter = bounded("jitter", written.jitter, limits::JITTER_MAX);
     let capacity = written.capacity.map(|given| {
-        capacity(&format!("{path}.capacity"), given).map_err(|wrong| wrongs.push(wrong)).ok()
+        capacity(&format!("{path}.capacity"), given).map_err(|wrong| errors.push(wrong)).ok()
     });
-    let (schedule, time_zone) = schedule.ok().filter(|_| wrongs.len() == before)?;
+    let (schedule, time_zone) = schedule.ok().filter(|_| errors.len() == before)?;
     let schedule = Schedule {
         action: action.to_owned(),
         name: written.name.map(Spanned::into_inner),
@@ -193,9 +193,9 @@ type Text = (String, Option<String>);
 /// A cache from expressions as written to their normalized form. Large files repeat most expressions, and
 /// parsing one costs as much as the rest of its table.
 #[derive(Default)]
-pub(super) struct Known(BTreeMap<Text, Text>);
+pub(super) struct ScheduleCache(BTreeMap<Text, Text>);
 
-impl Known {
+impl ScheduleCache {
     /// Parses the expression. Its time zone comes from the `time_zone` key or a `TZ=` prefix, or else from
     /// `zone`.
     fn read(&mut self, written: &Written, zone: Option<&str>) -> Result<Text, ScheduleError> {

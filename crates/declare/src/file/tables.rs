@@ -6,9 +6,9 @@ use serde::de::DeserializeOwned;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, ValueDeserializer};
 
-use crate::limits::PROBLEMS_MAX;
+use crate::limits::{ALL_ERRORS_BYTES_MAX, PROBLEMS_MAX};
 use crate::memory::may_be_copied;
-use crate::wrong::Wrong;
+use crate::wrong::KeyError;
 
 /// A deserialized table, and whether invalid keys had to be dropped from it.
 pub(super) struct Read<T> {
@@ -20,15 +20,15 @@ pub(super) struct Read<T> {
 pub(super) fn table<T: DeserializeOwned>(
     path: &str,
     mut value: Spanned<DeValue<'_>>,
-    wrongs: &mut Vec<Wrong>,
+    errors: &mut Vec<KeyError>,
 ) -> Option<Read<T>> {
     if !value.get_ref().is_table() {
-        wrongs.push(Wrong::new(&value.span(), &format!("{path}: expected a table")));
+        errors.push(KeyError::new(&value.span(), &format!("{path}: expected a table")));
         return None;
     }
     if !may_be_copied(value.get_ref()) {
         let what = format!("{path}: it has too many keys and values; split it");
-        wrongs.push(Wrong::new(&value.span(), &what));
+        errors.push(KeyError::new(&value.span(), &what));
         return None;
     }
     let mut is_partial = false;
@@ -36,12 +36,12 @@ pub(super) fn table<T: DeserializeOwned>(
     for _ in 0..PROBLEMS_MAX {
         let error = match T::deserialize(ValueDeserializer::from(value.clone())) {
             Ok(value) => return Some(Read { value, is_partial }),
-            Err(error) => Wrong::within(path, error),
+            Err(error) => KeyError::within(path, error),
         };
         let place = error.place.clone();
         // A missing key may be one that an earlier attempt dropped.
-        if !is_partial || !error.is_of_absence {
-            wrongs.push(error);
+        if !is_partial || !error.is_missing_key {
+            errors.push(error);
         }
         let DeValue::Table(table) = value.get_mut() else { return None };
         if !remove_at(table, &place) {
@@ -80,4 +80,34 @@ fn remove_at(table: &mut DeTable<'_>, place: &Range<usize>) -> bool {
         }
     }
     found.is_some_and(|key| table.remove(key.as_str()).is_some())
+}
+
+/// Parses TOML, and returns its syntax errors: all of a short text, the first of a long one.
+pub(super) fn parse(text: &str) -> (DeTable<'_>, Vec<toml::de::Error>) {
+    if text.len() <= ALL_ERRORS_BYTES_MAX {
+        let (root, errors) = DeTable::parse_recoverable(text);
+        return (root.into_inner(), errors);
+    }
+    match DeTable::parse(text) {
+        Ok(root) => (root.into_inner(), Vec::new()),
+        Err(error) => (DeTable::new(), vec![error]),
+    }
+}
+
+/// Calls `read` for each entry of a table.
+pub(super) fn for_each<'a>(
+    value: Spanned<DeValue<'a>>,
+    path: &str,
+    errors: &mut Vec<KeyError>,
+    mut read: impl FnMut(&Spanned<String>, Spanned<DeValue<'a>>, &mut Vec<KeyError>),
+) {
+    let place = value.span();
+    let DeValue::Table(tables) = value.into_inner() else {
+        let what = format!("{path}: expected tables: write one [{path}.NAME] per entry");
+        return errors.push(KeyError::new(&place, &what));
+    };
+    for (name, value) in tables {
+        let name = Spanned::new(name.span(), name.into_inner().into_owned());
+        read(&name, value, errors);
+    }
 }

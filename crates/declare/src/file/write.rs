@@ -40,7 +40,7 @@ pub fn write(file: &File) -> String {
             }
             Rule::Alerts(Subject::Schedule(cron), _) => {
                 if file.schedule(&cron.action, cron.name.as_deref()).is_none() {
-                    table(&left_behind(cron, rule), "");
+                    table(&orphaned_rule_comment(cron, rule), "");
                 }
             }
             Rule::Cluster(_) => table("[cluster]", &rules::keys(rule)),
@@ -72,7 +72,7 @@ pub fn write(file: &File) -> String {
 }
 
 /// Formats the rule of a deleted schedule as a comment, because it has no table to go in.
-fn left_behind(cron: &CronKey, rule: &Rule) -> String {
+fn orphaned_rule_comment(cron: &CronKey, rule: &Rule) -> String {
     let (action, keys) = (line(&cron.action), rules::keys(rule));
     let text = format!(
         "# The {cron} of {action} was deleted or replaced manually. These rules apply until they are pruned:\n{keys}"

@@ -49,7 +49,7 @@ fn mail(keys: &mut Keys, mail: &Mail) {
     keys.add("mail.to", &list(to.iter().map(String::as_str)));
     keys.add("mail.from", &line(&mailbox(from)));
     keys.add("mail.server", &line(&mail.server()));
-    keys.add_if(*tls != MailTls::usual_on(Some(*port)), "mail.tls", || match tls {
+    keys.add_if(*tls != MailTls::default_for_port(Some(*port)), "mail.tls", || match tls {
         MailTls::Starttls => line("starttls"),
         MailTls::Implicit => line("implicit"),
         MailTls::None => line("none"),
@@ -76,8 +76,8 @@ fn webhook(keys: &mut Keys, Webhook { url, form, headers, sign }: &Webhook) {
         Form::Template(template) => {
             let encoding = template.encoding();
             keys.add("webhook.template", &text(template.text()));
-            let is_said = encoding != Encoding::Json;
-            keys.add_if(is_said, "webhook.content_type", || line(encoding.content_type()));
+            let is_set = encoding != Encoding::Json;
+            keys.add_if(is_set, "webhook.content_type", || line(encoding.content_type()));
         }
     }
     for (name, value) in headers {

@@ -17,20 +17,20 @@ use super::{
     page_url,
 };
 use crate::action::read_backoff;
-use crate::limits::{HEADERS_MAX, MAILBOX_BYTES_MAX, RECEIVERS_MAX, URL_BYTES_MAX};
+use crate::limits::{HEADERS_MAX, MAILBOX_BYTES_MAX, RECIPIENTS_MAX, URL_BYTES_MAX};
 use crate::text::duration;
-use crate::wrong::Wrong;
+use crate::wrong::KeyError;
 
 /// Collects the errors in one notifier's table.
-struct Reading<'a> {
+struct Reader<'a> {
     name: &'a str,
-    wrongs: Vec<Wrong>,
+    errors: Vec<KeyError>,
 }
 
-impl Reading<'_> {
-    fn wrong<T>(&mut self, value: &Spanned<T>, key: &str, what: &str) {
+impl Reader<'_> {
+    fn report<T>(&mut self, value: &Spanned<T>, key: &str, what: &str) {
         let message = format!("notifiers.{}.{key}: {what}", self.name);
-        self.wrongs.push(Wrong::new(&value.span(), &message));
+        self.errors.push(KeyError::new(&value.span(), &message));
     }
 
     /// Parses an optional string value. Records the error and returns `None` if it is invalid.
@@ -41,26 +41,25 @@ impl Reading<'_> {
         read: impl FnOnce(&str) -> Result<T, String>,
     ) -> Option<T> {
         let text = text.into()?;
-        read(text.get_ref()).map_err(|what| self.wrong(text, key, &what)).ok()
+        read(text.get_ref()).map_err(|what| self.report(text, key, &what)).ok()
     }
 }
 
 /// Validates the table of the notifier `name`.
-pub(crate) fn sender(name: &str, written: Spanned<Written>) -> Result<Sender, Vec<Wrong>> {
-    let mut reading = Reading { name, wrongs: Vec::new() };
+pub(crate) fn sender(name: &str, written: Spanned<Written>) -> Result<Sender, Vec<KeyError>> {
+    let mut reader = Reader { name, errors: Vec::new() };
     let (place, written) = (written.span(), written.into_inner());
     let (destination, ca) = match (&written.mail, &written.webhook) {
-        (Some(table), None) => (
-            mail(&mut reading, table).map(Destination::Mail),
-            reading.read("mail.ca", &table.ca, ca),
-        ),
+        (Some(table), None) => {
+            (mail(&mut reader, table).map(Destination::Mail), reader.read("mail.ca", &table.ca, ca))
+        }
         (None, Some(table)) => (
-            webhook(&mut reading, table).map(Destination::Webhook),
-            reading.read("webhook.ca", &table.ca, ca),
+            webhook(&mut reader, table).map(Destination::Webhook),
+            reader.read("webhook.ca", &table.ca, ca),
         ),
         (Some(_), Some(table)) => {
             let what = "`mail` is also set; declare a separate notifier for each";
-            reading.wrong(&table.url, "webhook", what);
+            reader.report(&table.url, "webhook", what);
             (None, None)
         }
         (None, None) => {
@@ -68,23 +67,23 @@ pub(crate) fn sender(name: &str, written: Spanned<Written>) -> Result<Sender, Ve
                 "notifiers.{name}: missing key \"mail\", \"webhook\" or \"action\": set one of them to \
                  say where messages go"
             );
-            reading.wrongs.push(Wrong::missing(&place, &what));
+            reader.errors.push(KeyError::missing(&place, &what));
             (None, None)
         }
     };
-    let page_url = reading.read("page_url", &written.page_url, page_url);
+    let page_url = reader.read("page_url", &written.page_url, page_url);
     if let Some(retries) = written.retries.as_ref().filter(|count| *count.get_ref() > RETRIES_MAX) {
         let what = format!("{} is out of range: expected 0 to {RETRIES_MAX}", retries.get_ref());
-        reading.wrong(retries, "retries", &what);
+        reader.report(retries, "retries", &what);
     }
     if let Some(time) = written.deadline.as_ref().filter(|t| t.get_ref().0.span().as_ms() == 0) {
-        reading.wrong(time, "deadline", "must not be zero: use a duration like \"1m\"");
+        reader.report(time, "deadline", "must not be zero: use a duration like \"1m\"");
     }
     let backoff = written.backoff.map_or(BACKOFF, |backoff| {
-        read_backoff(*backoff.get_ref(), |what| reading.wrong(&backoff, "backoff", what))
+        read_backoff(*backoff.get_ref(), |what| reader.report(&backoff, "backoff", what))
     });
-    let Some(destination) = destination.filter(|_| reading.wrongs.is_empty()) else {
-        return Err(reading.wrongs);
+    let Some(destination) = destination.filter(|_| reader.errors.is_empty()) else {
+        return Err(reader.errors);
     };
     let usual = || duration(DEADLINE).expect("the default is a duration");
     Ok(Sender {
@@ -99,35 +98,35 @@ pub(crate) fn sender(name: &str, written: Spanned<Written>) -> Result<Sender, Ve
     })
 }
 
-fn mail(reading: &mut Reading<'_>, written: &written::Mail) -> Option<Mail> {
-    let receivers = &written.to.get_ref().0;
-    if !(1..=RECEIVERS_MAX).contains(&receivers.len()) {
-        let what = format!("expected 1 to {RECEIVERS_MAX} addresses, found {}", receivers.len());
-        reading.wrong(&written.to, "mail.to", &what);
+fn mail(reader: &mut Reader<'_>, written: &written::Mail) -> Option<Mail> {
+    let recipients = &written.to.get_ref().0;
+    if !(1..=RECIPIENTS_MAX).contains(&recipients.len()) {
+        let what = format!("expected 1 to {RECIPIENTS_MAX} addresses, found {}", recipients.len());
+        reader.report(&written.to, "mail.to", &what);
     }
-    let to: Result<Vec<_>, _> = receivers.iter().map(|text| mailbox(text)).collect();
-    let to = to.map_err(|what| reading.wrong(&written.to, "mail.to", &what)).ok();
-    let from = reading.read("mail.from", &written.from, mailbox);
-    let user = reading.read("mail.user", &written.user, |user| {
+    let to: Result<Vec<_>, _> = recipients.iter().map(|text| mailbox(text)).collect();
+    let to = to.map_err(|what| reader.report(&written.to, "mail.to", &what)).ok();
+    let from = reader.read("mail.from", &written.from, mailbox);
+    let user = reader.read("mail.user", &written.user, |user| {
         if written.password.is_none() {
             return Err("this requires a password: add password = \"{secret:NAME}\"".to_owned());
         }
         line_with_secrets(user)
     });
-    let password = reading.read("mail.password", &written.password, secret);
-    let (host, port) = reading.read("mail.server", &written.server, server)?;
-    let tls = written.tls.unwrap_or(MailTls::usual_on(port));
+    let password = reader.read("mail.password", &written.password, secret);
+    let (host, port) = reader.read("mail.server", &written.server, server)?;
+    let tls = written.tls.unwrap_or(MailTls::default_for_port(port));
     if tls == MailTls::None {
         let is_here = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         if let Some(password) = written.password.as_ref().filter(|_| !is_here) {
             let what = "with tls = \"none\" the password would be sent in the clear: enable TLS or remove the password";
-            reading.wrong(password, "mail.password", what);
+            reader.report(password, "mail.password", what);
         }
         if let Some(ca) = &written.ca {
-            reading.wrong(ca, "mail.ca", "has no effect with tls = \"none\"");
+            reader.report(ca, "mail.ca", "has no effect with tls = \"none\"");
         }
     }
-    let port = port.unwrap_or(tls.usual_port());
+    let port = port.unwrap_or(tls.default_port());
     Some(Mail { to: to?, from: from?, host, port, tls, user, password })
 }
 
@@ -167,33 +166,33 @@ fn host_and_port(authority: &Authority) -> Option<(String, Option<u16>)> {
     (!host.is_empty() && (is_name || host.parse::<Ipv6Addr>().is_ok())).then_some((host, port))
 }
 
-fn webhook(reading: &mut Reading<'_>, written: &written::Webhook) -> Option<Webhook> {
-    let url = reading.read("webhook.url", &written.url, url_with_secrets);
-    let form = form(reading, written);
-    let headers = headers(reading, &written.headers);
-    let sign = reading.read("webhook.sign", &written.sign, secret);
+fn webhook(reader: &mut Reader<'_>, written: &written::Webhook) -> Option<Webhook> {
+    let url = reader.read("webhook.url", &written.url, url_with_secrets);
+    let form = form(reader, written);
+    let headers = headers(reader, &written.headers);
+    let sign = reader.read("webhook.sign", &written.sign, secret);
     Some(Webhook { url: url?, form: form?, headers, sign })
 }
 
-fn form(reading: &mut Reading<'_>, written: &written::Webhook) -> Option<Form> {
+fn form(reader: &mut Reader<'_>, written: &written::Webhook) -> Option<Form> {
     let named = written.form.as_ref().map(|form| *form.get_ref());
     let is_paged = named == Some(written::Form::PagerDuty);
     if let Some(key) = written.routing_key.as_ref().filter(|_| !is_paged) {
-        reading.wrong(key, "webhook.routing_key", "this key requires form = \"pagerduty\"");
+        reader.report(key, "webhook.routing_key", "this key requires form = \"pagerduty\"");
     }
     if let Some(template) = &written.template {
         if let Some(form) = &written.form {
-            reading.wrong(form, "webhook.form", "`template` is also set; use only one of them");
+            reader.report(form, "webhook.form", "`template` is also set; use only one of them");
         }
         let encoding = match &written.content_type {
-            Some(text) => reading.read("webhook.content_type", text, Encoding::parse)?,
+            Some(text) => reader.read("webhook.content_type", text, Encoding::parse)?,
             None => Encoding::Json,
         };
         let parse = |text: &str| Template::parse(text, encoding);
-        return reading.read("webhook.template", template, parse).map(Form::Template);
+        return reader.read("webhook.template", template, parse).map(Form::Template);
     }
     if let Some(text) = &written.content_type {
-        reading.wrong(text, "webhook.content_type", "this key requires `template`");
+        reader.report(text, "webhook.content_type", "this key requires `template`");
     }
     Some(match named {
         None | Some(written::Form::Json) => Form::Json,
@@ -203,25 +202,25 @@ fn form(reading: &mut Reading<'_>, written: &written::Webhook) -> Option<Form> {
         Some(written::Form::PagerDuty) => {
             if let (Some(form), None) = (&written.form, &written.routing_key) {
                 let what = "PagerDuty needs routing_key = \"{secret:NAME}\", the integration key";
-                reading.wrong(form, "webhook.form", what);
+                reader.report(form, "webhook.form", what);
             }
-            let routing_key = reading.read("webhook.routing_key", &written.routing_key, secret)?;
+            let routing_key = reader.read("webhook.routing_key", &written.routing_key, secret)?;
             Form::PagerDuty { routing_key }
         }
     })
 }
 
 fn headers(
-    reading: &mut Reading<'_>,
+    reader: &mut Reader<'_>,
     written: &BTreeMap<Spanned<String>, Spanned<String>>,
 ) -> BTreeMap<String, String> {
     if let Some(name) = written.keys().nth(HEADERS_MAX) {
         let what = format!("too many headers ({}); the limit is {HEADERS_MAX}", written.len());
-        reading.wrong(name, "webhook.headers", &what);
+        reader.report(name, "webhook.headers", &what);
     }
     let mut headers: BTreeMap<String, String> = BTreeMap::new();
     for (name, value) in written.iter().take(HEADERS_MAX) {
-        let name = reading.read("webhook.headers", name, |text| match text.parse::<HeaderName>() {
+        let name = reader.read("webhook.headers", name, |text| match text.parse::<HeaderName>() {
             Err(_) => Err(format!("{text:?} is not a valid header name")),
             Ok(name) if is_reserved_header(name.as_str()) || name == "content-type" => {
                 Err(format!("{text} is set by the worker: remove it"))
@@ -232,7 +231,7 @@ fn headers(
             Ok(_) => Ok(text.to_owned()),
         });
         let Some(name) = name else { continue };
-        let value = reading.read(&format!("webhook.headers.{name}"), value, line_with_secrets);
+        let value = reader.read(&format!("webhook.headers.{name}"), value, line_with_secrets);
         headers.extend(value.map(|value| (name, value)));
     }
     headers

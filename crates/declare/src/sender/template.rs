@@ -185,8 +185,8 @@ pub(super) fn is_secret(text: &str) -> bool {
 }
 
 fn parts(text: &str) -> Result<Vec<Part>, String> {
-    let is_of_word = |c: char| c.is_alphanumeric() || "_-.:".contains(c);
-    let is_word = |word: &str| !word.is_empty() && word.chars().all(is_of_word);
+    let is_word_char = |c: char| c.is_alphanumeric() || "_-.:".contains(c);
+    let is_word = |word: &str| !word.is_empty() && word.chars().all(is_word_char);
     let mut pieces = text.split('{');
     let mut parts = vec![Part::Text(pieces.next().unwrap_or_default().to_owned())];
     for piece in pieces {

@@ -31,7 +31,7 @@ pub(crate) struct Written {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a table with to, from and server")]
 pub(super) struct Mail {
-    pub(super) to: Spanned<Receivers>,
+    pub(super) to: Spanned<Recipients>,
     pub(super) from: Spanned<String>,
     pub(super) server: Spanned<String>,
     pub(super) tls: Option<MailTls>,
@@ -66,9 +66,9 @@ pub(super) enum Form {
 
 /// A list of addresses. A single address may be written without brackets.
 #[derive(Debug)]
-pub(super) struct Receivers(pub(super) Vec<String>);
+pub(super) struct Recipients(pub(super) Vec<String>);
 
-impl<'de> Deserialize<'de> for Receivers {
+impl<'de> Deserialize<'de> for Recipients {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         struct Either;
         impl<'de> Visitor<'de> for Either {

@@ -61,7 +61,8 @@ impl Work for Service {
         if caller.is_known(hub) {
             return Ok(Response::new(WorkerStream::serve(&self.0, caller, request.into_inner())));
         }
-        let previous = hub.replica.with_state(|state| state.check_not_former(caller.worker));
+        let previous =
+            hub.replica.with_state(|state| state.check_not_revoked_or_forgotten(caller.worker));
         if let Err(Refusal::Machines(MachinesRefusal::Revoked(_))) = previous {
             let last = pb::ToWorker { call: 0, kind: Some(to_worker::Kind::Revoked(true)) };
             return Ok(Response::new(Box::pin(stream::iter([Ok(last)]))));

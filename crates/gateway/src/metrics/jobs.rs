@@ -128,7 +128,7 @@ impl Jobs {
             Event::Ended(job) if is_leader => {
                 let metrics = self.for_action(&job.spec.action);
                 *metrics.ended.entry(job.status.name()).or_default() += 1;
-                metrics.failed += u64::from(job.has_failed_for_good());
+                metrics.failed += u64::from(job.has_failed_permanently());
             }
             Event::LinesAppended { job, first, .. } if job.worker.is_some_and(&counts) => {
                 self.for_action(&job.spec.action).lines += job.line_count - first;

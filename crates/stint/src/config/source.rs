@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use stint_declare::Wrong;
+use stint_declare::KeyError;
 use thiserror::Error;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -131,11 +131,11 @@ impl<'a> Source<'a> {
 
     /// Converts a TOML parser error.
     fn parse_error(self, error: toml::de::Error) -> Error {
-        self.at(&Wrong::from(error))
+        self.at(&KeyError::from(error))
     }
 
     /// Converts a validation error from `stint_declare`.
-    pub(crate) fn at(self, invalid: &Wrong) -> Error {
+    pub(crate) fn at(self, invalid: &KeyError) -> Error {
         self.error_at(&invalid.place, &invalid.message)
     }
 

@@ -54,7 +54,7 @@ impl Plan {
         let environment: Vec<_> =
             environment.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let who: Vec<_> = confinement.user.iter().chain(&confinement.group).cloned().collect();
-        let has_command = !action.command.is_of_image();
+        let has_command = !action.command.is_image_default();
         let body = json!({
             "Image": wanted.image,
             "Entrypoint": has_command.then_some([name]),

@@ -44,7 +44,7 @@ pub(crate) struct RequestIds {
 
 impl RequestIds {
     pub(crate) fn of(job: &Job, run: &Attempt) -> Self {
-        Self { job: job.id, first: job.first(), attempt: job.attempt_in_line(run) }
+        Self { job: job.id, first: job.first(), attempt: job.attempt_in_chain(run) }
     }
 }
 

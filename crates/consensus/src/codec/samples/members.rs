@@ -1,7 +1,8 @@
 //! Samples of membership changes, invitations and refusals.
 
 use stint_core::{
-    Command, Invitation, Level, MembersChange, MembersRefusal, Refusal, Taker, Timestamp, TokenHash,
+    Command, Invitation, Joiner, Level, MembersChange, MembersRefusal, Refusal, Timestamp,
+    TokenHash,
 };
 
 use super::worker_id;
@@ -20,7 +21,7 @@ pub(super) fn changes() -> Vec<Command> {
 pub(super) fn invitations() -> Vec<Invitation> {
     let expires_at = Timestamp::from_ms(1_700_000_002_000);
     let at = Timestamp::from_ms(0);
-    let taken_by = Some(Taker { replica: worker_id(), disk: [9; 16], knows: Level::FIRST, at });
+    let taken_by = Some(Joiner { replica: worker_id(), disk: [9; 16], knows: Level::FIRST, at });
     vec![
         Invitation { hash: TokenHash([5; 32]), expires_at, taken_by: None },
         Invitation { hash: TokenHash([6; 32]), expires_at, taken_by },

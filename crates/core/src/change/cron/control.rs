@@ -15,7 +15,7 @@ pub(crate) fn pause(
     key: &CronKey,
     is_paused: bool,
 ) -> Answer {
-    let cron = state.crons.get(key).ok_or_else(|| Refusal::NoSuchCron(key.shown()))?;
+    let cron = state.crons.get(key).ok_or_else(|| Refusal::NoSuchCron(key.truncated()))?;
     if cron.is_paused() != is_paused {
         let now = state.now;
         let cron = state.crons.change(key, |cron| cron.set_paused(is_paused, now));
@@ -35,10 +35,10 @@ pub(crate) fn run(
     let is_same = |job: &Job| {
         job.spec.action == key.action && job.cron.is_some_and(|link| link.tick.is_none())
     };
-    if let Some(reply) = submit::had(state, (id, drawn), is_same)? {
+    if let Some(reply) = submit::find_duplicate(state, (id, drawn), is_same)? {
         return Ok(reply);
     }
-    let cron = state.crons.get(key).ok_or_else(|| Refusal::NoSuchCron(key.shown()))?;
+    let cron = state.crons.get(key).ok_or_else(|| Refusal::NoSuchCron(key.truncated()))?;
     let (spec, retries) = (cron.spec.clone(), cron.retries);
     let link = CronLink { id: cron.id, tick: None };
     let new = NewJob { retries, ..NewJob::new(id, drawn, spec) };

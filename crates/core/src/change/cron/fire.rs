@@ -21,28 +21,28 @@ pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>)
     let mut budget = Budget::FULL;
     for mut firing in firings {
         let cron = state.crons.get(&firing.cron).map(Arc::clone);
-        if let Some(cron) = cron.filter(|cron| firing.holds_for(cron, state.now))
+        if let Some(cron) = cron.filter(|cron| firing.is_valid_for(cron, state.now))
             && (!cron.policy.everywhere || budget.admits(state, &mut firing))
         {
-            carry_out(state, events, &cron, &firing);
+            execute(state, events, &cron, &firing);
         }
     }
     Ok(Reply::Ok)
 }
 
-fn carry_out(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) {
+fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) {
     let days = state.kept_days(&cron.policy).zip(firing.day);
     let records = if days.is_some_and(|(days, day)| !days.has(day)) {
-        left_out(firing, state.now).into_iter().collect()
+        excluded_ticks(firing, state.now).into_iter().collect()
     } else {
         decide(state, events, cron, firing)
     };
     events.extend(records.iter().map(|record| cron.ticked(*record)));
     for record in &records {
-        let Some(what) = skipped(cron, record) else { continue };
+        let Some(what) = skip_notification(cron, record) else { continue };
         let worker = record.worker.filter(|_| state.level >= Level::SIXTH);
         let host = worker.map(|id| notify::host_name(state, id)).unwrap_or_default();
-        notify::tell(state, events, &Notification { host, ..what });
+        notify::notify(state, events, &Notification { host, ..what });
     }
     if cron.policy.everywhere {
         let schedule = Subject::Schedule(cron.key());
@@ -59,7 +59,7 @@ fn carry_out(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firin
 }
 
 /// Returns the notification for skipped ticks, or `None` if the operator asked for the skip.
-fn skipped(cron: &Cron, record: &TickRecord) -> Option<Notification> {
+fn skip_notification(cron: &Cron, record: &TickRecord) -> Option<Notification> {
     let Fate::Skipped(Skip { reason, job }) = record.fate else { return None };
     if matches!(reason, SkipReason::Calendar | SkipReason::Paused | SkipReason::WorkerDraining) {
         return None;
@@ -72,7 +72,7 @@ fn skipped(cron: &Cron, record: &TickRecord) -> Option<Notification> {
 }
 
 /// Returns the record for ticks on a day that the cron's calendars exclude, whether or not they were missed.
-fn left_out(firing: &Firing, now: Timestamp) -> Option<TickRecord> {
+fn excluded_ticks(firing: &Firing, now: Timestamp) -> Option<TickRecord> {
     let (last, count) = (firing.last()?, firing.count());
     let fate = Fate::skip(SkipReason::Calendar);
     Some(TickRecord { first: firing.mark, last, count, at: now, fate, worker: None })
@@ -154,7 +154,7 @@ fn start(
     tick: Timestamp,
     worker: Option<WorkerId>,
 ) -> Fate {
-    if let Some(fate) = make_room(state, events, cron, worker) {
+    if let Some(fate) = apply_overlap_policy(state, events, cron, worker) {
         return fate;
     }
     // The id is derived from the cron, its generation and the tick, so each tick maps to one job.
@@ -175,7 +175,7 @@ fn start(
 }
 
 /// Applies the overlap policy to the cron's unfinished jobs. Returns `Some` if the tick must be skipped.
-fn make_room(
+fn apply_overlap_policy(
     state: &mut State,
     events: &mut Events,
     cron: &Cron,

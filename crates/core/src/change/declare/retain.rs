@@ -148,7 +148,7 @@ fn release_with_dependencies(state: &mut State, mut keys: Vec<RuleKey>) {
                 state.forget_action_if_unused(&notifier.action);
                 // A sender has built-in limits. There are few notifiers, so a full rebuild is affordable.
                 let buckets = state.gates.buckets().map(|(bucket, _)| bucket.clone()).collect();
-                state.follow_limits(buckets);
+                state.apply_limits(buckets);
                 keys.push(RuleKey::Limits(notifier.action.clone()));
             }
             Rule::Limits(action, _) => state.drop_limits(action),

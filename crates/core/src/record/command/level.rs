@@ -24,7 +24,7 @@ impl Command {
             Self::Offer(new) if has_disconnect(new.profile.as_deref(), &new.actions) => {
                 Level::SIXTH
             }
-            Self::Finish { runs, .. } if runs.iter().any(has_lost_its_lease) => Level::SIXTH,
+            Self::Finish { runs, .. } if runs.iter().any(lost_lease) => Level::SIXTH,
             Self::SubmitAll(_) | Self::Renew(_) | Self::Machines(_) => Level::FIFTH,
             Self::Register(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
             Self::Offer(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
@@ -113,7 +113,7 @@ fn has_disconnect(profile: Option<&Profile>, actions: &BTreeMap<String, ActionOf
         || actions.values().any(|offer| offer.traits.disconnect_timeout.is_some())
 }
 
-fn has_lost_its_lease(run: &Finished) -> bool {
+fn lost_lease(run: &Finished) -> bool {
     run.exit.cause == ExitCause::LeaseLost
 }
 

@@ -68,7 +68,7 @@ impl Firing {
     }
 
     /// Checks that the firing is still valid for `cron`, and that all its ticks are due.
-    pub(crate) fn holds_for(&self, cron: &Cron, now: Timestamp) -> bool {
+    pub(crate) fn is_valid_for(&self, cron: &Cron, now: Timestamp) -> bool {
         cron.generation == self.generation
             && !cron.is_paused()
             && cron.next_run == Some(self.mark)

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::record::bounds::shown;
+use crate::record::bounds::truncated;
 use crate::record::{Level, limits};
 
 /// The action and optional name that identify a cron.
@@ -31,8 +31,8 @@ impl CronKey {
     }
 
     /// Truncates the key for use in a refusal.
-    pub(crate) fn shown(&self) -> Self {
-        Self { action: shown(&self.action), name: self.name.as_deref().map(shown) }
+    pub(crate) fn truncated(&self) -> Self {
+        Self { action: truncated(&self.action), name: self.name.as_deref().map(truncated) }
     }
 }
 

@@ -67,7 +67,11 @@ impl State {
             {
                 continue;
             }
-            if self.is_kept_from((worker, worker.runs.len() + picked.len()), (action, shape), id) {
+            if self.is_reserved_for_others(
+                (worker, worker.runs.len() + picked.len()),
+                (action, shape),
+                id,
+            ) {
                 continue;
             }
             let has_room = keyed.is_none_or(|keyed| {

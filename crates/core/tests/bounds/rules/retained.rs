@@ -10,7 +10,7 @@ use stint_core::{
     PerKey, Rate, Rule, RuleKey, SET_DEFAULT, Span, Subject,
 };
 
-use super::{by, nonzero, notifier, put, telling};
+use super::{by, nonzero, notifier, notify_rule, put};
 use crate::bounds::cluster::{ACTION, Cluster, exit, job, new_cron, new_job, registration, worker};
 use crate::rng::Rng;
 
@@ -174,7 +174,7 @@ fn removed_defaults_report_only_jobs_of_removed_actions() {
 fn a_removed_schedule_reports_its_recovery() {
     let (mut cluster, schedule) = (cluster(Level::SIXTH), Subject::Schedule(ACTION.into()));
     cluster.rule(notifier("ops", 10));
-    let alerts = telling(schedule.clone(), by("ops", &[Recovery]));
+    let alerts = notify_rule(schedule.clone(), by("ops", &[Recovery]));
     cluster.rule([PutCron(Box::new(new_cron())), alerts]);
     for number in [1, 2] {
         cluster.ok(Command::RunCron { cron: ACTION.into(), job: job(number), drawn: 0 });
@@ -210,11 +210,11 @@ fn random_changes(rng: &mut Rng, step: u64) -> Vec<DeclaredChange> {
         ],
         2 => [notifier("ops", 1), [declare("page"), put(Rule::Notifier("script".into(), script))]]
             .concat(),
-        3 => vec![telling(action, by_whom)],
+        3 => vec![notify_rule(action, by_whom)],
         4 => vec![put(Rule::Default(SET_DEFAULT.into(), by_whom))],
         5 => {
             let cron = NewCron { id, spec: JobSpec::of(name), ..new_cron() };
-            vec![PutCron(Box::new(cron)), telling(schedule, by_whom)]
+            vec![PutCron(Box::new(cron)), notify_rule(schedule, by_whom)]
         }
         6 => vec![
             DeleteCron { cron: name.into(), undecided: None },
@@ -242,8 +242,8 @@ fn random_prunes_keep_the_invariants_and_leave_nothing() {
             let name = rng.weighted(&[(1, "a"), (1, "b"), (1, "page")]);
             let running = cluster.state.jobs().find(|job| job.run().is_some()).cloned();
             let command = match rng.below(40) {
-                0 => cluster.ruling(SET_DEFAULT, prune_all(&cluster)),
-                1..16 => cluster.ruling(SET_DEFAULT, random_changes(&mut rng, step)),
+                0 => cluster.declare_command(SET_DEFAULT, prune_all(&cluster)),
+                1..16 => cluster.declare_command(SET_DEFAULT, random_changes(&mut rng, step)),
                 16..20 => Command::Submit(NewJob { spec: JobSpec::of(name), ..new_job(step) }),
                 20..24 => Command::RunCron { cron: name.into(), job: job(step), drawn: 0 },
                 24..30 => Command::Claim { worker: worker(1), epoch: Epoch(1), max: 2 },

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use stint_core::{
-    ActionOffer, AllLeftOut, JobSpec, LeftOut, NewJob, Offer, Parameters, Refusal, Reply,
+    ActionOffer, AllLeftOut, DefaultedField, JobSpec, NewJob, Offer, Parameters, Refusal, Reply,
     WorkerStatus,
 };
 
@@ -37,7 +37,7 @@ impl Model {
     }
 
     /// Returns a new job's spec and retries, and which parts came from defaults.
-    pub(super) fn whole(
+    pub(super) fn with_defaults(
         &self,
         new: &NewJob,
     ) -> Result<(JobSpec, u32, BTreeSet<String>, AllLeftOut), Refusal> {
@@ -58,16 +58,19 @@ impl Model {
         }
         Self::as_declared(&spec.action, &offer, &all)?;
         for (what, is_missing) in [
-            (LeftOut::Deadline, spec.deadline.is_none() && offer.defaults.deadline.is_some()),
             (
-                LeftOut::StopTimeout,
+                DefaultedField::Deadline,
+                spec.deadline.is_none() && offer.defaults.deadline.is_some(),
+            ),
+            (
+                DefaultedField::StopTimeout,
                 spec.stop_timeout.is_none() && offer.defaults.stop_timeout.is_some(),
             ),
             (
-                LeftOut::CapacityMap,
+                DefaultedField::CapacityMap,
                 spec.capacity_map.is_none() && offer.defaults.capacity_map.is_some(),
             ),
-            (LeftOut::Retries, new.retries.is_none() && offer.defaults.retries > 0),
+            (DefaultedField::Retries, new.retries.is_none() && offer.defaults.retries > 0),
         ] {
             if is_missing {
                 left_out.insert(what);

@@ -38,7 +38,7 @@ impl Model {
                 started_at: Timestamp::from_ms(self.now),
                 end: None,
             });
-            self.tell(Event::Claimed, *i);
+            self.emit(Event::Claimed, *i);
         }
         Ok(Reply::Claimed { count: u32::try_from(chosen.len()).expect("a small number") })
     }
@@ -50,7 +50,9 @@ impl Model {
         }
         let mut candidates: Vec<_> = (0..self.jobs.len())
             .filter(|i| !self.jobs[*i].is_over)
-            .filter(|i| Self::is_free(&self.jobs[*i].job) && self.is_due(&self.jobs[*i].job))
+            .filter(|i| {
+                Self::is_claimable_status(&self.jobs[*i].job) && self.is_due(&self.jobs[*i].job)
+            })
             .filter(|i| self.offer_to(worker, &self.jobs[*i].job.spec.action).is_some())
             .filter(|i| !self.paused.contains_key(&self.jobs[*i].job.spec.action))
             .collect();

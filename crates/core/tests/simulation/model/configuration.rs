@@ -150,7 +150,7 @@ impl Model {
         if new.next_run <= new.anchor {
             return Err(Refusal::NextRunTooEarly { next_run: new.next_run, anchor: new.anchor });
         }
-        self.whole(&NewJob {
+        self.with_defaults(&NewJob {
             retries: new.retries,
             ..NewJob::new(JobId::from_bytes([0; 16]), 0, new.spec.clone())
         })?;

@@ -36,11 +36,11 @@ impl Model {
         if self.jobs[i].job.status == Status::CancelRequest {
             return Err(Refusal::NoMoreChildren(job));
         }
-        let line = self.line_of(i);
+        let line = self.chain_start(i);
         let many = |count: usize| u64::try_from(count).expect("a small number");
         over_limit(many(line.len()), many(limits::GENERATIONS_MAX))?;
         let root = *line.last().expect("the parent itself");
-        let descends = |i: &usize| *i != root && self.line_of(*i).contains(&root);
+        let descends = |i: &usize| *i != root && self.chain_start(*i).contains(&root);
         let family = (0..self.jobs.len()).filter(|i| !self.jobs[*i].is_over).filter(descends);
         if family.count() >= limits::DESCENDANTS_MAX {
             let (root, limit) = (self.jobs[root].job.id, limits::DESCENDANTS_MAX);
@@ -50,7 +50,7 @@ impl Model {
     }
 
     /// Returns the indexes of the job and its ancestors.
-    fn line_of(&self, i: usize) -> Vec<usize> {
+    fn chain_start(&self, i: usize) -> Vec<usize> {
         let parent = |i: &usize| self.jobs[*i].job.parent.and_then(|id| self.live(id));
         std::iter::successors(Some(i), parent).collect()
     }
@@ -66,7 +66,7 @@ impl Model {
     }
 
     /// Adds a new child to its parent's counts.
-    pub(super) fn tell_parent_of(&mut self, i: usize) {
+    pub(super) fn count_child(&mut self, i: usize) {
         let job = &self.jobs[i].job;
         let is_first_run = job.retry_from == job.id;
         let Some(p) = job.parent.and_then(|id| self.live(id)) else { return };
@@ -80,7 +80,7 @@ impl Model {
             return self.execute(i, ending);
         }
         self.jobs[i].job.ending = Some(ending);
-        self.tell(Event::AwaitsChildren, i);
+        self.emit(Event::AwaitsChildren, i);
         if ending != Ending::Success || self.jobs[i].job.cancel_requested {
             self.cancel_children(i);
         }
@@ -114,7 +114,7 @@ impl Model {
             let now = stint_core::Timestamp::from_ms(self.now);
             self.jobs[i].job.retried_by = Some(self.jobs[i].job.id.derive(now, "retry"));
         }
-        self.depart(i, as_what);
+        self.finish_job(i, as_what);
         if is_tried_again {
             self.retry(i);
         }

@@ -7,16 +7,16 @@ use stint_core::{
 use super::{Answer, Model};
 
 /// A joining replica, its disk, its highest feature level and the time at which it joined.
-type Taker = (WorkerId, [u8; 16], u32, u64);
+type Joiner = (WorkerId, [u8; 16], u32, u64);
 
 #[derive(Default)]
 pub(crate) struct Members {
-    invited: Vec<(TokenHash, Timestamp, Option<Taker>)>,
+    invited: Vec<(TokenHash, Timestamp, Option<Joiner>)>,
     removed: Vec<WorkerId>,
 }
 
 impl Members {
-    pub(crate) fn of(&self, hash: TokenHash) -> Option<(TokenHash, Timestamp, Option<Taker>)> {
+    pub(crate) fn of(&self, hash: TokenHash) -> Option<(TokenHash, Timestamp, Option<Joiner>)> {
         self.invited.iter().find(|one| one.0 == hash).copied()
     }
 }
@@ -40,7 +40,7 @@ impl Model {
         for (_, _, joiner) in invited {
             if let Some((replica, _, knows, at)) = *joiner
                 && knows < to
-                && self.now < at + limits::JOIN_LASTS.as_ms()
+                && self.now < at + limits::JOIN_DURATION_MAX.as_ms()
                 && !self.members.removed.contains(&replica)
             {
                 let knows = Level::new(knows);

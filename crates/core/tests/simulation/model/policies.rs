@@ -6,11 +6,11 @@ use super::{Answer, Model, over_limit};
 
 impl Model {
     /// Ends the waiting jobs that have expired, earliest first.
-    pub(super) fn end_late_ones(&mut self) {
+    pub(super) fn expire_jobs(&mut self) {
         let now = Timestamp::from_ms(self.now);
         let mut late: Vec<_> = self
             .live_jobs()
-            .filter(|job| Self::is_free(job))
+            .filter(|job| Self::is_claimable_status(job))
             .filter_map(|job| job.policy.expires_at.map(|at| (at, job.id)))
             .filter(|(at, _)| *at <= now)
             .collect();
@@ -24,7 +24,7 @@ impl Model {
     }
 
     /// Returns the live job with the same unique key.
-    pub(super) fn twin(&self, new: &NewJob) -> Option<usize> {
+    pub(super) fn job_with_same_key(&self, new: &NewJob) -> Option<usize> {
         let key = new.policy.unique_key.as_ref()?;
         self.jobs.iter().position(|entry| {
             !entry.is_over

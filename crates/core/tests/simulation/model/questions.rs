@@ -55,13 +55,14 @@ impl Model {
     }
 
     pub(crate) fn due_count(&self) -> usize {
-        self.live_jobs().filter(|job| Self::is_free(job) && self.is_due(job)).count()
+        self.live_jobs().filter(|job| Self::is_claimable_status(job) && self.is_due(job)).count()
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
-        let waiting = self.live_jobs().filter(|job| Self::is_free(job) && !self.is_due(job));
+        let waiting =
+            self.live_jobs().filter(|job| Self::is_claimable_status(job) && !self.is_due(job));
         let due = waiting.map(|job| job.scheduled_at);
-        let free = self.live_jobs().filter(|job| Self::is_free(job));
+        let free = self.live_jobs().filter(|job| Self::is_claimable_status(job));
         due.chain(free.filter_map(|job| job.policy.expires_at)).min()
     }
 
@@ -73,7 +74,7 @@ impl Model {
     }
 
     pub(crate) fn why_waiting(&self, job: &Job) -> Option<WaitReason> {
-        if !Self::is_free(job) {
+        if !Self::is_claimable_status(job) {
             return None;
         }
         if !self.is_due(job) {

@@ -146,8 +146,8 @@ impl Model {
         } else {
             self.set_status(i, how);
             self.jobs[i].job.reclaims += u32::from(counts);
-            self.tell(Event::WorkerLost, i);
-            self.tell(Event::Due, i);
+            self.emit(Event::WorkerLost, i);
+            self.emit(Event::Due, i);
         }
     }
 

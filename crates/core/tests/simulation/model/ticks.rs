@@ -100,7 +100,7 @@ impl Model {
             _ => self.decide(&cron, firing, last),
         };
         for record in grouped(&decided) {
-            self.tell_of(&cron, record);
+            self.notify_job(&cron, record);
         }
         let ticks = self.configuration.ticks.entry(cron.generation).or_default();
         ticks.extend(decided);
@@ -171,7 +171,7 @@ impl Model {
         decided
     }
 
-    pub(super) fn tell_of(&mut self, cron: &Cron, record: TickRecord) {
+    pub(super) fn notify_job(&mut self, cron: &Cron, record: TickRecord) {
         self.events.push(Event::CronTicked(Arc::new(Ticked {
             id: cron.id,
             generation: cron.generation,
@@ -216,7 +216,7 @@ impl Model {
 
     pub(super) fn emit_skipped(&mut self, cron: &Cron, lost: Option<TickRecord>) {
         if let Some(record) = lost {
-            self.tell_of(cron, record);
+            self.notify_job(cron, record);
         }
     }
 
@@ -272,7 +272,7 @@ impl Model {
         new: &NewJob,
         tick: Option<Timestamp>,
     ) -> Answer {
-        let i = self.create_whole(new)?;
+        let i = self.create_with_defaults(new)?;
         self.jobs[i].job.cron = Some(CronLink { id: cron.id, tick });
         self.announce_new(i);
         Ok(Reply::Submitted(Arc::new(self.jobs[i].job.clone())))
@@ -286,7 +286,7 @@ impl Model {
             let same = Reply::Submitted(Arc::new(job.clone()));
             return if is_same { Ok(same) } else { Err(Refusal::IdTaken(id)) };
         }
-        if let Some(answer) = self.had_before(id, drawn) {
+        if let Some(answer) = self.find_duplicate(id, drawn) {
             return answer;
         }
         let c = self.configuration.cron(key);

@@ -100,7 +100,7 @@ impl Model {
         returned.sort_by_key(|i| (self.jobs[*i].job.scheduled_at, self.jobs[*i].job.id));
         for i in returned {
             self.set_status(i, Status::WorkerResurrection);
-            self.tell(Event::WorkerReturned, i);
+            self.emit(Event::WorkerReturned, i);
         }
         let w = self.worker(new.worker).expect("it has registered");
         self.emit_worker_changed(w);
@@ -155,7 +155,7 @@ impl Model {
             self.workers[w].is_confirmed &= self.runs_of(self.workers[w].id).is_empty();
         }
         for number in [&mut self.last_lease, &mut self.configuration.cron_count] {
-            *number += limits::NUMBERS_PASSED_OVER;
+            *number += limits::RESTORE_COUNTER_GAP;
         }
         self.members = super::members::Members::default();
         Reply::Ok
@@ -200,8 +200,8 @@ impl Model {
             } else {
                 self.set_status(i, Status::Waiting);
                 self.jobs[i].job.worker = None;
-                self.tell(Event::Resurrected, i);
-                self.tell(Event::Due, i);
+                self.emit(Event::Resurrected, i);
+                self.emit(Event::Due, i);
             }
         }
     }

@@ -4,25 +4,25 @@ use stint_core::{ActionLimits, Alerts, Rule, Subject, limits};
 use toml::Spanned;
 use toml::de::DeValue;
 
-use super::Reading;
-use crate::file::rules::{self, Told};
-use crate::names::is_label;
-use crate::wrong::Wrong;
+use super::Reader;
+use crate::file::rules::{self, NotifyTable};
+use crate::names::check_label;
+use crate::wrong::KeyError;
 
-impl Reading {
+impl Reader {
     /// Records `defaults.notify`, which applies to the whole set regardless of the file that it is in.
-    pub(super) fn notify(&mut self, notify: Spanned<Told>, wrongs: &mut Vec<Wrong>) {
-        let (place, Told(notify)) = (notify.span(), notify.into_inner());
+    pub(super) fn notify(&mut self, notify: Spanned<NotifyTable>, errors: &mut Vec<KeyError>) {
+        let (place, NotifyTable(notify)) = (notify.span(), notify.into_inner());
         if *self.notify.get_or_insert_with(|| notify.clone()) != notify {
             let what = "defaults.notify: this applies to the whole set, and another file has a different value: keep only one";
-            wrongs.push(Wrong::new(&place, what));
+            errors.push(KeyError::new(&place, what));
         }
     }
 
-    pub(super) fn cluster(&mut self, value: Spanned<DeValue<'_>>, wrongs: &mut Vec<Wrong>) {
+    pub(super) fn cluster(&mut self, value: Spanned<DeValue<'_>>, errors: &mut Vec<KeyError>) {
         let name = Spanned::new(value.span(), String::new());
-        if let Some(alerts) = rules::cluster::read(value, wrongs) {
-            self.rule(Rule::Cluster(alerts), "cluster", &name, wrongs);
+        if let Some(alerts) = rules::cluster::read(value, errors) {
+            self.rule(Rule::Cluster(alerts), "cluster", &name, errors);
         }
     }
 
@@ -30,67 +30,67 @@ impl Reading {
         &mut self,
         name: &Spanned<String>,
         value: Spanned<DeValue<'_>>,
-        wrongs: &mut Vec<Wrong>,
+        errors: &mut Vec<KeyError>,
     ) {
-        let path = path("notifiers", name, wrongs);
+        let path = path("notifiers", name, errors);
         self.notifiers += 1;
         if self.notifiers == limits::NOTIFIERS_MAX + 1 {
             let what =
                 format!("{path}: a cluster can have at most {} notifiers", limits::NOTIFIERS_MAX);
-            wrongs.push(Wrong::new(&name.span(), &what));
+            errors.push(KeyError::new(&name.span(), &what));
         }
-        let Some((notifier, sender)) = rules::notifier(name.get_ref(), value, wrongs) else {
+        let Some((notifier, sender)) = rules::notifier(name.get_ref(), value, errors) else {
             return;
         };
         self.senders.extend(sender.map(|sender| (name.get_ref().clone(), sender)));
-        self.rule(Rule::Notifier(name.get_ref().clone(), notifier), &path, name, wrongs);
+        self.rule(Rule::Notifier(name.get_ref().clone(), notifier), &path, name, errors);
     }
 
     pub(super) fn limit(
         &mut self,
         name: &Spanned<String>,
         value: Spanned<DeValue<'_>>,
-        wrongs: &mut Vec<Wrong>,
+        errors: &mut Vec<KeyError>,
     ) {
-        let path = path("limits", name, wrongs);
-        let Some(limit) = rules::limit(&path, value, wrongs) else { return };
-        self.rule(Rule::Pool(name.get_ref().clone(), limit), &path, name, wrongs);
+        let path = path("limits", name, errors);
+        let Some(limit) = rules::limit(&path, value, errors) else { return };
+        self.rule(Rule::Pool(name.get_ref().clone(), limit), &path, name, errors);
     }
 
     pub(super) fn check(
         &mut self,
         name: &Spanned<String>,
         value: Spanned<DeValue<'_>>,
-        wrongs: &mut Vec<Wrong>,
+        errors: &mut Vec<KeyError>,
     ) {
-        let path = path("checks", name, wrongs);
-        let Some(alerts) = rules::check(&path, value, wrongs) else { return };
+        let path = path("checks", name, errors);
+        let Some(alerts) = rules::check(&path, value, errors) else { return };
         self.rule(
             Rule::Alerts(Subject::Check(name.get_ref().clone()), alerts),
             &path,
             name,
-            wrongs,
+            errors,
         );
     }
 
-    pub(super) fn rules_of_action(
+    pub(super) fn action_rules(
         &mut self,
         name: &Spanned<String>,
         value: Spanned<DeValue<'_>>,
-        wrongs: &mut Vec<Wrong>,
+        errors: &mut Vec<KeyError>,
     ) {
         let action = name.get_ref();
         let path = format!("actions.{action}");
-        let Some((limits, alerts)) = rules::of_action(&path, value, wrongs) else { return };
+        let Some((limits, alerts)) = rules::of_action(&path, value, errors) else { return };
         if limits != ActionLimits::default() {
-            self.rule(Rule::Limits(action.clone(), limits), &path, name, wrongs);
+            self.rule(Rule::Limits(action.clone(), limits), &path, name, errors);
         }
         if alerts != Alerts::default() {
-            self.rule(Rule::Alerts(Subject::Action(action.clone()), alerts), &path, name, wrongs);
+            self.rule(Rule::Alerts(Subject::Action(action.clone()), alerts), &path, name, errors);
         }
     }
 
-    fn rule(&mut self, rule: Rule, path: &str, name: &Spanned<String>, wrongs: &mut Vec<Wrong>) {
+    fn rule(&mut self, rule: Rule, path: &str, name: &Spanned<String>, errors: &mut Vec<KeyError>) {
         let what = match rule {
             Rule::Limits(..) => "limits for this action",
             Rule::Alerts(Subject::Action(_), _) => "alarms or `notify` for this action",
@@ -102,7 +102,7 @@ impl Reading {
             | Rule::Cluster(_) => "it",
         };
         if self.rules.insert(rule.key(), rule).is_some() {
-            wrongs.push(Wrong::new(
+            errors.push(KeyError::new(
                 &name.span(),
                 &format!("{path}: another file also declares {what}"),
             ));
@@ -111,10 +111,10 @@ impl Reading {
 }
 
 /// Validates a table's name and returns its dotted path. The name is used unescaped in URLs and commands.
-fn path(table: &str, name: &Spanned<String>, wrongs: &mut Vec<Wrong>) -> String {
+fn path(table: &str, name: &Spanned<String>, errors: &mut Vec<KeyError>) -> String {
     let path = format!("{table}.{}", name.get_ref().escape_debug());
-    if let Err(why) = is_label(name.get_ref()) {
-        wrongs.push(Wrong::new(&name.span(), &format!("{path}: {why}")));
+    if let Err(why) = check_label(name.get_ref()) {
+        errors.push(KeyError::new(&name.span(), &format!("{path}: {why}")));
     }
     path
 }

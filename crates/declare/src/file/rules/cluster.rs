@@ -9,7 +9,7 @@ use super::values::{Names, Period};
 use crate::Sender;
 use crate::file::tables::table;
 use crate::toml_text::{Keys, line, list};
-use crate::wrong::Wrong;
+use crate::wrong::KeyError;
 
 /// Long enough for an election or the restart of a replica, so that a rolling upgrade sends no message.
 const GRACE_DEFAULT: Span = Span::from_ms(30_000);
@@ -30,24 +30,24 @@ struct Written {
 /// Reads the table.
 pub(in crate::file) fn read(
     value: Spanned<DeValue<'_>>,
-    wrongs: &mut Vec<Wrong>,
+    errors: &mut Vec<KeyError>,
 ) -> Option<ClusterAlerts> {
     let is_of_replica = ["id", "members"].iter().any(|key| value.get_ref().get(*key).is_some());
     if is_of_replica {
         let what = "cluster: this key belongs in a replica's own configuration, not in a jobs file";
-        wrongs.push(Wrong::new(&value.span(), what));
+        errors.push(KeyError::new(&value.span(), what));
         return None;
     }
     let Written { notify, grace, heartbeat, heartbeat_every } =
-        table("cluster", value, wrongs)?.value;
+        table("cluster", value, errors)?.value;
     if let Some(url) = &heartbeat
         && let Err(why) = Sender::heartbeat(url.get_ref())
     {
-        wrongs.push(Wrong::new(&url.span(), &format!("cluster.heartbeat: {why}")));
+        errors.push(KeyError::new(&url.span(), &format!("cluster.heartbeat: {why}")));
     }
     if let (Some(every), None) = (&heartbeat_every, &heartbeat) {
         let what = "cluster.heartbeat_every: it needs a URL: add `heartbeat = \"https://...\"`";
-        wrongs.push(Wrong::new(&every.span(), what));
+        errors.push(KeyError::new(&every.span(), what));
     }
     Some(ClusterAlerts {
         notify: notify.0,

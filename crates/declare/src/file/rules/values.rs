@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer};
 use stint_core::{KeyPart, Notify, Occasion, Span, limits};
 
 use crate::command_line::key_parts;
-use crate::names::is_label;
+use crate::names::check_label;
 use crate::text::{Time, duration, with_unit};
 
 /// A positive number of jobs or messages.
@@ -58,18 +58,18 @@ impl TryFrom<Time> for Period {
 
 /// A rate, such as `30/m` or `100/15m`.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Starts {
+pub(super) struct RateValue {
     pub(super) count: NonZeroU32,
     pub(super) per: Span,
 }
 
-impl<'de> Deserialize<'de> for Starts {
+impl<'de> Deserialize<'de> for RateValue {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         with_unit(from, "/m")
     }
 }
 
-impl TryFrom<String> for Starts {
+impl TryFrom<String> for RateValue {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
@@ -144,7 +144,7 @@ impl<'de, const MAX: usize> Deserialize<'de> for Names<MAX> {
             )));
         }
         for name in &names {
-            is_label(name).map_err(|why| Error::custom(format!("{name:?}: {why}")))?;
+            check_label(name).map_err(|why| Error::custom(format!("{name:?}: {why}")))?;
         }
         Ok(Self(names))
     }
@@ -152,25 +152,25 @@ impl<'de, const MAX: usize> Deserialize<'de> for Names<MAX> {
 
 /// The value of `notify`.
 #[derive(Debug, Default)]
-pub(in crate::file) struct Told(pub(in crate::file) Notify);
+pub(in crate::file) struct NotifyTable(pub(in crate::file) Notify);
 
-impl<'de> Deserialize<'de> for Told {
+impl<'de> Deserialize<'de> for NotifyTable {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         struct Table;
         impl<'de> Visitor<'de> for Table {
-            type Value = Told;
+            type Value = NotifyTable;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a table like { failure = [\"ops\"] }")
             }
 
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Told, A::Error> {
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<NotifyTable, A::Error> {
                 let mut notify = Notify::new();
                 while let Some(When(occasion)) = map.next_key()? {
                     let names: Names<{ limits::NOTIFY_NAMES_MAX }> = map.next_value()?;
                     notify.insert(occasion, names.0);
                 }
-                Ok(Told(notify))
+                Ok(NotifyTable(notify))
             }
         }
         from.deserialize_any(Table)

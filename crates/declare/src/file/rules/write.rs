@@ -15,7 +15,7 @@ pub(in crate::file) fn keys(rule: &Rule) -> String {
     match rule {
         Rule::Notifier(_, of) => notifier(&mut keys, of),
         Rule::Pool(_, of) => limit(&mut keys, of),
-        Rule::Default(_, notify) => keys.add("notify", &told(notify)),
+        Rule::Default(_, notify) => keys.add("notify", &format_notify(notify)),
         Rule::Limits(_, ActionLimits { own, per_key, uses }) => {
             limit(&mut keys, own);
             if let Some(per_key) = per_key {
@@ -32,7 +32,7 @@ pub(in crate::file) fn keys(rule: &Rule) -> String {
             for (name, time) in [("late", late), ("slow", slow), ("expect_every", expect_every)] {
                 keys.add_some(name, *time, span);
             }
-            keys.add_if(!notify.is_empty(), "notify", || told(notify));
+            keys.add_if(!notify.is_empty(), "notify", || format_notify(notify));
         }
         Rule::Exclusive(_) => keys.add("exclusive", "true"),
         Rule::Cluster(alerts) => super::cluster::write(&mut keys, alerts),
@@ -68,7 +68,7 @@ fn part(part: &KeyPart) -> String {
     }
 }
 
-fn told(notify: &Notify) -> String {
+fn format_notify(notify: &Notify) -> String {
     table(notify.iter().map(|(when, names)| (when.name(), list(names.iter().map(String::as_str)))))
 }
 
