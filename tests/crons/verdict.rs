@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
-use stint_core::{Fate, JobId, TickRecord, Timestamp};
+use stint_core::{JobId, TickOutcome, TickRecord, Timestamp};
 use stint_promises::{Found, TickJob};
 
 use super::plan::Put;
@@ -69,12 +69,12 @@ pub(crate) fn reach(
         for record in &found.told {
             let due_ms = record.first.as_ms() + put.share_ms;
             match record.fate {
-                Fate::Fired(job) => {
+                TickOutcome::Fired(job) => {
                     decided.push(record.at.as_ms().saturating_sub(due_ms));
                     let first = found.runs.get(&job).and_then(|runs| runs.iter().min());
                     started.extend(first.map(|first| first.as_ms().saturating_sub(due_ms)));
                 }
-                Fate::Skipped(skip) => {
+                TickOutcome::Skipped(skip) => {
                     *skipped.entry(skip.reason.name().to_owned()).or_default() += record.count;
                 }
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Timelike as _, Utc};
 use serde_json::json;
-use stint_core::Fate;
+use stint_core::TickOutcome;
 
 use super::{at, cpu_ms, print, size};
 use crate::crons::witness::{Told, Witness};
@@ -75,7 +75,7 @@ fn first_ms(told: &Told) -> u64 {
 /// How late each tick was decided, in order. All of them have become jobs.
 fn lateness(told: &[Told]) -> Vec<u64> {
     let late = |told: &Told| {
-        assert!(matches!(told.record.fate, Fate::Fired(_)), "{told:?}");
+        assert!(matches!(told.record.fate, TickOutcome::Fired(_)), "{told:?}");
         told.record.at.as_ms() - told.record.first.as_ms()
     };
     let mut all: Vec<_> = told.iter().map(late).collect();

@@ -10,8 +10,9 @@ use chrono::{DateTime, Utc};
 use serde_json::Value;
 use stint_client::{Timestamp as Told, v0};
 use stint_core::{
-    AllLeftOut, Attempt, AttemptEnd, CapacityMap, Epoch, Event, Fate, Job, JobId, JobSpec, LeaseId,
-    More, Names, Policy, Skip, SkipReason, Status, TickRecord, Timestamp, WorkerId, WorkerStatus,
+    Attempt, AttemptEnd, CapacityMap, DefaultedFields, Epoch, Event, Job, JobId, JobSpec, LeaseId,
+    More, Names, Policy, Skip, SkipReason, Status, TickOutcome, TickRecord, Timestamp, WorkerId,
+    WorkerStatus,
 };
 use stint_promises::{
     Answer, Ask, Call, Entry, Final, Having, History, Hold, KEPT, KEY, Shown, judge,
@@ -105,8 +106,8 @@ pub(crate) fn tick(told: &v0::CronTick) -> TickRecord {
     let job = (!told.job_id.is_empty()).then(|| id(&told.job_id));
     let reason = SkipReason::ALL.into_iter().find(|reason| reason.name() == told.skip_reason);
     let fate = match (reason, job) {
-        (Some(reason), job) => Fate::Skipped(Skip { reason, job }),
-        (None, Some(job)) if told.skip_reason.is_empty() => Fate::Fired(job),
+        (Some(reason), job) => TickOutcome::Skipped(Skip { reason, job }),
+        (None, Some(job)) if told.skip_reason.is_empty() => TickOutcome::Fired(job),
         (None, _) => panic!("what became of it? {told:?}"),
     };
     let (first, last) = (at(told.first.as_ref()), at(told.last.as_ref()));
@@ -157,7 +158,7 @@ fn job(told: &v0::Job) -> Arc<Job> {
         retries_left: told.retries_left,
         retries_total: told.retries_total,
         from_config: Names::default(),
-        left_out: AllLeftOut::default(),
+        left_out: DefaultedFields::default(),
         more: more.into(),
     })
 }

@@ -52,13 +52,13 @@ pub use alert::{
 };
 pub use backoff::Backoff;
 pub use bounds::offers_within_limits;
-pub use calendar::{Calendar, Day, KeptDays};
+pub use calendar::{AllowedDays, Calendar, Day};
 pub use capacity::CapacityMap;
 pub use command::{Bulk, Command, Exit, ExitCause, Finished, NewJob, Offer, Registration};
 pub use compaction::{COMPACTION_ACTION, Compaction, Retention};
 pub use cron::{
-    Cron, CronKey, CronPolicy, Fate, Firing, Missed, NewCron, Overlap, Passed, Pause, Skip,
-    SkipReason, TickCounts, TickHistory, TickRecord, Ticked,
+    Cron, CronKey, CronPolicy, Firing, Missed, NewCron, Overlap, Passed, Pause, Skip, SkipReason,
+    TickCounts, TickHistory, TickOutcome, TickRecord, Ticked,
 };
 pub use declaration::{Declaration, Declarations, Mismatch};
 pub use declared::{Declare, DeclaredAction, DeclaredChange, DeclaredOffer};
@@ -76,7 +76,7 @@ pub use id::{
 };
 pub use job::{Attempt, AttemptEnd, CronLink, Former, Job, JobSpec, LazyMore, More};
 pub use labels::{Labels, check_labels};
-pub use left_out::{AllLeftOut, DefaultedField};
+pub use left_out::{DefaultedField, DefaultedFields};
 pub use level::{LEVELS, Level};
 pub use lines::{Line, Stream};
 pub use machine::{

@@ -104,13 +104,13 @@ impl Action {
             traits: self.traits,
             description: self.description.clone(),
             defaults: self.defaults.clone(),
-            declarations: self.whole_declarations(),
+            declarations: self.all_declarations(),
             placement: self.placement.clone(),
         }
     }
 
     /// Returns the parameter rules, including those implied by the command line's placeholders.
-    pub fn whole_declarations(&self) -> Declarations {
+    pub fn all_declarations(&self) -> Declarations {
         let mut declared = self.declarations.clone();
         for name in self.command.parameters() {
             let declaration = declared.parameters.entry(name.to_owned()).or_default();

@@ -19,7 +19,7 @@ mod write;
 
 pub use differences::{Difference, Subject, differences};
 pub use read::read;
-pub use rules::{OCCASIONS_OF_A_CHECK, misplaced};
+pub use rules::{CHECK_OCCASIONS, misplaced};
 pub use write::write;
 
 /// The merged declarations of one or more files.

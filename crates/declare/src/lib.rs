@@ -29,13 +29,13 @@ pub use command_line::{BadCommand, CommandLine};
 pub use confinement::Confinement;
 pub use container::{Container, Pull, Volume};
 pub use file::{
-    Calendar, Difference, File, OCCASIONS_OF_A_CHECK, Schedule, Subject, differences, misplaced,
-    read, write,
+    CHECK_OCCASIONS, Calendar, Difference, File, Schedule, Subject, differences, misplaced, read,
+    write,
 };
 pub use foreign::{Foreign, foreign};
 pub use memory::memory_to_read;
 pub use names::{capacity, is_name};
-pub use parameters::keeps_to;
+pub use parameters::validate_parameters;
 pub use problem::Problem;
 pub use sender::{
     Destination, Encoding, Field, Form, Mail, MailTls, Mailbox, Sender, Template, Webhook,

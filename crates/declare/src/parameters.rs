@@ -22,7 +22,7 @@ pub(crate) fn check(declarations: &Declarations) -> Result<(), String> {
 ///
 /// # Errors
 /// Returns a message that describes the first invalid parameter.
-pub fn keeps_to(declarations: Declarations, given: &Parameters) -> Result<(), String> {
+pub fn validate_parameters(declarations: Declarations, given: &Parameters) -> Result<(), String> {
     Rules::from(declarations).check(given)
 }
 
@@ -130,7 +130,7 @@ mod tests {
             let declarations = declared("v", pattern(text));
             assert_eq!(check(&declarations), Ok(()), "{text}");
             let given = [("v".to_owned(), value.to_owned())].into();
-            assert_eq!(keeps_to(declarations, &given).is_ok(), fits, "{text} {value:?}");
+            assert_eq!(validate_parameters(declarations, &given).is_ok(), fits, "{text} {value:?}");
         }
     }
 
@@ -139,7 +139,7 @@ mod tests {
         // A backtracking engine would take exponential time on this.
         let declarations = declared("v", pattern("(a*)*b"));
         let given = [("v".to_owned(), "a".repeat(20_000))].into();
-        assert!(keeps_to(declarations, &given).is_err());
+        assert!(validate_parameters(declarations, &given).is_err());
     }
 
     #[test]

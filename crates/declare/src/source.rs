@@ -75,7 +75,7 @@ impl Source {
                 Problem::of_file(name, error.to_string())
             }
         })?;
-        let text = stint_text::plain_blanks(Cow::Owned(text)).into_owned();
+        let text = stint_text::normalize_spaces(Cow::Owned(text)).into_owned();
         Ok(Self { name: name.to_owned(), text, dir: Some(dir.to_owned()) })
     }
 

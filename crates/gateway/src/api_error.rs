@@ -265,7 +265,7 @@ impl From<ScheduleError> for ApiError {
             | ScheduleError::Year(_)
             | ScheduleError::Reboot
             | ScheduleError::UnknownName(_)
-            | ScheduleError::EveryWhat
+            | ScheduleError::EveryWithoutDuration
             | ScheduleError::EveryDuration(_)
             | ScheduleError::EveryBounds(_)
             | ScheduleError::NeverFires { .. }
@@ -314,8 +314,8 @@ impl From<Refusal> for ApiError {
                 problem: format!("it {problem} (action \"{action}\")"),
             },
             Refusal::SubmitTooLate(_)
-            | Refusal::OtherTicks(_)
-            | Refusal::OtherDeclarations { .. } => Self::NoLeader(message),
+            | Refusal::TicksChanged(_)
+            | Refusal::DeclarationsChanged { .. } => Self::NoLeader(message),
             Refusal::Change { refusal, .. } => {
                 Self::from(*refusal).with_declaration_message(message)
             }
@@ -339,7 +339,7 @@ impl From<Refusal> for ApiError {
             | Refusal::WorkerInUse(_)
             | Refusal::WorkerAlive(_)
             | Refusal::NoWorkerFor(_)
-            | Refusal::NotOver(_) => Self::Conflict(message),
+            | Refusal::NotFinished(_) => Self::Conflict(message),
             Refusal::Members(reason) => Self::from_members_refusal(&reason, message),
             Refusal::Machines(reason) => Self::from_machines_refusal(&reason, message),
             Refusal::BadLabels(problem) => Self::invalid_value("labels", problem),
@@ -363,7 +363,7 @@ impl From<Refusal> for ApiError {
             | Refusal::NotConfirmed(_)
             | Refusal::LineGap { .. }
             | Refusal::TooManyLines { .. }
-            | Refusal::OtherRetention
+            | Refusal::RetentionChanged
             | Refusal::NextRunTooEarly { .. } => Self::internal(&message),
         }
     }
@@ -388,10 +388,10 @@ impl ApiError {
             MembersRefusal::NoSuchInvitation
             | MembersRefusal::InvitationExpired(_)
             | MembersRefusal::InvitationTaken(_)
-            | MembersRefusal::OtherInvitation
+            | MembersRefusal::DuplicateInvitation
             | MembersRefusal::ReplicaRemoved(_)
             | MembersRefusal::TooOld { .. }
-            | MembersRefusal::JoinsMeanwhile { .. } => Self::Conflict(message),
+            | MembersRefusal::JoinInProgress { .. } => Self::Conflict(message),
         }
     }
 
@@ -402,7 +402,7 @@ impl ApiError {
             MachinesRefusal::NoSuchInvitation
             | MachinesRefusal::InvitationExpired(_)
             | MachinesRefusal::InvitationUsedUp { .. }
-            | MachinesRefusal::OtherInvitation
+            | MachinesRefusal::DuplicateInvitation
             | MachinesRefusal::IdInUse(_)
             | MachinesRefusal::Revoked(_)
             | MachinesRefusal::Forgotten(_)

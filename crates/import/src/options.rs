@@ -52,7 +52,7 @@ impl Source {
             return self.clone();
         }
         let lines: Vec<_> =
-            self.text.split('\n').map(|line| stint_text::plain_blanks(line.into())).collect();
+            self.text.split('\n').map(|line| stint_text::normalize_spaces(line.into())).collect();
         Self { name: self.name.clone(), path: self.path.clone(), text: lines.join("\n") }
     }
 

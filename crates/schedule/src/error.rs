@@ -53,7 +53,7 @@ pub enum ScheduleError {
     UnknownName(String),
     /// `@every` has no duration.
     #[error("@every needs a duration: write it like @every 1h30m")]
-    EveryWhat,
+    EveryWithoutDuration,
     /// `@every` has an invalid duration.
     #[error("@every: {0}")]
     EveryDuration(#[from] ParseTimeoutError),

@@ -232,7 +232,7 @@ fn resolve_zone(
 
 /// Parses the duration after `@every`.
 fn parse_every(words: &[&str]) -> Result<Span, ScheduleError> {
-    let every = Timeout::parse(&words.join(" "))?.ok_or(ScheduleError::EveryWhat)?;
+    let every = Timeout::parse(&words.join(" "))?.ok_or(ScheduleError::EveryWithoutDuration)?;
     if !(EVERY_MIN..=EVERY_MAX).contains(&every.span()) {
         return Err(ScheduleError::EveryBounds(truncated(every.text())));
     }

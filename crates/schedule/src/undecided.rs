@@ -12,7 +12,7 @@ use crate::schedule::Schedule;
 pub fn undecided(cron: &Cron, now: Timestamp) -> Result<Option<Firing>, ScheduleError> {
     let Some(mark) = cron.next_run else { return Ok(None) };
     let schedule = Schedule::kept(&cron.schedule, cron.time_zone.as_deref())?;
-    let is_due = |tick: &Timestamp| cron.put_off(*tick) <= now;
+    let is_due = |tick: &Timestamp| cron.with_jitter(*tick) <= now;
     let after = |tick: Timestamp| schedule.next_after(tick, cron.anchor);
     let (mut passed, mut next) = (None, Some(mark));
     while let Some(tick) = next.filter(is_due) {

@@ -157,7 +157,7 @@ fn read(path: &Path) -> Result<String, Error> {
         stint_text::Error::Unreadable(error) => unreadable(error.to_string()),
         stint_text::Error::TooLarge => unreadable(error.to_string()),
     })?;
-    Ok(stint_text::plain_blanks(Cow::Owned(text)).into_owned())
+    Ok(stint_text::normalize_spaces(Cow::Owned(text)).into_owned())
 }
 
 #[cfg(test)]

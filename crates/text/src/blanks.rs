@@ -11,7 +11,7 @@ fn is_lookalike_space(c: char) -> bool {
 
 /// Replaces no-break spaces and similar characters in TOML or JSON with plain spaces. Strings and comments
 /// are left unchanged, and columns are preserved.
-pub fn plain_blanks(text: Cow<'_, str>) -> Cow<'_, str> {
+pub fn normalize_spaces(text: Cow<'_, str>) -> Cow<'_, str> {
     if text.is_ascii() || !text.contains(is_lookalike_space) {
         return text;
     }
@@ -99,7 +99,7 @@ mod tests {
             ("a = \"\u{a0}\\", "a = \"\u{a0}\\"),
             ("é = 1", "é = 1"),
         ] {
-            assert_eq!(plain_blanks(Cow::Borrowed(written)), expected, "{written:?}");
+            assert_eq!(normalize_spaces(Cow::Borrowed(written)), expected, "{written:?}");
         }
     }
 

@@ -15,7 +15,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-pub use blanks::{find_lookalike_space, line, plain_blanks, word};
+pub use blanks::{find_lookalike_space, line, normalize_spaces, word};
 pub use decode::decode;
 pub use error::Error;
 pub use pem::pem;

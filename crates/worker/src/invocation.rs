@@ -62,7 +62,7 @@ impl Invocation {
         marks: [(&str, String); 5],
         secret: Secret<'_>,
     ) -> Result<Self, String> {
-        stint_declare::keeps_to(action.whole_declarations(), parameters)?;
+        stint_declare::validate_parameters(action.all_declarations(), parameters)?;
         let arguments = action.command.arguments(parameters, secret)?;
         let name = action.command.program().to_owned();
         let mut environment = environment(action, marks, parameters, secret)?;

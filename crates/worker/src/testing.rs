@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use stint_consensus::{Config, LogRetention, Member, Replica, Timing};
 use stint_core::{
-    ActionTraits, AllLeftOut, Attempt, Epoch, Job, JobId, JobSpec, LeaseId, More, Names,
+    ActionTraits, Attempt, DefaultedFields, Epoch, Job, JobId, JobSpec, LeaseId, More, Names,
     Parameters, Policy, Status, Timestamp, WorkerId,
 };
 use stint_storage::{Identity, Store};
@@ -58,7 +58,7 @@ pub(crate) fn job(action: &str, parameters: &[(&str, &str)]) -> Arc<Job> {
         retries_total: 0,
         policy: Policy::default(),
         from_config: Names::default(),
-        left_out: AllLeftOut::default(),
+        left_out: DefaultedFields::default(),
         more: More {
             worker: Some(worker),
             attempt_count: 1,

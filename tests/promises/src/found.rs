@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stint_core::{Fate, JobId, Skip, SkipReason, TickRecord, Timestamp};
+use stint_core::{JobId, Skip, SkipReason, TickOutcome, TickRecord, Timestamp};
 
 use crate::Say;
 use crate::ticks::Course;
@@ -42,12 +42,12 @@ impl Found<'_> {
         let mut of_ticks = BTreeSet::new();
         for record in &self.told {
             match record.fate {
-                Fate::Fired(job) => {
+                TickOutcome::Fired(job) => {
                     of_ticks.insert(job);
                     self.check_fired(record, job, (until, ahead_ms), say);
                 }
-                Fate::Skipped(skip) if self.is_true(record, skip) => {}
-                Fate::Skipped(skip) => {
+                TickOutcome::Skipped(skip) if self.is_true(record, skip) => {}
+                TickOutcome::Skipped(skip) => {
                     let job = skip.job.map(|job| self.jobs.get(&job));
                     say(format!("{}: {record:?}: that is no reason; {job:?}", self.course.action));
                 }

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stint_core::{Cron, CronKey, Event, Fate, Generation, JobId, TickRecord, Timestamp};
+use stint_core::{Cron, CronKey, Event, Generation, JobId, TickOutcome, TickRecord, Timestamp};
 
 use crate::{Entry, History, Say, entries};
 
@@ -47,7 +47,7 @@ pub fn check_jobs(events: &[Event], say: Say<'_>) {
     }
     for event in events {
         let Event::CronTicked(ticked) = event else { continue };
-        if let Fate::Fired(job) = ticked.record.fate
+        if let TickOutcome::Fired(job) = ticked.record.fate
             && (ticked.record.count != 1 || jobs.remove(&job) != Some(ticked.record.first))
         {
             say(format!("{}: {:?} is not one job", called(&ticked.cron), ticked.record));

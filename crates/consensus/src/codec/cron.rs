@@ -1,8 +1,8 @@
 //! Encodes crons: their commands, their checkpoint records and their due ticks.
 
 use stint_core::{
-    Cron, CronId, CronKey, CronPolicy, Day, Fate, Firing, Generation, JobId, Missed, NewCron,
-    Overlap, Passed, Pause, Skip, SkipReason, TickCounts, TickHistory, TickRecord, Timestamp,
+    Cron, CronId, CronKey, CronPolicy, Day, Firing, Generation, JobId, Missed, NewCron, Overlap,
+    Passed, Pause, Skip, SkipReason, TickCounts, TickHistory, TickOutcome, TickRecord, Timestamp,
     WorkerId,
 };
 use stint_proto::log::v1 as pb;
@@ -203,8 +203,8 @@ fn policy_of(policy: &pb::CronPolicy) -> Decoded<CronPolicy> {
 
 fn record(record: &TickRecord) -> pb::TickRecord {
     let (skip_reason, job) = match record.fate {
-        Fate::Fired(job) => (0, Some(job)),
-        Fate::Skipped(skip) => (reason(skip.reason), skip.job),
+        TickOutcome::Fired(job) => (0, Some(job)),
+        TickOutcome::Skipped(skip) => (reason(skip.reason), skip.job),
     };
     pb::TickRecord {
         first_ms: record.first.as_ms(),
@@ -220,8 +220,8 @@ fn record(record: &TickRecord) -> pb::TickRecord {
 fn record_of(record: &pb::TickRecord) -> Decoded<TickRecord> {
     let job: Option<JobId> = record.job.as_deref().map(job_id).transpose()?;
     let fate = match record.reason {
-        0 => Fate::Fired(job.ok_or_else(|| missing("tick job"))?),
-        reason => Fate::Skipped(Skip { reason: reason_of(reason)?, job }),
+        0 => TickOutcome::Fired(job.ok_or_else(|| missing("tick job"))?),
+        reason => TickOutcome::Skipped(Skip { reason: reason_of(reason)?, job }),
     };
     Ok(TickRecord {
         first: at(record.first_ms),

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use stint_core::{
-    Alarm, AllLeftOut, Attempt, AttemptEnd, Children, CronId, CronLink, DefaultedField, Ending,
-    Epoch, Former, Job, JobResult, JobSpec, Line, More, Names, Policy, Priority, Span, Status,
-    Stream, Timeout, Timestamp,
+    Alarm, Attempt, AttemptEnd, Children, CronId, CronLink, DefaultedField, DefaultedFields,
+    Ending, Epoch, Former, Job, JobResult, JobSpec, Line, More, Names, Policy, Priority, Span,
+    Status, Stream, Timeout, Timestamp,
 };
 use stint_proto::log::v1 as pb;
 
@@ -271,9 +271,9 @@ fn left_out(what: DefaultedField) -> u32 {
 }
 
 /// Decodes the list of fields that a submission omitted, which must be sorted and unique.
-fn all_left_out(numbers: &[u32]) -> Decoded<AllLeftOut> {
+fn all_left_out(numbers: &[u32]) -> Decoded<DefaultedFields> {
     let known = DefaultedField::ALL.into_iter();
-    let all: AllLeftOut = known.filter(|what| numbers.contains(&left_out(*what))).collect();
+    let all: DefaultedFields = known.filter(|what| numbers.contains(&left_out(*what))).collect();
     if all.iter().map(left_out).eq(numbers.iter().copied()) {
         Ok(all)
     } else {

@@ -79,7 +79,7 @@ pub(super) fn refusal(refused: &MachinesRefusal) -> peer::Refusal {
         MachinesRefusal::InvitationExpired(at) => (511, 0, at.as_ms()),
         MachinesRefusal::InvitationUsedUp { uses } => (512, 0, u64::from(*uses)),
         MachinesRefusal::BadInvitation => (513, 0, 0),
-        MachinesRefusal::OtherInvitation => (514, 0, 0),
+        MachinesRefusal::DuplicateInvitation => (514, 0, 0),
         MachinesRefusal::TooManyInvitations => (515, 0, 0),
         MachinesRefusal::IdInUse(id) => (516, id.get(), 0),
         MachinesRefusal::Revoked(id) => (517, id.get(), 0),
@@ -97,7 +97,7 @@ pub(super) fn refusal_of(refused: &peer::Refusal) -> Decoded<MachinesRefusal> {
             MachinesRefusal::InvitationUsedUp { uses: u32::try_from(refused.a).unwrap_or(u32::MAX) }
         }
         513 => MachinesRefusal::BadInvitation,
-        514 => MachinesRefusal::OtherInvitation,
+        514 => MachinesRefusal::DuplicateInvitation,
         515 => MachinesRefusal::TooManyInvitations,
         516 => MachinesRefusal::IdInUse(worker_id(refused.worker)?),
         517 => MachinesRefusal::Revoked(worker_id(refused.worker)?),

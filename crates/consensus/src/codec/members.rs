@@ -85,7 +85,7 @@ pub(super) fn refusal(refused: &MembersRefusal) -> peer::Refusal {
             peer::Refusal { kind: 142, worker: by.get(), ..empty }
         }
         MembersRefusal::InvitationTime => peer::Refusal { kind: 143, ..empty },
-        MembersRefusal::OtherInvitation => peer::Refusal { kind: 144, ..empty },
+        MembersRefusal::DuplicateInvitation => peer::Refusal { kind: 144, ..empty },
         MembersRefusal::TooManyInvitations { limit } => {
             let limit = u64::try_from(*limit).unwrap_or(u64::MAX);
             peer::Refusal { kind: 145, a: limit, ..empty }
@@ -97,7 +97,7 @@ pub(super) fn refusal(refused: &MembersRefusal) -> peer::Refusal {
             let (a, b) = (u64::from(knows.get()), u64::from(level.get()));
             peer::Refusal { kind: 225, worker: replica.get(), a, b, ..empty }
         }
-        MembersRefusal::JoinsMeanwhile { replica, knows } => {
+        MembersRefusal::JoinInProgress { replica, knows } => {
             let a = u64::from(knows.get());
             peer::Refusal { kind: 226, worker: replica.get(), a, ..empty }
         }
@@ -110,7 +110,7 @@ pub(super) fn refusal_of(refused: &peer::Refusal) -> Decoded<MembersRefusal> {
         141 => MembersRefusal::InvitationExpired(at(refused.a)),
         142 => MembersRefusal::InvitationTaken(worker_id(refused.worker)?),
         143 => MembersRefusal::InvitationTime,
-        144 => MembersRefusal::OtherInvitation,
+        144 => MembersRefusal::DuplicateInvitation,
         145 => MembersRefusal::TooManyInvitations {
             limit: usize::try_from(refused.a).unwrap_or(usize::MAX),
         },
@@ -120,7 +120,7 @@ pub(super) fn refusal_of(refused: &peer::Refusal) -> Decoded<MembersRefusal> {
                 (worker_id(refused.worker)?, level(refused.a), level(refused.b));
             MembersRefusal::TooOld { replica, knows, level }
         }
-        226 => MembersRefusal::JoinsMeanwhile {
+        226 => MembersRefusal::JoinInProgress {
             replica: worker_id(refused.worker)?,
             knows: level(refused.a),
         },

@@ -175,10 +175,12 @@ fn refusal(refused: &Refusal) -> pb::Refusal {
         Refusal::BadUser(user) => pb::Refusal { kind: 35, text: user.clone(), ..empty },
         Refusal::ClusterIsOpen => pb::Refusal { kind: 36, ..empty },
         Refusal::QueueTooLarge { limit } => pb::Refusal { kind: 37, a: *limit, ..empty },
-        Refusal::OtherRetention => pb::Refusal { kind: 90, ..empty },
-        Refusal::OtherTicks(cron) => about_cron(250, cron),
+        Refusal::RetentionChanged => pb::Refusal { kind: 90, ..empty },
+        Refusal::TicksChanged(cron) => about_cron(250, cron),
         Refusal::BadCronName(name) => about(270, name),
-        Refusal::OtherDeclarations { revision } => pb::Refusal { kind: 320, a: *revision, ..empty },
+        Refusal::DeclarationsChanged { revision } => {
+            pb::Refusal { kind: 320, a: *revision, ..empty }
+        }
         Refusal::Change { of, refusal: reason } => change_refusal(of, reason),
         Refusal::BuiltInAction(action) => about(322, action),
         Refusal::NoSuchCalendar { calendar, cron } => about_calendar(330, calendar, cron),
@@ -187,7 +189,7 @@ fn refusal(refused: &Refusal) -> pb::Refusal {
             pb::Refusal { a: expires_at.as_ms(), b: due_at.as_ms(), ..about_job(80, *job) }
         }
         Refusal::Undeclared(key) => pb::Refusal { kind: 400, rule: Some(rule::key(key)), ..empty },
-        Refusal::NotOver(id) => about_job(81, *id),
+        Refusal::NotFinished(id) => about_job(81, *id),
         Refusal::TooManyPausedQueues { limit } => limited(82, *limit),
         Refusal::Members(refused) => members::refusal(refused),
         Refusal::Machines(refused) => machines::refusal(refused),
@@ -282,17 +284,17 @@ fn refusal_of(refused: pb::Refusal) -> Decoded<Refusal> {
                 .map_err(|texts| DecodeError::new("refusal", format!("{} texts", texts.len())))?;
             Refusal::BadParameter { action: refused.text, parameter, problem }
         }
-        90 => Refusal::OtherRetention,
+        90 => Refusal::RetentionChanged,
         80 => Refusal::ExpiresTooEarly {
             job: job()?,
             expires_at: at(refused.a),
             due_at: at(refused.b),
         },
-        81 => Refusal::NotOver(job()?),
+        81 => Refusal::NotFinished(job()?),
         82 => Refusal::TooManyPausedQueues { limit: size(refused.a) },
-        250 => Refusal::OtherTicks(cron_of(refused)),
+        250 => Refusal::TicksChanged(cron_of(refused)),
         270 => Refusal::BadCronName(refused.text),
-        320 => Refusal::OtherDeclarations { revision: refused.a },
+        320 => Refusal::DeclarationsChanged { revision: refused.a },
         321 => {
             let reason = refused.why.ok_or_else(|| missing("nested refusal"))?;
             Refusal::Change { of: refused.text, refusal: Box::new(refusal_of(*reason)?) }

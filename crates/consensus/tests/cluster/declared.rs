@@ -32,7 +32,8 @@ async fn the_largest_declaration_replicates_and_survives_restart() {
     let command = large(cluster.replica(follower).with_state(stint_core::State::revision));
     let answer = cluster.replica(follower).propose(command).await.expect("an answer");
     // After an election the command is retried, and then refused because it was already applied.
-    let is_done = matches!(answer, Ok(Reply::Ok) | Err(Refusal::OtherDeclarations { revision: 1 }));
+    let is_done =
+        matches!(answer, Ok(Reply::Ok) | Err(Refusal::DeclarationsChanged { revision: 1 }));
     assert!(is_done, "{answer:?}");
     assert_eq!(has(&cluster, follower), 60, "the proposing replica has applied it");
     cluster.start_one(absent).await;

@@ -11,7 +11,7 @@ pub(crate) fn compact(state: &State, events: &mut Events, compaction: Compaction
     at_most("number of jobs to compact", count(jobs.len()), count(limit))?;
     state.job_under_lease(worker, epoch, job, lease)?;
     if state.settings.retention() != Some(by) {
-        return Err(Refusal::OtherRetention);
+        return Err(Refusal::RetentionChanged);
     }
     // Never compact a live job, even if the command lists one.
     jobs.retain(|id| !state.jobs.contains_key(id));

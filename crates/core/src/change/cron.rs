@@ -29,7 +29,7 @@ pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> A
     let former = state.crons.get(&new.key()).cloned();
     let keeps = state.level() > Level::FIRST;
     let is_put =
-        |former: &Arc<Cron>| former.was_created_by(&new) || keeps && former.is_as_wanted(&new);
+        |former: &Arc<Cron>| former.was_created_by(&new) || keeps && former.is_up_to_date(&new);
     if former.as_ref().is_some_and(is_put) {
         return Ok(Reply::Ok);
     }

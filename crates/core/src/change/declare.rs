@@ -46,7 +46,7 @@ struct Changed {
 /// Stores all changes or none. Every refusal of a declaration comes from here, so a dry run needs nothing else.
 fn apply_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Changed, Refusal> {
     if new.revision != state.revision {
-        return Err(Refusal::OtherDeclarations { revision: state.revision });
+        return Err(Refusal::DeclarationsChanged { revision: state.revision });
     }
     at_most("length of the set name", count(new.set.len()), count(limits::NAME_BYTES_MAX))?;
     let candidates = Candidates::of(state, &new.changes)?;

@@ -63,7 +63,7 @@ mod tests {
 
         let mut state = invited();
         assert_eq!(apply(&mut state, 2, join(1)), Ok(Reply::Ok));
-        let meanwhile = MembersRefusal::JoinsMeanwhile { replica, knows: Level::new(1) };
+        let meanwhile = MembersRefusal::JoinInProgress { replica, knows: Level::new(1) };
         assert_eq!(apply(&mut state, 3, raise(2)), Err(meanwhile.clone().into()));
         assert_eq!(state.level(), Level::FIRST);
         let still = 1 + limits::JOIN_DURATION_MAX.as_ms();

@@ -35,7 +35,7 @@ fn invite(state: &mut State, new: MachineInvitation) -> Result<(), MachinesRefus
     let (now, invitations) = (state.now, &mut state.machines.invitations);
     if let Some(former) = invitations.get(&new.hash.0) {
         let is_same = *former == MachineInvitation { used: former.used, ..new };
-        return if is_same { Ok(()) } else { Err(MachinesRefusal::OtherInvitation) };
+        return if is_same { Ok(()) } else { Err(MachinesRefusal::DuplicateInvitation) };
     }
     let latest = now.plus(limits::MACHINE_INVITATION_MAX);
     if new.uses == 0 || new.expires_at <= now || new.expires_at > latest {

@@ -27,7 +27,7 @@ fn invite(state: &mut State, hash: TokenHash, expires_at: Timestamp) -> Result<(
     let now = state.now;
     if let Some(former) = state.members.invitations.get(&hash.0) {
         let is_same = former.expires_at == expires_at;
-        return if is_same { Ok(()) } else { Err(MembersRefusal::OtherInvitation) };
+        return if is_same { Ok(()) } else { Err(MembersRefusal::DuplicateInvitation) };
     }
     if expires_at <= now || expires_at > now.plus(limits::INVITATION_MAX) {
         return Err(MembersRefusal::InvitationTime);
@@ -79,7 +79,7 @@ pub(crate) fn check_joiners_support(state: &State, to: Level) -> Result<(), Memb
         |by: &Joiner| by.knows < to && by.is_joining(state.now) && !state.is_removed(by.replica);
     match joiners.find(overlaps) {
         Some(Joiner { replica, knows, .. }) => {
-            Err(MembersRefusal::JoinsMeanwhile { replica, knows })
+            Err(MembersRefusal::JoinInProgress { replica, knows })
         }
         None => Ok(()),
     }

@@ -9,8 +9,9 @@ use std::collections::BTreeSet;
 use crate::change::{action_config, lease};
 use crate::record::bounds::{refused_within_limits, truncate_profile};
 use crate::record::{
-    ActionOffer, AllLeftOut, Answer, BUILT_IN_ACTIONS, DefaultedField, Defaults, Events, JobSpec,
-    Level, Mismatch, Offer, Parameters, Refusal, Reply, check_environment, offers_within_limits,
+    ActionOffer, Answer, BUILT_IN_ACTIONS, DefaultedField, DefaultedFields, Defaults, Events,
+    JobSpec, Level, Mismatch, Offer, Parameters, Refusal, Reply, check_environment,
+    offers_within_limits,
 };
 use crate::state::State;
 
@@ -40,7 +41,7 @@ pub(crate) struct AppliedDefaults {
     /// The names of the defaulted parameters.
     pub(crate) parameters: BTreeSet<String>,
     /// The other defaulted fields.
-    pub(crate) left_out: AllLeftOut,
+    pub(crate) left_out: DefaultedFields,
 }
 
 /// Fills in the action config's parameters and the action's defaults. Returns the number of retries and what
@@ -51,7 +52,7 @@ pub(crate) fn complete(
     mut retries: Option<u32>,
 ) -> (u32, AppliedDefaults) {
     let parameters = action_config::complete(state, spec);
-    let mut given = AppliedDefaults { parameters, left_out: AllLeftOut::default() };
+    let mut given = AppliedDefaults { parameters, left_out: DefaultedFields::default() };
     // A retained notifier creates jobs of a removed action, and they need its retries and deadline.
     let removed = || {
         let action = state.declared.for_jobs(&spec.action).map(|action| &action.offer);
@@ -110,7 +111,7 @@ fn fill<T: Clone>(
     own: &mut Option<T>,
     default: Option<&T>,
     what: DefaultedField,
-    left_out: &mut AllLeftOut,
+    left_out: &mut DefaultedFields,
 ) {
     if own.is_none() && default.is_some() {
         *own = default.cloned();

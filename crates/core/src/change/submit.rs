@@ -216,7 +216,7 @@ pub(crate) fn fits_shapes(state: &State, action: &str, more: usize) -> Result<()
 
 fn policy_within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {
     if let Some(live) = new.retry_from.filter(|id| state.jobs.contains_key(id)) {
-        return Err(Refusal::NotOver(live));
+        return Err(Refusal::NotFinished(live));
     }
     if let Some(id) = new.policy.pinned_to().filter(|id| !state.workers.contains_key(id)) {
         return Err(Refusal::NoSuchWorker(id));

@@ -20,14 +20,14 @@ pub struct Calendar {
 
 /// The days on which a cron with calendars may run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeptDays {
+pub struct AllowedDays {
     /// Days in these calendars are excluded.
     pub except: Vec<Arc<Calendar>>,
     /// If set, only days in these calendars are allowed.
     pub only: Option<Vec<Arc<Calendar>>>,
 }
 
-impl KeptDays {
+impl AllowedDays {
     /// Checks whether the cron runs on this day.
     pub fn has(&self, day: Day) -> bool {
         self.first_from(day) == Some(day)
@@ -60,7 +60,7 @@ mod tests {
     /// Returns the allowed days from 0 to 9.
     fn kept(except: &[&[i32]], only: Option<&[&[i32]]>) -> Vec<i32> {
         let all = |days: &[&[i32]]| days.iter().map(|days| calendar(days)).collect();
-        let days = KeptDays { except: all(except), only: only.map(all) };
+        let days = AllowedDays { except: all(except), only: only.map(all) };
         let kept: Vec<_> = (0..10).filter(|day| days.has(Day(*day))).collect();
         for day in 0..10 {
             let first = days.first_from(Day(day)).map(|day| day.0).filter(|day| *day < 10);

@@ -14,7 +14,7 @@ mod tick;
 pub use firing::{Firing, Passed};
 pub use key::CronKey;
 pub use policy::{CronPolicy, Missed, Overlap};
-pub use tick::{Fate, Skip, SkipReason, TickCounts, TickHistory, TickRecord, Ticked};
+pub use tick::{Skip, SkipReason, TickCounts, TickHistory, TickOutcome, TickRecord, Ticked};
 
 /// A request to create or replace a cron.
 ///
@@ -167,18 +167,18 @@ impl Cron {
 
     /// Returns the next tick plus jitter, or `None` if the cron is paused or its schedule has ended.
     pub fn due(&self) -> Option<Timestamp> {
-        self.next_run.filter(|_| !self.is_paused()).map(|tick| self.put_off(tick))
+        self.next_run.filter(|_| !self.is_paused()).map(|tick| self.with_jitter(tick))
     }
 
-    /// Returns the time at which a tick is due, including jitter. See [`CronPolicy::put_off`].
-    pub fn put_off(&self, tick: Timestamp) -> Timestamp {
-        self.policy.put_off(&self.spec.action, self.name.as_deref(), tick)
+    /// Returns the time at which a tick is due, including jitter. See [`CronPolicy::with_jitter`].
+    pub fn with_jitter(&self, tick: Timestamp) -> Timestamp {
+        self.policy.with_jitter(&self.spec.action, self.name.as_deref(), tick)
     }
 
     /// Checks whether a tick processed at `now` counts as missed: its window has passed, or it was due before
     /// the cron was last resumed.
     pub fn is_missed(&self, tick: Timestamp, now: Timestamp) -> bool {
-        let due = self.put_off(tick);
+        let due = self.with_jitter(tick);
         let resumed = self.pause.and_then(|pause| pause.until);
         now > due.plus(self.policy.window()) || resumed.is_some_and(|resumed| due <= resumed)
     }
@@ -186,7 +186,7 @@ impl Cron {
     /// Returns the skip reason for a missed tick.
     pub(crate) fn why_missed(&self, tick: Timestamp) -> SkipReason {
         let was_paused = self.pause.is_some_and(|Pause { from, until }| {
-            let due = self.put_off(tick);
+            let due = self.with_jitter(tick);
             from <= due && until.is_none_or(|until| due <= until)
         });
         if was_paused { SkipReason::Paused } else { SkipReason::Missed }
@@ -198,7 +198,7 @@ impl Cron {
     }
 
     /// Checks whether putting `new` would change nothing. A manual put leaves the cron in its set.
-    pub fn is_as_wanted(&self, new: &NewCron) -> bool {
+    pub fn is_up_to_date(&self, new: &NewCron) -> bool {
         self.is_equivalent(new)
             && (new.set.is_none() || self.set == new.set)
             && new.paused.is_none_or(|is_paused| self.is_paused() == is_paused)
@@ -232,7 +232,7 @@ impl Cron {
             self.history.add(record);
         }
         if self.next_run <= self.last_tick {
-            return Err(Refusal::OtherTicks(self.key()));
+            return Err(Refusal::TicksChanged(self.key()));
         }
         Ok(())
     }

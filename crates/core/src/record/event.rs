@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, Attempt, AttemptEnd, Cron, Fate, Job, JobId, Line, Settings, Status, Ticked,
-    Timestamp, Token, Worker, WorkerStatus,
+    ActionConfig, Attempt, AttemptEnd, Cron, Job, JobId, Line, Settings, Status, TickOutcome,
+    Ticked, Timestamp, Token, Worker, WorkerStatus,
 };
 
 /// A change to the state. An event carries the record as it is after the change.
@@ -140,8 +140,8 @@ impl Event {
             Self::CronChanged(cron) => ("cron_changed", Topic::Cron(cron)),
             Self::CronDeleted(cron) => ("cron_deleted", Topic::Cron(cron)),
             Self::CronTicked(ticked) => match ticked.record.fate {
-                Fate::Fired(_) => ("cron_fired", Topic::Tick(ticked)),
-                Fate::Skipped(_) => ("cron_skipped", Topic::Tick(ticked)),
+                TickOutcome::Fired(_) => ("cron_fired", Topic::Tick(ticked)),
+                TickOutcome::Skipped(_) => ("cron_skipped", Topic::Tick(ticked)),
             },
             Self::ActionConfigChanged(_) => ("action_config_changed", Topic::Internal),
             Self::ActionConfigDeleted(_) => ("action_config_deleted", Topic::Internal),

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use crate::record::bounds::count;
 use crate::record::{
-    ActionTraits, Alarm, AllLeftOut, CapacityMap, Children, CronId, DefaultedField, Ending, Epoch,
-    JobId, JobResult, LeaseId, Names, NewJob, OnWorkerLoss, Parameters, Policy, Span, Status,
-    Timeout, Timestamp, TokenHash, WorkerId,
+    ActionTraits, Alarm, CapacityMap, Children, CronId, DefaultedField, DefaultedFields, Ending,
+    Epoch, JobId, JobResult, LeaseId, Names, NewJob, OnWorkerLoss, Parameters, Policy, Span,
+    Status, Timeout, Timestamp, TokenHash, WorkerId,
 };
 
 /// The submitter's description of the work to run.
@@ -59,7 +59,7 @@ pub struct Job {
     /// The names of the parameters that came from the action's defaults or config.
     pub from_config: Names,
     /// The other fields that came from the action's defaults.
-    pub left_out: AllLeftOut,
+    pub left_out: DefaultedFields,
     /// The rarely used fields, accessible directly on the job through `Deref`.
     pub more: LazyMore,
 }

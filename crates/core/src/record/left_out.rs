@@ -29,9 +29,9 @@ impl DefaultedField {
 
 /// A set of defaulted fields, stored in one byte per job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct AllLeftOut(u8);
+pub struct DefaultedFields(u8);
 
-impl AllLeftOut {
+impl DefaultedFields {
     pub fn insert(&mut self, what: DefaultedField) {
         self.0 |= what.bit();
     }
@@ -45,7 +45,7 @@ impl AllLeftOut {
     }
 }
 
-impl FromIterator<DefaultedField> for AllLeftOut {
+impl FromIterator<DefaultedField> for DefaultedFields {
     fn from_iter<I: IntoIterator<Item = DefaultedField>>(all: I) -> Self {
         let mut set = Self::default();
         all.into_iter().for_each(|what| set.insert(what));

@@ -92,7 +92,7 @@ pub enum MachinesRefusal {
     BadInvitation,
     /// The same secret was sent twice with different settings.
     #[error("another invitation already has this secret; generate a new one")]
-    OtherInvitation,
+    DuplicateInvitation,
     #[error(
         "{} worker invitations are still valid; wait for some to expire, and use --uses to invite \
          several workers at once",

@@ -86,7 +86,7 @@ pub enum MembersRefusal {
     InvitationTime,
     /// The same secret was sent twice with different expiry times.
     #[error("another invitation already has this secret; generate a new one")]
-    OtherInvitation,
+    DuplicateInvitation,
     #[error("{limit} invitations are still valid; wait until some are used or expire")]
     TooManyInvitations {
         /// [`limits::INVITATIONS_MAX`].
@@ -114,7 +114,7 @@ pub enum MembersRefusal {
         "replica {replica} has just joined and only supports feature levels up to {knows}; upgrade it to \
          raise the level"
     )]
-    JoinsMeanwhile {
+    JoinInProgress {
         replica: WorkerId,
         /// The newest level that the replica supports.
         knows: Level,

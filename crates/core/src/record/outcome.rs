@@ -210,7 +210,7 @@ pub enum Refusal {
     },
     /// Only a finished job can be retried.
     #[error("job {0}: cannot retry a job that has not finished")]
-    NotOver(JobId),
+    NotFinished(JobId),
     #[error("reached the limit of {limit} paused queues; resume some")]
     TooManyPausedQueues {
         /// [`crate::limits::PAUSED_QUEUES_MAX`].
@@ -225,12 +225,12 @@ pub enum Refusal {
         "action \"{}\": the ticks of its {} changed during the request; try again",
         .0.action, .0
     )]
-    OtherTicks(CronKey),
+    TicksChanged(CronKey),
     /// The declarations changed after the proposer computed its changes.
     #[error(
         "the declarations changed during the request and are now at revision {revision}; try again"
     )]
-    OtherDeclarations {
+    DeclarationsChanged {
         /// [`crate::State::revision`].
         revision: u64,
     },
@@ -281,7 +281,7 @@ pub enum Refusal {
     NextRunTooEarly { next_run: Timestamp, anchor: Timestamp },
     /// The retention settings changed after the jobs to remove were selected.
     #[error("the job history settings have changed, or compaction was disabled")]
-    OtherRetention,
+    RetentionChanged,
     /// The token does not exist or was revoked.
     #[error("token {0}: no such token")]
     NoSuchToken(TokenId),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::record::{Calendar, CronPolicy, KeptDays, bounds, limits};
+use crate::record::{AllowedDays, Calendar, CronPolicy, bounds, limits};
 use crate::state::State;
 
 impl State {
@@ -17,12 +17,12 @@ impl State {
 
     /// Returns the days on which a cron with this policy runs, or `None` if it has no calendars and runs on
     /// all days.
-    pub fn kept_days(&self, policy: &CronPolicy) -> Option<KeptDays> {
+    pub fn allowed_days(&self, policy: &CronPolicy) -> Option<AllowedDays> {
         let CronPolicy { except, only, .. } = policy;
         let named = |names: &std::collections::BTreeSet<String>| {
             names.iter().filter_map(|name| self.calendars.get(name).cloned()).collect()
         };
-        policy.has_calendars().then(|| KeptDays {
+        policy.has_calendars().then(|| AllowedDays {
             except: named(except),
             only: (!only.is_empty()).then(|| named(only)),
         })

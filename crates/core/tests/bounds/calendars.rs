@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use stint_core::invariant::Violation;
 use stint_core::{
-    Command, CronPolicy, Day, Declare, DeclaredChange, Event, Fate, Firing, Level, Missed, NewCron,
-    Passed, Refusal, SkipReason, Span, Timestamp, limits,
+    Command, CronPolicy, Day, Declare, DeclaredChange, Event, Firing, Level, Missed, NewCron,
+    Passed, Refusal, SkipReason, Span, TickOutcome, Timestamp, limits,
 };
 
 use super::cluster::{
@@ -67,7 +67,7 @@ fn fire(cluster: &mut Cluster, day: Option<Day>) -> Option<SkipReason> {
     cluster.check();
     let ticked = |event| if let Event::CronTicked(ticked) = event { Some(ticked) } else { None };
     let ticked = events.into_iter().find_map(ticked).expect("the tick was decided");
-    if let Fate::Skipped(skip) = ticked.record.fate { Some(skip.reason) } else { None }
+    if let TickOutcome::Skipped(skip) = ticked.record.fate { Some(skip.reason) } else { None }
 }
 
 #[test]

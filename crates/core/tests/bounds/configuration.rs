@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use stint_core::invariant::Violation;
 use stint_core::{
-    ActionConfig, ActionConfigId, Change, Command, Cron, CronPolicy, Fate, Generation, JobSpec,
-    Level, NewCron, NewJob, Parameters, Parts, Refusal, Reply, SettingsChange, Span, TickRecord,
-    Timeout, Timestamp, limits,
+    ActionConfig, ActionConfigId, Change, Command, Cron, CronPolicy, Generation, JobSpec, Level,
+    NewCron, NewJob, Parameters, Parts, Refusal, Reply, SettingsChange, Span, TickOutcome,
+    TickRecord, Timeout, Timestamp, limits,
 };
 
 use super::cluster::{
@@ -238,7 +238,7 @@ fn cron(parts: &mut Parts) -> &mut Cron {
 }
 
 fn fired_at(at: Timestamp) -> TickRecord {
-    TickRecord { first: at, last: at, count: 1, at, fate: Fate::Fired(job(1)), worker: None }
+    TickRecord { first: at, last: at, count: 1, at, fate: TickOutcome::Fired(job(1)), worker: None }
 }
 
 #[test]

@@ -198,7 +198,7 @@ fn declarations_with_a_stale_revision_are_refused() {
     let mut cluster = cluster();
     let late = declare(&cluster, vec![put(BACKUP, "one")]);
     cluster.ok(put_cron(new_cron()));
-    let refused = Err(Refusal::OtherDeclarations { revision: cluster.state.revision() });
+    let refused = Err(Refusal::DeclarationsChanged { revision: cluster.state.revision() });
     assert_eq!(cluster.apply(late).reply, refused, "a cron was put in the meantime");
     let once = declare(&cluster, vec![put(BACKUP, "one")]);
     cluster.ok(once.clone());

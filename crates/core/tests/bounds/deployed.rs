@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Command, Cron, CronId, CronPolicy, Event, Fate, Firing, Level, NewCron, Overlap, Refusal,
-    SkipReason, Timestamp,
+    Command, Cron, CronId, CronPolicy, Event, Firing, Level, NewCron, Overlap, Refusal, SkipReason,
+    TickOutcome, Timestamp,
 };
 
 use super::cluster::{ACTION, Cluster, new_cron, put_cron};
@@ -72,7 +72,7 @@ fn a_schedule_change_keeps_the_pause_and_history() {
     cluster.now_ms = at(25).as_ms();
     let other = |next_run| NewCron { schedule: "@every 1m".to_owned(), next_run, ..wanted(2, 18) };
     // The new schedule's first tick would precede the tick that it skips.
-    let refusal = Refusal::OtherTicks(ACTION.into());
+    let refusal = Refusal::TicksChanged(ACTION.into());
     assert_eq!(cluster.apply(put_cron(other(at(19)))).reply, Err(refusal));
     assert_eq!(cron(&cluster), before);
     cluster.ok(put_cron(other(at(78))));
@@ -82,7 +82,7 @@ fn a_schedule_change_keeps_the_pause_and_history() {
     assert!(after.generation > before.generation);
     let fates: Vec<_> = after.history.records.iter().map(|record| record.fate).collect();
     assert!(
-        matches!(fates.as_slice(), [Fate::Fired(_), Fate::Skipped(skip)]
+        matches!(fates.as_slice(), [TickOutcome::Fired(_), TickOutcome::Skipped(skip)]
         if skip.reason == SkipReason::Replaced),
         "{fates:?}"
     );

@@ -1,8 +1,8 @@
 //! With `everywhere`, each tick gives every matching worker a job or a skip reason.
 
 use stint_core::{
-    Command, CronPolicy, Event, Fate, Missed, NewCron, Overlap, Refusal, Reply, Span, Subject,
-    limits,
+    Command, CronPolicy, Event, Missed, NewCron, Overlap, Refusal, Reply, Span, Subject,
+    TickOutcome, limits,
 };
 
 use super::cluster::{ACTION, Cluster, job, new_cron, put_cron, worker};
@@ -22,8 +22,11 @@ fn tick(cluster: &mut Cluster) -> Vec<(u64, &'static str)> {
     cluster.check();
     let said = |event: &Event| {
         let Event::CronTicked(ticked) = event else { return None };
-        let fate =
-            if let Fate::Skipped(skip) = ticked.record.fate { skip.reason.name() } else { "job" };
+        let fate = if let TickOutcome::Skipped(skip) = ticked.record.fate {
+            skip.reason.name()
+        } else {
+            "job"
+        };
         Some((ticked.record.worker.map_or(0, stint_core::WorkerId::get), fate))
     };
     events.iter().filter_map(said).collect()

@@ -1,8 +1,8 @@
 //! Admitting, revoking and forgetting remote workers.
 
 use stint_core::MachinesRefusal::{
-    BadInvitation, Forgotten, IdInUse, InvitationExpired, InvitationUsedUp, NoSuchInvitation,
-    NotAMachine, OtherInvitation, Revoked,
+    BadInvitation, DuplicateInvitation, Forgotten, IdInUse, InvitationExpired, InvitationUsedUp,
+    NoSuchInvitation, NotAMachine, Revoked,
 };
 use stint_core::{
     ActionOffer, Change, Command, Epoch, Event, Level, MembersChange, Refusal, Reply,
@@ -32,7 +32,7 @@ fn invitations_enforce_their_uses_and_expiry() {
         (admit(OPEN, 2, 8), IdInUse(worker(2))),
         (admit(OPEN, 9, 8), IdInUse(worker(9))),
         (Command::Members(Box::new(join)), IdInUse(worker(1))),
-        (invite(once, "", 1, 9_000), OtherInvitation),
+        (invite(once, "", 1, 9_000), DuplicateInvitation),
         (invite(other, "", 0, 9_000), BadInvitation),
         (invite(other, "", 1, 2_000), BadInvitation),
         (invite(other, "", 1, u64::MAX), BadInvitation),

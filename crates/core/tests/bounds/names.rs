@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Command, Cron, CronId, CronKey, CronPolicy, Event, Fate, Firing, Level, NewCron, Overlap,
-    Refusal, SkipReason, Span, Timestamp, limits,
+    Command, Cron, CronId, CronKey, CronPolicy, Event, Firing, Level, NewCron, Overlap, Refusal,
+    SkipReason, Span, TickOutcome, Timestamp, limits,
 };
 
 use super::cluster::{ACTION, Cluster, job, new_cron, number, put_cron};
@@ -45,7 +45,7 @@ fn cron(cluster: &Cluster, name: Option<&str>) -> Arc<Cron> {
 }
 
 /// Fires a cron's next tick on time and returns its outcome.
-fn fire(cluster: &mut Cluster, name: Option<&str>) -> Fate {
+fn fire(cluster: &mut Cluster, name: Option<&str>) -> TickOutcome {
     let cron = cron(cluster, name);
     let mark = cron.next_run.expect("the cron has a next tick");
     cluster.now_ms = cluster.now_ms.max(mark.as_ms());
@@ -66,8 +66,8 @@ fn fire(cluster: &mut Cluster, name: Option<&str>) -> Fate {
     ticked.record.fate
 }
 
-fn is_overlap_skip(fate: Fate) -> bool {
-    matches!(fate, Fate::Skipped(skip) if skip.reason == SkipReason::Overlap)
+fn is_overlap_skip(fate: TickOutcome) -> bool {
+    matches!(fate, TickOutcome::Skipped(skip) if skip.reason == SkipReason::Overlap)
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn overlap_ignores_jobs_of_other_crons() {
     cluster.ok(put_cron(of_name(1, None)));
     cluster.ok(put_cron(of_name(2, Some("daily"))));
     for name in [None, Some("daily")] {
-        assert!(matches!(fire(&mut cluster, name), Fate::Fired(_)), "{name:?}");
+        assert!(matches!(fire(&mut cluster, name), TickOutcome::Fired(_)), "{name:?}");
     }
     for name in [None, Some("daily")] {
         assert!(is_overlap_skip(fire(&mut cluster, name)), "{name:?}");

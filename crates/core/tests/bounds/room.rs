@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Bulk, Command, CronPolicy, Event, Fate, Firing, Job, JobSpec, NewCron, NewJob, Overlap,
-    Parameters, Parent, Refusal, SkipReason, Span, State, Timestamp, limits,
+    Bulk, Command, CronPolicy, Event, Firing, Job, JobSpec, NewCron, NewJob, Overlap, Parameters,
+    Parent, Refusal, SkipReason, Span, State, TickOutcome, Timestamp, limits,
 };
 
 use super::cluster::{ACTION, Cluster, exit, job, new_cron, new_job, number, put_cron, spec};
@@ -35,7 +35,7 @@ fn put(spec: JobSpec, overlap: Overlap) -> Command {
 }
 
 /// Fires the cron's next tick on time and returns its outcome.
-fn fire(cluster: &mut Cluster) -> Fate {
+fn fire(cluster: &mut Cluster) -> TickOutcome {
     let firing = cluster.next_tick();
     cluster.now_ms = firing.mark.as_ms();
     let (_, events) = cluster.ok(Command::Fire(vec![firing]));
@@ -45,10 +45,10 @@ fn fire(cluster: &mut Cluster) -> Fate {
     events.iter().find_map(fate).expect("a tick event")
 }
 
-fn reason(fate: Fate) -> Option<SkipReason> {
+fn reason(fate: TickOutcome) -> Option<SkipReason> {
     match fate {
-        Fate::Fired(_) => None,
-        Fate::Skipped(skip) => Some(skip.reason),
+        TickOutcome::Fired(_) => None,
+        TickOutcome::Skipped(skip) => Some(skip.reason),
     }
 }
 
@@ -136,7 +136,7 @@ fn replacing_many_jobs_takes_several_ticks() {
     assert_eq!(cluster.state.jobs().len(), 1, "the others are canceled");
     let fate = fire(&mut cluster);
     let left: Vec<_> = cluster.state.jobs().map(|job| job.id).collect();
-    assert!(matches!(fate, Fate::Fired(job) if left == [job]), "{fate:?}, {left:?}");
+    assert!(matches!(fate, TickOutcome::Fired(job) if left == [job]), "{fate:?}, {left:?}");
     cluster.check();
 }
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use stint_core::{
-    ActionConfig, AttemptEnd, CapacityMap, Children, Cron, CronKey, Draining, Event, Fate, Job,
-    JobId, Outcome, Parameters, Refusal, Reply, Settings, State, TickRecord, Timestamp, Token,
-    Worker,
+    ActionConfig, AttemptEnd, CapacityMap, Children, Cron, CronKey, Draining, Event, Job, JobId,
+    Outcome, Parameters, Refusal, Reply, Settings, State, TickOutcome, TickRecord, Timestamp,
+    Token, Worker,
 };
 
 /// The scenario's names for jobs.
@@ -153,8 +153,8 @@ impl Names {
                 let ticks = if count == 1 { first } else { format!("{first} to {last}") };
                 let (action, generation) = (called(&ticked.cron), ticked.generation);
                 let fate = match fate {
-                    Fate::Fired(job) => format!("became {}", self.of(job)),
-                    Fate::Skipped(skip) => {
+                    TickOutcome::Fired(job) => format!("became {}", self.of(job)),
+                    TickOutcome::Skipped(skip) => {
                         format!("skipped {count}, {}", self.named(&skip.to_string()))
                     }
                 };

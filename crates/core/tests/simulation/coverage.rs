@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Write};
 
 use stint_core::{
-    Command, Event, ExitCause, Fate, Job, Outcome, Refusal, Reply, Status, WaitReason,
+    Command, Event, ExitCause, Job, Outcome, Refusal, Reply, Status, TickOutcome, WaitReason,
 };
 use stint_promises::table;
 
@@ -28,12 +28,12 @@ const REFUSED_IN_BOUNDS: &str = "\
 
 /// The expected refusals, replies, events (+), attempt ends (=) and wait reasons (?).
 const NAMES: &str = "\
-    NoSuchInvitation InvitationExpired InvitationTaken InvitationTime OtherInvitation \
-    ReplicaRemoved TooOld JoinsMeanwhile NoMoreChildren ExpiresTooEarly NotOver NoSuchJob \
+    NoSuchInvitation InvitationExpired InvitationTaken InvitationTime DuplicateInvitation \
+    ReplicaRemoved TooOld JoinInProgress NoMoreChildren ExpiresTooEarly NotFinished NoSuchJob \
     NoSuchWorker NoSuchAction BadParameter IdTaken SubmitTooLate OverLimit LeaseTooShort \
-    StaleLease StaleEpoch Renewed NotConfirmed LineGap TooManyLines NoSuchCron OtherTicks \
+    StaleLease StaleEpoch Renewed NotConfirmed LineGap TooManyLines NoSuchCron TicksChanged \
     NoSuchActionConfig NextRunTooEarly NoSuchToken TokenTaken LastAdmin TokenExpiresTooEarly \
-    BadUser ClusterIsOpen OtherRetention OtherDeclarations Change BuiltInAction \
+    BadUser ClusterIsOpen RetentionChanged DeclarationsChanged Change BuiltInAction \
     NoSuchCalendar CalendarInUse \
     Ok Submitted SubmittedBefore Registered Reconnected WorkerAlive Claimed LinesAppended Finished Bulk \
     +AwaitsChildren +Retried +QueuePaused +QueueResumed +Submitted +Due +Claimed \
@@ -154,8 +154,8 @@ impl Coverage {
                 Event::Ended(job) => self.see_end(command, job),
                 Event::CronTicked(ticked) => {
                     self.words.insert(match ticked.record.fate {
-                        Fate::Fired(_) => "a tick became a job",
-                        Fate::Skipped(skip) => skip.reason.name(),
+                        TickOutcome::Fired(_) => "a tick became a job",
+                        TickOutcome::Skipped(skip) => skip.reason.name(),
                     });
                 }
                 Event::AwaitsChildren(job) if !job.status.is_running() => {

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_core::{
-    AllLeftOut, CapacityMap, Command, DefaultedField, Ending, Event, Former, Job, JobId, JobSpec,
-    LazyMore, LeaseId, Names, NewJob, Outcome, Parts, Policy, QueuePause, Refusal, Reply, Status,
-    Timestamp, Worker, limits,
+    CapacityMap, Command, DefaultedField, DefaultedFields, Ending, Event, Former, Job, JobId,
+    JobSpec, LazyMore, LeaseId, Names, NewJob, Outcome, Parts, Policy, QueuePause, Refusal, Reply,
+    Status, Timestamp, Worker, limits,
 };
 use stint_promises::table;
 
@@ -236,7 +236,12 @@ impl Model {
                 let parameters = new.spec.parameters.clone().unwrap_or_default();
                 Self::as_declared(&new.spec.action, &offer, &parameters)?;
             }
-            (new.spec.clone(), new.retries.unwrap_or(0), BTreeSet::new(), AllLeftOut::default())
+            (
+                new.spec.clone(),
+                new.retries.unwrap_or(0),
+                BTreeSet::new(),
+                DefaultedFields::default(),
+            )
         };
         let retry_from = new.retry_from.unwrap_or(new.id);
         let i = self.create(new.id, retry_from, spec, scheduled_at, (retries, retries));
@@ -306,7 +311,7 @@ impl Model {
             retries_left,
             retries_total,
             from_config: Names::default(),
-            left_out: AllLeftOut::default(),
+            left_out: DefaultedFields::default(),
             policy: Policy::default(),
             more: LazyMore::default(),
         };

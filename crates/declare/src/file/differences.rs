@@ -42,7 +42,7 @@ pub struct Difference {
     /// Its desired keys as TOML, or `None` if it is to be removed.
     pub wanted: Option<String>,
     /// Whether only its rules change, and not the action, cron or sender itself.
-    pub is_of_rules_alone: bool,
+    pub is_rules_only: bool,
 }
 
 /// Returns the changes that turn `now` into `wanted`, sorted by subject. Items that are missing from `wanted`
@@ -79,7 +79,7 @@ impl Table {
 
 impl Difference {
     fn new(subject: Subject, mut now: Table, mut wanted: Table) -> Self {
-        let is_of_rules_alone = now.own == wanted.own;
+        let is_rules_only = now.own == wanted.own;
         // A set exists as long as it has declarations, so its settings are changed and not added or removed.
         if (subject.action().is_some() || matches!(subject, Subject::Set(_))) && now.own.is_none() {
             if wanted.own.is_none() {
@@ -91,7 +91,7 @@ impl Difference {
                 now.rules = None;
             }
         }
-        Self { subject, now: now.into_text(), wanted: wanted.into_text(), is_of_rules_alone }
+        Self { subject, now: now.into_text(), wanted: wanted.into_text(), is_rules_only }
     }
 }
 

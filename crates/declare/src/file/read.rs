@@ -174,7 +174,7 @@ impl Reader {
         } else {
             errors.extend(syntax_errors.into_iter().map(KeyError::from));
         }
-        self.errors.extend(syntax_errors.into_iter().map(|wrong| (self.number, wrong)));
+        self.errors.extend(errors.into_iter().map(|wrong| (self.number, wrong)));
     }
 
     fn set(&mut self, value: &Spanned<DeValue<'_>>, errors: &mut Vec<KeyError>) {
@@ -350,7 +350,7 @@ impl Reader {
             // The schedules are sorted by action, so its rules are compiled only once.
             if rules.as_ref().is_none_or(|(of, _)| *of != action) {
                 let known = self.actions.get(action);
-                rules = known.map(|(known, _)| (action, known.whole_declarations().into()));
+                rules = known.map(|(known, _)| (action, known.all_declarations().into()));
             }
             let Some((_, rules)) = &mut rules else { continue };
             let mut told = schedule.parameters.clone();

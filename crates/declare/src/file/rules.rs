@@ -41,7 +41,7 @@ pub(super) const ACTION_RULE_KEYS: &[&str] = &[
 ];
 
 /// The occasions that apply to a check, which has no queue, ticks or worker.
-pub const OCCASIONS_OF_A_CHECK: [Occasion; 5] =
+pub const CHECK_OCCASIONS: [Occasion; 5] =
     [Occasion::Failure, Occasion::Recovery, Occasion::Success, Occasion::Slow, Occasion::Missing];
 
 #[derive(Debug, Deserialize)]
@@ -175,9 +175,8 @@ pub(super) fn check(
 ) -> Option<Alerts> {
     let CheckTable { expect_every, slow, notify } = table(path, value, errors)?.value;
     if let Some(notify) = &notify {
-        for never in notify.get_ref().0.keys().filter(|one| !OCCASIONS_OF_A_CHECK.contains(one)) {
-            let (never, known) =
-                (never.name(), OCCASIONS_OF_A_CHECK.map(Occasion::name).join(", "));
+        for never in notify.get_ref().0.keys().filter(|one| !CHECK_OCCASIONS.contains(one)) {
+            let (never, known) = (never.name(), CHECK_OCCASIONS.map(Occasion::name).join(", "));
             let what = format!(
                 "{path}.notify.{never}: this event does not apply to a check; expected one of {known}"
             );

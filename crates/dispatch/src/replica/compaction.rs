@@ -30,7 +30,7 @@ pub(super) async fn step(
             Command::Compact(Box::new(Compaction { worker, epoch, job, lease, by, jobs: ids }));
         match replica.propose(command).await.map_err(failed)? {
             Ok(_) => {}
-            Err(reason @ Refusal::OtherRetention) => {
+            Err(reason @ Refusal::RetentionChanged) => {
                 return Err(Error::Unavailable(reason.to_string()));
             }
             Err(reason) => return Err(Error::Refused(reason.to_string())),

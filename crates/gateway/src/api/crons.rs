@@ -6,8 +6,8 @@ use std::sync::Arc;
 use stint_consensus::{Error, blocking};
 use stint_core::limits::{CRON_CALENDARS_MAX, NAME_BYTES_MAX};
 use stint_core::{
-    Command, Cron, CronId, CronKey, CronPolicy, Firing, JobId, JobSpec, KeptDays, Level, NewCron,
-    Refusal, State, Timestamp,
+    AllowedDays, Command, Cron, CronId, CronKey, CronPolicy, Firing, JobId, JobSpec, Level,
+    NewCron, Refusal, State, Timestamp,
 };
 use stint_schedule::Schedule;
 use uuid::Uuid;
@@ -148,7 +148,7 @@ impl Api {
         let desired = new(None)?;
         let (level, existing) =
             self.replica.with_state(|state| (state.level(), state.cron(&key).cloned()));
-        if let Some(cron) = existing.filter(|cron| cron.is_as_wanted(&desired)) {
+        if let Some(cron) = existing.filter(|cron| cron.is_up_to_date(&desired)) {
             return Ok(CronPut::Active(self.with_runs(cron).await?));
         }
         let required_level = schedule.needs_level();
@@ -185,11 +185,11 @@ impl Api {
             self.barrier().await?;
             let undecided = self.undecided(caller, key).await?;
             match self.propose(caller, command(undecided)?).await? {
-                Err(Refusal::OtherTicks(_)) => {}
+                Err(Refusal::TicksChanged(_)) => {}
                 response => return expect_done(&response?),
             }
         }
-        Err(Refusal::OtherTicks(truncated_key(key)).into())
+        Err(Refusal::TicksChanged(truncated_key(key)).into())
     }
 
     /// Returns the ticks of a cron that were neither fired nor skipped yet. Returns `None` if the cron does
@@ -269,7 +269,7 @@ impl Api {
                     Some(_) => schedule.next_after(now, cron.anchor),
                     None => cron.next_run,
                 };
-                let days = self.replica.with_state(|state| state.kept_days(&cron.policy));
+                let days = self.replica.with_state(|state| state.allowed_days(&cron.policy));
                 (schedule, cron.anchor, first, Some(cron), days)
             }
             (true, false) => {
@@ -293,7 +293,7 @@ impl Api {
                 |tick: &Timestamp| days.as_ref().is_none_or(|days| days.has(schedule.day(*tick)));
             let first =
                 first.and_then(|tick| if is_kept(&tick) { Some(tick) } else { next(&tick) });
-            let due = |tick| cron.as_ref().map_or(tick, |cron: &Arc<Cron>| cron.put_off(tick));
+            let due = |tick| cron.as_ref().map_or(tick, |cron: &Arc<Cron>| cron.with_jitter(tick));
             let ticks = std::iter::successors(first, next).take(count).map(due).collect();
             Preview { ticks, time_zone: schedule.time_zone().map(str::to_owned) }
         };
@@ -306,7 +306,7 @@ impl Api {
         &self,
         caller: &Caller,
         policy: &CronPolicy,
-    ) -> Result<Option<KeptDays>, ApiError> {
+    ) -> Result<Option<AllowedDays>, ApiError> {
         let count = policy.except.len() + policy.only.len();
         if count == 0 {
             return Ok(None);
@@ -321,7 +321,7 @@ impl Api {
                     return Err(ApiError::field(field, "a declared calendar", quoted(name)));
                 }
             }
-            Ok(state.kept_days(policy))
+            Ok(state.allowed_days(policy))
         })
         .await?
     }

@@ -178,7 +178,7 @@ impl Api {
             }
         }
         let revision = self.replica.with_state(stint_core::State::revision);
-        Err(refusal.unwrap_or(Refusal::OtherDeclarations { revision }).into())
+        Err(refusal.unwrap_or(Refusal::DeclarationsChanged { revision }).into())
     }
 
     /// Runs CPU-heavy work on a blocking thread, in a page slot.
@@ -196,7 +196,7 @@ impl Api {
 fn is_concurrent_change(refusal: &Refusal) -> bool {
     let cause: &Refusal =
         if let Refusal::Change { refusal, .. } = refusal { refusal } else { refusal };
-    matches!(cause, Refusal::OtherDeclarations { .. } | Refusal::OtherTicks(_))
+    matches!(cause, Refusal::DeclarationsChanged { .. } | Refusal::TicksChanged(_))
 }
 
 /// Parses and validates the file.

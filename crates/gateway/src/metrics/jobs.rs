@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stint_core::{
-    AttemptEnd, Event, Fate, Job, SkipReason, State, Status, Ticked, Timestamp, WorkerId,
+    AttemptEnd, Event, Job, SkipReason, State, Status, TickOutcome, Ticked, Timestamp, WorkerId,
 };
 use stint_measure::LatencyHistogram;
 
@@ -156,8 +156,8 @@ impl Jobs {
     fn ticked(&mut self, ticked: &Ticked) {
         let ticks = &mut self.for_action(&ticked.cron.action).ticks;
         match ticked.record.fate {
-            Fate::Fired(_) => ticks.fired += ticked.record.count,
-            Fate::Skipped(skip) => {
+            TickOutcome::Fired(_) => ticks.fired += ticked.record.count,
+            TickOutcome::Skipped(skip) => {
                 *ticks.skipped.entry(skip.reason.name()).or_default() += ticked.record.count;
             }
         }

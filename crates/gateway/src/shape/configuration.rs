@@ -1,6 +1,6 @@
 //! Converts crons, action configs, declarations and settings to messages.
 
-use stint_core::{ActionConfig, Fate, Status, TickRecord};
+use stint_core::{ActionConfig, Status, TickOutcome, TickRecord};
 use stint_proto::v0;
 
 use super::{amounts, strings, text, timestamp};
@@ -49,8 +49,8 @@ pub(crate) fn cron(cron: CronView<'_>) -> v0::Cron {
 
 pub(crate) fn tick(record: &TickRecord, status: Option<Status>) -> v0::CronTick {
     let (job, skip) = match record.fate {
-        Fate::Fired(job) => (Some(job), None),
-        Fate::Skipped(skip) => (skip.job, Some(skip)),
+        TickOutcome::Fired(job) => (Some(job), None),
+        TickOutcome::Skipped(skip) => (skip.job, Some(skip)),
     };
     v0::CronTick {
         first: Some(timestamp(record.first)),

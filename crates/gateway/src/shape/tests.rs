@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use stint_core::{
-    ActionTraits, AllLeftOut, AttemptEnd, CronId, CronPolicy, Epoch, JobSpec, LeaseId, Missed,
+    ActionTraits, AttemptEnd, CronId, CronPolicy, DefaultedFields, Epoch, JobSpec, LeaseId, Missed,
     More, Names, Overlap, Policy, Status, WorkerId,
 };
 
@@ -33,7 +33,7 @@ fn finished() -> Job {
         retries_total: 0,
         policy: Policy::default(),
         from_config: Names::default(),
-        left_out: AllLeftOut::default(),
+        left_out: DefaultedFields::default(),
         more: More {
             worker: Some(worker),
             attempt_count: 1,

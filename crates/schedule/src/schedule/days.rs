@@ -1,7 +1,7 @@
 //! Maps ticks to local dates, and finds the next tick that calendars allow.
 
 use chrono::NaiveDate;
-use stint_core::{Day, KeptDays, Timestamp};
+use stint_core::{AllowedDays, Day, Timestamp};
 
 use super::{Schedule, truncate_to_second};
 
@@ -22,7 +22,7 @@ impl Schedule {
     /// with ticks. For `anchor`, see [`Self::next_after`].
     pub fn next_on(
         &self,
-        days: &KeptDays,
+        days: &AllowedDays,
         after: Timestamp,
         anchor: Timestamp,
     ) -> Option<Timestamp> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chrono::NaiveDate;
-use stint_core::{Calendar, Day, KeptDays, Timestamp};
+use stint_core::{AllowedDays, Calendar, Day, Timestamp};
 use stint_schedule::{date_of, day_of};
 
 use super::times::{at, schedule, utc, zone};
@@ -51,9 +51,9 @@ fn skipping_excluded_days_matches_a_linear_search() {
                 std::iter::successors(next(&from), next).take_while(|tick| *tick < until).collect();
             let some = |n: i32| days((first..last).filter(|day| day % n != 0).map(Day));
             for kept in [
-                KeptDays { except: vec![some(3)], only: None },
-                KeptDays { except: vec![some(2)], only: Some(vec![some(5), some(7)]) },
-                KeptDays { except: Vec::new(), only: Some(vec![days([day("2023-11-05")])]) },
+                AllowedDays { except: vec![some(3)], only: None },
+                AllowedDays { except: vec![some(2)], only: Some(vec![some(5), some(7)]) },
+                AllowedDays { except: Vec::new(), only: Some(vec![days([day("2023-11-05")])]) },
             ] {
                 let is_kept = |tick: &&Timestamp| {
                     kept.has(day_of(utc(**tick).with_timezone(&zone).date_naive()))
@@ -74,15 +74,15 @@ fn a_schedule_with_all_days_excluded_never_runs() {
     let daily = schedule("@daily", None);
     let from = at("2026-12-24T12:00:00Z");
     let years = day("2026-01-01").0..day("2036-01-01").0;
-    let all = KeptDays { except: vec![days(years.map(Day))], only: None };
+    let all = AllowedDays { except: vec![days(years.map(Day))], only: None };
     assert_eq!(daily.next_on(&all, from, from), Some(at("2036-01-01T00:00:00Z")));
     let weekly = schedule("@weekly", None);
     let never = (0..30_000).filter(|day| day % 7 == 3).map(Day);
     assert_eq!(
-        weekly.next_on(&KeptDays { except: vec![days(never)], only: None }, from, from),
+        weekly.next_on(&AllowedDays { except: vec![days(never)], only: None }, from, from),
         None,
         "1970-01-04 was a Sunday"
     );
-    let none = KeptDays { except: Vec::new(), only: Some(Vec::new()) };
+    let none = AllowedDays { except: Vec::new(), only: Some(Vec::new()) };
     assert_eq!(daily.next_on(&none, from, from), None);
 }

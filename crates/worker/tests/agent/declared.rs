@@ -27,7 +27,7 @@ async fn declare(replica: &Replica, name: &str, says: &str) {
                 assert_eq!(reply, Reply::Ok);
                 Some(())
             }
-            Ok(Err(Refusal::OtherDeclarations { .. })) | Err(_) => None,
+            Ok(Err(Refusal::DeclarationsChanged { .. })) | Err(_) => None,
             Ok(Err(refusal)) => panic!("{refusal}"),
         }
     })

@@ -1,6 +1,6 @@
 //! Ticks, beats and counts as they are found from outside.
 
-use stint_core::{Fate, JobId, LeaseId, Skip, SkipReason, TickRecord, Timestamp};
+use stint_core::{JobId, LeaseId, Skip, SkipReason, TickOutcome, TickRecord, Timestamp};
 
 use super::right::id;
 use crate::{Course, Found, TickJob, check_beats, check_count};
@@ -11,7 +11,7 @@ fn at(seconds: u64) -> Timestamp {
     Timestamp::from_ms(seconds * SECOND)
 }
 
-fn record(first: u64, last: u64, decided: u64, fate: Fate) -> TickRecord {
+fn record(first: u64, last: u64, decided: u64, fate: TickOutcome) -> TickRecord {
     TickRecord {
         first: at(first),
         last: at(last),
@@ -22,8 +22,8 @@ fn record(first: u64, last: u64, decided: u64, fate: Fate) -> TickRecord {
     }
 }
 
-fn skip(reason: SkipReason, job: Option<JobId>) -> Fate {
-    Fate::Skipped(Skip { reason, job })
+fn skip(reason: SkipReason, job: Option<JobId>) -> TickOutcome {
+    TickOutcome::Skipped(Skip { reason, job })
 }
 
 /// A tick each second from the first on: one became a job, two were missed, one found that job not over, and
@@ -45,10 +45,10 @@ fn right() -> Found<'static> {
         },
         window_ms: 3 * SECOND,
         told: vec![
-            record(1, 1, 1, Fate::Fired(id(1))),
+            record(1, 1, 1, TickOutcome::Fired(id(1))),
             record(2, 3, 7, skip(SkipReason::Missed, None)),
             record(4, 4, 7, skip(SkipReason::Overlap, Some(id(1)))),
-            record(5, 5, 8, Fate::Fired(id(2))),
+            record(5, 5, 8, TickOutcome::Fired(id(2))),
         ],
         jobs: [(id(1), job(1, Some(at(7)))), (id(2), job(5, None))].into(),
         runs: [(id(1), vec![at(1)]), (id(2), vec![at(8)])].into(),

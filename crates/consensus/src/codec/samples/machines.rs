@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use stint_core::{
-    ActionOffer, Change, Command, Declare, DeclaredChange, DeclaredOffer, Epoch, Fate,
-    FormerMachine, JobResult, JobSpec, Labels, Machine, MachineInvitation, MachinesChange,
-    MachinesRefusal, NewJob, Parts, Placement, Prefer, Profile, Refusal, Skip, SkipReason, State,
+    ActionOffer, Change, Command, Declare, DeclaredChange, DeclaredOffer, Epoch, FormerMachine,
+    JobResult, JobSpec, Labels, Machine, MachineInvitation, MachinesChange, MachinesRefusal,
+    NewJob, Parts, Placement, Prefer, Profile, Refusal, Skip, SkipReason, State, TickOutcome,
     TickRecord, Timeout, Timestamp, TokenHash,
 };
 
@@ -111,7 +111,7 @@ fn cron() -> stint_core::Cron {
     }
     let mut cron = Arc::unwrap_or_clone(state.parts().crons.remove(0));
     for reason in [SkipReason::WorkerGone, SkipReason::WorkerDraining, SkipReason::NoWorker] {
-        let (fate, worker) = (Fate::Skipped(Skip { reason, job: None }), Some(worker_id()));
+        let (fate, worker) = (TickOutcome::Skipped(Skip { reason, job: None }), Some(worker_id()));
         let record = TickRecord { first: AT, last: AT, count: 1, at: AT, fate, worker };
         cron.history.records.push_back(record);
     }
@@ -124,7 +124,7 @@ pub(super) const fn refusal_number(refusal: &MachinesRefusal) -> usize {
         MachinesRefusal::InvitationExpired(_) => 1,
         MachinesRefusal::InvitationUsedUp { .. } => 2,
         MachinesRefusal::BadInvitation => 3,
-        MachinesRefusal::OtherInvitation => 4,
+        MachinesRefusal::DuplicateInvitation => 4,
         MachinesRefusal::TooManyInvitations => 5,
         MachinesRefusal::IdInUse(_) => 6,
         MachinesRefusal::Revoked(_) => 7,
@@ -143,7 +143,7 @@ pub(super) fn refusals() -> Vec<Refusal> {
         MachinesRefusal::InvitationExpired(AT).into(),
         MachinesRefusal::InvitationUsedUp { uses: 3 }.into(),
         MachinesRefusal::BadInvitation.into(),
-        MachinesRefusal::OtherInvitation.into(),
+        MachinesRefusal::DuplicateInvitation.into(),
         MachinesRefusal::TooManyInvitations.into(),
         MachinesRefusal::IdInUse(worker_id()).into(),
         MachinesRefusal::Revoked(worker_id()).into(),

@@ -35,11 +35,11 @@ pub(crate) fn refusals() -> Vec<Refusal> {
         MembersRefusal::InvitationExpired(Timestamp::from_ms(1)),
         MembersRefusal::InvitationTaken(worker_id()),
         MembersRefusal::InvitationTime,
-        MembersRefusal::OtherInvitation,
+        MembersRefusal::DuplicateInvitation,
         MembersRefusal::TooManyInvitations { limit: 64 },
         MembersRefusal::ReplicaRemoved(worker_id()),
         MembersRefusal::TooOld { replica: worker_id(), knows: Level::FIRST, level: Level::new(3) },
-        MembersRefusal::JoinsMeanwhile { replica: worker_id(), knows: Level::new(2) },
+        MembersRefusal::JoinInProgress { replica: worker_id(), knows: Level::new(2) },
     ];
     all.into_iter().map(Refusal::Members).collect()
 }
@@ -50,10 +50,10 @@ pub(super) fn refusal_number(refused: &MembersRefusal) -> usize {
         MembersRefusal::InvitationExpired(_) => 1,
         MembersRefusal::InvitationTaken(_) => 2,
         MembersRefusal::InvitationTime => 3,
-        MembersRefusal::OtherInvitation => 4,
+        MembersRefusal::DuplicateInvitation => 4,
         MembersRefusal::TooManyInvitations { .. } => 5,
         MembersRefusal::ReplicaRemoved(_) => 6,
         MembersRefusal::TooOld { .. } => 7,
-        MembersRefusal::JoinsMeanwhile { .. } => 8,
+        MembersRefusal::JoinInProgress { .. } => 8,
     }
 }

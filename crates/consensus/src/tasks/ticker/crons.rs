@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use stint_core::limits::{FIRINGS_PER_ENTRY_MAX, TICKS_CAUGHT_UP_MAX, TICKS_PER_ENTRY_MAX};
 use stint_core::{
-    COMPACTION_ACTION, Command, Cron, CronKey, Firing, Generation, JobSpec, KeptDays, Passed,
+    AllowedDays, COMPACTION_ACTION, Command, Cron, CronKey, Firing, Generation, JobSpec, Passed,
     Timestamp,
 };
 use stint_failpoint::failpoint;
@@ -25,7 +25,7 @@ use crate::requests::memory::Source;
 mod days;
 
 /// A due cron, and the days that its calendars allow, if it has any.
-type Due = (Arc<Cron>, Option<KeptDays>);
+type Due = (Arc<Cron>, Option<AllowedDays>);
 
 /// The crons whose schedules this replica cannot parse, and when to retry each. This happens if they were
 /// accepted by a replica with a different time zone database.
@@ -45,7 +45,8 @@ pub(super) async fn fire(
         let due = view.state.crons_due(now);
         let known = due.filter(|cron| !invalid.contains_key(&name(cron)));
         let known = known.filter(|cron| has_space || cron.spec.action == COMPACTION_ACTION);
-        let with_days = |cron: &Arc<Cron>| (Arc::clone(cron), view.state.kept_days(&cron.policy));
+        let with_days =
+            |cron: &Arc<Cron>| (Arc::clone(cron), view.state.allowed_days(&cron.policy));
         known.take(FIRINGS_PER_ENTRY_MAX).map(with_days).collect()
     };
     if due.is_empty() {
@@ -112,7 +113,7 @@ fn plan_all(due: &[Due], now: Timestamp) -> Plan {
 /// rest. If the backlog exceeds the scan limit, this firing only skips the oldest ticks.
 fn plan_one(
     cron: &Cron,
-    days: Option<&KeptDays>,
+    days: Option<&AllowedDays>,
     now: Timestamp,
     ticks_max: usize,
 ) -> Result<Firing, ScheduleError> {
@@ -121,7 +122,7 @@ fn plan_one(
         return Ok(days::plan(cron, &schedule, days, now, ticks_max));
     }
     let cursor = cron.next_run.unwrap_or(now);
-    let is_due = |tick: &Timestamp| cron.put_off(*tick) <= now;
+    let is_due = |tick: &Timestamp| cron.with_jitter(*tick) <= now;
     let mut latest = VecDeque::new();
     let mut passed = None;
     let mut next = Some(cursor);

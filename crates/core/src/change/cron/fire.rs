@@ -7,9 +7,9 @@ use super::everywhere::{self, Budget};
 use crate::change::{cancel, expected, notify, submit};
 use crate::record::bounds::{at_most, count};
 use crate::record::{
-    Answer, Cron, CronLink, Events, Fate, Firing, JobId, Level, Missed, NewJob, Notification,
-    Occasion, Overlap, Passed, Reply, Skip, SkipReason, Subject, TickRecord, Timestamp, WorkerId,
-    limits,
+    Answer, Cron, CronLink, Events, Firing, JobId, Level, Missed, NewJob, Notification, Occasion,
+    Overlap, Passed, Reply, Skip, SkipReason, Subject, TickOutcome, TickRecord, Timestamp,
+    WorkerId, limits,
 };
 use crate::state::State;
 
@@ -31,7 +31,7 @@ pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>)
 }
 
 fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) {
-    let days = state.kept_days(&cron.policy).zip(firing.day);
+    let days = state.allowed_days(&cron.policy).zip(firing.day);
     let records = if days.is_some_and(|(days, day)| !days.has(day)) {
         excluded_ticks(firing, state.now).into_iter().collect()
     } else {
@@ -60,7 +60,7 @@ fn execute(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing)
 
 /// Returns the notification for skipped ticks, or `None` if the operator asked for the skip.
 fn skip_notification(cron: &Cron, record: &TickRecord) -> Option<Notification> {
-    let Fate::Skipped(Skip { reason, job }) = record.fate else { return None };
+    let TickOutcome::Skipped(Skip { reason, job }) = record.fate else { return None };
     if matches!(reason, SkipReason::Calendar | SkipReason::Paused | SkipReason::WorkerDraining) {
         return None;
     }
@@ -74,7 +74,7 @@ fn skip_notification(cron: &Cron, record: &TickRecord) -> Option<Notification> {
 /// Returns the record for ticks on a day that the cron's calendars exclude, whether or not they were missed.
 fn excluded_ticks(firing: &Firing, now: Timestamp) -> Option<TickRecord> {
     let (last, count) = (firing.last()?, firing.count());
-    let fate = Fate::skip(SkipReason::Calendar);
+    let fate = TickOutcome::skip(SkipReason::Calendar);
     Some(TickRecord { first: firing.mark, last, count, at: now, fate, worker: None })
 }
 
@@ -88,7 +88,7 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
             Missed::Skip | Missed::One if is_missed => cron.why_missed(last),
             Missed::Skip | Missed::One | Missed::All => SkipReason::TooMany,
         };
-        let fate = Fate::skip(reason);
+        let fate = TickOutcome::skip(reason);
         records.push(TickRecord { first: firing.mark, last, count, at: now, fate, worker: None });
     }
     let missed = firing.ticks.partition_point(|tick| cron.is_missed(*tick, now));
@@ -103,7 +103,7 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
         let fates = match (fires, cron.policy.everywhere) {
             (true, true) => start_everywhere(state, events, cron, *tick),
             (true, false) => vec![(None, start(state, events, cron, *tick, None))],
-            (false, _) => vec![(None, Fate::skip(cron.why_missed(*tick)))],
+            (false, _) => vec![(None, TickOutcome::skip(cron.why_missed(*tick)))],
         };
         for (worker, fate) in fates {
             let record = TickRecord { first: *tick, last: *tick, count: 1, at: now, fate, worker };
@@ -132,17 +132,17 @@ fn start_everywhere(
     events: &mut Events,
     cron: &Cron,
     tick: Timestamp,
-) -> Vec<(Option<WorkerId>, Fate)> {
+) -> Vec<(Option<WorkerId>, TickOutcome)> {
     let mut fates = Vec::new();
     for (worker, reason) in everywhere::workers(state, &cron.spec.action) {
         let start = || start(state, events, cron, tick, Some(worker));
-        fates.push((Some(worker), reason.map_or_else(start, Fate::skip)));
+        fates.push((Some(worker), reason.map_or_else(start, TickOutcome::skip)));
     }
     if fates.is_empty() {
-        fates.push((None, Fate::skip(SkipReason::NoWorker)));
+        fates.push((None, TickOutcome::skip(SkipReason::NoWorker)));
     }
     // Put skips last, because the history drops the oldest records first and a job has its own record anyway.
-    fates.sort_by_key(|(_, fate)| matches!(fate, Fate::Skipped(_)));
+    fates.sort_by_key(|(_, fate)| matches!(fate, TickOutcome::Skipped(_)));
     fates
 }
 
@@ -153,7 +153,7 @@ fn start(
     cron: &Cron,
     tick: Timestamp,
     worker: Option<WorkerId>,
-) -> Fate {
+) -> TickOutcome {
     if let Some(fate) = apply_overlap_policy(state, events, cron, worker) {
         return fate;
     }
@@ -162,15 +162,15 @@ fn start(
     let on = worker.map(|id| format!(" on {id}")).unwrap_or_default();
     let id = submit::free_id(state, base, tick, format!("tick of {}{on}", cron.generation));
     let new = NewJob {
-        scheduled_at: Some(cron.put_off(tick)),
+        scheduled_at: Some(cron.with_jitter(tick)),
         retries: cron.retries,
         policy: everywhere::policy(worker),
         ..NewJob::new(id, state.sequence, cron.spec.clone())
     };
     let link = CronLink { id: cron.id, tick: Some(tick) };
     match submit::admit(state, events, new, Some(link)) {
-        Ok(job) => Fate::Fired(job.id),
-        Err(refusal) => Fate::skip(SkipReason::of(&refusal)),
+        Ok(job) => TickOutcome::Fired(job.id),
+        Err(refusal) => TickOutcome::skip(SkipReason::of(&refusal)),
     }
 }
 
@@ -180,7 +180,7 @@ fn apply_overlap_policy(
     events: &mut Events,
     cron: &Cron,
     worker: Option<WorkerId>,
-) -> Option<Fate> {
+) -> Option<TickOutcome> {
     if cron.policy.overlap == Overlap::Allow {
         return None;
     }
@@ -189,7 +189,7 @@ fn apply_overlap_policy(
         worker.map(|worker| state.index.pinned_by(cron.id, worker).take(max + 1).collect());
     let former = pinned.as_ref().map_or_else(|| jobs_of(state, cron), |pinned| vec![pinned]);
     let job = former.iter().filter_map(|jobs| jobs.first()).min().copied()?;
-    let overlap = Fate::Skipped(Skip { reason: SkipReason::Overlap, job: Some(job) });
+    let overlap = TickOutcome::Skipped(Skip { reason: SkipReason::Overlap, job: Some(job) });
     if cron.policy.overlap == Overlap::Skip {
         return Some(overlap);
     }

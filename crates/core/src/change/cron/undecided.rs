@@ -1,7 +1,9 @@
 //! Accounts for undecided ticks when a cron is deleted or replaced. These are due ticks that were neither
 //! fired nor skipped, because the cron was paused or the cluster was unavailable.
 
-use crate::record::{Cron, Fate, Firing, Passed, Refusal, SkipReason, TickRecord, Timestamp};
+use crate::record::{
+    Cron, Firing, Passed, Refusal, SkipReason, TickOutcome, TickRecord, Timestamp,
+};
 
 /// Returns the skip record for the undecided ticks of a cron that is being removed. The proposer lists them
 /// in `named`. If that list is out of date, the command is refused and must be proposed again.
@@ -13,22 +15,29 @@ pub(super) fn lost(
     now: Timestamp,
     reason: SkipReason,
 ) -> Result<Option<TickRecord>, Refusal> {
-    let Some(first) = cron.next_run.filter(|tick| cron.put_off(*tick) <= now) else {
+    let Some(first) = cron.next_run.filter(|tick| cron.with_jitter(*tick) <= now) else {
         return Ok(None);
     };
     let Passed { last, count } = match named {
         None => Passed { last: first, count: 1 },
         Some(named) => {
-            count_due(named, cron, first, now).ok_or_else(|| Refusal::OtherTicks(cron.key()))?
+            count_due(named, cron, first, now).ok_or_else(|| Refusal::TicksChanged(cron.key()))?
         }
     };
-    Ok(Some(TickRecord { first, last, count, at: now, fate: Fate::skip(reason), worker: None }))
+    Ok(Some(TickRecord {
+        first,
+        last,
+        count,
+        at: now,
+        fate: TickOutcome::skip(reason),
+        worker: None,
+    }))
 }
 
 /// Counts the listed ticks that are due, from the cron's next tick on. Returns `None` if the list lacks a due
 /// tick.
 fn count_due(named: &Firing, cron: &Cron, first: Timestamp, now: Timestamp) -> Option<Passed> {
-    let is_due = |tick: Timestamp| cron.put_off(tick) <= now;
+    let is_due = |tick: Timestamp| cron.with_jitter(tick) <= now;
     if named.generation != cron.generation
         || !named.is_in_order()
         || named.next_run.is_some_and(is_due)
@@ -96,8 +105,9 @@ mod tests {
     fn named(cron: &Cron, seconds: u64) -> Firing {
         let mark = cron.next_run.expect("a next tick");
         let first = (mark.as_ms() - ANCHOR_MS) / 10_000;
-        let due =
-            (first..first + 1_000).take_while(|n| cron.put_off(at(n * 10)) <= at(seconds)).count();
+        let due = (first..first + 1_000)
+            .take_while(|n| cron.with_jitter(at(n * 10)) <= at(seconds))
+            .count();
         let due = u64::try_from(due).expect("few");
         let passed = (due > 0).then(|| Passed { last: at((first + due - 1) * 10), count: due });
         let ahead = first + due..first + due + AHEAD;
@@ -133,7 +143,7 @@ mod tests {
             recorded(&cron, 35, 30 + AHEAD * 10),
             Ok(Some((10, 30 + AHEAD * 10, 3 + AHEAD)))
         );
-        let other = Err(Refusal::OtherTicks("scan".into()));
+        let other = Err(Refusal::TicksChanged("scan".into()));
         assert_eq!(
             recorded(&cron, 35, 40 + AHEAD * 10),
             other,
@@ -152,7 +162,7 @@ mod tests {
         assert_eq!((record.first, record.last, record.count), (at(40), at(50), 2));
         // Ticks that are only counted cannot be split.
         let names = named(&before, 35);
-        let other = Err(Refusal::OtherTicks("scan".into()));
+        let other = Err(Refusal::TicksChanged("scan".into()));
         let within = Cron { next_run: Some(at(20)), ..before.clone() };
         assert_eq!(lost(&within, Some(&names), at(35), SkipReason::Deleted), other);
         let another = Cron { generation: Generation(4), ..before };
@@ -162,7 +172,7 @@ mod tests {
     #[test]
     fn jitter_delays_due_ticks() {
         let cron = cron("1h");
-        let share = cron.put_off(at(0)).as_ms() - ANCHOR_MS;
+        let share = cron.with_jitter(at(0)).as_ms() - ANCHOR_MS;
         let gone = share / 1_000 + 25;
         assert_eq!(recorded(&cron, gone, gone), Ok(Some((10, 20, 2))));
     }

@@ -74,6 +74,6 @@ impl Firing {
             && cron.next_run == Some(self.mark)
             && (self.day.is_some() || !cron.policy.has_calendars())
             && self.is_in_order()
-            && self.last().is_some_and(|last| cron.put_off(last) <= now)
+            && self.last().is_some_and(|last| cron.with_jitter(last) <= now)
     }
 }

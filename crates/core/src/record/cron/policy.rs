@@ -90,7 +90,7 @@ impl CronPolicy {
 
     /// Adds the cron's jitter to a tick. The offset is fixed for each action and name, so the intervals
     /// between ticks still match the schedule.
-    pub fn put_off(&self, action: &str, name: Option<&str>, tick: Timestamp) -> Timestamp {
+    pub fn with_jitter(&self, action: &str, name: Option<&str>, tick: Timestamp) -> Timestamp {
         match self.jitter.as_ref().map_or(0, |jitter| jitter.span().as_ms()) {
             0 => tick,
             jitter_ms => {

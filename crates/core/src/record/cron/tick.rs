@@ -15,21 +15,21 @@ pub struct TickRecord {
     pub count: u64,
     /// The log time at which the last tick was processed.
     pub at: Timestamp,
-    pub fate: Fate,
+    pub fate: TickOutcome,
     /// The worker, for an `everywhere` cron. Such a tick is recorded and counted once per worker.
     pub worker: Option<WorkerId>,
 }
 
 /// The outcome of a tick.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum TickOutcome {
     /// The tick created this job.
     Fired(JobId),
     /// The tick created no job.
     Skipped(Skip),
 }
 
-impl Fate {
+impl TickOutcome {
     pub(crate) const fn skip(reason: SkipReason) -> Self {
         Self::Skipped(Skip { reason, job: None })
     }
@@ -179,8 +179,8 @@ pub struct TickCounts {
 impl TickCounts {
     fn add(&mut self, record: &TickRecord) {
         match record.fate {
-            Fate::Fired(_) => self.fired = self.fired.saturating_add(record.count),
-            Fate::Skipped(skip) => {
+            TickOutcome::Fired(_) => self.fired = self.fired.saturating_add(record.count),
+            TickOutcome::Skipped(skip) => {
                 let count = self.skipped.entry(skip.reason).or_default();
                 *count = count.saturating_add(record.count);
             }
@@ -203,7 +203,8 @@ impl TickHistory {
     pub(crate) fn add(&mut self, record: TickRecord) {
         self.counts.add(&record);
         if let Some(last) = self.records.back_mut()
-            && let (Fate::Skipped(former), Fate::Skipped(skip)) = (last.fate, record.fate)
+            && let (TickOutcome::Skipped(former), TickOutcome::Skipped(skip)) =
+                (last.fate, record.fate)
             && former == skip
             && last.worker == record.worker
         {

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use stint_core::{
-    ActionOffer, AllLeftOut, DefaultedField, JobSpec, NewJob, Offer, Parameters, Refusal, Reply,
-    WorkerStatus,
+    ActionOffer, DefaultedField, DefaultedFields, JobSpec, NewJob, Offer, Parameters, Refusal,
+    Reply, WorkerStatus,
 };
 
 use super::{Answer, Model, capacity_limits};
@@ -40,11 +40,11 @@ impl Model {
     pub(super) fn with_defaults(
         &self,
         new: &NewJob,
-    ) -> Result<(JobSpec, u32, BTreeSet<String>, AllLeftOut), Refusal> {
+    ) -> Result<(JobSpec, u32, BTreeSet<String>, DefaultedFields), Refusal> {
         let mut spec = new.spec.clone();
         let (parameters, mut from_config) = self.merged_parameters(&new.spec);
         spec.parameters = parameters;
-        let mut left_out = AllLeftOut::default();
+        let mut left_out = DefaultedFields::default();
         let Some(offer) = self.offered(&spec.action) else {
             return Ok((spec, new.retries.unwrap_or(0), from_config, left_out));
         };

@@ -116,7 +116,7 @@ impl Model {
             ticks.extend(lost);
             cron.last_tick = ticks.last().map(|tick| tick.last);
             if cron.last_tick >= cron.next_run {
-                return Err(Refusal::OtherTicks(new.key()));
+                return Err(Refusal::TicksChanged(new.key()));
             }
             (cron.id, cron.pause, cron.history) = (former.id, former.pause, history(&ticks));
             self.configuration.ticks.insert(cron.generation, ticks);
@@ -232,7 +232,7 @@ impl Model {
             && step.by.to_keep == settings.job_history_to_keep
             && step.by.max_age == age;
         if !is_in_force {
-            return Err(Refusal::OtherRetention);
+            return Err(Refusal::RetentionChanged);
         }
         let over: Vec<_> =
             step.jobs.iter().copied().filter(|id| self.live(*id).is_none()).collect();

@@ -24,7 +24,7 @@ impl Model {
     pub(super) fn declare(&mut self, new: &Declare) -> Answer {
         let revision = self.declared.revision;
         if new.revision != revision {
-            return Err(Refusal::OtherDeclarations { revision });
+            return Err(Refusal::DeclarationsChanged { revision });
         }
         let before = (self.configuration.clone(), self.declared.clone(), self.events.len());
         for change in &new.changes {

@@ -44,7 +44,7 @@ impl Model {
                 && !self.members.removed.contains(&replica)
             {
                 let knows = Level::new(knows);
-                return Err(MembersRefusal::JoinsMeanwhile { replica, knows }.into());
+                return Err(MembersRefusal::JoinInProgress { replica, knows }.into());
             }
         }
         self.level = to;
@@ -56,7 +56,7 @@ impl Model {
         match *change {
             MembersChange::Invite { hash, expires_at } => match self.members.of(hash) {
                 Some((_, same, _)) if same == expires_at => {}
-                Some(_) => return Err(MembersRefusal::OtherInvitation.into()),
+                Some(_) => return Err(MembersRefusal::DuplicateInvitation.into()),
                 None => {
                     let latest = Timestamp::from_ms(self.now + limits::INVITATION_MAX.as_ms());
                     if expires_at <= now || expires_at > latest {

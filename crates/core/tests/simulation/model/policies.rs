@@ -35,7 +35,7 @@ impl Model {
 
     pub(super) fn admit_policy(&self, new: &NewJob) -> Result<(), Refusal> {
         if let Some(of) = new.retry_from.filter(|of| self.live(*of).is_some()) {
-            return Err(Refusal::NotOver(of));
+            return Err(Refusal::NotFinished(of));
         }
         let bytes = new.policy.unique_key.as_ref().map_or(0, String::len);
         over_limit(u64::try_from(bytes).expect("a small number"), 128)?;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    Cron, CronKey, CronLink, Event, Fate, Firing, JobId, Missed, NewJob, Overlap, Pause, Refusal,
-    Reply, Skip, SkipReason, TickCounts, TickHistory, TickRecord, Ticked, Timestamp, limits,
+    Cron, CronKey, CronLink, Event, Firing, JobId, Missed, NewJob, Overlap, Pause, Refusal, Reply,
+    Skip, SkipReason, TickCounts, TickHistory, TickOutcome, TickRecord, Ticked, Timestamp, limits,
 };
 
 use super::configuration::{wait, waits};
@@ -33,15 +33,17 @@ pub(super) fn history(ticks: &[TickRecord]) -> TickHistory {
     let mut counts = TickCounts::default();
     for tick in ticks {
         match tick.fate {
-            Fate::Fired(_) => counts.fired += tick.count,
-            Fate::Skipped(skip) => *counts.skipped.entry(skip.reason).or_default() += tick.count,
+            TickOutcome::Fired(_) => counts.fired += tick.count,
+            TickOutcome::Skipped(skip) => {
+                *counts.skipped.entry(skip.reason).or_default() += tick.count
+            }
         }
     }
     TickHistory { records: records.into(), counts }
 }
 
-fn nothing(reason: SkipReason) -> Fate {
-    Fate::Skipped(Skip { reason, job: None })
+fn nothing(reason: SkipReason) -> TickOutcome {
+    TickOutcome::Skipped(Skip { reason, job: None })
 }
 
 /// Returns the ticks that a firing lists, or `None` if it is inconsistent.
@@ -86,7 +88,7 @@ impl Model {
             && (firing.day.is_some() || !has_calendars)
             && cron.next_run == Some(firing.mark)
             && cron.pause.is_none_or(|pause| pause.until.is_some())
-            && cron.put_off(last).as_ms() <= self.now;
+            && cron.with_jitter(last).as_ms() <= self.now;
         if !is_for_it {
             return;
         }
@@ -116,11 +118,11 @@ impl Model {
         let window = cron.policy.window.as_ref().map_or(10_000, |window| window.span().as_ms());
         let resumed = cron.pause.and_then(|pause| pause.until);
         let is_late = |tick: Timestamp| {
-            let due = cron.put_off(tick);
+            let due = cron.with_jitter(tick);
             due.as_ms() + window < self.now || resumed.is_some_and(|resumed| resumed >= due)
         };
         let why = |tick: Timestamp| {
-            let due = cron.put_off(tick);
+            let due = cron.with_jitter(tick);
             match cron.pause {
                 Some(Pause { from, until: Some(until) }) if from <= due && due <= until => {
                     SkipReason::Paused
@@ -187,13 +189,13 @@ impl Model {
         told: Option<&Firing>,
         reason: SkipReason,
     ) -> Result<Option<TickRecord>, Refusal> {
-        let is_due = |tick: Timestamp| cron.put_off(tick).as_ms() <= self.now;
+        let is_due = |tick: Timestamp| cron.with_jitter(tick).as_ms() <= self.now;
         let Some(first) = cron.next_run.filter(|tick| is_due(*tick)) else { return Ok(None) };
         let (at, fate) = (Timestamp::from_ms(self.now), nothing(reason));
         let Some(told) = told else {
             return Ok(Some(TickRecord { first, last: first, count: 1, at, fate, worker: None }));
         };
-        let wrong = Refusal::OtherTicks(cron.key());
+        let wrong = Refusal::TicksChanged(cron.key());
         let is_match = told.generation == cron.generation && named(told).is_some();
         if !is_match || told.next_run.is_some_and(is_due) {
             return Err(wrong);
@@ -220,7 +222,7 @@ impl Model {
         }
     }
 
-    fn run_tick(&mut self, cron: &Cron, tick: Timestamp) -> Fate {
+    fn run_tick(&mut self, cron: &Cron, tick: Timestamp) -> TickOutcome {
         let action = &cron.spec.action;
         let others = self.configuration.crons.iter();
         let named: Vec<_> = others
@@ -238,7 +240,7 @@ impl Model {
         match (cron.policy.overlap, former.first()) {
             (Overlap::Skip, Some(job)) => {
                 let skip = Skip { reason: SkipReason::Overlap, job: Some(*job) };
-                return Fate::Skipped(skip);
+                return TickOutcome::Skipped(skip);
             }
             (Overlap::Replace, _) => {
                 for job in former {
@@ -249,7 +251,7 @@ impl Model {
         }
         let base = JobId::from_bytes(cron.id.to_bytes());
         let new = NewJob {
-            scheduled_at: Some(cron.put_off(tick)),
+            scheduled_at: Some(cron.with_jitter(tick)),
             retries: cron.retries,
             ..NewJob::new(
                 base.derive(tick, &format!("tick of {}", cron.generation)),
@@ -258,7 +260,7 @@ impl Model {
             )
         };
         match self.create_for(cron, &new, Some(tick)) {
-            Ok(_) => Fate::Fired(new.id),
+            Ok(_) => TickOutcome::Fired(new.id),
             Err(Refusal::NoSuchAction(_)) => nothing(SkipReason::NoSuchAction),
             Err(Refusal::BadParameter { .. }) => nothing(SkipReason::BadParameters),
             Err(other) => panic!("a simulation is too small for {other}"),
@@ -318,6 +320,6 @@ impl Model {
     pub(crate) fn next_cron_due(&self) -> Option<Timestamp> {
         let crons = self.configuration.crons.iter();
         let going = crons.filter(|cron| cron.pause.is_none_or(|pause| pause.until.is_some()));
-        going.filter_map(|cron| cron.next_run.map(|tick| cron.put_off(tick))).min()
+        going.filter_map(|cron| cron.next_run.map(|tick| cron.with_jitter(tick))).min()
     }
 }

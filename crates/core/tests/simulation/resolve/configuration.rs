@@ -177,7 +177,7 @@ fn firing(cron: &Cron, number: u64, model: &Model) -> Firing {
     let mark = cron.next_run.unwrap_or(Timestamp::from_ms(model.now));
     let step = [1, 10, 100, 1_000][pick(number / 8, 4)];
     let nth = |n: u64| Timestamp::from_ms(mark.as_ms() + n * step);
-    let is_due = |tick: &Timestamp| cron.put_off(*tick).as_ms() <= model.now;
+    let is_due = |tick: &Timestamp| cron.with_jitter(*tick).as_ms() <= model.now;
     let wanted = 1 + number / 32 % 6;
     let mut ticks: Vec<_> = (0..wanted).map(nth).take_while(is_due).collect();
     let mut passed = None;

@@ -122,7 +122,7 @@ fn a_changed_rule_diffs_as_one_line() {
     let wanted = RULES.replace("slow = \"1h30m\"\n", "").replace("[actions.noop]", "[actions.own]");
     let mut text = String::new();
     for one in differences(&read_one(RULES).unwrap(), &read_one(&wanted).unwrap(), true) {
-        assert!(one.is_of_rules_alone, "{one}");
+        assert!(one.is_rules_only, "{one}");
         writeln!(text, "{one}").unwrap();
     }
     let expected = "~ action noop\n    - max_running = 2\n~ action own\n    + max_running = 2\n\

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use stint_consensus::blocking;
-use stint_core::{Cron, KeptDays, Timestamp};
+use stint_core::{AllowedDays, Cron, Timestamp};
 use stint_schedule::Schedule;
 
 use crate::api::{Api, ApiError};
@@ -12,7 +12,7 @@ use crate::api::{Api, ApiError};
 impl Api {
     /// Returns the next run under the current calendars, or `None` if the cron is paused or never runs again.
     pub(in crate::api) fn next_run(&self, cron: &Cron) -> Option<Timestamp> {
-        next_run(cron, self.replica.with_state(|state| state.kept_days(&cron.policy)).as_ref())
+        next_run(cron, self.replica.with_state(|state| state.allowed_days(&cron.policy)).as_ref())
     }
 
     /// Like `next_run`, for many crons.
@@ -24,7 +24,7 @@ impl Api {
             return Ok(crons.iter().map(|cron| cron.due()).collect());
         }
         let crons: Vec<_> = self.replica.with_state(|state| {
-            let days = |cron: &Arc<Cron>| (Arc::clone(cron), state.kept_days(&cron.policy));
+            let days = |cron: &Arc<Cron>| (Arc::clone(cron), state.allowed_days(&cron.policy));
             crons.iter().map(days).collect()
         });
         let next = move || crons.iter().map(|(cron, days)| next_run(cron, days.as_ref())).collect();
@@ -32,7 +32,7 @@ impl Api {
     }
 }
 
-fn next_run(cron: &Cron, days: Option<&KeptDays>) -> Option<Timestamp> {
+fn next_run(cron: &Cron, days: Option<&AllowedDays>) -> Option<Timestamp> {
     let due = cron.due()?;
     let (Some(days), Some(tick)) = (days, cron.next_run) else { return Some(due) };
     // A schedule written by a newer version may not parse here.
@@ -42,5 +42,5 @@ fn next_run(cron: &Cron, days: Option<&KeptDays>) -> Option<Timestamp> {
     if days.has(schedule.day(tick)) {
         return Some(due);
     }
-    schedule.next_on(days, tick, cron.anchor).map(|tick| cron.put_off(tick))
+    schedule.next_on(days, tick, cron.anchor).map(|tick| cron.with_jitter(tick))
 }

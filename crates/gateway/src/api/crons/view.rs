@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use stint_core::limits::WINDOW_DEFAULT;
 use stint_core::{
-    Cron, CronId, CronPolicy, Fate, Health, JobId, JobSpec, NewCron, State, Status, Subject,
-    TickCounts, TickRecord, Timestamp,
+    Cron, CronId, CronPolicy, Health, JobId, JobSpec, NewCron, State, Status, Subject, TickCounts,
+    TickOutcome, TickRecord, Timestamp,
 };
 
 use crate::api::{Api, ApiError};
@@ -115,8 +115,9 @@ impl<'a> From<&'a NewCron> for CronView<'a> {
             schedule: &new.schedule,
             time_zone: new.time_zone.as_deref(),
             // The cron has been deleted, so it is not worth evaluating its calendars.
-            next_run: (!is_paused && !new.policy.has_calendars())
-                .then(|| new.policy.put_off(&new.spec.action, new.name.as_deref(), new.next_run)),
+            next_run: (!is_paused && !new.policy.has_calendars()).then(|| {
+                new.policy.with_jitter(&new.spec.action, new.name.as_deref(), new.next_run)
+            }),
             policy: &new.policy,
             is_paused,
             last_tick: None,
@@ -134,7 +135,7 @@ fn last_job(cron: &Cron) -> Option<JobId> {
 
 /// Returns the job that a tick created, if any.
 fn job_of(record: &TickRecord) -> Option<JobId> {
-    if let Fate::Fired(job) = record.fate { Some(job) } else { None }
+    if let TickOutcome::Fired(job) = record.fate { Some(job) } else { None }
 }
 
 fn health(state: &State, cron: &Cron) -> Option<Arc<Health>> {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use stint_core::{Alerts, Notify, Occasion, Rule, RuleKey, SET_DEFAULT, Subject};
-use stint_declare::{File, OCCASIONS_OF_A_CHECK};
+use stint_declare::{CHECK_OCCASIONS, File};
 
 use super::current::CurrentDeclarations;
 
@@ -29,7 +29,7 @@ pub(super) fn preserve(current: &CurrentDeclarations, file: &mut File) {
             let after: Vec<_> = own.chain(defaults).flatten().collect();
             let names = notifiers_for(&before, occasion);
             if names == notifiers_for(&after, occasion)
-                || is_check && !OCCASIONS_OF_A_CHECK.contains(&occasion)
+                || is_check && !CHECK_OCCASIONS.contains(&occasion)
             {
                 continue;
             }

@@ -330,7 +330,7 @@ fn undecided(cron: &Cron, now: Timestamp) -> Option<Firing> {
     // A schedule written by a newer version may not parse here.
     let mut named = stint_schedule::undecided(cron, now).ok().flatten()?;
     let until = now.plus(limits::DECLARE_AHEAD);
-    let is_soon = |tick: &&Timestamp| cron.put_off(**tick) <= until;
+    let is_soon = |tick: &&Timestamp| cron.with_jitter(**tick) <= until;
     let min = usize::from(named.passed.is_none());
     let kept = named.ticks.iter().take_while(is_soon).count().max(min);
     if let Some(next) = named.ticks.get(kept) {

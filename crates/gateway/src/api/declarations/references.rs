@@ -7,7 +7,7 @@ use stint_core::{
     Alerts, Declarations, DeclaredRule, KeyPart, Notification, Notifier, Occasion, Parameters,
     PerKey, Rule, RuleKey, Subject,
 };
-use stint_declare::{File, Source, keeps_to};
+use stint_declare::{File, Source, validate_parameters};
 
 use super::current::CurrentDeclarations;
 use super::problems_error;
@@ -191,7 +191,7 @@ impl<'a> ReferenceCheck<'a> {
         let kept =
             self.current.action(action).filter(|_| !self.previous.actions.contains_key(action));
         let offer = kept.map(|kept| &kept.offer).or_else(|| self.current.own_offer(action));
-        let new = self.wanted.actions.get(action).map(stint_declare::Action::whole_declarations);
+        let new = self.wanted.actions.get(action).map(stint_declare::Action::all_declarations);
         let declared = new.or_else(|| offer.map(|offer| offer.declarations.clone()));
         let config = self.wanted.action_configs.get(action).or_else(|| self.current.config(action));
         (declared.unwrap_or_default(), config.cloned().unwrap_or_default())
@@ -268,13 +268,14 @@ fn accepts_notifications(
         let single =
             Declarations { parameters: [(name.to_owned(), rules)].into(), is_closed: false };
         let fits = |value: &&str| {
-            keeps_to(single.clone(), &[(name.to_owned(), (*value).to_owned())].into()).is_ok()
+            validate_parameters(single.clone(), &[(name.to_owned(), (*value).to_owned())].into())
+                .is_ok()
         };
         if !values.iter().any(fits) {
             return Err(format!("its parameter \"{name}\" accepts none of {}", values.join(", ")));
         }
     }
-    keeps_to(declared, given)
+    validate_parameters(declared, given)
 }
 
 /// Describes a reference that would not resolve.

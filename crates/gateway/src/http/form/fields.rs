@@ -42,7 +42,7 @@ impl<'a> Json<'a> {
         if bytes.is_empty() {
             return Err(ApiError::InvalidJson("the body is empty; a JSON object is needed".into()));
         }
-        let text = stint_text::decode(bytes).map(stint_text::plain_blanks);
+        let text = stint_text::decode(bytes).map(stint_text::normalize_spaces);
         let text = text.map_err(|error| {
             ApiError::InvalidJson(format!("the body is not valid text: {error}"))
         })?;

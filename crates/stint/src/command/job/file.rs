@@ -45,7 +45,7 @@ pub(super) fn read(
         [] => file.file_name().unwrap_or_default().as_encoded_bytes(),
         key => key,
     };
-    jobs(&stint_text::plain_blanks(text.into()), defaults, scope).map_err(|errors| {
+    jobs(&stint_text::normalize_spaces(text.into()), defaults, scope).map_err(|errors| {
         let shown = errors.iter().take(INVALID_JOBS_SHOWN);
         let shown: Vec<_> =
             shown.map(|(line, why)| format!("{name}:{line}: {}", plain(why))).collect();

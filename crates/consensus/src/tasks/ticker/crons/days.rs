@@ -5,7 +5,7 @@
 use std::iter::successors;
 
 use stint_core::limits::TICKS_CAUGHT_UP_MAX;
-use stint_core::{Cron, Firing, KeptDays, Passed, Timestamp};
+use stint_core::{AllowedDays, Cron, Firing, Passed, Timestamp};
 use stint_schedule::Schedule;
 
 use crate::limits::TICKS_SCANNED_MAX;
@@ -15,13 +15,13 @@ use crate::limits::TICKS_SCANNED_MAX;
 pub(super) fn plan(
     cron: &Cron,
     schedule: &Schedule,
-    days: &KeptDays,
+    days: &AllowedDays,
     now: Timestamp,
     ticks_max: usize,
 ) -> Firing {
     let cursor = cron.next_run.unwrap_or(now);
     let day = schedule.day(cursor);
-    let is_due = |tick: &Timestamp| cron.put_off(*tick) <= now;
+    let is_due = |tick: &Timestamp| cron.with_jitter(*tick) <= now;
     let next_after = |tick: &Timestamp| schedule.next_after(*tick, cron.anchor);
     let next_kept = |tick: &Timestamp| schedule.next_on(days, *tick, cron.anchor);
     let mut ticks: Vec<_> = successors(Some(cursor), next_after)

@@ -49,7 +49,7 @@ fn with_cron(schedule: &str, policy: CronPolicy) -> State {
 
 fn due(state: &State, now: u64) -> Vec<Due> {
     let due = state.crons_due(at(now));
-    due.map(|cron| (Arc::clone(cron), state.kept_days(&cron.policy))).collect()
+    due.map(|cron| (Arc::clone(cron), state.allowed_days(&cron.policy))).collect()
 }
 
 fn planned(state: &State, now: u64, ticks_max: usize) -> Firing {
