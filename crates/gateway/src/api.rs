@@ -200,11 +200,11 @@ impl Api {
     async fn list<T>(
         &self,
         caller: &Caller,
-        look: impl FnOnce(&State) -> T,
+        read: impl FnOnce(&State) -> T,
     ) -> Result<T, ApiError> {
         self.barrier().await?;
         let _slot = self.acquire_page_slot(caller).await?;
-        Ok(self.replica.with_state(look))
+        Ok(self.replica.with_state(read))
     }
 
     /// Like `list`, but in steps, because a long read of the state blocks the apply loop. The callback
@@ -228,11 +228,11 @@ impl Api {
     async fn find<T>(
         &self,
         caller: &Caller,
-        look: impl FnOnce(&State) -> T,
+        read: impl FnOnce(&State) -> T,
     ) -> Result<T, ApiError> {
         let _slot = self.acquire_call_slot(caller).await?;
         self.barrier().await?;
-        Ok(self.replica.with_state(look))
+        Ok(self.replica.with_state(read))
     }
 
     /// Proposes a command, with the caller as its origin for the audit log.

@@ -55,7 +55,7 @@ pub(crate) fn router(api: &Arc<Api>) -> Router {
         for slash in ["", "/"] {
             let api = Arc::clone(api);
             let path = format!("{}{path}{slash}", Operation::BASE_PATH);
-            let handler = move |id: Id, request: Request| answer(api, operation, id, request);
+            let handler = move |id: Id, request: Request| handle(api, operation, id, request);
             router = router.route(&path, on(filter, handler));
         }
     }
@@ -70,7 +70,7 @@ pub(crate) fn router(api: &Arc<Api>) -> Router {
 /// The `{id}` path parameter.
 type Id = Result<RawPathParams, RawPathParamsRejection>;
 
-async fn answer(api: Arc<Api>, operation: Operation, id: Id, request: Request) -> Response {
+async fn handle(api: Arc<Api>, operation: Operation, id: Id, request: Request) -> Response {
     let outcome = dispatch(&api, operation, id, request).await;
     let mut response = outcome.unwrap_or_else(|error| status::response(&error));
     // Request metrics need the operation, which the path alone does not determine.
@@ -105,7 +105,7 @@ async fn dispatch(
         Operation::ResumeQueue => queues::resume(api, &caller, &id).await,
         Operation::GetJobLogs => logs::get(api, &caller, &id, kind, query, request.headers()).await,
         Operation::ListJobAttempts => jobs::attempts(api, &caller, &id).await,
-        Operation::ListJobNotifications => attention::of_job(api, &caller, &id).await,
+        Operation::ListJobNotifications => attention::job_notifications(api, &caller, &id).await,
         Operation::ListWorkers => workers::list(api, &caller, query).await,
         Operation::SetWorkerCapacity => workers::set_capacity(api, &caller, &id, request).await,
         Operation::DrainWorker => workers::drain(api, &caller, &id, request).await,

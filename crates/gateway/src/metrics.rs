@@ -63,21 +63,21 @@ impl Metrics {
         let mut steps = tokio::time::interval(limits::SAMPLE_INTERVAL);
         steps.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
-            let happenings = tokio::select! {
+            let entries = tokio::select! {
                 () = stopped(&mut stopping) => return,
                 _ = steps.tick() => {
                     let queues = self.replica.with_state(State::busy_queues);
                     self.samples.lock().close(self.replica.now(), &queues);
                     continue;
                 }
-                happenings = events.next() => happenings,
+                entries = events.next() => entries,
             };
-            match happenings {
-                Ok(happenings) => {
+            match entries {
+                Ok(entries) => {
                     let is_leader = self.replica.is_leader();
                     let counts = |worker| worker == own_id || is_leader && self.is_machine(worker);
                     let (mut jobs, mut samples) = (self.jobs.lock(), self.samples.lock());
-                    for event in happenings.iter().flat_map(|happening| happening.events.iter()) {
+                    for event in entries.iter().flat_map(|entry| entry.events.iter()) {
                         jobs.record(event, counts, is_leader);
                         samples.record(event);
                     }

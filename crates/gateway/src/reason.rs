@@ -56,7 +56,7 @@ pub(crate) const fn signal(end: &AttemptEnd) -> Option<i32> {
 }
 
 /// Describes an attempt's outcome.
-pub(crate) fn in_words(end: &AttemptEnd) -> Cow<'static, str> {
+pub(crate) fn describe(end: &AttemptEnd) -> Cow<'static, str> {
     match end {
         AttemptEnd::Exited(code) => format!("it exited with code {code}").into(),
         AttemptEnd::Signaled(signal) => format!("it was killed by signal {signal}").into(),
@@ -71,7 +71,7 @@ pub(crate) fn in_words(end: &AttemptEnd) -> Cow<'static, str> {
 }
 
 /// Returns the job's `endReason`, if it ended without running to completion or being canceled by a client.
-pub(crate) fn of_end(job: &Job) -> Option<&'static str> {
+pub(crate) fn end_reason(job: &Job) -> Option<&'static str> {
     job.is_expired.then_some("expired")
 }
 

@@ -88,12 +88,12 @@ pub(crate) fn audit_page(page: AuditPage) -> v0::ListAuditResponse {
     }
 }
 
-pub(crate) fn caller_info(who: CallerInfo) -> v0::Caller {
+pub(crate) fn caller_info(caller: CallerInfo) -> v0::Caller {
     v0::Caller {
-        user: who.user,
-        role: who.role.map_or("", Role::name).to_owned(),
-        token_id: who.token.map_or_else(String::new, |id| id.to_string()),
-        expires_at: who.expires_at.map(timestamp),
+        user: caller.user,
+        role: caller.role.map_or("", Role::name).to_owned(),
+        token_id: caller.token.map_or_else(String::new, |id| id.to_string()),
+        expires_at: caller.expires_at.map(timestamp),
     }
 }
 
@@ -149,7 +149,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         priority: u32::from(job.policy.priority.level()),
         unique_key: job.policy.unique_key.clone().unwrap_or_default(),
         expires_at: job.policy.expires_at.map(timestamp),
-        end_reason: reason::of_end(job).unwrap_or_default().to_owned(),
+        end_reason: reason::end_reason(job).unwrap_or_default().to_owned(),
         retried_by_id: job.retried_by.map_or_else(String::new, |id| id.to_string()),
         existing: view.is_existing,
         r#where,
@@ -234,8 +234,8 @@ fn wait_detail(cause: &WaitReason) -> v0::WaitDetail {
 }
 
 /// Adds the shared limit or the action that `of` refers to.
-fn with_limit(of: &RuleKey, detail: v0::WaitDetail) -> v0::WaitDetail {
-    match of {
+fn with_limit(key: &RuleKey, detail: v0::WaitDetail) -> v0::WaitDetail {
+    match key {
         RuleKey::Pool(name) => v0::WaitDetail { limit: name.clone(), ..detail },
         RuleKey::Limits(action) => v0::WaitDetail { action: action.clone(), ..detail },
         RuleKey::Notifier(_)
@@ -262,7 +262,7 @@ fn attempt(attempt: &Attempt) -> v0::Attempt {
         end: end.map_or("", reason::name).to_owned(),
         exit_code: end.and_then(reason::exit_code),
         signal: end.and_then(reason::signal),
-        reason: end.map_or_else(String::new, |end| reason::in_words(end).into_owned()),
+        reason: end.map_or_else(String::new, |end| reason::describe(end).into_owned()),
     }
 }
 
@@ -276,25 +276,26 @@ pub(crate) fn lines(page: Page) -> v0::GetJobLogsResponse {
 }
 
 pub(crate) fn message(message: &api::Message) -> v0::WatchResponse {
-    let (mut of_job, mut of_worker, mut of_cron, mut of_tick) = (None, None, None, None);
+    let (mut job_message, mut worker_message, mut cron_message, mut tick_message) =
+        (None, None, None, None);
     match &message.subject {
         Subject::Name => {}
-        Subject::Job(view) => of_job = Some(job(view)),
-        Subject::Worker(found) => of_worker = Some(worker(found)),
-        Subject::Cron(found, next_run) => of_cron = Some(cron(CronView::of(found, *next_run))),
-        Subject::Tick(record) => of_tick = Some(tick(record, None)),
+        Subject::Job(view) => job_message = Some(job(view)),
+        Subject::Worker(found) => worker_message = Some(worker(found)),
+        Subject::Cron(found, next_run) => cron_message = Some(cron(CronView::of(found, *next_run))),
+        Subject::Tick(record) => tick_message = Some(tick(record, None)),
     }
     v0::WatchResponse {
-        index: message.place.index,
-        number: message.place.number,
+        index: message.position.index,
+        number: message.position.number,
         next: message.next,
         at: Some(timestamp(message.at)),
         kind: message.kind.to_owned(),
         name: message.name.clone(),
-        job: of_job,
-        worker: of_worker,
-        cron: of_cron,
-        tick: of_tick,
+        job: job_message,
+        worker: worker_message,
+        cron: cron_message,
+        tick: tick_message,
         cron_name: message.cron_name.clone().unwrap_or_default(),
     }
 }

@@ -28,7 +28,7 @@ pub(crate) fn generate(file: &Path, data_dir: &Path) -> anyhow::Result<()> {
 
 /// Generates a token and writes it to `file`, or to standard output for `-`.
 pub(crate) fn generate_secret(file: &Path) -> anyhow::Result<Secret> {
-    let secret = Secret::draw().map_err(|error| anyhow!("cannot generate a token: {error}"))?;
+    let secret = Secret::generate().map_err(|error| anyhow!("cannot generate a token: {error}"))?;
     if file == Path::new("-") {
         print::line(&secret.reveal())?;
         return Ok(secret);

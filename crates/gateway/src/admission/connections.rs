@@ -162,18 +162,19 @@ mod tests {
         let config =
             Config { connections_max: 3, connections_per_address: two, ..Config::default() };
         let connections = Connections::new(&config);
-        let [here, there] = ["10.0.0.1", "10.0.0.2"].map(|text| text.parse::<IpAddr>().unwrap());
-        let first = connections.admit(connections.acquire_slot().await, here).unwrap();
-        let second = connections.admit(connections.acquire_slot().await, here).unwrap();
+        let [first_ip, second_ip] =
+            ["10.0.0.1", "10.0.0.2"].map(|text| text.parse::<IpAddr>().unwrap());
+        let first = connections.admit(connections.acquire_slot().await, first_ip).unwrap();
+        let second = connections.admit(connections.acquire_slot().await, first_ip).unwrap();
         assert_eq!((connections.open(), connections.refused()), (2, 0));
         let reason =
-            connections.admit(connections.acquire_slot().await, here).unwrap_err().to_string();
+            connections.admit(connections.acquire_slot().await, first_ip).unwrap_err().to_string();
         assert!(reason.contains("10.0.0.1: 2 connections"), "{reason}");
         assert!(reason.contains("limits.connections_per_address"), "{reason}");
         assert_eq!((connections.open(), connections.refused()), (2, 1), "the slot is released");
-        let other = connections.admit(connections.acquire_slot().await, there).unwrap();
+        let other = connections.admit(connections.acquire_slot().await, second_ip).unwrap();
         drop(first);
-        let again = connections.admit(connections.acquire_slot().await, here).unwrap();
+        let again = connections.admit(connections.acquire_slot().await, first_ip).unwrap();
         assert_eq!(connections.open(), 3);
         drop((second, other, again));
         assert_eq!(connections.open(), 0);

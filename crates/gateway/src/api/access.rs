@@ -137,7 +137,7 @@ impl Caller {
         if let Auth::User(token) = &self.auth { Some(token.role) } else { None }
     }
 
-    pub(crate) fn who(&self) -> CallerInfo {
+    pub(crate) fn info(&self) -> CallerInfo {
         match &self.auth {
             Auth::User(token) => CallerInfo {
                 user: token.user.clone(),

@@ -260,7 +260,7 @@ impl Attention {
         let dead = status.members.iter().filter(|member| dead.contains(&member.id));
         let reported: Vec<_> =
             dead.filter_map(|member| warnings::silence(&status, member)).collect();
-        let mut warnings = warnings::of_replicas(&status);
+        let mut warnings = warnings::replica_warnings(&status);
         warnings.retain(|warning| !reported.contains(warning) && warning != warnings::SINGLE_VOTER);
         for issue in issues::collect(&ClusterView { status, warnings }) {
             let problem =

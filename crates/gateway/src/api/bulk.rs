@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::jobs::{bytes_of_parameters, unexpected_reply};
-use super::selection::{parse_cursor, place};
+use super::selection::{format_cursor, parse_cursor};
 use super::{Api, ApiError, Caller, IdempotencyKey, JobView, Selection};
 use crate::limits;
 use crate::parse::quoted;
@@ -110,7 +110,7 @@ impl Cursor {
     }
 
     fn text(&self) -> String {
-        format!("{}.{}.{}", self.id.simple(), self.up_to, place(self.from))
+        format!("{}.{}.{}", self.id.simple(), self.up_to, format_cursor(self.from))
     }
 }
 
@@ -233,18 +233,18 @@ impl Api {
     pub(crate) async fn retry_job(
         &self,
         caller: &Caller,
-        of: JobId,
+        original: JobId,
         key: Option<IdempotencyKey>,
     ) -> Result<JobView, ApiError> {
         let generated = self.replica.with_state(stint_core::State::sequence);
-        let job = self.existing(of).await?;
+        let job = self.existing(original).await?;
         if job.status == Status::Deleted {
-            return Err(ApiError::NoSuchJob(of.to_string()));
+            return Err(ApiError::NoSuchJob(original.to_string()));
         }
         if !job.is_over() {
             let status = job.status;
             return Err(ApiError::Conflict(format!(
-                "job {of}: only a finished job can be retried, but its status is {status}"
+                "job {original}: only a finished job can be retried, but its status is {status}"
             )));
         }
         let has_key = key.is_some();
@@ -262,7 +262,7 @@ impl Api {
         let spec: JobSpec = job.spec.clone();
         // Rerunning a successful job starts a new chain of attempts.
         let is_known = self.replica.with_state(|state| state.level() >= Level::SECOND);
-        let former = is_known && job.status != Status::Done;
+        let keep_attempts = is_known && job.status != Status::Done;
         let expires_at = job.policy.expires_at.filter(|at| *at > now);
         NewJob {
             id,
@@ -272,7 +272,7 @@ impl Api {
             retries: Some(job.retries_total),
             policy: Policy { expires_at, ..job.policy.clone() },
             retry_from: Some(job.id),
-            former: former.then(|| job.tried()),
+            former: keep_attempts.then(|| job.tried()),
             parent: None,
         }
     }

@@ -69,7 +69,7 @@ impl Api {
         name: &str,
     ) -> Result<String, ApiError> {
         let check = self.find(caller, |state| CheckView::named(state, name)).await??.name;
-        let secret = Secret::draw().map_err(|error| {
+        let secret = Secret::generate().map_err(|error| {
             ApiError::internal(&format!("failed to generate random bytes: {error}"))
         })?;
         self.execute(caller, Command::SetCheckSecret { check, hash: secret.hash() }).await?;

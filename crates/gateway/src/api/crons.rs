@@ -56,11 +56,11 @@ pub(crate) struct CronsQuery {
 impl CronsQuery {
     fn matches(&self, cron: &Cron) -> bool {
         let Self { is_all, action, text, after, limit: _ } = self;
-        let (of, name) = (&cron.spec.action, &cron.name);
+        let (cron_action, name) = (&cron.spec.action, &cron.name);
         (*is_all || name.is_none())
-            && (action.is_empty() || of == action)
-            && (of.contains(text) || name.as_ref().is_some_and(|name| name.contains(text)))
-            && (of, name) > (&after.action, &after.name)
+            && (action.is_empty() || cron_action == action)
+            && (cron_action.contains(text) || name.as_ref().is_some_and(|name| name.contains(text)))
+            && (cron_action, name) > (&after.action, &after.name)
     }
 }
 
@@ -159,7 +159,7 @@ impl Api {
         self.remove_cron(caller, &key, put).await?;
         match self.cron_with_runs(&key).await {
             Err(ApiError::NoSuchCron(_)) => Ok(CronPut::Finished(Box::new(desired))),
-            here => Ok(CronPut::Active(here?)),
+            runs => Ok(CronPut::Active(runs?)),
         }
     }
 

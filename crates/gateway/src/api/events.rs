@@ -82,7 +82,7 @@ impl Topics {
 /// One event or bookmark of a watch.
 #[derive(Debug, Clone)]
 pub(crate) struct Message {
-    pub(crate) place: Position,
+    pub(crate) position: Position,
     /// The index from which to resume after this message.
     pub(crate) next: u64,
     /// The time of the log entry.
@@ -189,15 +189,15 @@ impl WatchReader {
     /// Queues messages for the matching events of a batch of complete entries.
     fn add(&mut self, batch: &[EntryEvents]) {
         let mut messages: Vec<Message> = Vec::new();
-        for happening in batch {
-            let matching = happening.events.iter().filter(|event| Topics::ALL.includes(event));
+        for entry in batch {
+            let matching = entry.events.iter().filter(|event| Topics::ALL.includes(event));
             for (event, number) in matching.zip(0..) {
-                let position = Position { index: happening.index, number };
+                let position = Position { index: entry.index, number };
                 if self.topics.includes(event) && self.seen < Some(position) {
-                    messages.extend(message(&self.api, position, happening.at, event));
+                    messages.extend(message(&self.api, position, entry.at, event));
                 }
             }
-            let last = messages.last_mut().filter(|last| last.place.index == happening.index);
+            let last = messages.last_mut().filter(|last| last.position.index == entry.index);
             if let Some(last) = last {
                 last.next += 1;
             }
@@ -211,7 +211,7 @@ impl WatchReader {
     fn bookmark(&self) -> Message {
         let next = self.events.next_index();
         Message {
-            place: Position { index: next.saturating_sub(1), number: 0 },
+            position: Position { index: next.saturating_sub(1), number: 0 },
             next,
             at: self.events.time(),
             kind: BOOKMARK,
@@ -258,5 +258,5 @@ fn message(api: &Api, position: Position, at: Timestamp, event: &Event) -> Optio
         Topic::Tick(ticked) => (ticked.cron.action.clone(), Subject::Tick(ticked.record)),
         Topic::Output(_) | Topic::Internal => return None,
     };
-    Some(Message { place: position, next: position.index, at, kind, name, cron_name, subject })
+    Some(Message { position, next: position.index, at, kind, name, cron_name, subject })
 }

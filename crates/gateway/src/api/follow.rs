@@ -95,8 +95,8 @@ impl Hub {
     async fn listen(&self, mut events: Events) -> bool {
         loop {
             match events.next().await {
-                Ok(happenings) => {
-                    let events = happenings.iter().flat_map(|happening| happening.events.iter());
+                Ok(entries) => {
+                    let events = entries.iter().flat_map(|entry| entry.events.iter());
                     events.for_each(|event| self.publish(event));
                 }
                 Err(Error::Compacted { .. }) => self.wake_all(),

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::access::{INVALID_RUN_TOKEN, RunScope};
 use super::patterns::Patterns;
-use super::selection::{parse_cursor, place};
+use super::selection::{format_cursor, parse_cursor};
 use super::{Api, ApiError, Caller, IdempotencyKey, Selection};
 use crate::limits;
 use crate::parse::{self, quoted, shown};
@@ -101,9 +101,9 @@ impl JobsReader {
         let step = page.next_mapped(move |jobs| {
             let views: Vec<_> = replica.with_state(|state| {
                 let mut waits = Waits::new(state);
-                let of =
+                let to_view =
                     |job: Arc<Job>| JobView { wait_reason: waits.why(&job), ..JobView::new(job) };
-                jobs.into_iter().map(of).collect()
+                jobs.into_iter().map(to_view).collect()
             });
             make(&views)
         });
@@ -112,7 +112,7 @@ impl JobsReader {
 
     /// Returns the cursor for the next page, or `None` if this is the last.
     pub(crate) fn rest(&self) -> Option<String> {
-        self.page.as_ref()?.rest().map(place)
+        self.page.as_ref()?.rest().map(format_cursor)
     }
 }
 

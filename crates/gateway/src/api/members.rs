@@ -34,7 +34,7 @@ impl Api {
         address: fn(MemberStatus) -> String,
     ) -> Result<Invited, ApiError> {
         self.barrier().await?;
-        let secret = Secret::draw().map_err(|error| {
+        let secret = Secret::generate().map_err(|error| {
             ApiError::internal(&format!("failed to generate random bytes: {error}"))
         })?;
         let lifetime = expires_in.map_or(limits::INVITATION_DEFAULT, |timeout| timeout.span());

@@ -95,15 +95,15 @@ fn text(text: String) -> Result<Option<String>, ApiError> {
 }
 
 /// Encodes a list position as a cursor for clients.
-pub(crate) fn place(place: PageStart) -> String {
-    let Some(key) = place.after else { return String::new() };
-    let skip = if place.skip == 0 { String::new() } else { format!(".{}", place.skip) };
+pub(crate) fn format_cursor(start: PageStart) -> String {
+    let Some(key) = start.after else { return String::new() };
+    let skip = if start.skip == 0 { String::new() } else { format!(".{}", start.skip) };
     format!("{}.{}{skip}", key.scheduled_at.as_ms(), key.id)
 }
 
 /// Returns the cursor that continues after a job.
 pub(crate) fn cursor_after(job: &Job) -> String {
-    place(PageStart { after: Some(ListKey::of(job)), skip: 0 })
+    format_cursor(PageStart { after: Some(ListKey::of(job)), skip: 0 })
 }
 
 /// Decodes a cursor. An empty one means the start of the list.
@@ -136,7 +136,7 @@ mod tests {
         };
         for skip in [0, 7] {
             let start = PageStart { after: Some(key), skip };
-            assert_eq!(parse_cursor("after", &place(start)), Ok(start));
+            assert_eq!(parse_cursor("after", &format_cursor(start)), Ok(start));
         }
         assert_eq!(parse_cursor("after", ""), Ok(PageStart::default()));
         let id = "07070707-0707-0707-0707-070707070707";

@@ -32,7 +32,7 @@ impl Api {
         caller: &Caller,
         new: TokenRequest,
     ) -> Result<(Arc<Token>, Secret), ApiError> {
-        let secret = Secret::draw().map_err(|error| {
+        let secret = Secret::generate().map_err(|error| {
             ApiError::internal(&format!("failed to generate random bytes: {error}"))
         })?;
         let TokenRequest { user, role, expires_in, description } = new;

@@ -23,7 +23,7 @@ pub(super) const SINGLE_VOTER: &str = "the cluster has only one voter, so it tol
 
 /// Returns all warnings, most severe first.
 pub(crate) fn collect(status: &ClusterStatus, state: &State, offers: &Offers) -> Vec<String> {
-    let mut all = of_replicas(status);
+    let mut all = replica_warnings(status);
     all.extend(workers::collect(status, state));
     append_some(&mut all, queues(state));
     append_some(&mut all, stuck(state));
@@ -49,7 +49,7 @@ pub(super) fn calendars(state: &State) -> impl Iterator<Item = String> {
 }
 
 /// Returns the warnings about replicas, as opposed to workers and jobs.
-pub(super) fn of_replicas(status: &ClusterStatus) -> Vec<String> {
+pub(super) fn replica_warnings(status: &ClusterStatus) -> Vec<String> {
     let mut all = Vec::new();
     if let Some(no_leader) = health::no_leader(status) {
         all.push(format!(

@@ -35,7 +35,7 @@ impl Service {
         &self,
         request: Request<v0::GetCallerRequest>,
     ) -> Result<Response<v0::Caller>, Status> {
-        Ok(Response::new(shape::caller_info(caller(&request)?.who())))
+        Ok(Response::new(shape::caller_info(caller(&request)?.info())))
     }
 
     async fn create_token(

@@ -48,7 +48,11 @@ pub(super) async fn test(api: &Api, caller: &Caller, name: &str) -> Result<Respo
     Ok(answer::json(StatusCode::ACCEPTED, &shape::job(&api.test_notifier(caller, name).await?)))
 }
 
-pub(super) async fn of_job(api: &Api, caller: &Caller, id: &str) -> Result<Response, ApiError> {
+pub(super) async fn job_notifications(
+    api: &Api,
+    caller: &Caller,
+    id: &str,
+) -> Result<Response, ApiError> {
     let jobs = api.job_notifications(caller, api.resolve_job_id(caller, id).await?).await?;
     Ok(answer::json(StatusCode::OK, &shape::notifications(&jobs)))
 }

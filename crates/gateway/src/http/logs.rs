@@ -27,7 +27,7 @@ struct LogLine<'a> {
     line_num: u64,
     source: &'static str,
     #[serde(rename = "Data")]
-    former_data: &'a str,
+    legacy_data: &'a str,
 }
 
 impl<'a> LogLine<'a> {
@@ -36,7 +36,7 @@ impl<'a> LogLine<'a> {
             data: &line.text,
             line_num: number,
             source: source(line.stream),
-            former_data: &line.text,
+            legacy_data: &line.text,
         }
     }
 }
@@ -130,7 +130,7 @@ fn after(query: LogQuery, last_id: &str) -> Result<Option<LogQuery>, ApiError> {
     if last_id.is_empty() {
         return Ok(Some(query));
     }
-    let last: u64 = last_id.parse().map_err(|_| sse::wrong_id(&quoted(last_id)))?;
+    let last: u64 = last_id.parse().map_err(|_| sse::invalid_id(&quoted(last_id)))?;
     let offset = last.saturating_add(1).max(query.offset);
     let limit = query.limit.saturating_sub(offset - query.offset);
     let has_remaining = query.limit == 0 || limit > 0;

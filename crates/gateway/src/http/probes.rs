@@ -41,19 +41,19 @@ pub(crate) fn is_public(path: &str) -> bool {
 pub(super) fn router(api: &Arc<Api>) -> Router {
     let mut router = Router::new();
     for slash in ["", "/"] {
-        let (of_health, api, measured) = (api, Arc::clone(api), Arc::clone(api));
+        let (health_api, api, metrics_api) = (api, Arc::clone(api), Arc::clone(api));
         router = router
             .route(
                 &format!("{METRICS_PATH}{slash}"),
                 get(move |Extension(caller): Extension<Caller>| async move {
-                    metrics(&measured, &caller)
+                    metrics(&metrics_api, &caller)
                 }),
             )
             .route(&format!("{ALIVE_PATH}{slash}"), get(|| async { "ok\n" }))
             .route(&format!("{READY_PATH}{slash}"), get(move || ready(api)))
             .route(&format!("{VERSION_PATH}{slash}"), get(|| async { version() }));
         for path in HEALTH_PATHS {
-            let api = Arc::clone(of_health);
+            let api = Arc::clone(health_api);
             router = router.route(&format!("{path}{slash}"), get(move || health(api)));
         }
     }

@@ -36,11 +36,11 @@ pub(super) fn put(
 /// Returns the `Last-Event-ID` header, or an empty string if it is missing.
 pub(super) fn last_id(headers: &HeaderMap) -> Result<&str, ApiError> {
     let Some(value) = headers.get(LAST_EVENT_ID) else { return Ok("") };
-    value.to_str().map_err(|_| wrong_id("non-ASCII bytes"))
+    value.to_str().map_err(|_| invalid_id("non-ASCII bytes"))
 }
 
 /// Builds the error for an invalid event id.
-pub(super) fn wrong_id(got: &str) -> ApiError {
+pub(super) fn invalid_id(got: &str) -> ApiError {
     ApiError::field("Last-Event-ID", "the id of an event of this stream", got)
 }
 

@@ -18,7 +18,7 @@ pub(super) async fn list(api: &Api, caller: &Caller) -> Result<Response, ApiErro
 }
 
 pub(super) fn caller(caller: &Caller) -> Response {
-    answer::json(StatusCode::OK, &shape::caller_info(caller.who()))
+    answer::json(StatusCode::OK, &shape::caller_info(caller.info()))
 }
 
 /// The path at which v0 clients exchange a user and password for a token. Here the password is the token.

@@ -44,7 +44,7 @@ pub(super) async fn get(
 
 /// Builds the query that resumes after the event with this id.
 fn after(id: &str, topics: Topics) -> Result<WatchQuery, ApiError> {
-    let invalid = || sse::wrong_id(&quoted(id));
+    let invalid = || sse::invalid_id(&quoted(id));
     let parsed = match id.split_once('.') {
         None => id.parse().ok().and_then(|index: u64| Some((index.checked_add(1)?, None))),
         Some((index, number)) => index
@@ -85,7 +85,7 @@ fn put(bytes: &mut Vec<u8>, message: &Message, kind: Kind) {
     match kind {
         Kind::Json => put_line(bytes, &shape),
         Kind::Events => {
-            let Position { index, number } = message.place;
+            let Position { index, number } = message.position;
             // If more events of the entry follow, the id must include the event's number.
             let is_complete = message.next > index;
             let id = if is_complete { index.to_string() } else { format!("{index}.{number}") };

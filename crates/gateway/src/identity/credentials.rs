@@ -87,7 +87,7 @@ mod tests {
 
     #[test]
     fn accepts_bearer_and_basic_authorization() {
-        let token = Secret::draw().unwrap().reveal();
+        let token = Secret::generate().unwrap().reveal();
         let basic = |pair: String| format!("Basic {}", BASE64_STANDARD.encode(pair));
         let ann = basic(format!("ann:{token}"));
         let (bearer, other) = (format!("Bearer {token}"), format!("Token {token}"));

@@ -54,7 +54,7 @@ mod tests {
     fn only_intact_invitations_parse() {
         let id = WorkerId::new(10).unwrap();
         let peers = vec![(id, "a.example:7500".to_owned()), (id, "[::1]:7500".to_owned())];
-        let secret = Secret::draw().unwrap();
+        let secret = Secret::generate().unwrap();
         let text = Invitation { secret, cluster: [0xab; 16], peers: peers.clone() }.reveal();
         let read = Invitation::parse(&format!(" {text}\n")).unwrap();
         assert_eq!((read.reveal(), read.cluster, read.peers), (text.clone(), [0xab; 16], peers));

@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn cookies_need_same_origin_and_a_header_for_writes() {
-        let cookie = format!("x=y; stint={}; z", Secret::draw().unwrap().reveal());
+        let cookie = format!("x=y; stint={}; z", Secret::generate().unwrap().reveal());
         let own = ("sec-fetch-site", "same-origin");
         let typed = ("sec-fetch-site", "none");
         let page = ("x-stint-page", "1");
@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn tokens_take_precedence_over_cookies() {
-        let cookie = format!("stint={}", Secret::draw().unwrap().reveal());
+        let cookie = format!("stint={}", Secret::generate().unwrap().reveal());
         let headers = [("cookie", cookie.as_str()), ("authorization", "Bearer x")];
         assert!(PLAIN.credentials(&request("POST", &headers)).unwrap().is_none());
         assert!(PLAIN.credentials(&request("POST", &[])).unwrap().is_none());
@@ -242,7 +242,7 @@ mod tests {
 
     #[test]
     fn tls_sessions_use_a_secure_cookie() {
-        let secret = Secret::draw().unwrap();
+        let secret = Secret::generate().unwrap();
         let encrypted = Session { is_encrypted: true };
         let text = encrypted.begin(&secret).to_str().unwrap().to_owned();
         assert!(text.starts_with("__Host-stint=stint_"), "{text}");

@@ -17,7 +17,7 @@ impl Secret {
     pub const PREFIX: &str = "stint_";
 
     /// Generates a secret with the operating system's random number generator.
-    pub fn draw() -> Result<Self, getrandom::Error> {
+    pub fn generate() -> Result<Self, getrandom::Error> {
         let mut bytes = [0; 32];
         getrandom::fill(&mut bytes)?;
         Ok(Self(bytes))
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn generated_secrets_are_unique() {
-        assert_ne!(Secret::draw().unwrap().reveal(), Secret::draw().unwrap().reveal());
+        assert_ne!(Secret::generate().unwrap().reveal(), Secret::generate().unwrap().reveal());
     }
 
     #[test]

@@ -38,9 +38,11 @@ impl HealthMetrics {
     }
 
     pub(super) fn write(&self, page: &mut Page) {
-        let each = |of: fn(&Health) -> Option<u64>| {
+        let each = |field: fn(&Health) -> Option<u64>| {
             let all = self.shown.iter();
-            all.filter_map(move |health| of(health).map(|n| (labels(&health.subject), number(n))))
+            all.filter_map(move |health| {
+                field(health).map(|n| (labels(&health.subject), number(n)))
+            })
         };
         let last_success = each(|one| Some(one.last_success?.as_ms() / 1_000));
         let failures = each(|one| Some(one.failing.map_or(0, |failing| failing.count)));
@@ -56,7 +58,9 @@ impl HealthMetrics {
 }
 
 fn by_action(groups: &BTreeMap<String, Group>) -> impl Iterator<Item = (Labels, f64)> {
-    groups.iter().map(|(of, group)| (labels(&Subject::Action(of.clone())), number(group.count)))
+    groups
+        .iter()
+        .map(|(action, group)| (labels(&Subject::Action(action.clone())), number(group.count)))
 }
 
 fn kind(subject: &Subject) -> &'static str {

@@ -73,28 +73,30 @@ impl Default for Requests {
 impl Requests {
     /// Records a response and the time until its headers were ready.
     pub(crate) fn record(&self, route: Route, code: Code, time: Duration) {
-        let Some((_, of)) = self.0.iter().find(|(known, _)| *known == route) else { return };
+        let Some((_, metrics)) = self.0.iter().find(|(known, _)| *known == route) else { return };
         let count = match code {
             Code::Http(status) => {
                 let position = STATUSES.iter().position(|known| *known == status);
-                of.statuses.get(position.unwrap_or(STATUSES.len() - 1))
+                metrics.statuses.get(position.unwrap_or(STATUSES.len() - 1))
             }
-            Code::Grpc(code) => usize::try_from(i32::from(code)).ok().and_then(|n| of.codes.get(n)),
+            Code::Grpc(code) => {
+                usize::try_from(i32::from(code)).ok().and_then(|n| metrics.codes.get(n))
+            }
         };
         if let Some(count) = count {
             count.increment();
         }
-        of.times.record(time);
+        metrics.times.record(time);
     }
 
     /// Returns the route, code and count of every non-zero counter.
     pub(super) fn counts(&self) -> Vec<(&'static str, String, u64)> {
         let mut all = Vec::new();
-        for (route, of) in &self.0 {
+        for (route, metrics) in &self.0 {
             let status =
                 |status: u16| if status == 0 { "other".to_owned() } else { status.to_string() };
-            let statuses = STATUSES.iter().map(|known| status(*known)).zip(&of.statuses);
-            let codes = CODES.iter().map(|code| (*code).to_owned()).zip(&of.codes);
+            let statuses = STATUSES.iter().map(|known| status(*known)).zip(&metrics.statuses);
+            let codes = CODES.iter().map(|code| (*code).to_owned()).zip(&metrics.codes);
             let counted =
                 statuses.chain(codes).map(|(code, count)| (route.name(), code, count.read()));
             all.extend(counted.filter(|(_, _, count)| *count > 0));
@@ -104,7 +106,7 @@ impl Requests {
 
     /// Returns the latency histograms of the routes that have had requests.
     pub(super) fn times(&self) -> Vec<(&'static str, stint_measure::Distribution)> {
-        let all = self.0.iter().map(|(route, of)| (route.name(), of.times.read()));
+        let all = self.0.iter().map(|(route, metrics)| (route.name(), metrics.times.read()));
         all.filter(|(_, times)| times.count > 0).collect()
     }
 }

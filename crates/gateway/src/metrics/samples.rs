@@ -47,8 +47,8 @@ impl Samples {
 
     /// Completes the current sample with the state of the queues.
     pub(super) fn close(&mut self, at: Timestamp, queues: &[QueueStatus]) {
-        let sum = |of: fn(&QueueStatus) -> usize| {
-            u64::try_from(queues.iter().map(of).sum::<usize>()).unwrap_or(u64::MAX)
+        let sum = |field: fn(&QueueStatus) -> usize| {
+            u64::try_from(queues.iter().map(field).sum::<usize>()).unwrap_or(u64::MAX)
         };
         let oldest = queues.iter().filter_map(|queue| queue.oldest_due).min();
         let counted = std::mem::take(&mut self.current);

@@ -132,21 +132,22 @@ fn cluster(page: &mut Page, state: &State, now: Timestamp, jobs: &mut Jobs) {
 
 /// Adds the job counters.
 fn counted(page: &mut Page, jobs: &Jobs) {
-    let all = || jobs.by_action.iter().map(|(action, of)| (("action", action.clone()), of));
-    let count = |of: fn(&ActionMetrics) -> u64| {
-        all().map(move |(label, all)| (vec![label], number(of(all))))
+    let all =
+        || jobs.by_action.iter().map(|(action, metrics)| (("action", action.clone()), metrics));
+    let count = |field: fn(&ActionMetrics) -> u64| {
+        all().map(move |(label, all)| (vec![label], number(field(all))))
     };
     let by_label = |label_name: &'static str,
-                    of: fn(&ActionMetrics) -> &BTreeMap<&'static str, u64>| {
+                    field: fn(&ActionMetrics) -> &BTreeMap<&'static str, u64>| {
         all().flat_map(move |(label, all)| {
-            let counts = of(all).iter();
+            let counts = field(all).iter();
             counts.map(move |(is, n)| {
                 (vec![label.clone(), (label_name, (*is).to_owned())], number(*n))
             })
         })
     };
-    let times = |of: fn(&ActionMetrics) -> &LatencyHistogram| {
-        let all = all().map(move |(label, all)| (vec![label], of(all).read()));
+    let times = |field: fn(&ActionMetrics) -> &LatencyHistogram| {
+        let all = all().map(move |(label, all)| (vec![label], field(all).read()));
         all.filter(|(_, times)| times.count > 0)
     };
     page.each("stint_jobs_submitted", count(|all| all.submitted));

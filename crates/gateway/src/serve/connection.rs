@@ -255,7 +255,7 @@ pub(crate) async fn serve(
         let (frontend, activity) = (Arc::clone(&frontend), Arc::clone(&activity));
         // The connection keeps its last request's future allocated. Boxing keeps that small for long-lived
         // streams.
-        Box::pin(frontend.answer(activity, request))
+        Box::pin(frontend.handle(activity, request))
     });
     let builder = builder();
     let mut connection = pin!(builder.serve_connection(TokioIo::new(wire), service));

@@ -123,8 +123,8 @@ impl Cors {
     }
 
     /// Returns the CORS headers for the response, or `None` if no origins are configured.
-    pub(crate) fn readable_by(&self, asked: &HeaderMap) -> Option<Readable> {
-        (!self.0.is_empty()).then(|| Readable(self.origin(asked).cloned()))
+    pub(crate) fn readable_by(&self, request_headers: &HeaderMap) -> Option<Readable> {
+        (!self.0.is_empty()).then(|| Readable(self.origin(request_headers).cloned()))
     }
 }
 

@@ -102,7 +102,7 @@ impl Frontend {
     }
 
     /// Handles one request. Errors become responses.
-    pub(crate) async fn answer(
+    pub(crate) async fn handle(
         self: Arc<Self>,
         activity: Arc<Activity>,
         request: Request<Incoming>,

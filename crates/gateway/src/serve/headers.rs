@@ -88,15 +88,15 @@ mod tests {
     #[test]
     fn valid_request_ids_are_kept() {
         let ids = RequestIds::new();
-        let of = |id: &str| {
+        let id_for = |id: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(REQUEST_ID, id.parse().unwrap());
             ids.of(&headers)
         };
-        assert_eq!(of("build-42.a_b"), "build-42.a_b");
+        assert_eq!(id_for("build-42.a_b"), "build-42.a_b");
         for id in ["", "a b", "a\"b", "a;b", &"x".repeat(65)] {
-            assert_ne!(of(id), id);
+            assert_ne!(id_for(id), id);
         }
-        assert_ne!(of(""), of(""));
+        assert_ne!(id_for(""), id_for(""));
     }
 }

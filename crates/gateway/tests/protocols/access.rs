@@ -43,7 +43,7 @@ pub(crate) async fn create_token(
     role: Role,
     expires_at: Option<Timestamp>,
 ) -> Secret {
-    let secret = Secret::draw().expect("a secret");
+    let secret = Secret::generate().expect("a secret");
     let new = NewToken {
         user: user.to_owned(),
         role,
@@ -218,8 +218,8 @@ async fn tokens_work_for_their_user_until_they_expire() {
     for invalid in [
         basic("bob", &ann),
         basic("", &ann),
-        basic("ann", &Secret::draw().expect("a secret")),
-        bearer(&Secret::draw().expect("a secret")),
+        basic("ann", &Secret::generate().expect("a secret")),
+        bearer(&Secret::generate().expect("a secret")),
         "Bearer stint_".to_owned(),
         "Basic".to_owned(),
     ] {
@@ -268,7 +268,7 @@ async fn token_lifecycle_matches_on_both_protocols() {
     assert_eq!((ann.user.as_str(), ann.role.as_str()), ("ann", "operator"));
     let seconds = |at: Option<prost_types::Timestamp>| at.expect("a time").seconds;
     assert_eq!(seconds(ann.expires_at) - seconds(ann.created_at), 3_600);
-    tokens.revoke_token(v0::RevokeTokenRequest { id: ann.id.clone() }).await.expect("an answer");
+    tokens.revoke_token(v0::RevokeTokenRequest { id: ann.id.clone() }).await.expect("a response");
     let path = format!("/api/v0/tokens/{}", ann.id);
     let again = cluster.request_as("DELETE", &path, &admin, "").await;
     assert_eq!(again.refusal(), (404, "NO_SUCH_TOKEN".to_owned()));
@@ -295,7 +295,7 @@ async fn insecure_open_is_ignored_once_tokens_exist() {
     let body = r#"{"user":"ann","role":"viewer"}"#;
     assert_eq!(cluster.post("/api/v0/tokens", body).await.refusal(), (409, "CONFLICT".to_owned()));
 
-    let hash = Secret::draw().expect("a secret").hash();
+    let hash = Secret::generate().expect("a secret").hash();
     propose(&cluster, Command::Close { hash }).await;
 
     assert_eq!(cluster.get("/api/v0/jobs").await.status, 401, "despite starting with is_open");
@@ -325,7 +325,7 @@ async fn audit_log_records_caller_change_and_result() {
         request.metadata_mut().insert("x-request-id", "by-grpc".parse().expect("a value"));
         Ok(request)
     });
-    jobs.cancel_job(v0::CancelJobRequest { id: id.clone() }).await.expect("an answer");
+    jobs.cancel_job(v0::CancelJobRequest { id: id.clone() }).await.expect("a response");
     // Neither reads nor unauthorized requests are recorded.
     assert_eq!(cluster.request_as("GET", "/api/v0/tokens", operator, "").await.status, 403);
 

@@ -65,7 +65,7 @@ async fn session_ends_when_its_token_is_revoked() {
     let anonymous = ask(&cluster, "GET", "/crons?x=1", BROWSER, "").await;
     assert_eq!(anonymous.status, 303);
     assert_eq!(anonymous.header("location"), Some("/login?next=/crons%3Fx%3D1"));
-    for invalid in ["", "stint_", &Secret::draw().expect("a secret").reveal()] {
+    for invalid in ["", "stint_", &Secret::generate().expect("a secret").reveal()] {
         let response = sign_in(&cluster, invalid, "/").await;
         assert_eq!(response.status, 401, "{invalid}");
         assert!(response.body.contains("role=\"alert\""), "{response:?}");

@@ -88,14 +88,14 @@ pub(crate) async fn listen(
     let head = format!("GET {path} HTTP/1.1\r\nHost: x\r\nAuthorization: {authorization}\r\n\r\n");
     stream.write_all(head.as_bytes()).await.expect("a request");
     let mut seen = Vec::new();
-    assert!(with_timeout("the head of an answer", read_some(&mut stream, &mut seen)).await);
+    assert!(with_timeout("the head of a response", read_some(&mut stream, &mut seen)).await);
     (stream, seen)
 }
 
 /// Reads until the response or the connection ends.
 async fn rest(mut stream: TcpStream, mut seen: Vec<u8>) -> String {
     let is_complete = |seen: &[u8]| seen.ends_with(b"\r\n0\r\n\r\n");
-    with_timeout("the end of an answer", async {
+    with_timeout("the end of a response", async {
         while !is_complete(&seen) && read_some(&mut stream, &mut seen).await {}
     })
     .await;
@@ -142,7 +142,7 @@ async fn rate_limit_affects_only_the_offending_client() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_tokens_are_rate_limited_by_address() {
     let (cluster, ann, _) = with_limits(1, 100).await;
-    let unknown = Secret::draw().expect("a secret");
+    let unknown = Secret::generate().expect("a secret");
     until("a refusal", async || {
         let responses = join_all((0..20).map(|_| list(&cluster, &unknown))).await;
         let codes: Vec<_> = responses.iter().map(HttpResponse::refusal).collect();

@@ -161,7 +161,7 @@ async fn one_action_can_be_exported_and_applied_alone() {
         action: "backup".into(),
         ..Default::default()
     };
-    let removed = client.declare(nothing).await.expect("an answer").into_inner().differences;
+    let removed = client.declare(nothing).await.expect("a response").into_inner().differences;
     assert_eq!(removed.len(), 3, "{removed:?}");
     assert!(removed.iter().all(|one| one.action == "backup" && one.change == "remove"));
     assert_eq!(cluster.get("/api/v0/actions/other").await.json()["set"], "shop");
@@ -259,7 +259,7 @@ async fn declarations_have_a_higher_size_limit() {
     declare(&cluster, &text, &json!({"dryRun": true})).await;
     let mut client = DeclarationsClient::new(channel(&cluster).await);
     let request = v0::DeclareRequest { text, dry_run: true, ..Default::default() };
-    let declared = client.declare(request).await.expect("an answer").into_inner();
+    let declared = client.declare(request).await.expect("a response").into_inner();
     assert_eq!((declared.changed, declared.differences.len()), (true, 3));
 
     let mut many = vec!["[actions.a]\nshell = 'a'\nretries = 'often'\n".to_owned()];
@@ -301,7 +301,7 @@ async fn next_run_skips_excluded_calendar_days() {
 
     let mut client = CronsClient::new(channel(&cluster).await);
     let request = v0::GetCronRequest { action: "noop".to_owned(), ..Default::default() };
-    let grpc_preview = client.get_cron(request).await.expect("an answer").into_inner();
+    let grpc_preview = client.get_cron(request).await.expect("a response").into_inner();
     assert_eq!(grpc_preview.next_run.expect("a time").to_string(), next);
     let request = v0::PutCronRequest {
         action: "noop".to_owned(),
@@ -309,7 +309,7 @@ async fn next_run_skips_excluded_calendar_days() {
         only: vec!["closed".to_owned()],
         ..Default::default()
     };
-    let changed = client.put_cron(request).await.expect("an answer").into_inner();
+    let changed = client.put_cron(request).await.expect("a response").into_inner();
     assert_eq!((changed.except.len(), changed.only), (0, vec!["closed".to_owned()]));
 
     let exported = text(&cluster, "").await;

@@ -64,7 +64,7 @@ impl Encrypted {
         stream.write_all(bytes).await.expect("a request");
         let mut received = Vec::new();
         // The connection may end with or without an error.
-        drop(with_timeout("an answer", stream.read_to_end(&mut received)).await);
+        drop(with_timeout("a response", stream.read_to_end(&mut received)).await);
         String::from_utf8_lossy(&received).into_owned()
     }
 }

@@ -209,7 +209,7 @@ async fn submit_compressed(channel: &mut Channel, who: &Secret, message: Bytes) 
         .body(tonic::body::Body::new(axum::body::Body::from(message)))
         .expect("a request");
     poll_fn(|cx| channel.poll_ready(cx)).await.expect("a connection");
-    let response = channel.call(request).await.expect("an answer");
+    let response = channel.call(request).await.expect("a response");
     response.headers()["grpc-status"].to_str().expect("a number").to_owned()
 }
 

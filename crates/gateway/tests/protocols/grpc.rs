@@ -266,8 +266,8 @@ async fn both_reflection_versions_list_all_services() {
     let mut client = v1::server_reflection_client::ServerReflectionClient::new(channel.clone());
     let requests = futures_util::stream::iter([request]);
     let mut responses =
-        client.server_reflection_info(requests).await.expect("answers").into_inner();
-    let response = responses.message().await.expect("an answer").expect("an answer");
+        client.server_reflection_info(requests).await.expect("responses").into_inner();
+    let response = responses.message().await.expect("a response").expect("a response");
     let text = format!("{response:?}");
     assert!(names.iter().all(|name| text.contains(name)), "{text}");
 
@@ -283,9 +283,9 @@ async fn both_reflection_versions_list_all_services() {
     let symbols = ["stint.v0.Jobs", "google.rpc.ErrorInfo", "google.protobuf.Duration"];
     let requests = futures_util::stream::iter(symbols.map(request));
     let mut responses =
-        client.server_reflection_info(requests).await.expect("answers").into_inner();
+        client.server_reflection_info(requests).await.expect("responses").into_inner();
     for symbol in symbols {
-        let response = responses.message().await.expect("an answer").expect("an answer");
+        let response = responses.message().await.expect("a response").expect("a response");
         let text = format!("{response:?}");
         assert!(text.contains("FileDescriptorResponse"), "{symbol}: {text}");
     }

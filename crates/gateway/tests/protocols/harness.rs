@@ -47,7 +47,7 @@ impl TestCluster {
     /// Like `closed`, with this configuration.
     pub(crate) async fn closed_with(config: Config) -> (Self, Secret) {
         let cluster = Self::ready(config).await;
-        let secret = Secret::draw().expect("a secret");
+        let secret = Secret::generate().expect("a secret");
         propose(&cluster, Command::Close { hash: secret.hash() }).await;
         (cluster, secret)
     }
@@ -103,7 +103,7 @@ impl TestCluster {
     /// Simulates disk damage by deleting a job's output, except for the batches that start at the `kept`
     /// lines.
     pub(crate) async fn lose_output_except(&self, job: JobId, kept: &[u64]) {
-        let record = self.replica.job(job).await.expect("an answer").expect("a job");
+        let record = self.replica.job(job).await.expect("a response").expect("a job");
         let (period, id) = (record.created_at.day(), job.to_bytes());
         let batches = self.output.read(period, &id, 0, usize::MAX).expect("batches");
         self.output.delete(period, &id).expect("a deletion");
@@ -299,7 +299,7 @@ pub(crate) struct HttpResponse {
 impl HttpResponse {
     /// Reads one response.
     pub(crate) async fn read(stream: &mut TcpStream) -> Self {
-        with_timeout("an answer", Self::read_slowly(stream)).await
+        with_timeout("a response", Self::read_slowly(stream)).await
     }
 
     async fn read_slowly(stream: &mut TcpStream) -> Self {
@@ -309,7 +309,7 @@ impl HttpResponse {
                 break end;
             }
             let read = read_some(stream, &mut bytes).await;
-            assert!(read, "no answer: {}", String::from_utf8_lossy(&bytes));
+            assert!(read, "no response: {}", String::from_utf8_lossy(&bytes));
         };
         let head = String::from_utf8(bytes[..end].to_vec()).expect("ASCII");
         let mut lines = head.split("\r\n");

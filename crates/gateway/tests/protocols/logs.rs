@@ -101,7 +101,7 @@ async fn lines_are_streamed_until_the_job_ends() {
             format!(r#"{{"data":"{text}","lineNum":{i},"source":"stdout","Data":"{text}"}}"#);
         with_timeout("the line", async {
             while !String::from_utf8_lossy(&seen).contains(&line) {
-                assert!(read_some(&mut follower, &mut seen).await, "the answer ended");
+                assert!(read_some(&mut follower, &mut seen).await, "the response ended");
             }
         })
         .await;
@@ -127,7 +127,7 @@ async fn deleting_a_job_ends_its_log_stream() {
     let mut follower = start_following(&cluster, job, "").await;
     let mut seen = Vec::new();
     while !String::from_utf8_lossy(&seen).contains("one") {
-        assert!(read_some(&mut follower, &mut seen).await, "the answer ended");
+        assert!(read_some(&mut follower, &mut seen).await, "the response ended");
     }
     assert_eq!(cluster.delete(&format!("/api/v0/jobs/{job}")).await.status, 204);
     worker.finish(job, lease, 0).await;
@@ -144,7 +144,7 @@ async fn disconnecting_frees_a_stream_slot() {
     let mut first = start_following(&cluster, job, "").await;
     let mut head = Vec::new();
     // The response headers are sent before the first line.
-    assert!(with_timeout("the head of an answer", read_some(&mut first, &mut head)).await);
+    assert!(with_timeout("the head of a response", read_some(&mut first, &mut head)).await);
     assert!(head.starts_with(b"HTTP/1.1 200"), "{}", String::from_utf8_lossy(&head));
     let path = format!("/api/v0/jobs/{job}/logs");
     let second = cluster.get(&format!("{path}?stream=true")).await;
@@ -234,7 +234,7 @@ async fn lines_after_a_gap_are_returned() {
     });
     worker.print(job, lease, 8, &["i"]).await;
     worker.finish(job, lease, 0).await;
-    let followed = following.await.expect("an answer");
+    let followed = following.await.expect("a response");
     let expected = [&expected[..], &[line("i", 8, "stdout")]].concat();
     assert_eq!(objects(&followed.body), expected);
     assert_eq!(cluster.get(&path).await.json(), json!(expected));

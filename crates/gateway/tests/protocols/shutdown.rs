@@ -23,7 +23,7 @@ async fn shutdown_finishes_requests_and_closes_streams() {
     follower.write_all(head.as_bytes()).await.unwrap();
     let mut seen = Vec::new();
     while !String::from_utf8_lossy(&seen).contains("one") {
-        assert!(read_some(&mut follower, &mut seen).await, "the answer ended");
+        assert!(read_some(&mut follower, &mut seen).await, "the response ended");
     }
     let mut busy = cluster.connect().await;
     let body = r#"{"action":"noop"}"#;

@@ -19,7 +19,7 @@ use crate::harness::{TestCluster, until, with_timeout};
 
 async fn watch(channel: &Channel) -> Result<Streaming<v0::WatchResponse>, Status> {
     let mut events = EventsClient::new(channel.clone());
-    Ok(with_timeout("an answer", events.watch(v0::WatchRequest::default())).await?.into_inner())
+    Ok(with_timeout("a response", events.watch(v0::WatchRequest::default())).await?.into_inner())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -43,8 +43,9 @@ impl Worker {
         let mut request =
             tonic::Request::new(futures_util::stream::poll_fn(move |cx| received.poll_recv(cx)));
         request.metadata_mut().insert("authorization", token.parse().expect("a word"));
-        let down =
-            with_timeout("an answer", WorkClient::new(channel).attach(request)).await?.into_inner();
+        let down = with_timeout("a response", WorkClient::new(channel).attach(request))
+            .await?
+            .into_inner();
         Ok(Self { up, down })
     }
 

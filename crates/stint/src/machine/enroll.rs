@@ -163,7 +163,7 @@ pub(super) fn parse(what: &str, text: &str) -> Result<Invitation, Usage> {
 
 /// Generates a new worker ID and token.
 pub(crate) fn generate_identity(cluster: [u8; 16]) -> anyhow::Result<Identity> {
-    let secret = || Secret::draw().map_err(|error| anyhow!("cannot generate a token: {error}"));
+    let secret = || Secret::generate().map_err(|error| anyhow!("cannot generate a token: {error}"));
     let number = secret()?.hash().0.iter().fold(0, |number, byte| (number << 8) | u64::from(*byte));
     let worker =
         WorkerId::new(number & WorkerId::MAX).expect("the number is masked to the valid range");

@@ -27,8 +27,8 @@ pub(super) fn jobs(
     } else if let Subject::Schedule { action, name } = subject {
         let (action, name) = (action.clone(), name.clone());
         let is_removed = wanted.schedule(&action, name.as_deref()).is_none();
-        let was_there = previous.schedule(&action, name.as_deref()).is_some();
-        let cron = current.cron(&CronKey { action, name }).filter(|_| was_there && is_removed)?;
+        let existed = previous.schedule(&action, name.as_deref()).is_some();
+        let cron = current.cron(&CronKey { action, name }).filter(|_| existed && is_removed)?;
         (current.unfinished(&cron.spec.action, Some(cron.id)), after_removal(current))
     } else {
         return None;

@@ -151,7 +151,7 @@ fn warnings(set: &str, moved: &BTreeMap<&str, Vec<&Subject>>) -> Vec<String> {
         }
         format!(
             "the set \"{set}\" takes over from the set \"{owner}\", and replaces its version of: {}. If both are \
-             meant to exist, rename one and apply both files again. `exclusive = true` beside `set` prevents this",
+             meant to exist, rename one and apply both files again. `exclusive = true` next to `set` prevents this",
             names.join(", ")
         )
     };

@@ -132,8 +132,8 @@ impl CurrentDeclarations {
             }
         }
         for config in &self.configs {
-            let is_alone = set.is_none() && is_in(None, &config.action);
-            if is_alone || file.actions.contains_key(&config.action) {
+            let is_standalone = set.is_none() && is_in(None, &config.action);
+            if is_standalone || file.actions.contains_key(&config.action) {
                 let parameters = config.parameters.clone().unwrap_or_default();
                 file.action_configs.insert(config.action.clone(), parameters);
             }

@@ -91,7 +91,7 @@ impl Plan {
             bytes += difference.text.len();
             listed.push(difference);
         }
-        changes.extend(of_rules(current, &previous, wanted));
+        changes.extend(rule_changes(current, &previous, wanted));
         // Remove calendars last, when no schedule refers to them any more.
         changes.sort_by_key(|change| matches!(change, DeclaredChange::RemoveCalendar { .. }));
         let (set, revision) = (wanted.set.clone(), current.revision);
@@ -139,7 +139,7 @@ fn add_to(digest: &mut Sha256, difference: &stint_declare::Difference) {
 }
 
 /// Returns the changes for rules that are removed, added, modified or moved into this set.
-fn of_rules(
+fn rule_changes(
     current: &CurrentDeclarations,
     previous: &File,
     wanted: &File,

@@ -157,7 +157,7 @@ pub(super) fn describe_operation(operation: Operation, definitions: &mut Definit
     });
     let mut success = json!({"description": description});
     if let Some(schema) =
-        definitions.answer(operation, strip_package(method.descriptor.output_type()))
+        definitions.response_schema(operation, strip_package(method.descriptor.output_type()))
     {
         success["schema"] = schema;
         described["produces"] = json!(kinds(operation));

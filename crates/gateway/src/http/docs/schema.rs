@@ -60,7 +60,7 @@ impl<'a> Definitions<'a> {
     }
 
     /// Returns the schema of an operation's response, or `None` if it has no body.
-    pub(super) fn answer(&mut self, operation: Operation, message: &str) -> Option<Value> {
+    pub(super) fn response_schema(&mut self, operation: Operation, message: &str) -> Option<Value> {
         if operation == Operation::Backup {
             return Some(json!({"type": "file"}));
         }
@@ -71,7 +71,7 @@ impl<'a> Definitions<'a> {
     /// Returns a `$ref` to a message, and creates its definition if necessary. Fields that the request
     /// carries outside its body are omitted.
     pub(super) fn reference(&mut self, message: &str, usage: Usage, elsewhere: &[&str]) -> Value {
-        let name = NAMES.iter().find(|(of, _)| *of == message).map_or_else(
+        let name = NAMES.iter().find(|(key, _)| *key == message).map_or_else(
             || {
                 let name = message.trim_start_matches("List").trim_start_matches("Get");
                 name.trim_end_matches("Response")
