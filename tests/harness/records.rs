@@ -10,8 +10,8 @@ use chrono::{DateTime, Utc};
 use serde_json::Value;
 use stint_client::{Timestamp as Told, v0};
 use stint_core::{
-    Attempt, AttemptEnd, CapacityMap, DefaultedFields, Epoch, Event, Job, JobId, JobSpec, LeaseId,
-    More, Names, Policy, Skip, SkipReason, Status, TickOutcome, TickRecord, Timestamp, WorkerId,
+    Attempt, AttemptEnd, CapacityMap, DefaultedFields, Epoch, Event, Job, JobExtra, JobId, JobSpec,
+    LeaseId, Names, Policy, Skip, SkipReason, Status, TickOutcome, TickRecord, Timestamp, WorkerId,
     WorkerStatus,
 };
 use stint_promises::{
@@ -133,11 +133,11 @@ fn job(told: &v0::Job) -> Arc<Job> {
     let capacity = told.capacity_map.iter().flat_map(|map| &map.entries);
     let capacity = capacity.map(|(name, has)| (name.clone(), u64::try_from(*has).unwrap_or(0)));
     let parameters = told.parameters.clone().map(|map| map.entries.into_iter().collect());
-    let more = More {
+    let more = JobExtra {
         delete_requested: status == Status::Deleted,
         attempt_count: told.attempt,
         attempts: told.attempts.iter().map(attempt).collect(),
-        ..More::default()
+        ..JobExtra::default()
     };
     Arc::new(Job {
         id: id(&told.id),
@@ -158,7 +158,7 @@ fn job(told: &v0::Job) -> Arc<Job> {
         retries_left: told.retries_left,
         retries_total: told.retries_total,
         from_config: Names::default(),
-        left_out: DefaultedFields::default(),
+        defaulted: DefaultedFields::default(),
         more: more.into(),
     })
 }

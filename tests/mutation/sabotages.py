@@ -56,7 +56,7 @@ SABOTAGES = [
      "",
      HISTORY),
     ("a firing holds for any mark", "crates/core/src/record/cron/firing.rs",
-     "            && cron.next_run == Some(self.mark)\n",
+     "            && cron.next_run == Some(self.cursor)\n",
      "",
      HISTORY),
     ("lines that come twice are kept twice", "crates/core/src/change/lines.rs",

@@ -28,7 +28,7 @@ SABOTAGES = [
          "total.saturating_sub(if SABOTAGED { 0 } else { in_use.amount(name) })"),
     ]),
     ("a claim does not ask the limits", [
-        ("core/src/state/gates.rs",
+        ("core/src/state/limiters.rs",
          "        self.of_action.get(action).map_or(",
          "        self.of_action.get(action).filter(|_| !SABOTAGED).map_or("),
     ]),
@@ -54,8 +54,8 @@ SABOTAGES = [
     ]),
     ("a firing holds for any mark", [
         ("core/src/record/cron/firing.rs",
-         "            && cron.next_run == Some(self.mark)\n",
-         "            && (SABOTAGED || cron.next_run == Some(self.mark))\n"),
+         "            && cron.next_run == Some(self.cursor)\n",
+         "            && (SABOTAGED || cron.next_run == Some(self.cursor))\n"),
     ]),
     # The disk.
     ("an append is answered before it is synced", [

@@ -21,7 +21,7 @@ fn commands() -> [(&'static str, Command); 3] {
     let worker = WorkerId::new(1).expect("a small number");
     let submit = Command::Submit(NewJob {
         id: job(7),
-        drawn: 0,
+        id_sequence: 0,
         spec: JobSpec {
             action: "noop".to_owned(),
             parameters: Some([("input".to_owned(), "/srv/scans/0001".to_owned())].into()),
@@ -34,7 +34,7 @@ fn commands() -> [(&'static str, Command); 3] {
         parent: None,
         policy: Policy::default(),
         retry_from: None,
-        former: None,
+        retry_chain: None,
     });
     let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
     let runs = (1..=64)

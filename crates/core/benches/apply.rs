@@ -137,14 +137,14 @@ fn apply(criterion: &mut Criterion) {
 }
 
 fn batch(criterion: &mut Criterion) {
-    let drawn = || {
+    let id_sequence = || {
         let mut bench = Bench { customers: 100, ..Bench::new(QUEUED, 1) };
         let jobs: Vec<_> = (0..10_000).map(|_| bench.draw()).collect();
         (bench, jobs)
     };
     criterion.bench_function("a batch of 10,000 jobs", |b| {
         b.iter_batched_ref(
-            drawn,
+            id_sequence,
             |(bench, jobs)| bench.apply(Command::SubmitAll(std::mem::take(jobs))),
             BatchSize::PerIteration,
         );

@@ -24,12 +24,12 @@ mod health;
 mod lease;
 mod level;
 mod lines;
-mod machines;
 mod members;
 mod notify;
 mod offer;
 mod pause;
 mod refound;
+mod remote_workers;
 mod rule;
 mod saturation;
 mod settings;
@@ -57,70 +57,74 @@ impl State {
         Outcome { reply, events }
     }
 
-    fn execute(&mut self, command: Command, t: &mut Events) -> Answer {
+    fn execute(&mut self, command: Command, out: &mut Events) -> Answer {
         match command {
             Command::Tick => Ok(Reply::Ok),
-            Command::Submit(job) => submit::submit(self, t, job),
-            Command::SubmitAll(jobs) => batch::submit_all(self, t, jobs),
-            Command::Cancel { job } => cancel::cancel(self, t, job),
-            Command::Delete { job } => Ok(cancel::delete(self, t, job)),
-            Command::Bulk(bulk) => bulk::apply(self, t, *bulk),
+            Command::Submit(job) => submit::submit(self, out, job),
+            Command::SubmitAll(jobs) => batch::submit_all(self, out, jobs),
+            Command::Cancel { job } => cancel::cancel(self, out, job),
+            Command::Delete { job } => Ok(cancel::delete(self, out, job)),
+            Command::Bulk(bulk) => bulk::apply(self, out, *bulk),
             Command::PauseQueue { action, by, reason } => {
-                pause::pause(self, t, action, (by, reason))
+                pause::pause(self, out, action, by, reason)
             }
-            Command::ResumeQueue { action } => Ok(pause::resume(self, t, action)),
+            Command::ResumeQueue { action } => Ok(pause::resume(self, out, action)),
             Command::SetCapacity { worker, capacity } => {
-                lease::set_capacity(self, t, worker, capacity)
+                lease::set_capacity(self, out, worker, capacity)
             }
-            Command::Drain { worker, limit } => lease::drain(self, t, worker, limit),
-            Command::Resume { worker } => lease::resume(self, t, worker),
-            Command::Register(registration) => lease::register(self, t, registration),
-            Command::Offer(new) => offer::offer(self, t, *new),
+            Command::Drain { worker, limit } => lease::drain(self, out, worker, limit),
+            Command::Resume { worker } => lease::resume(self, out, worker),
+            Command::Register(registration) => lease::register(self, out, registration),
+            Command::Offer(new) => offer::offer(self, out, *new),
             Command::ReportSaturation { worker, epoch, report } => {
-                saturation::report(self, t, worker, epoch, report)
+                saturation::report(self, out, worker, epoch, report)
             }
-            Command::Confirm { worker, epoch } => lease::confirm(self, t, worker, epoch),
+            Command::Confirm { worker, epoch } => lease::confirm(self, out, worker, epoch),
             Command::Heartbeat { worker, epoch } => lease::heartbeat(self, worker, epoch),
             Command::Renew(workers) => lease::renew(self, workers),
-            Command::Claim { worker, epoch, max } => claim::claim(self, t, worker, epoch, max),
+            Command::Claim { worker, epoch, max } => claim::claim(self, out, worker, epoch, max),
             Command::AppendLines { worker, epoch, job, lease, first, lines } => {
-                lines::append(self, t, (worker, epoch), (job, lease), first, lines)
+                lines::append(self, out, (worker, epoch), (job, lease), first, lines)
             }
             Command::GiveToken { worker, epoch, job, lease, hash } => {
-                family::give_token(self, (worker, epoch), (job, lease), hash)
+                family::give_token(self, worker, epoch, job, lease, hash)
             }
-            Command::Finish { worker, epoch, runs } => finish::finish(self, t, worker, epoch, runs),
-            Command::Leave { worker, epoch } => lease::leave(self, t, worker, epoch),
+            Command::Finish { worker, epoch, runs } => {
+                finish::finish(self, out, worker, epoch, runs)
+            }
+            Command::Leave { worker, epoch } => lease::leave(self, out, worker, epoch),
             Command::Expire { worker, epoch, renewal } => {
-                lease::expire(self, t, worker, epoch, renewal)
+                lease::expire(self, out, worker, epoch, renewal)
             }
-            Command::Disconnect(command) => disconnect::apply(self, t, command),
-            Command::PutCron(new) => cron::put(self, t, *new),
+            Command::Disconnect(command) => disconnect::apply(self, out, command),
+            Command::PutCron(new) => cron::put(self, out, *new),
             Command::DeleteCron { cron, undecided } => {
-                cron::delete(self, t, &cron, undecided.as_deref())
+                cron::delete(self, out, &cron, undecided.as_deref())
             }
-            Command::Fire(firings) => cron::fire(self, t, firings),
-            Command::PauseCron { cron } => cron::pause(self, t, &cron, true),
-            Command::ResumeCron { cron } => cron::pause(self, t, &cron, false),
-            Command::RunCron { cron, job, drawn } => cron::run(self, t, &cron, (job, drawn)),
-            Command::PutActionConfig(config) => action_config::put(self, t, config),
-            Command::DeleteActionConfig { action } => action_config::delete(self, t, &action),
-            Command::Declare(new) => declare::declare(self, t, *new),
-            Command::Report { check, report, run } => check::report(self, t, &check, report, run),
-            Command::ReportConditions(all) => conditions::report(self, t, all),
+            Command::Fire(firings) => cron::fire(self, out, firings),
+            Command::PauseCron { cron } => cron::pause(self, out, &cron, true),
+            Command::ResumeCron { cron } => cron::pause(self, out, &cron, false),
+            Command::RunCron { cron, job, id_sequence } => {
+                cron::run(self, out, &cron, job, id_sequence)
+            }
+            Command::PutActionConfig(config) => action_config::put(self, out, config),
+            Command::DeleteActionConfig { action } => action_config::delete(self, out, &action),
+            Command::Declare(new) => declare::declare(self, out, *new),
+            Command::Report { check, report, run } => check::report(self, out, &check, report, run),
+            Command::ReportConditions(all) => conditions::report(self, out, all),
             Command::SetCheckSecret { check, hash } => check::set_secret(self, &check, hash),
-            Command::TestNotifier { notifier, job, drawn } => {
-                notify::test(self, t, &notifier, (job, drawn))
+            Command::TestNotifier { notifier, job, id_sequence } => {
+                notify::test(self, out, &notifier, job, id_sequence)
             }
-            Command::PutSettings(change) => settings::put(self, t, change),
-            Command::Compact(step) => compaction::compact(self, t, *step),
-            Command::Close { hash } => Ok(token::close(self, t, hash)),
-            Command::ResetAdmin { hash } => token::reset_admin(self, t, hash),
-            Command::Refound => Ok(refound::refound(self, t)),
-            Command::CreateToken(new) => token::create(self, t, *new),
-            Command::RevokeToken { id } => token::revoke(self, t, id),
-            Command::Members(change) => members::apply(self, t, *change),
-            Command::Machines(change) => machines::apply(self, t, *change),
+            Command::PutSettings(change) => settings::put(self, out, change),
+            Command::Compact(step) => compaction::compact(self, out, *step),
+            Command::Close { hash } => Ok(token::close(self, out, hash)),
+            Command::ResetAdmin { hash } => token::reset_admin(self, out, hash),
+            Command::Refound => Ok(refound::refound(self, out)),
+            Command::CreateToken(new) => token::create(self, out, *new),
+            Command::RevokeToken { id } => token::revoke(self, out, id),
+            Command::Members(change) => members::apply(self, out, *change),
+            Command::RemoteWorkers(change) => remote_workers::apply(self, out, *change),
             Command::RaiseLevel { to } => level::raise(self, to),
             #[cfg(feature = "next-level")]
             Command::Notch => Ok(level::notch(self)),

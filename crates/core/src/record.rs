@@ -11,6 +11,7 @@ mod compaction;
 mod cron;
 mod declaration;
 mod declared;
+mod defaulted;
 mod disconnect;
 mod environment;
 mod event;
@@ -21,11 +22,9 @@ mod health;
 mod id;
 mod job;
 mod labels;
-mod left_out;
 mod level;
 pub mod limits;
 mod lines;
-mod machine;
 mod members;
 mod notification;
 mod outcome;
@@ -33,6 +32,7 @@ mod parameters;
 mod pause;
 mod placement;
 mod policy;
+mod remote;
 mod result;
 mod rule;
 mod saturation;
@@ -62,6 +62,7 @@ pub use cron::{
 };
 pub use declaration::{Declaration, Declarations, Mismatch};
 pub use declared::{Declare, DeclaredAction, DeclaredChange, DeclaredOffer};
+pub use defaulted::{DefaultedField, DefaultedFields};
 pub use disconnect::{
     Claims, DISCONNECT_TIMEOUT_MAX, DISCONNECT_TIMEOUT_PINNED, Disconnect, DisconnectedRun,
     Previous,
@@ -74,14 +75,10 @@ pub use id::{
     ActionConfigId, CronId, Epoch, Generation, Incarnation, JobId, LeaseId, ParseIdError, TokenId,
     WorkerId,
 };
-pub use job::{Attempt, AttemptEnd, CronLink, Former, Job, JobSpec, LazyMore, More};
+pub use job::{Attempt, AttemptEnd, CronLink, Job, JobExtra, JobSpec, LazyExtra, RetryChain};
 pub use labels::{Labels, check_labels};
-pub use left_out::{DefaultedField, DefaultedFields};
 pub use level::{LEVELS, Level};
 pub use lines::{Line, Stream};
-pub use machine::{
-    FormerMachine, Machine, MachineInvitation, MachinesChange, MachinesRefusal, WORKER_REFUSED,
-};
 pub use members::{Invitation, Joiner, MembersChange, MembersRefusal};
 pub use notification::{Notification, Storm};
 pub use outcome::{Accepted, Outcome, Refusal, Reply};
@@ -90,6 +87,10 @@ pub use parameters::{Names, Parameters};
 pub use pause::{Pause as QueuePause, QueueStatus};
 pub use placement::{ParsePreferError, Placement, Prefer};
 pub use policy::{Policy, Priority};
+pub use remote::{
+    RemoteIdentity, RemoteWorkerRefusal, RemoteWorkersChange, RemovedWorker, WORKER_REFUSED,
+    WorkerInvitation,
+};
 pub use result::JobResult;
 pub use rule::{DeclaredRule, Rule, RuleKey, SET_DEFAULT};
 pub use saturation::{Bottleneck, SATURATED_ACTIONS_MAX, SATURATION_TTL, Saturated, Saturation};

@@ -15,17 +15,17 @@ mod crons;
 mod declared;
 mod disconnected;
 mod family;
-mod gates;
 mod healths;
 mod index;
 pub mod invariant;
-mod machines;
+mod limiters;
 mod members;
 mod parts;
 mod preference;
 mod query;
 mod queue;
 mod recent;
+mod remote_workers;
 mod retained;
 mod roster;
 mod rules;
@@ -39,14 +39,14 @@ use crons::Crons;
 use declared::Declared;
 pub(crate) use declared::Entries;
 use family::Family;
-use gates::Limiters;
 use healths::Healths;
 use index::Index;
-use machines::Machines;
+use limiters::Limiters;
 pub(crate) use members::Members;
 use preference::Preferences;
 use queue::Queue;
 use recent::Recent;
+use remote_workers::RemoteWorkers;
 use retained::Retained;
 use roster::Roster;
 pub(crate) use shape::Shape;
@@ -73,17 +73,17 @@ pub struct State {
     pub(crate) parameter_bytes: u64,
     pub(crate) index: Index,
     pub(crate) queue: Queue,
-    /// The claimable jobs after `due_mark`, in the order in which they become due.
+    /// The claimable jobs after `due_cursor`, in the order in which they become due.
     pub(crate) later: BTreeSet<ListKey>,
     /// The claimable jobs that have an expiry time, earliest first.
     pub(crate) expiring: BTreeSet<(Timestamp, JobId)>,
     /// The paused queues, by action.
     pub(crate) paused: BTreeMap<String, QueuePause>,
     /// Claimable jobs up to this key are in `queue`, and later ones are in `later`.
-    pub(crate) due_mark: ListKey,
+    pub(crate) due_cursor: ListKey,
     pub(crate) workers: BTreeMap<WorkerId, Arc<Worker>>,
     pub(crate) roster: Roster,
-    pub(crate) machines: Machines,
+    pub(crate) remote_workers: RemoteWorkers,
     pub(crate) preferences: Preferences,
     pub(crate) recent: Recent,
     pub(crate) family: Family,
@@ -96,7 +96,7 @@ pub struct State {
     pub(crate) calendars: BTreeMap<String, Arc<Calendar>>,
     pub(crate) rules: BTreeMap<RuleKey, Arc<DeclaredRule>>,
     pub(crate) retained: Retained,
-    pub(crate) gates: Limiters,
+    pub(crate) limiters: Limiters,
     pub(crate) healths: Healths,
     pub(crate) alarms: Alarms,
     pub(crate) storms: Storms,
@@ -121,7 +121,7 @@ impl State {
         let overdue = self.alarms.first_due().map(|(at, _)| at);
         let missing = self.healths.first_due().map(|(at, _)| *at);
         let all =
-            [due, expires, overdue, missing, self.storms.first_end(), self.gates.next_opening()];
+            [due, expires, overdue, missing, self.storms.first_end(), self.limiters.next_opening()];
         let of_workers = [self.next_reservation_check(), self.next_forgotten().map(|(at, _)| at)];
         all.into_iter().chain(of_workers).flatten().min()
     }
@@ -143,7 +143,7 @@ impl State {
         if let Some(at) = job.policy.expires_at {
             self.expiring.insert((at, job.id));
         }
-        let is_due = key <= self.due_mark;
+        let is_due = key <= self.due_cursor;
         if is_due {
             self.queue.insert(job);
             self.start_reservation(job);
@@ -213,8 +213,8 @@ impl State {
         self.index.insert(&job);
         self.alarms.update(Alarm::Off, &job);
         self.parameter_bytes += job.parameter_bytes();
-        let former = self.jobs.insert(job.id, Arc::clone(&job));
-        assert!(former.is_none(), "job {}: created twice", job.id);
+        let previous = self.jobs.insert(job.id, Arc::clone(&job));
+        assert!(previous.is_none(), "job {}: created twice", job.id);
         if let Some(parent) = job.parent {
             self.family.insert(self.root_of(job.id), parent, job.id);
             self.change(parent, |parent| {
@@ -244,7 +244,7 @@ impl State {
         self.family.update(before, &job);
         self.alarms.update(alarm, &job);
         if had_run != job.run().is_some() {
-            self.gates.count_run(&job.spec.action, !had_run);
+            self.limiters.count_run(&job.spec.action, !had_run);
             if had_run {
                 self.queue.end_run(&job);
             }

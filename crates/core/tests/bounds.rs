@@ -19,15 +19,15 @@ mod bounds {
     mod family;
     mod fleet;
     mod limits;
-    mod machines;
     mod names;
+    mod notifications;
     mod placed;
     mod policies;
+    mod queue_limits;
+    mod remote_workers;
     mod results;
-    mod room;
     mod rules;
     mod saturated;
     mod throttled;
     mod tokens;
-    mod told;
 }

@@ -9,13 +9,13 @@
 mod history {
     pub(crate) mod parse;
     pub(crate) mod print;
-    pub(crate) mod story;
+    pub(crate) mod scenario;
 }
 
 use std::path::PathBuf;
 use std::{env, fs};
 
-use history::story::actual;
+use history::scenario::actual;
 
 #[test]
 fn scenarios_produce_their_expected_output() {

@@ -12,21 +12,21 @@ use stint_core::{
 use crate::command_line::CommandLine;
 use crate::confinement::Confinement;
 use crate::container::Container;
+use crate::error::KeyError;
 use crate::problem::Problem;
-use crate::wrong::KeyError;
 use crate::{limits, parameters};
 
 mod definition;
-mod placed;
+mod placement;
+mod raw;
 mod read;
-mod written;
 
 pub(crate) use definition::backoff as write_backoff;
-pub(crate) use placed::{Choice, DefaultPlacement};
+pub(crate) use placement::{Choice, DefaultPlacement};
+pub(crate) use raw::Backoff as WrittenBackoff;
+pub use raw::Raw;
 pub use read::action;
 pub(crate) use read::backoff as read_backoff;
-pub(crate) use written::Backoff as WrittenBackoff;
-pub use written::Written;
 
 /// A validated action definition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,10 +72,10 @@ impl Action {
     /// # Errors
     /// Returns every problem in the definition.
     pub fn parse(name: &str, definition: &str) -> Result<Self, Vec<Problem>> {
-        let problem = |wrong| Problem::new("", definition, wrong);
-        let written = toml::from_str(definition);
-        let written = written.map_err(|error| vec![problem(KeyError::from(error))])?;
-        action(name, written).map_err(|errors| errors.into_iter().map(problem).collect())
+        let problem = |err| Problem::new("", definition, err);
+        let raw = toml::from_str(definition);
+        let raw = raw.map_err(|error| vec![problem(KeyError::from(error))])?;
+        action(name, raw).map_err(|errors| errors.into_iter().map(problem).collect())
     }
 
     /// Creates an action that runs `command` with default settings.
@@ -124,43 +124,43 @@ impl Action {
     /// # Errors
     /// Returns a message that describes the first problem.
     pub fn check(&self, name: &str) -> Result<(), String> {
-        let wrong = |what: String| Err(format!("action \"{name}\": {what}"));
+        let err = |what: String| Err(format!("action \"{name}\": {what}"));
         if BUILT_IN_ACTIONS.contains(&name) {
-            return wrong("this name belongs to a built-in action; choose another".to_owned());
+            return err("this name belongs to a built-in action; choose another".to_owned());
         }
         if name.is_empty() || name.len() > core_limits::NAME_BYTES_MAX {
             let limit = core_limits::NAME_BYTES_MAX;
-            return wrong(format!("the name must be 1 to {limit} bytes long, not {}", name.len()));
+            return err(format!("the name must be 1 to {limit} bytes long, not {}", name.len()));
         }
         for (variable, value) in &self.environment {
             if variable.is_empty() || variable.contains(['=', '\0']) || value.contains('\0') {
-                return wrong(format!(
+                return err(format!(
                     "invalid environment variable \"{variable}\": the name must not be empty or contain \"=\", and NUL is not allowed"
                 ));
             }
             let bytes = variable.len() + value.len() + 2;
             if bytes > core_limits::VARIABLE_BYTES_MAX {
                 let most = core_limits::VARIABLE_BYTES_MAX;
-                return wrong(format!(
+                return err(format!(
                     "the variable {variable} is {bytes} bytes long; the limit is {most}"
                 ));
             }
             if variable.starts_with("STINT_") && variable != "STINT_CA" {
-                return wrong(format!(
+                return err(format!(
                     "the variable {variable} cannot be set: names that start with STINT_ are reserved"
                 ));
             }
         }
-        parameters::check(&self.declarations).or_else(wrong)?;
+        parameters::check(&self.declarations).or_else(err)?;
         let line = self.output.line_bytes_max;
         let (least, most) = (limits::LINE_BYTES_MIN, limits::LINE_BYTES_LIMIT);
         if !(least..=most).contains(&line) {
-            return wrong(format!("line_bytes_max is {line}; it must be {least} to {most}"));
+            return err(format!("line_bytes_max is {line}; it must be {least} to {most}"));
         }
         if self.output.lines_max >= core_limits::LINES_PER_JOB_MAX {
             // Reserve one line number for the note that says the output was truncated.
             let limit = core_limits::LINES_PER_JOB_MAX - 1;
-            return wrong(format!("lines_max must be at most {limit}"));
+            return err(format!("lines_max must be at most {limit}"));
         }
         Ok(())
     }

@@ -42,32 +42,30 @@ impl CommandLine {
     /// Returns [`BadCommand`] if the program is missing or contains a placeholder, if a placeholder is
     /// malformed, or if an element contains NUL.
     pub fn parse(elements: &[String]) -> Result<Self, BadCommand> {
-        let wrong = |what: String| Err(BadCommand(what));
+        let err = |what: String| Err(BadCommand(what));
         if elements.len() > limits::ARGUMENTS_MAX {
             let (got, limit) = (elements.len(), limits::ARGUMENTS_MAX);
-            return wrong(format!("the command has {got} elements; the limit is {limit}"));
+            return err(format!("the command has {got} elements; the limit is {limit}"));
         }
         if let Some(element) = elements.iter().find(|element| element.contains('\0')) {
-            return wrong(format!("the element {element:?} contains a NUL byte"));
+            return err(format!("the element {element:?} contains a NUL byte"));
         }
         if let Some(element) = elements.iter().find(|text| text.len() >= VARIABLE_BYTES_MAX) {
             let (bytes, most) = (element.len(), VARIABLE_BYTES_MAX - 1);
-            return wrong(format!(
+            return err(format!(
                 "an element is {bytes} bytes long; the limit for an argument is {most}"
             ));
         }
         let mut parsed = elements.iter().map(|text| Element::parse(text));
         let program = match parsed.next().transpose()?.map(|element| element.0) {
             None => {
-                return wrong(
-                    "the command is empty: its first element must be a program".to_owned(),
-                );
+                return err("the command is empty: its first element must be a program".to_owned());
             }
             Some(parts) => match parts.as_slice() {
-                [] => return wrong("the program name is empty".to_owned()),
+                [] => return err("the program name is empty".to_owned()),
                 [Part::Text(program)] => program.clone(),
                 [..] => {
-                    return wrong(
+                    return err(
                         "the program must not contain a placeholder, because a client could then choose what runs"
                             .to_owned(),
                     );
@@ -103,13 +101,12 @@ impl CommandLine {
     /// Returns the elements in their source form, with placeholders and escaped braces.
     pub(crate) fn elements(&self) -> Vec<String> {
         let literal = |text: &str| text.replace('{', "{{").replace('}', "}}");
-        let written = |part: &Part| match part {
+        let raw = |part: &Part| match part {
             Part::Text(text) => literal(text),
             Part::Parameter(name) => format!("{{param:{name}}}"),
             Part::Secret(name) => format!("{{secret:{name}}}"),
         };
-        let arguments =
-            self.arguments.iter().map(|element| element.0.iter().map(written).collect());
+        let arguments = self.arguments.iter().map(|element| element.0.iter().map(raw).collect());
         std::iter::once(literal(&self.program)).chain(arguments).collect()
     }
 
@@ -193,7 +190,7 @@ pub(crate) fn key_parts(text: &str) -> Result<Vec<KeyPart>, String> {
 
 impl Element {
     fn parse(text: &str) -> Result<Self, BadCommand> {
-        let wrong = |what: &str| Err(BadCommand(format!("the element \"{text}\": {what}")));
+        let err = |what: &str| Err(BadCommand(format!("the element \"{text}\": {what}")));
         let mut parts = Vec::new();
         let mut plain = String::new();
         let mut rest = text;
@@ -208,10 +205,10 @@ impl Element {
                 rest = after;
             } else if let Some((is_secret, after)) = placeholder(from) {
                 let Some((name, after)) = after.split_once('}') else {
-                    return wrong("a placeholder is not closed: write it like {param:NAME}");
+                    return err("a placeholder is not closed: write it like {param:NAME}");
                 };
                 if name.is_empty() || name.contains('{') {
-                    return wrong("a placeholder has no name: write it like {param:NAME}");
+                    return err("a placeholder has no name: write it like {param:NAME}");
                 }
                 if !plain.is_empty() {
                     parts.push(Part::Text(std::mem::take(&mut plain)));
@@ -220,11 +217,11 @@ impl Element {
                 parts.push(if is_secret { Part::Secret(name) } else { Part::Parameter(name) });
                 rest = after;
             } else if from.starts_with('{') {
-                return wrong(
+                return err(
                     "unexpected \"{\": write {param:NAME} for a placeholder, or {{ for a literal brace",
                 );
             } else {
-                return wrong("unexpected \"}\": write }} for a literal brace");
+                return err("unexpected \"}\": write }} for a literal brace");
             }
         }
         plain.push_str(rest);

@@ -10,7 +10,7 @@ use crate::toml_text::{line, list, table};
 
 /// The container in which the jobs of an action run.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(try_from = "Written")]
+#[serde(try_from = "Raw")]
 pub struct Container {
     /// The image reference, as `docker pull` accepts it.
     pub image: String,
@@ -48,7 +48,7 @@ pub enum Pull {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a table like { image = \"alpine:3\" }")]
-struct Written {
+struct Raw {
     image: String,
     #[serde(default)]
     volumes: Vec<Volume>,
@@ -58,11 +58,11 @@ struct Written {
     credentials: Option<String>,
 }
 
-impl TryFrom<Written> for Container {
+impl TryFrom<Raw> for Container {
     type Error = String;
 
-    fn try_from(written: Written) -> Result<Self, String> {
-        let Written { image, volumes, network, pull, credentials } = written;
+    fn try_from(raw: Raw) -> Result<Self, String> {
+        let Raw { image, volumes, network, pull, credentials } = raw;
         if image.len() > IMAGE_BYTES_MAX || !image.split(['/', ':', '@']).all(is_name) {
             return Err(format!(
                 "{image:?} is not an image: write it like \"alpine:3\" or \
@@ -117,21 +117,21 @@ impl TryFrom<String> for Volume {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let wrong = |what: &str| Err(format!("the volume {text:?}: {what}"));
+        let err = |what: &str| Err(format!("the volume {text:?}: {what}"));
         let parts: Vec<_> = text.split(':').collect();
         let (source, target, is_read_only) = match *parts.as_slice() {
             [source, target] | [source, target, "rw"] => (source, target, false),
             [source, target, "ro"] => (source, target, true),
-            _ => return wrong("write it like \"/srv/data:/data\" or \"/srv/data:/data:ro\""),
+            _ => return err("write it like \"/srv/data:/data\" or \"/srv/data:/data:ro\""),
         };
         if text.contains("{param") || text.contains("{secret") {
-            return wrong("placeholders are not allowed in a volume");
+            return err("placeholders are not allowed in a volume");
         }
         if !is_plain_path(source) && !is_name(source) {
-            return wrong("its source must be an absolute path without \"..\", or a volume's name");
+            return err("its source must be an absolute path without \"..\", or a volume's name");
         }
         if !is_plain_path(target) || Path::new(target).parent().is_none() {
-            return wrong("its target must be an absolute path below /, without \"..\"");
+            return err("its target must be an absolute path below /, without \"..\"");
         }
         Ok(Self { source: source.to_owned(), target: target.to_owned(), is_read_only })
     }

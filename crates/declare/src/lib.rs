@@ -8,6 +8,7 @@ mod action;
 mod command_line;
 mod confinement;
 mod container;
+mod error;
 mod file;
 mod foreign;
 #[cfg(test)]
@@ -16,18 +17,18 @@ mod limits;
 mod memory;
 mod names;
 mod parameters;
-mod places;
+mod positions;
 mod problem;
 mod sender;
 mod source;
 mod text;
 mod toml_text;
-mod wrong;
 
-pub use action::{Action, OutputLimits, Written as WrittenAction, action};
+pub use action::{Action, OutputLimits, Raw as RawAction, action};
 pub use command_line::{BadCommand, CommandLine};
 pub use confinement::Confinement;
 pub use container::{Container, Pull, Volume};
+pub use error::KeyError;
 pub use file::{
     CHECK_OCCASIONS, Calendar, Difference, File, Schedule, Subject, differences, misplaced, read,
     write,
@@ -44,4 +45,3 @@ pub use sender::{
 pub use source::Source;
 pub use text::{Length, Size, duration, length};
 pub use toml_text::{key as toml_key, text as toml_string};
-pub use wrong::KeyError;

@@ -6,8 +6,8 @@ use std::ops::Range;
 use stint_core::{CapacityMap, limits};
 use toml::Spanned;
 
+use crate::error::KeyError;
 use crate::limits::LABEL_BYTES_MAX;
-use crate::wrong::KeyError;
 
 /// Validates a capacity map. `key` is its path, for error messages.
 ///

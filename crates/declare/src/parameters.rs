@@ -44,9 +44,7 @@ impl Rules {
     /// Validates one job's parameters.
     pub(crate) fn check(&mut self, given: &Parameters) -> Result<(), String> {
         let Self { declarations, patterns } = self;
-        declarations
-            .check(given)
-            .map_err(|wrong| format_problem(&wrong.parameter, &wrong.problem))?;
+        declarations.check(given).map_err(|err| format_problem(&err.parameter, &err.problem))?;
         for (name, pattern, value) in declarations.patterns(given) {
             let read = match patterns.entry(pattern.to_owned()) {
                 Entry::Occupied(entry) => entry.into_mut(),
@@ -86,19 +84,19 @@ fn check_declaration(declared: &Declaration) -> Result<(), String> {
 
 /// Compiles `pattern`, anchored so that it must match the entire value.
 fn compile_anchored(pattern: &str) -> Result<Regex, String> {
-    let wrong = |why: &dyn std::fmt::Display| {
+    let err = |why: &dyn std::fmt::Display| {
         let shown: String = pattern.chars().take(64).collect();
         format!("has an invalid pattern {shown}: {why}")
     };
     if pattern.len() > PATTERN_BYTES_MAX {
-        return Err(wrong(&format!("it has more than {PATTERN_BYTES_MAX} bytes")));
+        return Err(err(&format!("it has more than {PATTERN_BYTES_MAX} bytes")));
     }
     // Compile it alone first, because an invalid pattern such as `a)|(b` can become valid inside parentheses.
-    Regex::new(pattern).map_err(|error| wrong(&error))?;
+    Regex::new(pattern).map_err(|error| err(&error))?;
     RegexBuilder::new(&format!(r"\A(?:{pattern})\z"))
         .size_limit(PATTERN_PROGRAM_BYTES_MAX)
         .build()
-        .map_err(|error| wrong(&error))
+        .map_err(|error| err(&error))
 }
 
 #[cfg(test)]

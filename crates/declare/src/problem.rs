@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::wrong::KeyError;
+use crate::error::KeyError;
 
 /// An error in a file, with a position that a user can find in an editor.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,11 +23,11 @@ impl Problem {
         Self { file: file.to_owned(), line: 0, column: 0, message: message.into() }
     }
 
-    pub(crate) fn new(file: &str, text: &str, wrong: KeyError) -> Self {
-        let before = text.get(..wrong.place.start).unwrap_or(text);
+    pub(crate) fn new(file: &str, text: &str, err: KeyError) -> Self {
+        let before = text.get(..err.place.start).unwrap_or(text);
         let line = before.matches('\n').count() + 1;
         let column = before.rsplit('\n').next().map_or(0, |text| text.chars().count()) + 1;
-        Self { file: file.to_owned(), line, column, message: wrong.message }
+        Self { file: file.to_owned(), line, column, message: err.message }
     }
 }
 

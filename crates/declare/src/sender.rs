@@ -11,20 +11,20 @@ use stint_core::{
     ActionOffer, ActionTraits, Backoff, Defaults, OnWorkerLoss, Placement, Selector, Span, Timeout,
 };
 
+use crate::error::KeyError;
 use crate::problem::Problem;
-use crate::wrong::KeyError;
 
 mod definition;
+mod raw;
 mod read;
 mod template;
 #[cfg(test)]
 mod tests;
-mod written;
 
+pub(crate) use raw::Raw;
 pub use read::is_reserved_header;
 pub(crate) use read::sender;
 pub use template::{Encoding, Field, Template};
-pub(crate) use written::Written;
 
 /// With [`BACKOFF`], a message is retried for just over an hour, which outlasts a restart and greylisting.
 const RETRIES: u32 = 20;
@@ -162,10 +162,10 @@ impl Sender {
     /// # Errors
     /// Returns every problem in the definition.
     pub fn parse(name: &str, definition: &str) -> Result<Self, Vec<Problem>> {
-        let problem = |wrong| Problem::new("", definition, wrong);
-        let written = toml::from_str(definition);
-        let written = written.map_err(|error| vec![problem(KeyError::from(error))])?;
-        sender(name, written).map_err(|errors| errors.into_iter().map(problem).collect())
+        let problem = |err| Problem::new("", definition, err);
+        let raw = toml::from_str(definition);
+        let raw = raw.map_err(|error| vec![problem(KeyError::from(error))])?;
+        sender(name, raw).map_err(|errors| errors.into_iter().map(problem).collect())
     }
 
     /// Returns the properties that the state machine needs. All viewers can read them, so they contain no

@@ -5,8 +5,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::error::KeyError;
 use crate::problem::Problem;
-use crate::wrong::KeyError;
 
 /// The text of one jobs file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,7 +68,7 @@ impl Source {
         read: Result<String, stint_text::Error>,
     ) -> Result<Self, Problem> {
         let text = read.map_err(|error| match error {
-            stint_text::Error::Wrong { line, column, reason } => {
+            stint_text::Error::Malformed { line, column, reason } => {
                 Problem { file: name.to_owned(), line, column, message: reason }
             }
             error @ (stint_text::Error::Unreadable(_) | stint_text::Error::TooLarge) => {
@@ -79,8 +79,8 @@ impl Source {
         Ok(Self { name: name.to_owned(), text, dir: Some(dir.to_owned()) })
     }
 
-    pub(crate) fn problem(&self, wrong: KeyError) -> Problem {
-        Problem::new(&self.name, &self.text, wrong)
+    pub(crate) fn problem(&self, err: KeyError) -> Problem {
+        Problem::new(&self.name, &self.text, err)
     }
 }
 

@@ -24,10 +24,10 @@ impl Keys {
         &mut self,
         name: &str,
         value: Option<T>,
-        written: impl FnOnce(T) -> String,
+        raw: impl FnOnce(T) -> String,
     ) {
         if let Some(value) = value {
-            self.add(name, &written(value));
+            self.add(name, &raw(value));
         }
     }
 
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn toml_strings_round_trip() {
-        for (written, expected) in [
+        for (raw, expected) in [
             ("", "\"\""),
             ("it's", "\"it's\""),
             ("a \"b\" \\", "'a \"b\" \\'"),
@@ -129,11 +129,11 @@ mod tests {
             ("a\n'''\\n\"\"\"\"", "\"\"\"\na\n'''\\\\n\\\"\\\"\\\"\\\"\"\"\""),
             ("a\r\n\u{7f}\u{85}\u{feff}\t", "\"\"\"\na\\u000d\n\\u007f\\u0085\u{feff}\\t\"\"\""),
         ] {
-            for text in [text(written), line(written)] {
-                let read: toml::Table = format!("{} = {text}", key(written)).parse().unwrap();
-                assert_eq!(read.get(written).and_then(toml::Value::as_str), Some(written));
+            for text in [text(raw), line(raw)] {
+                let read: toml::Table = format!("{} = {text}", key(raw)).parse().unwrap();
+                assert_eq!(read.get(raw).and_then(toml::Value::as_str), Some(raw));
             }
-            assert_eq!(text(written), expected);
+            assert_eq!(text(raw), expected);
         }
     }
 }

@@ -49,7 +49,7 @@ impl Bench {
     fn done(&mut self, number: u64) -> Arc<Job> {
         self.apply(Command::Submit(NewJob {
             id: JobId::from_bytes((u128::from(number) << 64).to_be_bytes()),
-            drawn: 0,
+            id_sequence: 0,
             spec: JobSpec {
                 action: "scan".to_owned(),
                 parameters: Some([("input".to_owned(), format!("/srv/scans/{number}"))].into()),
@@ -62,7 +62,7 @@ impl Bench {
             parent: None,
             policy: Policy::default(),
             retry_from: None,
-            former: None,
+            retry_chain: None,
         }));
         let claim = Command::Claim { worker: self.worker, epoch: EPOCH, max: 1 };
         let claimed = self

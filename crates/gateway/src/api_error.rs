@@ -2,7 +2,7 @@
 
 use stint_consensus::Error;
 use stint_core::{
-    CronKey, JobId, MachinesRefusal, MembersRefusal, Refusal, RuleKey, SENDER_PREFIX, Subject,
+    CronKey, JobId, MembersRefusal, Refusal, RemoteWorkerRefusal, RuleKey, SENDER_PREFIX, Subject,
 };
 use stint_schedule::ScheduleError;
 use thiserror::Error as ThisError;
@@ -341,7 +341,7 @@ impl From<Refusal> for ApiError {
             | Refusal::NoWorkerFor(_)
             | Refusal::NotFinished(_) => Self::Conflict(message),
             Refusal::Members(reason) => Self::from_members_refusal(&reason, message),
-            Refusal::Machines(reason) => Self::from_machines_refusal(&reason, message),
+            Refusal::RemoteWorkers(reason) => Self::from_machines_refusal(&reason, message),
             Refusal::BadLabels(problem) => Self::invalid_value("labels", problem),
             Refusal::InBatch { index, refusal } => Self::from(*refusal).in_batch(index),
             Refusal::ExpiresTooEarly { expires_at, due_at, .. } => Self::field(
@@ -395,18 +395,18 @@ impl ApiError {
         }
     }
 
-    fn from_machines_refusal(reason: &MachinesRefusal, message: String) -> Self {
+    fn from_machines_refusal(reason: &RemoteWorkerRefusal, message: String) -> Self {
         match reason {
-            MachinesRefusal::BadInvitation => Self::InvalidParameters(message),
-            MachinesRefusal::TooManyInvitations => Self::TooManyRequests(message),
-            MachinesRefusal::NoSuchInvitation
-            | MachinesRefusal::InvitationExpired(_)
-            | MachinesRefusal::InvitationUsedUp { .. }
-            | MachinesRefusal::DuplicateInvitation
-            | MachinesRefusal::IdInUse(_)
-            | MachinesRefusal::Revoked(_)
-            | MachinesRefusal::Forgotten(_)
-            | MachinesRefusal::NotAMachine(_) => Self::Conflict(message),
+            RemoteWorkerRefusal::BadInvitation => Self::InvalidParameters(message),
+            RemoteWorkerRefusal::TooManyInvitations => Self::TooManyRequests(message),
+            RemoteWorkerRefusal::NoSuchInvitation
+            | RemoteWorkerRefusal::InvitationExpired(_)
+            | RemoteWorkerRefusal::InvitationUsedUp { .. }
+            | RemoteWorkerRefusal::DuplicateInvitation
+            | RemoteWorkerRefusal::IdInUse(_)
+            | RemoteWorkerRefusal::Revoked(_)
+            | RemoteWorkerRefusal::Forgotten(_)
+            | RemoteWorkerRefusal::NotRemote(_) => Self::Conflict(message),
         }
     }
 

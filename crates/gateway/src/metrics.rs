@@ -94,7 +94,7 @@ impl Metrics {
     /// Returns whether a worker is remote. An unknown one is too, because a revoked worker is removed
     /// together with its last runs.
     fn is_machine(&self, id: WorkerId) -> bool {
-        self.replica.with_state(|state| state.worker(id).is_none_or(|one| one.machine.is_some()))
+        self.replica.with_state(|state| state.worker(id).is_none_or(|one| one.remote.is_some()))
     }
 
     /// Returns the samples that ended after `since`, oldest first.

@@ -92,7 +92,7 @@ fn action(
     if let Some((text, _)) = job.take_text("displayname").filter(|(text, _)| !text.is_empty()) {
         action.keys.set("description", text);
     }
-    executor::run((&mut job, &id), &mut action, &mut unsupported, source)
+    executor::run(&mut job, &id, &mut action, &mut unsupported, source)
         .map_err(|what| format!("{place}: the job {id} {what}"))?;
     if let Some((retries, _)) = job.take_text("retries")
         && let Ok(retries @ 1..) = retries.parse::<i64>()
@@ -113,7 +113,7 @@ fn action(
         match owner.and_then(|to| Mail::new(to, None)) {
             Some(mail) => action.keys.set("notify", Value::Mail(mail)),
             None => {
-                report_unsupported_field(&name.text, name.line, &value, source, &mut unsupported)
+                report_unsupported_field(&name.text, name.line, &value, source, &mut unsupported);
             }
         }
     }

@@ -59,7 +59,7 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
         let manager = Manager::of(path, options);
         let user = manager.user.clone().filter(|_| manager.is_user_instance);
         names.set_scope(user.as_deref());
-        match action(&mut timer, &mut service, (&manager, options), &mut names) {
+        match action(&mut timer, &mut service, &manager, options, &mut names) {
             Ok((mut action, unsupported)) => {
                 actions
                     .extend(wanted.map(|name| (name, (plan.parts.len(), unsupported.needs_pause))));
@@ -200,7 +200,8 @@ fn add_timer(
 fn action(
     timer: &mut Unit,
     service: &mut Unit,
-    (manager, options): (&Manager, &Options),
+    manager: &Manager,
+    options: &Options,
     names: &mut Names,
 ) -> Result<(Action, Unsupported), String> {
     let mut action = Action::default();
@@ -211,7 +212,7 @@ fn action(
     let description = own.or(other).map(|entry| {
         manager.expand(&entry.value, service.name.as_deref(), None).unwrap_or_else(|partly| partly)
     });
-    command::run(service, (manager, options), &mut action.keys, &mut unsupported)?;
+    command::run(service, manager, options, &mut action.keys, &mut unsupported)?;
     action.name = match (stem(timer, service), &description) {
         (Some(stem), _) => names.allocate(&stem),
         (None, Some(text)) => names.allocate_from_words(&[names::slug(text)]),
@@ -279,7 +280,7 @@ fn limits(service: &mut Unit, action: &mut Action, unsupported: &mut Unsupported
                 keys.set("memory", format!("{}iB", entry.value));
             }
             Some(_) | None => {
-                unsupported.add(entry.display(), "`memory` is an amount such as 512MiB")
+                unsupported.add(entry.display(), "`memory` is an amount such as 512MiB");
             }
         }
     }

@@ -103,12 +103,12 @@ impl Branch {
     fn new(time: &str, months: &Values, dates: Dates) -> Result<Self, ScheduleError> {
         let Dates { days, weekdays } = &dates;
         let days_list =
-            if days.places.is_empty() { list(Field::DayOfMonth, days) } else { "*".to_owned() };
+            if days.month_days.is_empty() { list(Field::DayOfMonth, days) } else { "*".to_owned() };
         let months = list(Field::Month, months);
         let text = format!("{time} {days_list} {months} {}", list(Field::DayOfWeek, weekdays));
         let times = cron::Schedule::from_str(&text)
             .map_err(|error| ScheduleError::Calendar { text, cause: error.to_string() })?;
-        let is_plain = days.places.is_empty() && weekdays.places.is_empty();
+        let is_plain = days.month_days.is_empty() && weekdays.month_days.is_empty();
         Ok(Self { times, dates: (!is_plain).then_some(dates) })
     }
 
@@ -137,7 +137,7 @@ impl Dates {
     fn matches(&self, date: NaiveDate) -> bool {
         let has = |values: &Values, value: u32| {
             u8::try_from(value).is_ok_and(|value| values.contains(value))
-                || values.places.iter().any(|place| place.falls_on(date))
+                || values.month_days.iter().any(|month_day| month_day.falls_on(date))
         };
         has(&self.days, date.day()) && has(&self.weekdays, date.weekday().num_days_from_sunday())
     }
@@ -153,7 +153,7 @@ impl Dates {
 /// Formats the values for the `cron` crate, which numbers weekdays from 1.
 fn list(field: Field, values: &Values) -> String {
     let (min, max) = field.bounds();
-    let from_month = values.places.iter().filter_map(|place| place.weekday());
+    let from_month = values.month_days.iter().filter_map(|month_day| month_day.weekday());
     let all: Vec<_> = (min..=max)
         .filter(|value| values.contains(*value) || from_month.clone().any(|day| day == *value))
         .collect();

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::error::{FieldProblem, ScheduleError, truncated};
-use crate::place::MonthDay;
+use crate::month_day::MonthDay;
 
 /// A field of a cron expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub(crate) struct Values {
     /// Whether the field starts with `*` or `?`, which crontab treats as unrestricted.
     pub(crate) is_starred: bool,
     /// The month-relative days, such as `L` or `MON#1`.
-    pub(crate) places: Vec<MonthDay>,
+    pub(crate) month_days: Vec<MonthDay>,
     /// Whether it uses syntax that the first release does not support.
     pub(crate) needs_newer_level: bool,
 }
@@ -133,8 +133,8 @@ impl Values {
     }
 
     fn add(&mut self, field: Field, item: &str, dialect: Dialect) -> Result<(), FieldProblem> {
-        if let Some(place) = MonthDay::parse(field, item, dialect) {
-            self.places.push(place?);
+        if let Some(month_day) = MonthDay::parse(field, item, dialect) {
+            self.month_days.push(month_day?);
             self.needs_newer_level |= !item.eq_ignore_ascii_case("L");
             return Ok(());
         }

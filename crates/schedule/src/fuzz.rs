@@ -14,7 +14,7 @@ fn any_text_is_rejected_or_has_increasing_ticks() {
             Err(error) => return assert!(!error.to_string().is_empty()),
         };
         // The stored form must parse to the same schedule.
-        let kept = Schedule::kept(schedule.text(), schedule.time_zone());
+        let kept = Schedule::parse_stored(schedule.text(), schedule.time_zone());
         assert_eq!(kept.as_ref(), Ok(&schedule), "the stored form round-trips");
         let anchor = Timestamp::from_ms(1_700_000_000_123);
         let mut after = anchor;

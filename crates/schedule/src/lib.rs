@@ -13,7 +13,7 @@ mod error;
 mod field;
 #[cfg(test)]
 mod fuzz;
-mod place;
+mod month_day;
 mod rules;
 mod schedule;
 mod undecided;

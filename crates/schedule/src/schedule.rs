@@ -48,9 +48,9 @@
 //!   stint never drops one silently.)
 //!
 //! An interval that divides the clock change, which is one hour almost everywhere, therefore keeps its length
-//! in real time. Any other interval loses no wall-clock time, but has one gap of a different length: `0 */2 *
-//! * *` fires at both 2:00s, an hour apart. In Lord Howe, where the clock changes by half an hour, `@hourly`
-//! once waits 90 minutes.
+//! in real time. Any other interval loses no wall-clock time, but has one gap of a different length:
+//! `0 */2 * * *` fires at both 2:00s, an hour apart. In Lord Howe, where the clock changes by half an hour,
+//! `@hourly` once waits 90 minutes.
 
 use chrono::{DateTime, Utc};
 use stint_core::limits::{EVERY_MAX, EVERY_MIN, SCHEDULE_BYTES_MAX, SCHEDULE_END};
@@ -95,7 +95,7 @@ impl Schedule {
 
     /// Parses the schedule of a stored cron. Syntax that only earlier releases accepted keeps its meaning:
     /// `?` in a time field is `*`.
-    pub fn kept(text: &str, time_zone: Option<&str>) -> Result<Self, ScheduleError> {
+    pub fn parse_stored(text: &str, time_zone: Option<&str>) -> Result<Self, ScheduleError> {
         Self::read(text, time_zone, Dialect::Stored)
     }
 

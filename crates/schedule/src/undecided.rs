@@ -10,11 +10,11 @@ use crate::schedule::Schedule;
 ///
 /// The count of due ticks is capped at [`limits::UNDECIDED_COUNTED_MAX`].
 pub fn undecided(cron: &Cron, now: Timestamp) -> Result<Option<Firing>, ScheduleError> {
-    let Some(mark) = cron.next_run else { return Ok(None) };
-    let schedule = Schedule::kept(&cron.schedule, cron.time_zone.as_deref())?;
+    let Some(cursor) = cron.next_run else { return Ok(None) };
+    let schedule = Schedule::parse_stored(&cron.schedule, cron.time_zone.as_deref())?;
     let is_due = |tick: &Timestamp| cron.with_jitter(*tick) <= now;
     let after = |tick: Timestamp| schedule.next_after(tick, cron.anchor);
-    let (mut passed, mut next) = (None, Some(mark));
+    let (mut passed, mut next) = (None, Some(cursor));
     while let Some(tick) = next.filter(is_due) {
         let count = passed.map_or(0, |passed: Passed| passed.count) + 1;
         if count > limits::UNDECIDED_COUNTED_MAX {
@@ -34,7 +34,7 @@ pub fn undecided(cron: &Cron, now: Timestamp) -> Result<Option<Firing>, Schedule
     Ok(Some(Firing {
         cron: cron.key(),
         generation: cron.generation,
-        mark,
+        cursor,
         passed,
         ticks,
         has_more: false,
@@ -100,7 +100,7 @@ mod tests {
         assert_eq!(named.ticks.len(), limits::UNDECIDED_AHEAD);
         assert!(named.ticks.iter().all(|tick| *tick > at(seconds)), "{named:?}");
         let since = |tick: Timestamp| (tick.as_ms() - ANCHOR_MS) / 1_000;
-        (since(named.mark), since(passed.last), passed.count)
+        (since(named.cursor), since(passed.last), passed.count)
     }
 
     #[test]

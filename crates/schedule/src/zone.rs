@@ -38,7 +38,7 @@ impl Zone {
     }
 
     /// Returns the local time zone, from `TZ` or else `/etc/localtime`.
-    pub fn here() -> Self {
+    pub fn system() -> Self {
         let here = jiff::tz::TimeZone::system();
         // Look it up by name to get the newer of the two databases.
         here.iana_name().and_then(Self::named).unwrap_or(Self(here))

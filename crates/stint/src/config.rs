@@ -151,7 +151,7 @@ fn read(path: &Path) -> Result<String, Error> {
     let file = || path.to_owned();
     let unreadable = |reason| Error::Unreadable { file: file(), reason };
     let text = stint_text::read(path).map_err(|error| match error {
-        stint_text::Error::Wrong { line, column, reason } => {
+        stint_text::Error::Malformed { line, column, reason } => {
             Error::Invalid { file: file(), line, column, message: reason }
         }
         stint_text::Error::Unreadable(error) => unreadable(error.to_string()),

@@ -30,7 +30,7 @@ pub(crate) fn run(command: Command) -> anyhow::Result<Exit> {
                 || Usage("this host has no name: use --host NAME or --anywhere".to_owned());
             options.host = Some(here.ok_or_else(unknown)?);
         }
-        options.time_zone = options.time_zone.or_else(|| Zone::here().name().map(str::to_owned));
+        options.time_zone = options.time_zone.or_else(|| Zone::system().name().map(str::to_owned));
     }
     let sources = input::read(tool, &input.file, &mut options)?;
     let imported = stint_import::import(tool, &sources, &options).map_err(|error| {

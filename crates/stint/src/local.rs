@@ -14,12 +14,12 @@ use stint_schedule::Zone;
 
 /// Formats a time as RFC 3339 with the local offset, or `Z` if that is zero.
 pub(crate) fn full(at: &Timestamp) -> String {
-    full_in(at, &Zone::here())
+    full_in(at, &Zone::system())
 }
 
 /// Formats a time in twelve characters: `Dec 23 14:05`, or `Dec 23  2025` for another year.
 pub(crate) fn brief(at: &Timestamp) -> String {
-    brief_in(at, &Zone::here(), SystemTime::now().into())
+    brief_in(at, &Zone::system(), SystemTime::now().into())
 }
 
 /// Formats a time in `zone` with its weekday: `Thu 2026-12-24 09:00:00 +01:00`.
@@ -29,22 +29,22 @@ pub(crate) fn day_and_time(at: &Timestamp, zone: &Zone) -> String {
 
 /// Formats a local time with its zone name, to show how a time typed without a zone was interpreted.
 pub(crate) fn in_full(at: &Timestamp) -> String {
-    format!("{} ({})", day_and_time(at, &Zone::here()), zone_name())
+    format!("{} ({})", day_and_time(at, &Zone::system()), zone_name())
 }
 
 /// Returns the name of the local time zone.
 pub(crate) fn zone_name() -> String {
-    Zone::here().name().unwrap_or("local time").to_owned()
+    Zone::system().name().unwrap_or("local time").to_owned()
 }
 
 /// Parses a future time. A duration counts from now, and a time of day means its next occurrence.
 pub(crate) fn ahead(text: &str) -> Result<Timestamp, String> {
-    parse_time(text, Direction::Future, &Zone::here(), SystemTime::now().into())
+    parse_time(text, Direction::Future, &Zone::system(), SystemTime::now().into())
 }
 
 /// Parses a past time. A duration counts back from now, and a time of day means its last occurrence.
 pub(crate) fn ago(text: &str) -> Result<Timestamp, String> {
-    parse_time(text, Direction::Past, &Zone::here(), SystemTime::now().into())
+    parse_time(text, Direction::Past, &Zone::system(), SystemTime::now().into())
 }
 
 /// The direction in which relative times are resolved.

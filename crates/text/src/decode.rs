@@ -14,7 +14,7 @@ const NUL: &str =
 /// all line endings to `\n`.
 ///
 /// # Errors
-/// Returns [`Error::Wrong`] if the bytes are not valid in that encoding.
+/// Returns [`Error::Malformed`] if the bytes are not valid in that encoding.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
     let (encoding, length) = Encoding::for_bom(bytes).unwrap_or((UTF_8, 0));
     let bytes = bytes.get(length..).unwrap_or_default();
@@ -96,7 +96,7 @@ mod tests {
             (b"\xff\xfe\x00\xd8a\x00", (1, 1), "UTF-16LE"),
         ] {
             let error = decode(bytes).unwrap_err();
-            let Error::Wrong { line, column, reason } = &error else { panic!("{error:?}") };
+            let Error::Malformed { line, column, reason } = &error else { panic!("{error:?}") };
             assert_eq!((*line, *column), place, "{error}");
             assert!(reason.contains(words), "{error}");
         }

@@ -16,7 +16,7 @@ pub enum Error {
     TooLarge,
     /// The content is invalid at this position.
     #[error("line {line}: {reason}")]
-    Wrong {
+    Malformed {
         /// The line number, from 1.
         line: usize,
         /// The column in characters, from 1.
@@ -31,6 +31,6 @@ impl Error {
     pub(crate) fn after(text: &str, reason: impl Into<String>) -> Self {
         let line = text.matches('\n').count() + 1;
         let column = text.rsplit('\n').next().map_or(0, |line| line.chars().count()) + 1;
-        Self::Wrong { line, column, reason: reason.into() }
+        Self::Malformed { line, column, reason: reason.into() }
     }
 }

@@ -4,22 +4,22 @@
 //! endings and no-break spaces. All user text passes through this crate first. It does not interpret the
 //! content, and it rejects ambiguous input with a line number. Start with [`read`] and [`decode`].
 
-mod blanks;
 mod decode;
 mod error;
 mod limits;
 mod pem;
 mod secret;
+mod spaces;
 
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-pub use blanks::{find_lookalike_space, line, normalize_spaces, word};
 pub use decode::decode;
 pub use error::Error;
 pub use pem::pem;
 pub use secret::secret;
+pub use spaces::{find_lookalike_space, line, normalize_spaces, word};
 
 /// Reads a text file, and converts its line endings to `\n`.
 ///

@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use crate::blanks::word;
 use crate::decode::decode;
 use crate::error::Error;
+use crate::spaces::word;
 
 /// The hyphens on each side of a `BEGIN` or `END` marker.
 const HYPHENS: &str = "-----";
@@ -16,7 +16,7 @@ const HYPHENS: &str = "-----";
 /// rejects any that it cannot read.
 ///
 /// # Errors
-/// Returns [`Error::Wrong`] with the line of a section that lacks its `BEGIN` or `END`.
+/// Returns [`Error::Malformed`] with the line of a section that lacks its `BEGIN` or `END`.
 pub fn pem(bytes: &[u8]) -> Result<String, Error> {
     // Text between sections may be in any encoding, for example a name in Latin-1.
     let text = decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes));
@@ -116,14 +116,14 @@ impl Sections {
         match &self.open {
             Some((label, line)) => {
                 let reason = format!("the {label} that begins here has no END line");
-                Err(Error::Wrong { line: *line, column: 1, reason })
+                Err(Error::Malformed { line: *line, column: 1, reason })
             }
             None => Ok(self.text),
         }
     }
 
     fn error_here(&self, reason: &str) -> Error {
-        Error::Wrong { line: self.number, column: 1, reason: reason.to_owned() }
+        Error::Malformed { line: self.number, column: 1, reason: reason.to_owned() }
     }
 }
 
@@ -181,7 +181,7 @@ mod tests {
             (section("TRUSTED CERTIFICATE", "b2xk"), 1, "openssl x509"),
         ] {
             let error = pem(saved.as_bytes()).unwrap_err();
-            let Error::Wrong { line: found, reason, .. } = &error else { panic!("{error:?}") };
+            let Error::Malformed { line: found, reason, .. } = &error else { panic!("{error:?}") };
             assert!(*found == line && reason.contains(words), "{saved}{error}");
         }
     }

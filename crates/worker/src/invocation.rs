@@ -132,7 +132,7 @@ fn is_executable(file: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use stint_core::{Former, JobId};
+    use stint_core::{JobId, RetryChain};
 
     use super::*;
     use crate::CommandLine;
@@ -181,7 +181,7 @@ mod tests {
     #[test]
     fn a_run_knows_how_often_it_was_tried_before_by_other_jobs() {
         let mut job = Job::clone(&job("print", &[]));
-        job.former = Some(Former { first: JobId::from_bytes([1; 16]), attempts: 4 });
+        job.retry_chain = Some(RetryChain { first: JobId::from_bytes([1; 16]), attempts: 4 });
         let found = Invocation::new(&action(&["sh"]), &job, job.run().unwrap(), &|name| {
             Secrets::default().get(name)
         });

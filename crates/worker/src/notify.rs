@@ -193,7 +193,7 @@ async fn gather(
         Err(_) => "(stint could not read the output in time)".to_owned(),
     };
     // While a retry waited, later news may have overtaken it.
-    if job.former.is_some() {
+    if job.retry_chain.is_some() {
         what.is_failing =
             known.as_ref().and_then(|known| known.is_failing).unwrap_or(what.is_failing);
     }

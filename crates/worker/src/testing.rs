@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use stint_consensus::{Config, LogRetention, Member, Replica, Timing};
 use stint_core::{
-    ActionTraits, Attempt, DefaultedFields, Epoch, Job, JobId, JobSpec, LeaseId, More, Names,
+    ActionTraits, Attempt, DefaultedFields, Epoch, Job, JobExtra, JobId, JobSpec, LeaseId, Names,
     Parameters, Policy, Status, Timestamp, WorkerId,
 };
 use stint_storage::{Identity, Store};
@@ -58,8 +58,8 @@ pub(crate) fn job(action: &str, parameters: &[(&str, &str)]) -> Arc<Job> {
         retries_total: 0,
         policy: Policy::default(),
         from_config: Names::default(),
-        left_out: DefaultedFields::default(),
-        more: More {
+        defaulted: DefaultedFields::default(),
+        more: JobExtra {
             worker: Some(worker),
             attempt_count: 1,
             attempts: vec![Attempt {
@@ -71,7 +71,7 @@ pub(crate) fn job(action: &str, parameters: &[(&str, &str)]) -> Arc<Job> {
                 started_at: Timestamp::ZERO,
                 end: None,
             }],
-            ..More::default()
+            ..JobExtra::default()
         }
         .into(),
     })

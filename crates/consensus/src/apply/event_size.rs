@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionConfig, ActionOffer, Attempt, AttemptEnd, CapacityMap, Cron, CronKey, CronPolicy,
-    Declaration, DeclaredOffer, Defaults, Event, Job, JobResult, JobSpec, Labels, Machine, More,
-    Parameters, Placement, Policy, Profile, Settings, TickRecord, Ticked, Timeout, Token, Worker,
+    Declaration, DeclaredOffer, Defaults, Event, Job, JobExtra, JobResult, JobSpec, Labels,
+    Parameters, Placement, Policy, Profile, RemoteIdentity, Settings, TickRecord, Ticked, Timeout,
+    Token, Worker,
 };
 
 /// The overhead of one element of a collection, in addition to its strings.
@@ -90,16 +91,16 @@ fn of_job(job: &Job) -> usize {
         retries_left: _,
         retries_total: _,
         from_config,
-        left_out: _,
+        defaulted: _,
         more,
     } = job;
-    let More {
+    let JobExtra {
         worker: _,
         delete_requested: _,
         cancel_requested: _,
         is_expired: _,
         retried_by: _,
-        former: _,
+        retry_chain: _,
         reclaims: _,
         attempt_count: _,
         attempts,
@@ -114,7 +115,7 @@ fn of_job(job: &Job) -> usize {
         result,
     } = &**more;
     size_of::<Job>()
-        + size_of::<More>()
+        + size_of::<JobExtra>()
         + of_spec(spec)
         + of_strings(unique_key)
         + placement.as_deref().map_or(0, of_placement)
@@ -194,7 +195,7 @@ fn of_worker(worker: &Worker) -> usize {
         draining: _,
         saturated,
         profile,
-        machine,
+        remote,
     } = worker;
     let refused = declared.as_ref().map_or(0, |DeclaredOffer { number: _, refused }| {
         of_strings(refused.keys().chain(refused.values()))
@@ -203,9 +204,9 @@ fn of_worker(worker: &Worker) -> usize {
         let Profile { labels, runs_max: _, version, warnings, place: _, keeps_runs: _ } = profile;
         size_of::<Profile>() + of_labels(labels) + version.len() + of_strings(warnings)
     });
-    let machine = machine.as_deref().map_or(0, |machine| {
-        let Machine { token: _, labels, joined_at: _, is_revoked: _ } = machine;
-        size_of::<Machine>() + of_labels(labels)
+    let remote = remote.as_deref().map_or(0, |remote| {
+        let RemoteIdentity { token: _, labels, joined_at: _, is_revoked: _ } = remote;
+        size_of::<RemoteIdentity>() + of_labels(labels)
     });
     size_of::<Worker>()
         + of_strings(actions.keys())
@@ -217,7 +218,7 @@ fn of_worker(worker: &Worker) -> usize {
         + refused
         + saturated.as_ref().map_or(0, |saturated| of_strings(&saturated.report.oversized))
         + profile
-        + machine
+        + remote
 }
 
 fn of_offer(offer: &ActionOffer) -> usize {

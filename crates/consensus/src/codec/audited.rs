@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use stint_core::{
-    Bulk, Command, CronKey, Declare, DeclaredChange, Disconnect, JobId, MachinesChange,
-    MembersChange, NewJob, Refusal, Timestamp, TokenId,
+    Bulk, Command, CronKey, Declare, DeclaredChange, Disconnect, JobId, MembersChange, NewJob,
+    Refusal, RemoteWorkersChange, Timestamp, TokenId,
 };
 use stint_storage::Audited;
 
@@ -124,10 +124,12 @@ fn subject(command: &Command) -> (&'static str, String) {
         Command::Notch => ("Notch", String::new()),
         Command::CreateToken(new) => ("CreateToken", TokenId::of(new.hash).to_string()),
         Command::RevokeToken { id } => ("RevokeToken", id.to_string()),
-        Command::Machines(change) => match &**change {
-            MachinesChange::Invite { hash, .. } => ("InviteWorker", TokenId::of(*hash).to_string()),
-            MachinesChange::Admit { worker, .. } => ("JoinWorker", worker.to_string()),
-            MachinesChange::Revoke { worker } => ("RevokeWorker", worker.to_string()),
+        Command::RemoteWorkers(change) => match &**change {
+            RemoteWorkersChange::Invite { hash, .. } => {
+                ("InviteWorker", TokenId::of(*hash).to_string())
+            }
+            RemoteWorkersChange::Admit { worker, .. } => ("JoinWorker", worker.to_string()),
+            RemoteWorkersChange::Revoke { worker } => ("RevokeWorker", worker.to_string()),
         },
         Command::Members(change) => match &**change {
             MembersChange::Invite { hash, .. } => ("InviteReplica", TokenId::of(*hash).to_string()),

@@ -16,7 +16,7 @@ use super::cron::{
     cron_ref, delete_cron, delete_cron_of, fire, fire_of, key_of, new_cron, new_cron_of,
 };
 use super::declared::{declare, declare_of};
-use super::job::{former, former_of, policy, policy_of, spec, spec_of};
+use super::job::{policy, policy_of, retry_chain, retry_chain_of, spec, spec_of};
 use super::placement::placement_of;
 use super::token::{hash_of, new_token, new_token_of, token_id, token_ref};
 use super::{
@@ -165,9 +165,9 @@ fn to_wire(command: &Command) -> Wire {
         Command::Fire(firings) => Wire::Fire(fire(firings)),
         Command::PauseCron { cron } => Wire::PauseCron(cron_ref(cron)),
         Command::ResumeCron { cron } => Wire::ResumeCron(cron_ref(cron)),
-        Command::RunCron { cron, job, drawn } => {
+        Command::RunCron { cron, job, id_sequence } => {
             let (pb::CronRef { action, name }, job) = (cron_ref(cron), job_bytes(*job));
-            Wire::RunCron(pb::RunCron { action, job, drawn: *drawn, name })
+            Wire::RunCron(pb::RunCron { action, job, drawn: *id_sequence, name })
         }
         Command::PutActionConfig(config) => Wire::PutActionConfig(action_config(config)),
         Command::DeleteActionConfig { action } => Wire::DeleteActionConfig(action_ref(action)),
@@ -175,7 +175,9 @@ fn to_wire(command: &Command) -> Wire {
         Command::Report { check, report, run } => health::report(check, report, run.clone()),
         Command::ReportConditions(all) => health::conditions(all),
         Command::SetCheckSecret { check, hash } => health::secret(check, *hash),
-        Command::TestNotifier { notifier, job, drawn } => health::test(notifier, *job, *drawn),
+        Command::TestNotifier { notifier, job, id_sequence } => {
+            health::test(notifier, *job, *id_sequence)
+        }
         Command::PutSettings(settings) => Wire::PutSettings(change(settings)),
         Command::ResetAdmin { hash } => Wire::ResetAdmin(pb::ResetAdmin { hash: hash.0.to_vec() }),
         Command::Refound => Wire::Refound(pb::Refound {}),
@@ -184,7 +186,7 @@ fn to_wire(command: &Command) -> Wire {
         Command::CreateToken(new) => Wire::CreateToken(new_token(new)),
         Command::RevokeToken { id } => Wire::RevokeToken(token_ref(*id)),
         Command::Members(change) => Wire::Members(members::change(change)),
-        Command::Machines(change) => Wire::Machines(machines::change(change)),
+        Command::RemoteWorkers(change) => Wire::Machines(machines::change(change)),
         Command::RaiseLevel { to } => Wire::RaiseLevel(pb::RaiseLevel { to: to.get() }),
         #[cfg(feature = "next-level")]
         Command::Notch => Wire::Notch(pb::Tick {}),
@@ -248,7 +250,7 @@ fn from_wire(command: Wire) -> Decoded<Command> {
         Wire::ResumeCron(of) => Command::ResumeCron { cron: key_of(of.action, of.name) },
         Wire::RunCron(run) => {
             let (job, cron) = (job_id(&run.job)?, key_of(run.action, run.name));
-            Command::RunCron { cron, job, drawn: run.drawn }
+            Command::RunCron { cron, job, id_sequence: run.drawn }
         }
         Wire::PutActionConfig(config) => Command::PutActionConfig(action_config_of(config)?),
         Wire::DeleteActionConfig(of) => Command::DeleteActionConfig { action: of.action },
@@ -265,7 +267,7 @@ fn from_wire(command: Wire) -> Decoded<Command> {
         Wire::CreateToken(new) => Command::CreateToken(Box::new(new_token_of(new)?)),
         Wire::RevokeToken(of) => Command::RevokeToken { id: token_id(&of.token)? },
         Wire::Members(change) => Command::Members(Box::new(members::change_of(change)?)),
-        Wire::Machines(change) => Command::Machines(Box::new(machines::change_of(change)?)),
+        Wire::Machines(change) => Command::RemoteWorkers(Box::new(machines::change_of(change)?)),
         Wire::RaiseLevel(raise) => Command::RaiseLevel { to: Level::new(raise.to) },
         #[cfg(feature = "next-level")]
         Wire::Notch(_) => Command::Notch,
@@ -275,14 +277,14 @@ fn from_wire(command: Wire) -> Decoded<Command> {
 fn submit(new: &NewJob) -> pb::Submit {
     pb::Submit {
         job: job_bytes(new.id),
-        drawn: new.drawn,
+        drawn: new.id_sequence,
         spec: Some(spec(&new.spec)),
         scheduled_at_ms: new.scheduled_at.map(Timestamp::as_ms),
         retries: new.retries.unwrap_or(0),
         no_retries_said: new.retries.is_none(),
         policy: policy(&new.policy),
         retry_from: new.retry_from.map(job_bytes).unwrap_or_default(),
-        former: new.former.map(former),
+        former: new.retry_chain.map(retry_chain),
         parent: new
             .parent
             .map(|parent| pb::Parent { job: job_bytes(parent.job), lease: parent.lease.0 }),
@@ -292,13 +294,13 @@ fn submit(new: &NewJob) -> pb::Submit {
 fn submit_of(new: pb::Submit) -> Decoded<NewJob> {
     Ok(NewJob {
         id: job_id(&new.job)?,
-        drawn: new.drawn,
+        id_sequence: new.drawn,
         spec: spec_of(new.spec.ok_or_else(|| missing("job spec"))?)?,
         scheduled_at: new.scheduled_at_ms.map(at),
         retries: (!new.no_retries_said).then_some(new.retries),
         policy: policy_of(new.policy)?,
         retry_from: optional_job_id(&new.retry_from)?,
-        former: new.former.as_ref().map(former_of).transpose()?,
+        retry_chain: new.former.as_ref().map(retry_chain_of).transpose()?,
         parent: new.parent.as_ref().map(parent_of).transpose()?,
     })
 }

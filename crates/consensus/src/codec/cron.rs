@@ -134,7 +134,7 @@ fn firing(firing: &Firing) -> pb::Firing {
         action,
         name,
         generation: firing.generation.0,
-        mark_ms: firing.mark.as_ms(),
+        mark_ms: firing.cursor.as_ms(),
         passed: passed
             .map(|passed| pb::Passed { last_ms: passed.last.as_ms(), count: passed.count }),
         ticks_ms: firing.ticks.iter().map(|tick| tick.as_ms()).collect(),
@@ -149,7 +149,7 @@ fn firing_of(firing: pb::Firing) -> Firing {
     Firing {
         cron: key_of(firing.action, firing.name),
         generation: Generation(firing.generation),
-        mark: at(firing.mark_ms),
+        cursor: at(firing.mark_ms),
         passed: passed.map(|passed| Passed { last: at(passed.last_ms), count: passed.count }),
         ticks: firing.ticks_ms.into_iter().map(at).collect(),
         has_more: firing.has_more,

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use prost::Message as _;
-use stint_core::{Command, CronKey, CronPolicy, Day, Former, Level, NewCron, NewJob, Timestamp};
+use stint_core::{
+    Command, CronKey, CronPolicy, Day, Level, NewCron, NewJob, RetryChain, Timestamp,
+};
 use stint_proto::log::v1 as pb;
 
 use super::samples;
@@ -76,16 +78,16 @@ fn delete_cron_without_ticks_keeps_its_old_encoding() {
 
 #[test]
 fn level_two_features_use_new_fields() {
-    let previous = Some(Former { first: samples::JOB, attempts: 7 });
+    let previous = Some(RetryChain { first: samples::JOB, attempts: 7 });
     let mut job = samples::job();
-    job.former = previous;
+    job.retry_chain = previous;
     let encoded = encode_job(&job);
     let added = encoded.strip_prefix(encode_job(&samples::job()).as_slice());
     assert_eq!(added.map(hex).as_deref(), Some("aa10140a10303132333435363738396162636465661007"));
     assert_eq!(decode_job(&encoded), Ok(job));
     for command in samples::commands() {
         let newer = if let Command::Submit(new) = command {
-            Command::Submit(NewJob { former: previous, ..new })
+            Command::Submit(NewJob { retry_chain: previous, ..new })
         } else if let Command::PutCron(new) = command {
             Command::PutCron(Box::new(NewCron { retries: Some(0), ..*new }))
         } else {
@@ -103,7 +105,7 @@ fn level_three_features_use_new_fields() {
     let mut newer = vec![
         Command::PauseCron { cron: weekly() },
         Command::ResumeCron { cron: weekly() },
-        Command::RunCron { cron: weekly(), job: samples::JOB, drawn: 300 },
+        Command::RunCron { cron: weekly(), job: samples::JOB, id_sequence: 300 },
         Command::DeleteCron { cron: weekly(), undecided: None },
     ];
     for command in samples::commands() {

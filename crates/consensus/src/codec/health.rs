@@ -132,14 +132,14 @@ pub(super) fn secret_of(wire: pb::SetCheckSecret) -> Decoded<Command> {
     Ok(Command::SetCheckSecret { check: wire.check, hash: hash_of(&wire.hash)? })
 }
 
-pub(super) fn test(notifier: &str, job: JobId, drawn: u64) -> Wire {
+pub(super) fn test(notifier: &str, job: JobId, id_sequence: u64) -> Wire {
     let (notifier, job) = (notifier.to_owned(), job_bytes(job));
-    Wire::TestNotifier(pb::TestNotifier { notifier, job, drawn })
+    Wire::TestNotifier(pb::TestNotifier { notifier, job, drawn: id_sequence })
 }
 
 pub(super) fn test_of(wire: pb::TestNotifier) -> Decoded<Command> {
-    let pb::TestNotifier { notifier, job, drawn } = wire;
-    Ok(Command::TestNotifier { notifier, job: job_id(&job)?, drawn })
+    let pb::TestNotifier { notifier, job, drawn: id_sequence } = wire;
+    Ok(Command::TestNotifier { notifier, job: job_id(&job)?, id_sequence })
 }
 
 #[cfg(test)]

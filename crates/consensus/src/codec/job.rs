@@ -5,8 +5,8 @@ use std::sync::Arc;
 use prost::Message as _;
 use stint_core::{
     Alarm, Attempt, AttemptEnd, Children, CronId, CronLink, DefaultedField, DefaultedFields,
-    Ending, Epoch, Former, Job, JobResult, JobSpec, Line, More, Names, Policy, Priority, Span,
-    Status, Stream, Timeout, Timestamp,
+    Ending, Epoch, Job, JobExtra, JobResult, JobSpec, Line, Names, Policy, Priority, RetryChain,
+    Span, Status, Stream, Timeout, Timestamp,
 };
 use stint_proto::log::v1 as pb;
 
@@ -69,12 +69,12 @@ pub(super) fn to_wire(job: &Job) -> pb::Job {
         children: (job.children != Children::default()).then(|| children(job.children)),
         ending: job.ending.map(ending),
         token: job.token.map(|hash| hash.0.to_vec()).unwrap_or_default(),
-        left_out: job.left_out.iter().map(left_out).collect(),
+        left_out: job.defaulted.iter().map(left_out).collect(),
         cron: job.cron.map(cron_link),
         policy: policy(&job.policy),
         is_expired: job.is_expired,
         retried_by: job.retried_by.map(job_bytes).unwrap_or_default(),
-        former: job.former.map(former),
+        former: job.retry_chain.map(retry_chain),
         alarm: alarm(job.alarm),
         slow_ms: job.slow.map(Span::as_ms),
         result: job.result.as_deref().map(result),
@@ -82,7 +82,7 @@ pub(super) fn to_wire(job: &Job) -> pb::Job {
 }
 
 pub(super) fn from_wire(job: pb::Job) -> Decoded<Job> {
-    let more = More {
+    let more = JobExtra {
         worker: job.worker.map(worker_id).transpose()?,
         delete_requested: job.delete_requested,
         cancel_requested: job.cancel_requested,
@@ -97,7 +97,7 @@ pub(super) fn from_wire(job: pb::Job) -> Decoded<Job> {
         ending: job.ending.map(ending_of).transpose()?,
         token: non_empty(&job.token).map(hash_of).transpose()?,
         cron: job.cron.as_ref().map(cron_link_of).transpose()?,
-        former: job.former.as_ref().map(former_of).transpose()?,
+        retry_chain: job.former.as_ref().map(retry_chain_of).transpose()?,
         alarm: alarm_of(job.alarm),
         slow: job.slow_ms.map(Span::from_ms),
         result: job.result.map(result_of).transpose()?,
@@ -115,7 +115,7 @@ pub(super) fn from_wire(job: pb::Job) -> Decoded<Job> {
         retries_left: job.retries_left,
         retries_total: job.retries_total,
         from_config: names_of(job.from_config)?,
-        left_out: all_left_out(&job.left_out)?,
+        defaulted: all_left_out(&job.left_out)?,
         more: more.into(),
     })
 }
@@ -151,12 +151,12 @@ pub(super) fn alarm_of(alarm: Option<pb::Alarm>) -> Alarm {
     }
 }
 
-pub(super) fn former(previous: Former) -> pb::Former {
+pub(super) fn retry_chain(previous: RetryChain) -> pb::Former {
     pb::Former { first: job_bytes(previous.first), attempts: previous.attempts }
 }
 
-pub(super) fn former_of(previous: &pb::Former) -> Decoded<Former> {
-    Ok(Former { first: job_id(&previous.first)?, attempts: previous.attempts })
+pub(super) fn retry_chain_of(previous: &pb::Former) -> Decoded<RetryChain> {
+    Ok(RetryChain { first: job_id(&previous.first)?, attempts: previous.attempts })
 }
 
 /// Maps empty bytes to `None`.
@@ -178,7 +178,7 @@ fn ending(ending: Ending) -> pb::Ending {
     let (kind, number) = match ending {
         Ending::Success => (0, 0),
         Ending::Failure => (1, 0),
-        Ending::Over(final_status) => (2, status(final_status)),
+        Ending::Final(final_status) => (2, status(final_status)),
     };
     pb::Ending { kind, status: number }
 }
@@ -187,7 +187,7 @@ fn ending_of(ending: pb::Ending) -> Decoded<Ending> {
     Ok(match ending.kind {
         0 => Ending::Success,
         1 => Ending::Failure,
-        2 => Ending::Over(status_of(ending.status)?),
+        2 => Ending::Final(status_of(ending.status)?),
         other => return Err(DecodeError::new("job ending", other)),
     })
 }

@@ -13,11 +13,11 @@ pub(super) fn change(change: &MembersChange) -> pb::MembersChange {
         MembersChange::Invite { hash, expires_at } => {
             Wire::Invite(pb::Invite { hash: hash.0.to_vec(), expires_at_ms: expires_at.as_ms() })
         }
-        MembersChange::Join { hash, replica, disk, knows } => Wire::Join(pb::Join {
+        MembersChange::Join { hash, replica, disk, newest_level } => Wire::Join(pb::Join {
             hash: hash.0.to_vec(),
             replica: replica.get(),
             disk: disk.to_vec(),
-            newest_level: wire_level(*knows),
+            newest_level: wire_level(*newest_level),
         }),
         MembersChange::Remove { replica } => Wire::Remove(replica.get()),
         MembersChange::Lead { replica } => Wire::Lead(replica.get()),
@@ -35,7 +35,7 @@ pub(super) fn change_of(change: pb::MembersChange) -> Decoded<MembersChange> {
             hash: hash_of(&join.hash)?,
             replica: worker_id(join.replica)?,
             disk: disk_of(&join.disk)?,
-            knows: Level::new(join.newest_level),
+            newest_level: Level::new(join.newest_level),
         },
         Wire::Remove(replica) => MembersChange::Remove { replica: worker_id(replica)? },
         Wire::Lead(replica) => MembersChange::Lead { replica: worker_id(replica)? },
@@ -55,7 +55,7 @@ pub(super) fn invitation(invitation: &Invitation) -> pb::Invitation {
         expires_at_ms: invitation.expires_at.as_ms(),
         taken_by: taken_by.map_or(0, |by| by.replica.get()),
         disk: taken_by.map(|by| by.disk.to_vec()).unwrap_or_default(),
-        newest_level: taken_by.map_or(0, |by| wire_level(by.knows)),
+        newest_level: taken_by.map_or(0, |by| wire_level(by.newest_level)),
         taken_at_ms: taken_by.map_or(0, |by| by.at.as_ms()),
     }
 }
@@ -66,7 +66,7 @@ pub(super) fn invitation_of(invitation: &pb::Invitation) -> Decoded<Invitation> 
         replica => Some(Joiner {
             replica: worker_id(replica)?,
             disk: disk_of(&invitation.disk)?,
-            knows: Level::new(invitation.newest_level),
+            newest_level: Level::new(invitation.newest_level),
             at: at(invitation.taken_at_ms),
         }),
     };
@@ -93,12 +93,12 @@ pub(super) fn refusal(refused: &MembersRefusal) -> peer::Refusal {
         MembersRefusal::ReplicaRemoved(replica) => {
             peer::Refusal { kind: 146, worker: replica.get(), ..empty }
         }
-        MembersRefusal::TooOld { replica, knows, level } => {
-            let (a, b) = (u64::from(knows.get()), u64::from(level.get()));
+        MembersRefusal::TooOld { replica, newest_level, level } => {
+            let (a, b) = (u64::from(newest_level.get()), u64::from(level.get()));
             peer::Refusal { kind: 225, worker: replica.get(), a, b, ..empty }
         }
-        MembersRefusal::JoinInProgress { replica, knows } => {
-            let a = u64::from(knows.get());
+        MembersRefusal::JoinInProgress { replica, newest_level } => {
+            let a = u64::from(newest_level.get());
             peer::Refusal { kind: 226, worker: replica.get(), a, ..empty }
         }
     }
@@ -116,13 +116,13 @@ pub(super) fn refusal_of(refused: &peer::Refusal) -> Decoded<MembersRefusal> {
         },
         146 => MembersRefusal::ReplicaRemoved(worker_id(refused.worker)?),
         225 => {
-            let (replica, knows, level) =
+            let (replica, newest_level, level) =
                 (worker_id(refused.worker)?, level(refused.a), level(refused.b));
-            MembersRefusal::TooOld { replica, knows, level }
+            MembersRefusal::TooOld { replica, newest_level, level }
         }
         226 => MembersRefusal::JoinInProgress {
             replica: worker_id(refused.worker)?,
-            knows: level(refused.a),
+            newest_level: level(refused.a),
         },
         other => return Err(DecodeError::new("refusal", other)),
     })
@@ -141,11 +141,11 @@ mod tests {
     #[test]
     fn a_joining_replicas_feature_level_round_trips() {
         let (hash, replica) = (TokenHash([5; 32]), WorkerId::new(4).expect("an id"));
-        let (disk, knows) = ([9; 16], Level::new(7));
-        let join = MembersChange::Join { hash, replica, disk, knows };
+        let (disk, newest_level) = ([9; 16], Level::new(7));
+        let join = MembersChange::Join { hash, replica, disk, newest_level };
         assert_eq!(change_of(change(&join)), Ok(join));
         let expires_at = Timestamp::from_ms(3);
-        let taken_by = Some(Joiner { replica, disk, knows, at: Timestamp::from_ms(2) });
+        let taken_by = Some(Joiner { replica, disk, newest_level, at: Timestamp::from_ms(2) });
         let taken = Invitation { hash, expires_at, taken_by };
         assert_eq!(invitation_of(&invitation(&taken)), Ok(taken));
     }

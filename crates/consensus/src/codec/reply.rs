@@ -192,7 +192,7 @@ fn refusal(refused: &Refusal) -> pb::Refusal {
         Refusal::NotFinished(id) => about_job(81, *id),
         Refusal::TooManyPausedQueues { limit } => limited(82, *limit),
         Refusal::Members(refused) => members::refusal(refused),
-        Refusal::Machines(refused) => machines::refusal(refused),
+        Refusal::RemoteWorkers(refused) => machines::refusal(refused),
         Refusal::WorkerInUse(id) => about_worker(500, *id, 0),
         Refusal::WorkerAlive(id) => about_worker(620, *id, 0),
         Refusal::BadLabels(reason) => about(501, reason),

@@ -15,8 +15,8 @@ use std::sync::Arc;
 use stint_core::{
     ActionOffer, ActionTraits, Attempt, AttemptEnd, Backoff, Bulk, CapacityMap, Change, Children,
     Command, Compaction, CronId, CronLink, Declaration, Declarations, DefaultedField, Defaults,
-    Draining, Ending, Epoch, Exit, ExitCause, Finished, Incarnation, Job, JobId, JobSpec, LeaseId,
-    Level, Line, ListKey, MembersChange, More, NewJob, NewToken, Offer, OnWorkerLoss, Parent,
+    Draining, Ending, Epoch, Exit, ExitCause, Finished, Incarnation, Job, JobExtra, JobId, JobSpec,
+    LeaseId, Level, Line, ListKey, MembersChange, NewJob, NewToken, Offer, OnWorkerLoss, Parent,
     Parts, Policy, Priority, Registration, Retention, Role, SettingsChange, Span, Status, Stream,
     Timeout, Timestamp, TokenHash, TokenId, Worker, WorkerId, WorkerStatus,
 };
@@ -147,7 +147,7 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::SubmitAll(_) => "submit_all",
         Command::Renew(_) => "renew",
         Command::ReportSaturation { .. } => "report_saturation",
-        Command::Machines(_) => "machines",
+        Command::RemoteWorkers(_) => "machines",
         Command::Declare(_) => "declare",
         Command::Report { .. } => "report",
         Command::ReportConditions(_) => "report_conditions",
@@ -229,13 +229,13 @@ fn cluster_commands() -> Vec<Command> {
 fn queue_commands() -> Vec<Command> {
     let retry = NewJob {
         id: JobId::from_bytes([8; 16]),
-        drawn: 301,
+        id_sequence: 301,
         spec: spec(),
         scheduled_at: None,
         retries: Some(2),
         policy: policy(),
         retry_from: Some(JOB),
-        former: None,
+        retry_chain: None,
         parent: None,
     };
     vec![
@@ -267,14 +267,14 @@ fn job_commands() -> Vec<Command> {
         Command::Tick,
         Command::Submit(NewJob {
             id: job,
-            drawn: 300,
+            id_sequence: 300,
             spec: spec(),
             scheduled_at: Some(Timestamp::from_ms(0)),
             retries: Some(2),
             parent: Some(Parent { job: JobId::from_bytes([9; 16]), lease: LeaseId(7) }),
             policy: Policy::default(),
             retry_from: None,
-            former: None,
+            retry_chain: None,
         }),
         Command::Cancel { job },
         Command::Delete { job },
@@ -363,9 +363,9 @@ pub(crate) fn job() -> Job {
         retries_left: 1,
         retries_total: 3,
         from_config: ["in".to_owned()].into_iter().collect(),
-        left_out: [DefaultedField::Deadline, DefaultedField::Retries].into_iter().collect(),
+        defaulted: [DefaultedField::Deadline, DefaultedField::Retries].into_iter().collect(),
         policy: policy(),
-        more: More {
+        more: JobExtra {
             worker: Some(worker_id()),
             cron: Some(CronLink {
                 id: CronId::from_bytes([2; 16]),
@@ -379,11 +379,11 @@ pub(crate) fn job() -> Job {
             line_count: 1_000_000,
             parent: Some(JobId::from_bytes([9; 16])),
             children: Children { total: 5, left: 2, failed: 1 },
-            ending: Some(Ending::Over(Status::Cancel)),
+            ending: Some(Ending::Final(Status::Cancel)),
             token: Some(TokenHash([8; 32])),
             is_expired: true,
             retried_by: Some(JobId::from_bytes([8; 16])),
-            ..More::default()
+            ..JobExtra::default()
         }
         .into(),
     }
@@ -414,7 +414,7 @@ pub(crate) fn parts() -> Parts {
             since: Timestamp::from_ms(1_700_000_000_000),
             stops_at: Some(Timestamp::from_ms(1_700_000_060_000)),
         }),
-        machine: None,
+        remote: None,
         profile: None,
     };
     let statuses = [WorkerStatus::Running, WorkerStatus::Dead, WorkerStatus::Shutdown];
@@ -423,7 +423,7 @@ pub(crate) fn parts() -> Parts {
         sequence: 1_000,
         last_lease: LeaseId(9),
         last_job: 77,
-        due_mark: ListKey { scheduled_at: Timestamp::from_ms(1_700_000_000_000), id: JOB },
+        due_cursor: ListKey { scheduled_at: Timestamp::from_ms(1_700_000_000_000), id: JOB },
         workers: statuses.into_iter().map(worker).map(Arc::new).collect(),
         recently_ended_floor: 4,
         invitations: members::invitations(),

@@ -2,8 +2,8 @@
 
 use prost::Message as _;
 use stint_core::{
-    Claims, Draining, Epoch, FormerMachine, Generation, Incarnation, LeaseId, Level, ListKey,
-    Parts, QueuePause, Shared, Span, State, Timestamp, Worker, WorkerStatus,
+    Claims, Draining, Epoch, Generation, Incarnation, LeaseId, Level, ListKey, Parts, QueuePause,
+    RemovedWorker, Shared, Span, State, Timestamp, Worker, WorkerStatus,
 };
 use stint_proto::log::v1 as pb;
 
@@ -30,14 +30,14 @@ pub(crate) fn encode_header(
     applied: Option<pb::LogId>,
     membership: pb::StoredMembership,
 ) -> Vec<u8> {
-    let local_workers = parts.workers.iter().filter(|worker| worker.machine.is_none());
+    let local_workers = parts.workers.iter().filter(|worker| worker.remote.is_none());
     pb::Checkpoint {
         now_ms: parts.now.as_ms(),
         sequence: parts.sequence,
         last_lease: parts.last_lease.0,
         last_job: parts.last_job,
-        due_mark_ms: parts.due_mark.scheduled_at.as_ms(),
-        due_mark_job: job_bytes(parts.due_mark.id),
+        due_mark_ms: parts.due_cursor.scheduled_at.as_ms(),
+        due_mark_job: job_bytes(parts.due_cursor.id),
         workers: local_workers.map(|worker| worker_to_wire(worker)).collect(),
         recently_ended_floor: parts.recently_ended_floor,
         applied,
@@ -71,7 +71,7 @@ pub(crate) fn decode_header(
         sequence: header.sequence,
         last_lease: LeaseId(header.last_lease),
         last_job: header.last_job,
-        due_mark: ListKey {
+        due_cursor: ListKey {
             scheduled_at: at(header.due_mark_ms),
             id: job_id(&header.due_mark_job)?,
         },
@@ -177,13 +177,13 @@ impl Restored {
             self.parts.storms.push(storm_of(storm)?);
         }
         for invitation in chunk.machine_invitations {
-            self.parts.machine_invitations.push(machines::invitation_of(invitation)?);
+            self.parts.worker_invitations.push(machines::invitation_of(invitation)?);
         }
         for pb::FormerMachine { id, is_revoked } in chunk.former_machines {
-            self.parts.former_machines.push(FormerMachine { id: worker_id(id)?, is_revoked });
+            self.parts.removed_workers.push(RemovedWorker { id: worker_id(id)?, is_revoked });
         }
         for patient in chunk.patient {
-            self.parts.patient.insert(patient.action, at(patient.until_ms));
+            self.parts.reserved.insert(patient.action, at(patient.until_ms));
         }
         for last in chunk.last_workers {
             self.parts.last_workers.insert(last.action, worker_id(last.worker)?);
@@ -231,14 +231,13 @@ pub(crate) fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Sen
     let declared = parts.declared.into_iter().map(|record| action(&record, false));
     let mut declared = declared.chain(leaving);
     let mut calendars = parts.calendars.into_iter().map(|record| calendar(&record));
-    let remote_workers =
-        parts.workers.clone().into_iter().filter(|worker| worker.machine.is_some());
+    let remote_workers = parts.workers.clone().into_iter().filter(|worker| worker.remote.is_some());
     let mut remote_workers = remote_workers.map(|worker| worker_to_wire(&worker));
-    let mut invitations = parts.machine_invitations.into_iter().map(machines::invitation);
-    let previous = parts.former_machines.into_iter();
+    let mut invitations = parts.worker_invitations.into_iter().map(machines::invitation);
+    let previous = parts.removed_workers.into_iter();
     let mut previous =
         previous.map(|one| pb::FormerMachine { id: one.id.get(), is_revoked: one.is_revoked });
-    let patient = parts.patient.into_iter();
+    let patient = parts.reserved.into_iter();
     let mut patient =
         patient.map(|(action, until)| pb::PatientAction { action, until_ms: until.as_ms() });
     let last = parts.last_workers.into_iter();
@@ -327,7 +326,7 @@ fn worker_to_wire(worker: &Worker) -> pb::Worker {
         claims_applied: worker.claims.applied,
         claims_at_last_timeout: worker.claims.at_last_timeout,
         profile: worker.profile.as_deref().map(machines::profile),
-        machine: worker.machine.as_deref().map(machines::machine),
+        machine: worker.remote.as_deref().map(machines::machine),
         saturated: worker.saturated.as_deref().map(super::saturation::saturated),
         renewal: worker.renewal,
         heartbeat_expiration_ms: worker.heartbeat_expiration.as_ms(),
@@ -369,7 +368,7 @@ fn worker_of(worker: pb::Worker) -> Decoded<Worker> {
             at_last_timeout: worker.claims_at_last_timeout,
         },
         profile: worker.profile.map(machines::profile_of),
-        machine: worker.machine.map(machines::machine_of).transpose()?,
+        remote: worker.machine.map(machines::machine_of).transpose()?,
         saturated: worker.saturated.map(super::saturation::saturated_of).transpose()?,
         renewal: worker.renewal,
         heartbeat_expiration: at(worker.heartbeat_expiration_ms),

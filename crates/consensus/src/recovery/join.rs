@@ -141,8 +141,9 @@ pub(crate) async fn accept(inner: &Inner, request: pb::JoinRequest) -> Answer {
         remote: request.peer_address.clone(),
         ..Origin::default()
     };
-    let knows = build.newest_level;
-    let taken = Command::Members(Box::new(MembersChange::Join { hash, replica, disk, knows }));
+    let newest_level = build.newest_level;
+    let taken =
+        Command::Members(Box::new(MembersChange::Join { hash, replica, disk, newest_level }));
     match inner.propose(taken, Some(&origin)).await {
         Ok(Ok(_)) => {}
         Ok(Err(refusal)) => return Answer::Refused(refusal.to_string()),

@@ -81,7 +81,7 @@ impl SpaceClass {
             | Command::ResetAdmin { .. }
             | Command::Refound
             | Command::Members(_)
-            | Command::Machines(_)
+            | Command::RemoteWorkers(_)
             | Command::RevokeToken { .. }
             | Command::RaiseLevel { .. } => Self::Essential,
             #[cfg(feature = "next-level")]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use openraft::errors::ClientWriteError;
-use stint_core::{Command, MachinesChange, MachinesRefusal, Refusal, Reply};
+use stint_core::{Command, Refusal, RemoteWorkerRefusal, RemoteWorkersChange, Reply};
 use stint_failpoint::failpoint;
 use stint_proto::peer::v1 as pb;
 use tokio::sync::{mpsc, oneshot};
@@ -95,7 +95,7 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::TestNotifier { .. }
         | Command::PutSettings(_)
         | Command::Members(_)
-        | Command::Machines(_)
+        | Command::RemoteWorkers(_)
         | Command::Close { .. }
         | Command::ResetAdmin { .. }
         | Command::Refound
@@ -214,10 +214,10 @@ impl Inner {
     /// Rejects a remote worker that uses a member's ID. The state cannot check this, because it does not know
     /// about an initial member that has no worker.
     fn check_id_not_member(&self, command: &Command) -> Option<Refusal> {
-        let Command::Machines(change) = command else { return None };
-        let MachinesChange::Admit { worker, .. } = **change else { return None };
+        let Command::RemoteWorkers(change) = command else { return None };
+        let RemoteWorkersChange::Admit { worker, .. } = **change else { return None };
         let is_member = self.applied.read().membership.nodes().any(|(id, _)| *id == worker.get());
-        is_member.then(|| MachinesRefusal::IdInUse(worker).into())
+        is_member.then(|| RemoteWorkerRefusal::IdInUse(worker).into())
     }
 
     async fn propose_once(&self, command: Bytes) -> Proposed {

@@ -98,17 +98,17 @@ pub(crate) fn new_job(replica: &Replica) -> (JobId, Command) {
         deadline: None,
         stop_timeout: None,
     };
-    let drawn = replica.with_state(State::sequence);
+    let id_sequence = replica.with_state(State::sequence);
     let policy = Policy::default();
     let new = NewJob {
         id,
-        drawn,
+        id_sequence,
         spec,
         scheduled_at: None,
         retries: None,
         policy,
         retry_from: None,
-        former: None,
+        retry_chain: None,
         parent: None,
     };
     (id, Command::Submit(new))

@@ -11,14 +11,14 @@ use crate::state::State;
 
 /// Creates or replaces the config of an action. Existing jobs keep their parameters.
 pub(crate) fn put(state: &mut State, events: &mut Events, config: ActionConfig) -> Answer {
-    let former = state.action_configs.get(&config.action);
-    if former.is_some_and(|former| **former == config) {
+    let previous = state.action_configs.get(&config.action);
+    if previous.is_some_and(|previous| **previous == config) {
         return Ok(Reply::Ok);
     }
     action_is_open(state, &config.action)?;
     parameters_within_limits(config.parameters.as_ref())?;
     offer::check_process_parameters(state, &config.action, config.parameters.as_ref())?;
-    if former.is_none() && state.action_configs.len() >= limits::ACTION_CONFIGS_MAX {
+    if previous.is_none() && state.action_configs.len() >= limits::ACTION_CONFIGS_MAX {
         return Err(Refusal::TooManyActionConfigs { limit: limits::ACTION_CONFIGS_MAX });
     }
     let config = Arc::new(config);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::change::{alarm, family, machines, notify};
+use crate::change::{alarm, family, notify, remote_workers};
 use crate::record::{Event, Events, JobId, Status, Timestamp, limits};
 use crate::state::{ListKey, State};
 
@@ -10,11 +10,11 @@ use crate::state::{ListKey, State};
 pub(crate) fn advance(state: &mut State, at: Timestamp, events: &mut Events) {
     state.now = state.now.max(at);
     expire_due(state, events);
-    machines::forget_absent(state, events);
+    remote_workers::forget_absent(state, events);
     promote_due(state, events);
     notify::end_storms(state, events);
     alarm::raise_due(state, events);
-    if state.gates.open(state.now) {
+    if state.limiters.open(state.now) {
         events.push(Event::LimitFreed);
     }
 }
@@ -25,14 +25,14 @@ fn promote_due(state: &mut State, events: &mut Events) {
         match state.later.first().copied() {
             Some(key) if key.scheduled_at <= state.now => {
                 state.later.remove(&key);
-                state.due_mark = key;
+                state.due_cursor = key;
                 let job = Arc::clone(state.expect_job(key.id));
                 state.queue.insert(&job);
                 state.start_reservation(&job);
                 events.push(Event::Due(job));
             }
             Some(_) | None => {
-                state.due_mark = state.due_mark.max(ListKey::end_of(state.now));
+                state.due_cursor = state.due_cursor.max(ListKey::end_of(state.now));
                 return;
             }
         }

@@ -30,7 +30,7 @@ pub(crate) fn admit_all(
     }
     events.reserve(2 * batch.jobs.len());
     for job in batch.jobs {
-        let retried = Some(job.retry_from).filter(|former| *former != job.id);
+        let retried = Some(job.retry_from).filter(|previous| *previous != job.id);
         submit::insert_job(state, events, job, retried);
     }
     Ok(answers)
@@ -80,7 +80,7 @@ impl Batch {
         match self.places.get(&new.id).and_then(|place| self.jobs.get(*place)) {
             Some(job) if is_same(job) => Ok(true),
             Some(_) => Err(Refusal::IdTaken(new.id)),
-            None => Ok(submit::find_duplicate(state, (new.id, new.drawn), is_same)?.is_some()),
+            None => Ok(submit::find_duplicate(state, new.id, new.id_sequence, is_same)?.is_some()),
         }
     }
 

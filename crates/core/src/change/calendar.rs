@@ -8,7 +8,7 @@ use crate::state::State;
 
 /// Creates or replaces a calendar. Does nothing if it is unchanged.
 pub(crate) fn put(state: &mut State, events: &mut Events, new: Calendar) -> Result<(), Refusal> {
-    if state.calendars.get(&new.name).is_some_and(|former| **former == new) {
+    if state.calendars.get(&new.name).is_some_and(|previous| **previous == new) {
         return Ok(());
     }
     calendar_within_limits(&new)?;

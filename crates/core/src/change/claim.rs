@@ -59,7 +59,7 @@ pub(crate) fn claim(
             worker.runs.insert(job.id, lease);
             worker.capacity_in_use.take(&job.need());
         });
-        state.gates.count_start(&job.spec.action, now);
+        state.limiters.count_start(&job.spec.action, now);
         state.record_last_worker(&job.spec.action, id);
         events.push(Event::Claimed(job));
     }

@@ -26,40 +26,41 @@ pub(crate) use fire::fire;
 ///
 /// At [`Level::FIRST`] the new cron keeps nothing from the previous one, to match the first release.
 pub(crate) fn put(state: &mut State, events: &mut Events, mut new: NewCron) -> Answer {
-    let former = state.crons.get(&new.key()).cloned();
+    let previous = state.crons.get(&new.key()).cloned();
     let keeps = state.level() > Level::FIRST;
-    let is_put =
-        |former: &Arc<Cron>| former.was_created_by(&new) || keeps && former.is_up_to_date(&new);
-    if former.as_ref().is_some_and(is_put) {
+    let is_put = |previous: &Arc<Cron>| {
+        previous.was_created_by(&new) || keeps && previous.is_up_to_date(&new)
+    };
+    if previous.as_ref().is_some_and(is_put) {
         return Ok(Reply::Ok);
     }
     within_limits(state, &new)?;
     let limit = limits::crons_max(state.level());
-    if former.is_none() && state.crons.len() >= limit {
+    if previous.is_none() && state.crons.len() >= limit {
         return Err(Refusal::TooManyCrons { limit });
     }
-    let former_bytes = former.as_ref().map_or(0, |cron| cron.bytes());
-    let bytes = (state.crons.bytes() - former_bytes).saturating_add(new.bytes());
+    let previous_bytes = previous.as_ref().map_or(0, |cron| cron.bytes());
+    let bytes = (state.crons.bytes() - previous_bytes).saturating_add(new.bytes());
     at_most("bytes of all crons", bytes, limits::CRONS_BYTES_MAX)?;
-    if let Some(former) = former.as_ref().filter(|former| former.is_equivalent(&new)) {
+    if let Some(previous) = previous.as_ref().filter(|previous| previous.is_equivalent(&new)) {
         // A manual pause or resume does not detach the cron from its set.
-        new.set = new.set.or_else(|| former.set.clone());
+        new.set = new.set.or_else(|| previous.set.clone());
     }
     let (generation, paused) = (state.last_generation.next(), new.paused);
-    let mut cron = match former {
+    let mut cron = match previous {
         None => Cron::new(new, generation),
-        Some(former) if keeps && former.has_same_schedule(&new) => {
+        Some(previous) if keeps && previous.has_same_schedule(&new) => {
             let NewCron { set, spec, retries, policy, .. } = new;
-            Cron { set, spec, retries, policy, ..Cron::clone(&former) }
+            Cron { set, spec, retries, policy, ..Cron::clone(&previous) }
         }
-        Some(former) => {
+        Some(previous) => {
             let named = new.undecided.as_ref();
-            let lost = undecided::lost(&former, named, state.now, SkipReason::Replaced)?;
+            let lost = undecided::lost(&previous, named, state.now, SkipReason::Replaced)?;
             let mut cron = Cron::new(new, generation);
             if keeps {
-                cron.take_over(&former, lost)?;
+                cron.take_over(&previous, lost)?;
             }
-            events.extend(lost.map(|record| former.ticked(record)));
+            events.extend(lost.map(|record| previous.ticked(record)));
             cron
         }
     };

@@ -11,11 +11,11 @@ use crate::record::{
 use crate::state::State;
 
 mod dry_run;
-mod former;
 pub(super) mod retain;
+mod undo;
 
-use former::Undo;
 use retain::Candidates;
+use undo::Undo;
 
 /// Applies all changes, or none. A refusal identifies the change that failed.
 ///
@@ -60,7 +60,7 @@ fn apply_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Cha
         );
         let subject = change.subject();
         undo_log.push(Undo::of(state, &change));
-        let is_change = apply_change(state, events, change, (&new.set, number), &candidates)
+        let is_change = apply_change(state, events, change, &new.set, number, &candidates)
             .map_err(|refusal| {
                 let of = subject.chars().take(limits::REFUSED_SUBJECT_CHARS_MAX).collect();
                 Refusal::Change { of, refusal: Box::new(refusal) }
@@ -68,13 +68,13 @@ fn apply_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Cha
         has_actions |= is_change && is_for_action;
         Ok(())
     });
-    let has_rules = undo_log.iter().any(|former| former.rule().is_some());
+    let has_rules = undo_log.iter().any(|previous| previous.rule().is_some());
     if has_rules {
         made = made.and_then(|()| rule::check_consistent(state));
     }
     if let Err(refusal) = made {
         // Undo in reverse order, because two changes may affect the same item.
-        undo_log.into_iter().rev().for_each(|former| former.restore(state));
+        undo_log.into_iter().rev().for_each(|previous| previous.restore(state));
         state.last_generation = last_generation;
         events.truncate(said);
         return Err(refusal);
@@ -87,7 +87,8 @@ fn apply_change(
     state: &mut State,
     events: &mut Events,
     change: DeclaredChange,
-    (set, number): (&str, u64),
+    set: &str,
+    number: u64,
     candidates: &Candidates,
 ) -> Result<bool, Refusal> {
     match change {
@@ -127,11 +128,12 @@ fn apply_change(
 
 /// Stores an action. An unchanged action keeps its number, so workers do not have to load it again.
 fn put(state: &mut State, new: DeclaredAction) -> Result<bool, Refusal> {
-    let former = state.declared.get(&new.name);
-    let stays = |former: &&Arc<DeclaredAction>| {
-        (&former.set, &former.definition, &former.offer) == (&new.set, &new.definition, &new.offer)
+    let previous = state.declared.get(&new.name);
+    let stays = |previous: &&Arc<DeclaredAction>| {
+        (&previous.set, &previous.definition, &previous.offer)
+            == (&new.set, &new.definition, &new.offer)
     };
-    if former.is_some_and(|former| stays(&former)) {
+    if previous.is_some_and(|previous| stays(&previous)) {
         return Ok(false);
     }
     if BUILT_IN_ACTIONS.contains(&new.name.as_str()) {

@@ -10,7 +10,7 @@
 //! - An administrator states that the host is off.
 
 use crate::change::lease::{self, Loss};
-use crate::change::{machines, notify};
+use crate::change::{notify, remote_workers};
 use crate::record::{
     Answer, Attempt, DISCONNECT_TIMEOUT_PINNED, Disconnect, Epoch, Events, Job, JobId, Level,
     Notification, Occasion, Placement, Refusal, Registration, Reply, Span, Worker, WorkerId,
@@ -73,7 +73,7 @@ fn release(
     // The roster lists a worker as gone once it has no runs.
     state.relist_worker(id, |_| {});
     lease::announce(state, events, id);
-    machines::forget_if_revoked(state, events, id);
+    remote_workers::forget_if_revoked(state, events, id);
 }
 
 /// Returns the timeout of a run of `job` that `worker` claims now, or `None` if it ends with the lease.
@@ -89,7 +89,7 @@ pub(crate) fn timeout_for(state: &State, worker: &Worker, job: &Job) -> Option<S
 /// Counts a claim of a remote worker that records its own claims.
 pub(crate) fn count_claim(state: &mut State, id: WorkerId, has_timeout: bool) {
     let counts = |worker: &Worker| {
-        worker.machine.is_some() && worker.profile.as_ref().is_some_and(|it| it.keeps_runs)
+        worker.remote.is_some() && worker.profile.as_ref().is_some_and(|it| it.keeps_runs)
     };
     if state.workers.get(&id).is_some_and(|worker| counts(worker)) {
         state.change_worker(id, |worker| {
@@ -106,23 +106,23 @@ pub(crate) fn count_claim(state: &mut State, id: WorkerId, has_timeout: bool) {
 /// A worker that was restarted and a clone that was restarted look the same, down to the boot id. Only the
 /// missing renewals tell them apart. A new process may replace an idle epoch at once, but the process that it
 /// replaced cannot replace it in turn.
-pub(crate) fn must_wait(level: Level, former: &Worker, new: &Registration) -> bool {
+pub(crate) fn must_wait(level: Level, previous: &Worker, new: &Registration) -> bool {
     let is_new_process =
         new.previous.epoch.0 == 0 && new.profile.as_ref().is_some_and(|it| it.keeps_runs);
-    let is_idle = former.runs.values().all(|lease| *lease <= former.inherited_up_to);
-    let may_replace = new.previous.epoch == former.epoch || is_new_process && is_idle;
+    let is_idle = previous.runs.values().all(|lease| *lease <= previous.inherited_up_to);
+    let may_replace = new.previous.epoch == previous.epoch || is_new_process && is_idle;
     level >= Level::SIXTH
-        && former.machine.is_some()
-        && former.status == WorkerStatus::Running
+        && previous.remote.is_some()
+        && previous.status == WorkerStatus::Running
         && !may_replace
 }
 
 /// Checks whether an accepted registration proves that a run of the previous record has ended.
-pub(crate) fn has_ended(former: &Worker, new: &Registration, run: &Attempt) -> bool {
-    let is_recorded = [former.epoch, new.previous.recorded_epoch] == [run.epoch; 2]
-        && new.previous.recorded_claims >= former.claims.at_last_timeout;
+pub(crate) fn has_ended(previous: &Worker, new: &Registration, run: &Attempt) -> bool {
+    let is_recorded = [previous.epoch, new.previous.recorded_epoch] == [run.epoch; 2]
+        && new.previous.recorded_claims >= previous.claims.at_last_timeout;
     // Raft already relies on there being only one process for each replica.
-    former.machine.is_none()
+    previous.remote.is_none()
         || run.traits.disconnect_timeout.is_none()
         || run.epoch == new.previous.epoch
         || is_recorded

@@ -17,8 +17,10 @@ use crate::state::State;
 /// Stores the token with which a job's process can submit children. The token is valid until the run ends.
 pub(crate) fn give_token(
     state: &mut State,
-    (worker, epoch): (WorkerId, Epoch),
-    (id, lease): (JobId, LeaseId),
+    worker: WorkerId,
+    epoch: Epoch,
+    id: JobId,
+    lease: LeaseId,
     hash: TokenHash,
 ) -> Answer {
     state.job_under_lease(worker, epoch, id, lease)?;
@@ -52,7 +54,7 @@ pub(crate) fn may_have_child(state: &State, parent: Parent) -> Result<(), Refusa
 
 /// Ends a live job with `status` once all its children have finished.
 pub(crate) fn end(state: &mut State, events: &mut Events, id: JobId, status: Status) {
-    conclude(state, events, id, Ending::Over(status));
+    conclude(state, events, id, Ending::Final(status));
 }
 
 /// Ends a job once all its children have finished. Unless the job succeeded, its children are canceled.
@@ -85,16 +87,16 @@ fn execute(state: &mut State, events: &mut Events, id: JobId, ending: Ending) {
     let is_canceled = job.status == Status::CancelRequest;
     let status = match ending {
         Ending::Success if job.children.failed == 0 => Status::Done,
-        Ending::Success | Ending::Over(Status::WorkerDead | Status::WorkerShutdown)
+        Ending::Success | Ending::Final(Status::WorkerDead | Status::WorkerShutdown)
             if is_canceled =>
         {
             Status::Cancel
         }
         Ending::Success | Ending::Failure => Status::Error,
-        Ending::Over(status) => status,
+        Ending::Final(status) => status,
     };
     let job = Arc::clone(job);
-    let is_failure = status == Status::Error && !matches!(ending, Ending::Over(_));
+    let is_failure = status == Status::Error && !matches!(ending, Ending::Final(_));
     let retry = if is_failure { finish::retry_of(state, &job) } else { None };
     if retry.is_some() {
         state.change(id, |job| job.retried_by = retry);

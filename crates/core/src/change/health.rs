@@ -17,8 +17,8 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     let end = job.attempts.last().and_then(|run| run.end.as_ref()).map(|(_, end)| end);
     let exit_code = if let Some(AttemptEnd::Exited(code)) = end { Some(*code) } else { None };
     let run = LastRun { job: Some(job.id), at: state.now, status: job.status, exit_code };
-    let retried = job.former.filter(|_| job.cron.is_none());
-    let retried = retried.and_then(|former| state.healths.failing_subject(former.first));
+    let retried = job.retry_chain.filter(|_| job.cron.is_none());
+    let retried = retried.and_then(|previous| state.healths.failing_subject(previous.first));
     let subject = retried.cloned().unwrap_or_else(|| state.subject_of(job));
     let is_reported = state.notification_of(job).is_none();
     if job.status == Status::Done && !state.has_no_rules() {

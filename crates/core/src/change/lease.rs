@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use crate::change::{disconnect, family, finish, machines, notify};
+use crate::change::{disconnect, family, finish, notify, remote_workers};
 use crate::record::bounds::{at_most, capacity_within_limits, count, truncate_profile};
 use crate::record::{
     Answer, Attempt, AttemptEnd, CapacityMap, Claims, Draining, Epoch, Event, Events, JobId,
@@ -51,33 +51,35 @@ impl Loss {
 pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration) -> Answer {
     state.check_not_removed(new.worker)?;
     state.check_not_revoked_or_forgotten(new.worker)?;
-    let former = state.workers.get(&new.worker).map(Arc::clone);
-    if let Some(worker) = &former
+    let previous = state.workers.get(&new.worker).map(Arc::clone);
+    if let Some(worker) = &previous
         && worker.incarnation == new.incarnation
         && worker.status == WorkerStatus::Running
     {
         return Ok(Reply::Registered { epoch: worker.epoch });
     }
-    let is_machine = new.profile.as_ref().is_some_and(|profile| profile.place != 0);
-    if is_machine && former.as_ref().is_none_or(|worker| worker.machine.is_none()) {
+    let is_remote = new.profile.as_ref().is_some_and(|profile| profile.place != 0);
+    if is_remote && previous.as_ref().is_none_or(|worker| worker.remote.is_none()) {
         return Err(Refusal::NoSuchWorker(new.worker));
     }
-    let is_in_use = |former: &Arc<Worker>| {
-        runs_elsewhere(former, &new) || disconnect::must_wait(state.level, former, &new)
+    let is_in_use = |previous: &Arc<Worker>| {
+        runs_elsewhere(previous, &new) || disconnect::must_wait(state.level, previous, &new)
     };
-    if former.as_ref().is_some_and(is_in_use) {
+    if previous.as_ref().is_some_and(is_in_use) {
         return Err(Refusal::WorkerInUse(new.worker));
     }
-    within_limits(state, &new, former.is_none())?;
+    within_limits(state, &new, previous.is_none())?;
     let profile = new.profile.clone().map(truncate_profile).transpose()?;
-    if let Some(former) = &former {
-        let loss = if new.previous.epoch == former.epoch { Loss::Outage } else { Loss::Death };
-        lose_runs(state, events, new.worker, loss, |run| disconnect::has_ended(former, &new, run));
+    if let Some(previous) = &previous {
+        let loss = if new.previous.epoch == previous.epoch { Loss::Outage } else { Loss::Death };
+        lose_runs(state, events, new.worker, loss, |run| {
+            disconnect::has_ended(previous, &new, run)
+        });
     }
     let inherited = state.workers.get(&new.worker).map(|it| (&it.runs, &it.capacity_in_use));
     let (runs, capacity_in_use) =
         inherited.map(|(runs, in_use)| (runs.clone(), in_use.clone())).unwrap_or_default();
-    let epoch = Epoch(former.as_ref().map_or(0, |worker| worker.epoch.0) + 1);
+    let epoch = Epoch(previous.as_ref().map_or(0, |worker| worker.epoch.0) + 1);
     let mut worker = Worker {
         id: new.worker,
         epoch,
@@ -88,18 +90,18 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
         declared: None,
         offer_number: 0,
         capacity_declared: new.capacity,
-        capacity_set: former.as_ref().and_then(|worker| worker.capacity_set.clone()),
+        capacity_set: previous.as_ref().and_then(|worker| worker.capacity_set.clone()),
         capacity_in_use,
         inherited_up_to: runs.values().copied().max().unwrap_or(LeaseId(0)),
         claims: Claims::default(),
         runs,
         ttl: new.ttl,
-        renewal: former.as_ref().map_or(0, |worker| worker.renewal),
+        renewal: previous.as_ref().map_or(0, |worker| worker.renewal),
         heartbeat_expiration: state.now,
-        draining: former.as_ref().and_then(|worker| worker.draining),
+        draining: previous.as_ref().and_then(|worker| worker.draining),
         saturated: None,
         profile,
-        machine: former.as_ref().and_then(|worker| worker.machine.clone()),
+        remote: previous.as_ref().and_then(|worker| worker.remote.clone()),
     };
     worker.renew(state.now);
     state.put_worker(worker);
@@ -114,9 +116,9 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
 
 /// Detects a registration from a copy of a remote worker's identity. The copy cannot have stopped the
 /// original's runs, so it has to wait for the original's lease to expire.
-fn runs_elsewhere(former: &Worker, new: &Registration) -> bool {
-    let [was, is] = [&former.profile, &new.profile].map(|one| one.as_ref().map(|one| one.place));
-    former.machine.is_some() && former.status == WorkerStatus::Running && was != is
+fn runs_elsewhere(previous: &Worker, new: &Registration) -> bool {
+    let [was, is] = [&previous.profile, &new.profile].map(|one| one.as_ref().map(|one| one.place));
+    previous.remote.is_some() && previous.status == WorkerStatus::Running && was != is
 }
 
 fn within_limits(state: &State, new: &Registration, is_new: bool) -> Result<(), Refusal> {
@@ -211,11 +213,11 @@ pub(crate) fn drain(
     id: WorkerId,
     limit: Option<Span>,
 ) -> Answer {
-    let former = state.workers.get(&id).ok_or(Refusal::NoSuchWorker(id))?.draining;
+    let previous = state.workers.get(&id).ok_or(Refusal::NoSuchWorker(id))?.draining;
     if let Some(limit) = limit {
         at_most("drain timeout in milliseconds", limit.as_ms(), limits::DRAIN_LIMIT_MAX.as_ms())?;
     }
-    let since = former.map_or(state.now, |draining| draining.since);
+    let since = previous.map_or(state.now, |draining| draining.since);
     let stops_at = limit.map(|limit| state.now.plus(limit));
     state.change_worker(id, |worker| worker.draining = Some(Draining { since, stops_at }));
     announce(state, events, id);
@@ -224,8 +226,8 @@ pub(crate) fn drain(
 
 /// Lets a draining worker claim jobs again.
 pub(crate) fn resume(state: &mut State, events: &mut Events, id: WorkerId) -> Answer {
-    let former = state.workers.get(&id).ok_or(Refusal::NoSuchWorker(id))?.draining;
-    if former.is_some() {
+    let previous = state.workers.get(&id).ok_or(Refusal::NoSuchWorker(id))?.draining;
+    if previous.is_some() {
         state.change_worker(id, |worker| worker.draining = None);
         announce(state, events, id);
     }
@@ -260,12 +262,12 @@ fn end_epoch(state: &mut State, events: &mut Events, id: WorkerId, status: Worke
     state.relist_worker(id, |worker| {
         worker.status = status;
         // Count a remote worker's absence from now, so that cluster downtime is not held against it.
-        if worker.machine.is_some() {
+        if worker.remote.is_some() {
             worker.heartbeat_expiration = now;
         }
     });
     announce(state, events, id);
-    machines::forget_if_revoked(state, events, id);
+    remote_workers::forget_if_revoked(state, events, id);
 }
 
 /// Applies [`lose`] to each run of the worker for which `has_ended` is true.

@@ -41,9 +41,9 @@ mod tests {
         state
     }
 
-    fn join(knows: u32) -> Command {
-        let (replica, knows) = (WorkerId::new(4).expect("an id"), Level::new(knows));
-        let join = MembersChange::Join { hash: HASH, replica, disk: [1; 16], knows };
+    fn join(newest_level: u32) -> Command {
+        let (replica, newest_level) = (WorkerId::new(4).expect("an id"), Level::new(newest_level));
+        let join = MembersChange::Join { hash: HASH, replica, disk: [1; 16], newest_level };
         Command::Members(Box::new(join))
     }
 
@@ -57,13 +57,13 @@ mod tests {
         let mut state = invited();
         assert_eq!(apply(&mut state, 2, raise(2)), Ok(Reply::Ok));
         let too_old =
-            MembersRefusal::TooOld { replica, knows: Level::new(1), level: Level::new(2) };
+            MembersRefusal::TooOld { replica, newest_level: Level::new(1), level: Level::new(2) };
         assert_eq!(apply(&mut state, 3, join(1)), Err(too_old.into()));
         assert_eq!(apply(&mut state, 4, join(2)), Ok(Reply::Ok), "the invitation is still unused");
 
         let mut state = invited();
         assert_eq!(apply(&mut state, 2, join(1)), Ok(Reply::Ok));
-        let meanwhile = MembersRefusal::JoinInProgress { replica, knows: Level::new(1) };
+        let meanwhile = MembersRefusal::JoinInProgress { replica, newest_level: Level::new(1) };
         assert_eq!(apply(&mut state, 3, raise(2)), Err(meanwhile.clone().into()));
         assert_eq!(state.level(), Level::FIRST);
         let still = 1 + limits::JOIN_DURATION_MAX.as_ms();

@@ -1,8 +1,8 @@
 //! Invites, admits and removes replicas.
 
-use crate::change::machines;
+use crate::change::remote_workers;
 use crate::record::{
-    Answer, Events, Invitation, Joiner, Level, MachinesRefusal, MembersChange, MembersRefusal,
+    Answer, Events, Invitation, Joiner, Level, MembersChange, MembersRefusal, RemoteWorkerRefusal,
     Reply, Timestamp, TokenHash, WorkerId, limits,
 };
 use crate::state::State;
@@ -11,10 +11,10 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: MembersChang
     match change {
         MembersChange::Invite { hash, expires_at } => invite(state, hash, expires_at)?,
         MembersChange::Join { replica, .. } if state.is_remote_worker_id(replica) => {
-            return Err(MachinesRefusal::IdInUse(replica).into());
+            return Err(RemoteWorkerRefusal::IdInUse(replica).into());
         }
-        MembersChange::Join { hash, replica, disk, knows } => {
-            let joiner = Joiner { replica, disk, knows, at: state.now };
+        MembersChange::Join { hash, replica, disk, newest_level } => {
+            let joiner = Joiner { replica, disk, newest_level, at: state.now };
             join(state, hash, joiner)?;
         }
         MembersChange::Remove { replica } => remove(state, events, replica),
@@ -25,8 +25,8 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: MembersChang
 
 fn invite(state: &mut State, hash: TokenHash, expires_at: Timestamp) -> Result<(), MembersRefusal> {
     let now = state.now;
-    if let Some(former) = state.members.invitations.get(&hash.0) {
-        let is_same = former.expires_at == expires_at;
+    if let Some(previous) = state.members.invitations.get(&hash.0) {
+        let is_same = previous.expires_at == expires_at;
         return if is_same { Ok(()) } else { Err(MembersRefusal::DuplicateInvitation) };
     }
     if expires_at <= now || expires_at > now.plus(limits::INVITATION_MAX) {
@@ -48,7 +48,7 @@ fn invite(state: &mut State, hash: TokenHash, expires_at: Timestamp) -> Result<(
 }
 
 fn join(state: &mut State, hash: TokenHash, joiner: Joiner) -> Result<(), MembersRefusal> {
-    let Joiner { replica, knows, .. } = joiner;
+    let Joiner { replica, newest_level, .. } = joiner;
     if state.is_removed(replica) {
         return Err(MembersRefusal::ReplicaRemoved(replica));
     }
@@ -64,8 +64,8 @@ fn join(state: &mut State, hash: TokenHash, joiner: Joiner) -> Result<(), Member
         None => {}
     }
     // This also applies to a replica that took the invitation before the feature level was raised.
-    if knows < level {
-        return Err(MembersRefusal::TooOld { replica, knows, level });
+    if newest_level < level {
+        return Err(MembersRefusal::TooOld { replica, newest_level, level });
     }
     invitation.taken_by = Some(joiner);
     Ok(())
@@ -75,11 +75,12 @@ fn join(state: &mut State, hash: TokenHash, joiner: Joiner) -> Result<(), Member
 /// yet.
 pub(crate) fn check_joiners_support(state: &State, to: Level) -> Result<(), MembersRefusal> {
     let mut joiners = state.members.invitations().filter_map(|one| one.taken_by);
-    let overlaps =
-        |by: &Joiner| by.knows < to && by.is_joining(state.now) && !state.is_removed(by.replica);
+    let overlaps = |by: &Joiner| {
+        by.newest_level < to && by.is_joining(state.now) && !state.is_removed(by.replica)
+    };
     match joiners.find(overlaps) {
-        Some(Joiner { replica, knows, .. }) => {
-            Err(MembersRefusal::JoinInProgress { replica, knows })
+        Some(Joiner { replica, newest_level, .. }) => {
+            Err(MembersRefusal::JoinInProgress { replica, newest_level })
         }
         None => Ok(()),
     }
@@ -94,5 +95,5 @@ fn remove(state: &mut State, events: &mut Events, replica: WorkerId) {
         removed.pop_front();
     }
     removed.push_back(replica);
-    machines::forget_if_revoked(state, events, replica);
+    remote_workers::forget_if_revoked(state, events, replica);
 }

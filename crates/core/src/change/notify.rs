@@ -175,10 +175,11 @@ pub(crate) fn test(
     state: &mut State,
     events: &mut Events,
     name: &str,
-    (id, drawn): (JobId, u64),
+    id: JobId,
+    id_sequence: u64,
 ) -> Answer {
     let is_same = |job: &Job| state.notification_of(job).is_some_and(|told| told.notifier == name);
-    if let Some(reply) = submit::find_duplicate(state, (id, drawn), is_same)? {
+    if let Some(reply) = submit::find_duplicate(state, id, id_sequence, is_same)? {
         return Ok(reply);
     }
     let unknown = || Refusal::Undeclared(RuleKey::Notifier(truncated(name)));

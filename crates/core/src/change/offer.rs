@@ -41,7 +41,7 @@ pub(crate) struct AppliedDefaults {
     /// The names of the defaulted parameters.
     pub(crate) parameters: BTreeSet<String>,
     /// The other defaulted fields.
-    pub(crate) left_out: DefaultedFields,
+    pub(crate) defaulted: DefaultedFields,
 }
 
 /// Fills in the action config's parameters and the action's defaults. Returns the number of retries and what
@@ -52,7 +52,7 @@ pub(crate) fn complete(
     mut retries: Option<u32>,
 ) -> (u32, AppliedDefaults) {
     let parameters = action_config::complete(state, spec);
-    let mut given = AppliedDefaults { parameters, left_out: DefaultedFields::default() };
+    let mut given = AppliedDefaults { parameters, defaulted: DefaultedFields::default() };
     // A retained notifier creates jobs of a removed action, and they need its retries and deadline.
     let removed = || {
         let action = state.declared.for_jobs(&spec.action).map(|action| &action.offer);
@@ -62,11 +62,11 @@ pub(crate) fn complete(
         default_parameters(offer, spec, &mut given.parameters);
         let Defaults { deadline, stop_timeout, capacity_map, retries: default } = &offer.defaults;
         let default = (*default > 0).then_some(default);
-        let left_out = &mut given.left_out;
-        fill(&mut spec.deadline, deadline.as_ref(), DefaultedField::Deadline, left_out);
-        fill(&mut spec.stop_timeout, stop_timeout.as_ref(), DefaultedField::StopTimeout, left_out);
-        fill(&mut spec.capacity_map, capacity_map.as_ref(), DefaultedField::CapacityMap, left_out);
-        fill(&mut retries, default, DefaultedField::Retries, left_out);
+        let defaulted = &mut given.defaulted;
+        fill(&mut spec.deadline, deadline.as_ref(), DefaultedField::Deadline, defaulted);
+        fill(&mut spec.stop_timeout, stop_timeout.as_ref(), DefaultedField::StopTimeout, defaulted);
+        fill(&mut spec.capacity_map, capacity_map.as_ref(), DefaultedField::CapacityMap, defaulted);
+        fill(&mut retries, default, DefaultedField::Retries, defaulted);
     }
     (retries.unwrap_or(0), given)
 }
@@ -111,10 +111,10 @@ fn fill<T: Clone>(
     own: &mut Option<T>,
     default: Option<&T>,
     what: DefaultedField,
-    left_out: &mut DefaultedFields,
+    defaulted: &mut DefaultedFields,
 ) {
     if own.is_none() && default.is_some() {
         *own = default.cloned();
-        left_out.insert(what);
+        defaulted.insert(what);
     }
 }

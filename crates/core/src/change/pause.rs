@@ -11,7 +11,8 @@ pub(crate) fn pause(
     state: &mut State,
     events: &mut Events,
     action: String,
-    (by, reason): (String, String),
+    by: String,
+    reason: String,
 ) -> Answer {
     at_most("length of the user name", count(by.len()), count(limits::NAME_BYTES_MAX))?;
     at_most("length of the reason", count(reason.len()), count(limits::PAUSE_REASON_BYTES_MAX))?;

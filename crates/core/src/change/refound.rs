@@ -3,14 +3,14 @@
 //! An unknown number of entries may have been lost. So all workers are declared dead, and the counters skip
 //! ahead: a lease or cron generation that is still known outside the cluster is never issued again.
 
-use crate::change::{lease, machines};
+use crate::change::{lease, remote_workers};
 use crate::record::limits::RESTORE_COUNTER_GAP;
 use crate::record::{Events, Generation, LeaseId, Reply};
 use crate::state::{Members, State};
 
 pub(crate) fn refound(state: &mut State, events: &mut Events) -> Reply {
     lease::end_all(state, events);
-    machines::refound(state);
+    remote_workers::refound(state);
     // Removed ids and invitations belonged to the previous cluster.
     state.members = Members::default();
     state.last_lease = LeaseId(skip_ahead(state.last_lease.0));

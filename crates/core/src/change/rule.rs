@@ -34,15 +34,16 @@ pub(crate) fn take_effect<'a>(
     events: &mut Events,
     changed: impl Iterator<Item = (&'a RuleKey, Option<&'a DeclaredRule>)>,
 ) {
-    for (key, former) in changed {
+    for (key, previous) in changed {
         let RuleKey::Alerts(subject) = key else { continue };
         let every = state.rule(key).and_then(|rule| expected_every(rule));
-        if every != former.and_then(expected_every) {
+        if every != previous.and_then(expected_every) {
             expect(state, subject, every);
         }
     }
     // Keep a token bucket only if its rate is unchanged.
-    let kept = state.gates.buckets().filter(|(bucket, was)| was.rate == rate_of(state, &bucket.of));
+    let kept =
+        state.limiters.buckets().filter(|(bucket, was)| was.rate == rate_of(state, &bucket.of));
     let buckets = kept.map(|(bucket, _)| bucket.clone()).collect();
     state.apply_limits(buckets);
     events.extend([Event::RulesDeclared, Event::LimitFreed]);
@@ -81,7 +82,7 @@ fn expect(state: &mut State, subject: &Subject, every: Option<Span>) {
 pub(crate) fn wake_if_limit_freed(state: &State, events: &mut Events) {
     let has_freed_slot = |event: &Event| {
         matches!(event, Event::Ended(job) | Event::WorkerLost(job) | Event::AwaitsChildren(job)
-            if state.gates.is_limited(&job.spec.action))
+            if state.limiters.is_limited(&job.spec.action))
     };
     if events.iter().any(has_freed_slot) {
         events.push(Event::LimitFreed);

@@ -7,14 +7,14 @@ use crate::record::bounds::{
     at_most, completed_within_limits, count, run_within_limits, truncated,
 };
 use crate::record::{
-    Answer, BUILT_IN_ACTIONS, CronLink, Event, Events, Former, Job, JobId, JobSpec, Level, More,
+    Answer, BUILT_IN_ACTIONS, CronLink, Event, Events, Job, JobExtra, JobId, JobSpec, Level,
     NewJob, Policy, Priority, Refusal, Reply, SENDER_PREFIX, Span, Status, Timestamp, limits,
 };
 use crate::state::{Shape, State};
 
 pub(crate) fn submit(state: &mut State, events: &mut Events, new: NewJob) -> Answer {
     if let Some(reply) =
-        find_duplicate(state, (new.id, new.drawn), |job| job.matches_ignoring_time(&new))?
+        find_duplicate(state, new.id, new.id_sequence, |job| job.matches_ignoring_time(&new))?
     {
         return Ok(reply);
     }
@@ -24,18 +24,19 @@ pub(crate) fn submit(state: &mut State, events: &mut Events, new: NewJob) -> Ans
     admit(state, events, new, None).map(Reply::Submitted)
 }
 
-/// Detects a repeated submission, and returns `None` if the job is new. `drawn` is the state's sequence
+/// Detects a repeated submission, and returns `None` if the job is new. `id_sequence` is the state's sequence
 /// number when the id was generated. `is_same` checks whether a live job with this id matches the request.
 pub(crate) fn find_duplicate(
     state: &State,
-    (id, drawn): (JobId, u64),
+    id: JobId,
+    id_sequence: u64,
     is_same: impl FnOnce(&Job) -> bool,
 ) -> Result<Option<Reply>, Refusal> {
     match state.jobs.get(&id) {
         Some(job) if is_same(job) => Ok(Some(Reply::Submitted(Arc::clone(job)))),
         Some(_) => Err(Refusal::IdTaken(id)),
         None if state.recent.contains(id) => Ok(Some(Reply::SubmittedBefore(id))),
-        None if state.recent.remembers_since(drawn) => Ok(None),
+        None if state.recent.remembers_since(id_sequence) => Ok(None),
         None => Err(Refusal::SubmitTooLate(id)),
     }
 }
@@ -90,15 +91,14 @@ pub(crate) fn build_job(
     }
     offer::check_declared_parameters(state, &new.spec)?;
     offer::check_process_parameters(state, &new.spec.action, new.spec.parameters.as_ref())?;
-    Ok(create(
-        state,
-        (new.id, new.retry_from.unwrap_or(new.id), new.parent.map(|parent| parent.job)),
-        (new.spec, new.policy),
-        (given, new.former),
-        new.scheduled_at.unwrap_or(state.now),
-        (retries, retries),
-        cron,
-    ))
+    let mut job = waiting_job(state, new.id, new.spec, new.policy, retries, given);
+    job.retry_from = new.retry_from.unwrap_or(new.id);
+    job.scheduled_at = new.scheduled_at.unwrap_or(state.now);
+    let parent = new.parent.map(|parent| parent.job);
+    job.more =
+        JobExtra { retry_chain: new.retry_chain, parent, cron, ..JobExtra::default() }.into();
+    alarm::set(state, &mut job);
+    Ok(job)
 }
 
 /// Returns the live job that holds the new job's unique key.
@@ -111,7 +111,7 @@ fn job_with_same_key<'a>(state: &'a State, new: &NewJob) -> Option<&'a Arc<Job>>
 /// Creates the retry of a failed job, due after `wait`. It copies the failed job's spec, ignoring later
 /// changes to the action and its config. The failed job has finished, so its unique key is free.
 pub(crate) fn retry(state: &mut State, events: &mut Events, failed: &Job, id: JobId, wait: Span) {
-    let former = (state.level() >= Level::SECOND).then(|| failed.tried());
+    let retry_chain = (state.level() >= Level::SECOND).then(|| failed.chain_for_retry());
     let mut spec = failed.spec.clone();
     if state.level >= Level::SIXTH
         && spec.action.starts_with(SENDER_PREFIX)
@@ -119,15 +119,15 @@ pub(crate) fn retry(state: &mut State, events: &mut Events, failed: &Job, id: Jo
     {
         parameters.insert(State::FAILED_ON.to_owned(), run.worker.to_string());
     }
-    let job = create(
-        state,
-        (id, failed.id, failed.parent),
-        (spec, failed.policy.clone()),
-        (offer::AppliedDefaults::default(), former),
-        state.now.plus(wait),
-        (failed.retries_left - 1, failed.retries_total),
-        failed.cron,
-    );
+    let (policy, given) = (failed.policy.clone(), offer::AppliedDefaults::default());
+    let mut job = waiting_job(state, id, spec, policy, failed.retries_total, given);
+    job.retry_from = failed.id;
+    job.scheduled_at = state.now.plus(wait);
+    job.retries_left = failed.retries_left - 1;
+    job.more =
+        JobExtra { retry_chain, parent: failed.parent, cron: failed.cron, ..JobExtra::default() }
+            .into();
+    alarm::set(state, &mut job);
     state.insert(events, job);
 }
 
@@ -141,9 +141,9 @@ pub(crate) fn notification(
     retries: Option<u32>,
 ) -> Arc<Job> {
     let (retries, given) = offer::complete(state, &mut spec, retries);
-    let (policy, now) = (Policy { priority: Priority::MAX, ..Policy::default() }, state.now);
-    let job =
-        create(state, (id, id, None), (spec, policy), (given, None), now, (retries, retries), None);
+    let policy = Policy { priority: Priority::MAX, ..Policy::default() };
+    let mut job = waiting_job(state, id, spec, policy, retries, given);
+    alarm::set(state, &mut job);
     state.insert(events, job)
 }
 
@@ -161,34 +161,31 @@ pub(crate) fn free_id(state: &State, of: JobId, at: Timestamp, mut why: String) 
     }
 }
 
-/// Builds a waiting job. Its `sequence` is assigned on insertion.
-fn create(
+/// Builds a job that is due now and has no alarm yet. Its `sequence` is assigned on insertion.
+fn waiting_job(
     state: &State,
-    (id, retry_from, parent): (JobId, JobId, Option<JobId>),
-    (spec, policy): (JobSpec, Policy),
-    (given, former): (offer::AppliedDefaults, Option<Former>),
-    scheduled_at: Timestamp,
-    (retries_left, retries_total): (u32, u32),
-    cron: Option<CronLink>,
+    id: JobId,
+    spec: JobSpec,
+    policy: Policy,
+    retries: u32,
+    given: offer::AppliedDefaults,
 ) -> Job {
-    let mut job = Job {
+    Job {
         id,
-        retry_from,
+        retry_from: id,
         spec,
         policy,
         status: Status::Waiting,
         sequence: 0,
         created_at: state.now,
-        scheduled_at,
+        scheduled_at: state.now,
         last_updated: state.now,
-        retries_left,
-        retries_total,
+        retries_left: retries,
+        retries_total: retries,
         from_config: given.parameters.into_iter().collect(),
-        left_out: given.left_out,
-        more: More { former, parent, cron, ..More::default() }.into(),
-    };
-    alarm::set(state, &mut job);
-    job
+        defaulted: given.defaulted,
+        more: JobExtra::default().into(),
+    }
 }
 
 fn within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {

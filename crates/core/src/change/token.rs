@@ -23,8 +23,8 @@ pub(crate) fn close(state: &mut State, events: &mut Events, hash: TokenHash) -> 
 
 pub(crate) fn create(state: &mut State, events: &mut Events, new: NewToken) -> Answer {
     let id = TokenId::of(new.hash);
-    if let Some(former) = state.tokens.get(&id) {
-        let is_same = former.is_created_by(&new);
+    if let Some(previous) = state.tokens.get(&id) {
+        let is_same = previous.is_created_by(&new);
         return if is_same { Ok(Reply::Ok) } else { Err(Refusal::TokenTaken(id)) };
     }
     if !state.is_closed {
@@ -53,8 +53,8 @@ pub(crate) fn create(state: &mut State, events: &mut Events, new: NewToken) -> A
 /// token slots.
 pub(crate) fn reset_admin(state: &mut State, events: &mut Events, hash: TokenHash) -> Answer {
     let id = TokenId::of(hash);
-    if let Some(former) = state.tokens.get(&id) {
-        let is_same = former.is_permanent_admin();
+    if let Some(previous) = state.tokens.get(&id) {
+        let is_same = previous.is_permanent_admin();
         return if is_same { Ok(Reply::Ok) } else { Err(Refusal::TokenTaken(id)) };
     }
     let limit = limits::TOKENS_MAX + limits::TOKENS_RESERVED;

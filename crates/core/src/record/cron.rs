@@ -221,12 +221,12 @@ impl Cron {
     /// again.
     pub(crate) fn take_over(
         &mut self,
-        former: &Self,
+        previous: &Self,
         lost: Option<TickRecord>,
     ) -> Result<(), Refusal> {
-        (self.id, self.pause) = (former.id, former.pause);
-        self.history = former.history.clone();
-        self.last_tick = former.last_tick;
+        (self.id, self.pause) = (previous.id, previous.pause);
+        self.history = previous.history.clone();
+        self.last_tick = previous.last_tick;
         if let Some(record) = lost {
             self.last_tick = Some(record.last);
             self.history.add(record);

@@ -30,5 +30,5 @@ pub enum Ending {
     /// The job failed. It becomes `error` and may be retried.
     Failure,
     /// The job gets this status: it was canceled, deleted, or abandoned after losing its worker.
-    Over(Status),
+    Final(Status),
 }

@@ -36,7 +36,7 @@ impl JobSpec {
 /// A job in the replicated state.
 ///
 /// Every replica may hold hundreds of thousands of queued jobs. Fields that most of them do not use are in
-/// [`More`], which is allocated on demand.
+/// [`JobExtra`], which is allocated on demand.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Job {
     pub id: JobId,
@@ -59,14 +59,14 @@ pub struct Job {
     /// The names of the parameters that came from the action's defaults or config.
     pub from_config: Names,
     /// The other fields that came from the action's defaults.
-    pub left_out: DefaultedFields,
+    pub defaulted: DefaultedFields,
     /// The rarely used fields, accessible directly on the job through `Deref`.
-    pub more: LazyMore,
+    pub more: LazyExtra,
 }
 
 /// The fields that a plain queued job does not need.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct More {
+pub struct JobExtra {
     /// The current or last worker. `None` before the first claim.
     pub worker: Option<WorkerId>,
     /// Whether to delete the job once its worker has stopped it.
@@ -78,7 +78,7 @@ pub struct More {
     /// The job's retry, if any. Only finished jobs are retried.
     pub retried_by: Option<JobId>,
     /// The earlier tries in its retry chain. `None` for the first job of a chain.
-    pub former: Option<Former>,
+    pub retry_chain: Option<RetryChain>,
     /// The number of times that its worker died while running it.
     pub reclaims: u32,
     pub attempt_count: u32,
@@ -104,14 +104,14 @@ pub struct More {
 
 /// A summary of the earlier jobs in a retry chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Former {
+pub struct RetryChain {
     /// The first job of the chain.
     pub first: JobId,
     /// The total number of attempts by the earlier jobs.
     pub attempts: u32,
 }
 
-impl More {
+impl JobExtra {
     /// The default value, as a constant.
     const NONE: Self = Self {
         worker: None,
@@ -119,7 +119,7 @@ impl More {
         cancel_requested: false,
         is_expired: false,
         retried_by: None,
-        former: None,
+        retry_chain: None,
         reclaims: 0,
         attempt_count: 0,
         attempts: Vec::new(),
@@ -135,50 +135,50 @@ impl More {
     };
 }
 
-/// A [`More`] that is allocated on the first write.
+/// A [`JobExtra`] that is allocated on the first write.
 #[derive(Debug, Clone, Default)]
-pub struct LazyMore(Option<Box<More>>);
+pub struct LazyExtra(Option<Box<JobExtra>>);
 
-impl From<More> for LazyMore {
-    fn from(more: More) -> Self {
-        Self((more != More::NONE).then(|| Box::new(more)))
+impl From<JobExtra> for LazyExtra {
+    fn from(more: JobExtra) -> Self {
+        Self((more != JobExtra::NONE).then(|| Box::new(more)))
     }
 }
 
-impl PartialEq for LazyMore {
+impl PartialEq for LazyExtra {
     /// Compares by value, so an allocated default equals an unallocated one.
     fn eq(&self, other: &Self) -> bool {
         **self == **other
     }
 }
 
-impl Eq for LazyMore {}
+impl Eq for LazyExtra {}
 
-impl Deref for LazyMore {
-    type Target = More;
+impl Deref for LazyExtra {
+    type Target = JobExtra;
 
-    fn deref(&self) -> &More {
-        static NONE: More = More::NONE;
+    fn deref(&self) -> &JobExtra {
+        static NONE: JobExtra = JobExtra::NONE;
         self.0.as_deref().unwrap_or(&NONE)
     }
 }
 
-impl DerefMut for LazyMore {
-    fn deref_mut(&mut self) -> &mut More {
+impl DerefMut for LazyExtra {
+    fn deref_mut(&mut self) -> &mut JobExtra {
         self.0.get_or_insert_default()
     }
 }
 
 impl Deref for Job {
-    type Target = More;
+    type Target = JobExtra;
 
-    fn deref(&self) -> &More {
+    fn deref(&self) -> &JobExtra {
         &self.more
     }
 }
 
 impl DerefMut for Job {
-    fn deref_mut(&mut self) -> &mut More {
+    fn deref_mut(&mut self) -> &mut JobExtra {
         &mut self.more
     }
 }
@@ -238,19 +238,19 @@ impl Job {
 
     /// Returns the first job of its retry chain, which may be this job.
     pub fn first(&self) -> JobId {
-        self.former.as_ref().map_or(self.id, |former| former.first)
+        self.retry_chain.as_ref().map_or(self.id, |chain| chain.first)
     }
 
     /// Returns the number of an attempt within the whole retry chain, from 1.
     pub fn attempt_in_chain(&self, attempt: &Attempt) -> u32 {
-        let before = self.former.as_ref().map_or(0, |former| former.attempts);
+        let before = self.retry_chain.as_ref().map_or(0, |chain| chain.attempts);
         before.saturating_add(attempt.number)
     }
 
     /// Returns the retry-chain summary for a retry of this job.
-    pub fn tried(&self) -> Former {
-        let before = self.former.as_ref().map_or(0, |former| former.attempts);
-        Former { first: self.first(), attempts: before.saturating_add(self.attempt_count) }
+    pub fn chain_for_retry(&self) -> RetryChain {
+        let before = self.retry_chain.as_ref().map_or(0, |chain| chain.attempts);
+        RetryChain { first: self.first(), attempts: before.saturating_add(self.attempt_count) }
     }
 
     /// Returns the running attempt. A job that is waiting for its children has none.
@@ -286,7 +286,7 @@ impl Job {
                 == spec.deadline.as_ref()
             && self.wrote(DefaultedField::StopTimeout, self.spec.stop_timeout.as_ref())
                 == spec.stop_timeout.as_ref()
-            && if self.left_out.contains(DefaultedField::Retries) {
+            && if self.defaulted.contains(DefaultedField::Retries) {
                 retries.is_none()
             } else {
                 self.retries_total == retries.unwrap_or(0)
@@ -305,7 +305,7 @@ impl Job {
 
     /// Returns `has` only if the submitter set that field.
     fn wrote<'a, T>(&self, what: DefaultedField, has: Option<&'a T>) -> Option<&'a T> {
-        has.filter(|_| !self.left_out.contains(what))
+        has.filter(|_| !self.defaulted.contains(what))
     }
 
     /// Checks whether `new` describes this job, including its scheduled time.

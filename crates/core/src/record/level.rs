@@ -11,7 +11,7 @@
 //!
 //! 1. Add a line to [`LEVELS`] and raise [`Level::NEWEST`].
 //! 2. Return it from [`crate::Command::needs_level`], or check [`crate::State::level`] where behaviour
-//! differs.
+//!    differs.
 
 use std::fmt;
 

@@ -352,14 +352,14 @@ pub const WARNINGS_MAX: usize = 16;
 pub const WARNING_BYTES_MAX: usize = 512;
 
 /// The most remote worker invitations in the state.
-pub const MACHINE_INVITATIONS_MAX: usize = 1_024;
+pub const WORKER_INVITATIONS_MAX: usize = 1_024;
 
 /// The longest validity of a remote worker invitation: one year, because it is baked into the images of
 /// autoscaled hosts.
-pub const MACHINE_INVITATION_MAX: Span = Span::from_ms(366 * 24 * 60 * 60 * 1_000);
+pub const WORKER_INVITATION_MAX: Span = Span::from_ms(366 * 24 * 60 * 60 * 1_000);
 
 /// The number of revoked or forgotten remote workers to remember. All workers may be removed at once.
-pub const FORMER_MACHINES_MAX: usize = WORKERS_MAX;
+pub const REMOVED_WORKERS_MAX: usize = WORKERS_MAX;
 
 /// The default for how long a remote worker may be absent before it is forgotten.
 pub const FORGET_WORKERS_DEFAULT: Span = Span::from_ms(7 * 24 * 60 * 60 * 1_000);

@@ -25,7 +25,7 @@ pub enum MembersChange {
         /// The random id of its disk. The same replica may repeat the request, but only from the same disk.
         disk: [u8; 16],
         /// The newest feature level that its version supports.
-        knows: Level,
+        newest_level: Level,
     },
     /// Removes a replica. Its worker gets no more leases.
     Remove { replica: WorkerId },
@@ -50,7 +50,7 @@ pub struct Joiner {
     /// The random id of its disk.
     pub disk: [u8; 16],
     /// The newest feature level that it supported at its last request.
-    pub knows: Level,
+    pub newest_level: Level,
     /// The time of its last request.
     pub at: Timestamp,
 }
@@ -99,24 +99,24 @@ pub enum MembersRefusal {
     ReplicaRemoved(WorkerId),
     /// The new replica's version does not support the cluster's feature level.
     #[error(
-        "the cluster has feature level {level}, and replica {replica} knows levels up to {knows}: \
+        "the cluster has feature level {level}, and replica {replica} knows levels up to {newest_level}: \
          upgrade it and join again with the same invitation"
     )]
     TooOld {
         replica: WorkerId,
         /// The newest level that the replica supports.
-        knows: Level,
+        newest_level: Level,
         /// The cluster's level.
         level: Level,
     },
     /// The feature level cannot be raised while a replica that does not support it is joining.
     #[error(
-        "replica {replica} has just joined and only supports feature levels up to {knows}; upgrade it to \
+        "replica {replica} has just joined and only supports feature levels up to {newest_level}; upgrade it to \
          raise the level"
     )]
     JoinInProgress {
         replica: WorkerId,
         /// The newest level that the replica supports.
-        knows: Level,
+        newest_level: Level,
     },
 }

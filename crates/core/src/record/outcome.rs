@@ -5,7 +5,7 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use crate::record::{
-    CronKey, Epoch, Event, Job, JobId, LeaseId, MachinesRefusal, MembersRefusal, RuleKey,
+    CronKey, Epoch, Event, Job, JobId, LeaseId, MembersRefusal, RemoteWorkerRefusal, RuleKey,
     Timestamp, TokenId, WorkerId,
 };
 
@@ -320,7 +320,7 @@ pub enum Refusal {
     #[error(transparent)]
     Members(#[from] MembersRefusal),
     #[error(transparent)]
-    Machines(#[from] MachinesRefusal),
+    RemoteWorkers(#[from] RemoteWorkerRefusal),
     /// A remote worker registers while its previous epoch may still be running elsewhere.
     #[error(
         "worker {0}: this id is in use on another machine, or by a process that ended less than \

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionOffer, CapacityMap, Claims, DeclaredOffer, Epoch, Incarnation, JobId, Labels, LeaseId,
-    Machine, Saturated, Span, Timestamp, WorkerId,
+    RemoteIdentity, Saturated, Span, Timestamp, WorkerId,
 };
 
 /// The liveness of a worker.
@@ -76,7 +76,7 @@ pub struct Worker {
     /// `None` below feature level 5.
     pub profile: Option<Arc<Profile>>,
     /// Its identity, if it is a remote worker.
-    pub machine: Option<Arc<Machine>>,
+    pub remote: Option<Arc<RemoteIdentity>>,
 }
 
 /// The information that a worker reports in addition to its actions and capacity.
@@ -106,7 +106,7 @@ pub struct Draining {
 
 impl Worker {
     /// Creates the record of a remote worker that has joined but not yet registered.
-    pub(crate) fn admitted(id: WorkerId, machine: Machine) -> Self {
+    pub(crate) fn admitted(id: WorkerId, remote: RemoteIdentity) -> Self {
         Self {
             id,
             epoch: Epoch(0),
@@ -124,30 +124,30 @@ impl Worker {
             claims: Claims::default(),
             ttl: Span::default(),
             renewal: 0,
-            heartbeat_expiration: machine.joined_at,
+            heartbeat_expiration: remote.joined_at,
             draining: None,
             saturated: None,
             profile: None,
-            machine: Some(Arc::new(machine)),
+            remote: Some(Arc::new(remote)),
         }
     }
 
     /// Returns all its labels. Labels from its invitation override its own.
     pub fn labels(&self) -> Labels {
         let own = self.profile.iter().flat_map(|profile| &profile.labels);
-        let given = self.machine.iter().flat_map(|machine| &machine.labels);
+        let given = self.remote.iter().flat_map(|remote| &remote.labels);
         own.chain(given).map(|(name, value)| (name.clone(), value.clone())).collect()
     }
 
     /// Returns the value of one label.
     pub fn label(&self, name: &str) -> Option<&str> {
-        let given = self.machine.as_ref().and_then(|machine| machine.labels.get(name));
+        let given = self.remote.as_ref().and_then(|remote| remote.labels.get(name));
         given.or_else(|| self.profile.as_ref()?.labels.get(name)).map(String::as_str)
     }
 
     /// Checks whether it is a revoked remote worker.
     pub fn is_revoked(&self) -> bool {
-        self.machine.as_ref().is_some_and(|machine| machine.is_revoked)
+        self.remote.as_ref().is_some_and(|remote| remote.is_revoked)
     }
 
     /// Checks whether it is alive, confirmed and not revoked. It may still be draining.

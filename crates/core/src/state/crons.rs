@@ -49,14 +49,14 @@ impl Crons {
     /// Inserts a cron, and returns the one that it replaces.
     pub(crate) fn put(&mut self, cron: Arc<Cron>) -> Option<Arc<Cron>> {
         let key = cron.key();
-        let former = self.remove(&key);
+        let previous = self.remove(&key);
         self.bytes = self.bytes.saturating_add(cron.bytes());
         if let Some(due) = cron.due() {
             self.due.insert((due, key.clone()));
         }
         self.by_id.insert((cron.id, key.clone()));
         self.by_key.insert(key, cron);
-        former
+        previous
     }
 
     pub(crate) fn remove(&mut self, key: &CronKey) -> Option<Arc<Cron>> {

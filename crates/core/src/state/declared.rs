@@ -67,8 +67,8 @@ impl Declared {
     /// Adds an action, replacing any declared or leaving action of the same name.
     pub(crate) fn put(&mut self, action: Arc<DeclaredAction>) {
         self.forget(&action.name);
-        if let Some(former) = self.by_name.remove(&action.name) {
-            self.bytes = self.bytes.saturating_sub(bytes_of(&former));
+        if let Some(previous) = self.by_name.remove(&action.name) {
+            self.bytes = self.bytes.saturating_sub(bytes_of(&previous));
         }
         self.bytes = self.bytes.saturating_add(bytes_of(&action));
         self.by_name.insert(action.name.clone(), action);

@@ -78,7 +78,7 @@ pub enum Violation {
     #[error("too many replica invitations or removed replicas")]
     Members,
     #[error("the remote workers, their invitations or the worker index are inconsistent")]
-    Machines,
+    RemoteWorkers,
     #[error("job {0} is pinned to an unknown worker, or has run on a different one")]
     Pinned(JobId),
     #[error("token {0} is duplicated, or its id does not match its hash")]
@@ -143,8 +143,8 @@ pub fn check(state: &State) -> Result<(), Violation> {
     if !state.members.are_within_limits() {
         return Err(Violation::Members);
     }
-    if !state.machines_are_valid() {
-        return Err(Violation::Machines);
+    if !state.remote_workers_are_valid() {
+        return Err(Violation::RemoteWorkers);
     }
     check_tokens(state)
 }
@@ -156,7 +156,7 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
     let key = ListKey::of(job);
     let (is_due, is_later) = (state.queue.contains(job), state.later.contains(&key));
     let is_queued_correctly = if job.is_claimable() {
-        is_due != is_later && is_due == (key <= state.due_mark)
+        is_due != is_later && is_due == (key <= state.due_cursor)
     } else {
         !is_due && !is_later
     };
@@ -205,7 +205,7 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
         return Err(Violation::Numbers(job.id));
     }
     let has = |name| job.spec.parameters.as_ref().is_some_and(|all| all.contains_key(name));
-    let has_all = job.from_config.iter().all(has) && job.left_out.iter().all(|what| job.has(what));
+    let has_all = job.from_config.iter().all(has) && job.defaulted.iter().all(|what| job.has(what));
     if has_all { Ok(()) } else { Err(Violation::FromConfig(job.id)) }
 }
 

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, Alarm, Bucket, Calendar, Cron, DeclaredAction, DeclaredRule, FormerMachine,
-    Generation, Health, Invitation, Job, JobId, LeaseId, Level, MachineInvitation, QueuePause,
-    Settings, Storm, Timestamp, Token, Worker, WorkerId,
+    ActionConfig, Alarm, Bucket, Calendar, Cron, DeclaredAction, DeclaredRule, Generation, Health,
+    Invitation, Job, JobId, LeaseId, Level, QueuePause, RemovedWorker, Settings, Storm, Timestamp,
+    Token, Worker, WorkerId, WorkerInvitation,
 };
 use crate::state::invariant::{self, Violation};
 use crate::state::{
-    Declared, ListKey, Machines, Members, Preferences, Recent, Retained, RetainedRule, Roster,
+    Declared, ListKey, Members, Preferences, Recent, RemoteWorkers, Retained, RetainedRule, Roster,
     State,
 };
 
@@ -24,7 +24,7 @@ pub struct Parts {
     /// The [`Job::sequence`] of the last job that was created.
     pub last_job: u64,
     /// Claimable jobs up to this key are due.
-    pub due_mark: ListKey,
+    pub due_cursor: ListKey,
     /// The live jobs.
     pub jobs: Vec<Arc<Job>>,
     pub workers: Vec<Arc<Worker>>,
@@ -63,11 +63,11 @@ pub struct Parts {
     /// The removed replicas, oldest first.
     pub removed: Vec<WorkerId>,
     /// The invitations for remote workers.
-    pub machine_invitations: Vec<MachineInvitation>,
+    pub worker_invitations: Vec<WorkerInvitation>,
     /// The revoked and forgotten remote workers, oldest first.
-    pub former_machines: Vec<FormerMachine>,
+    pub removed_workers: Vec<RemovedWorker>,
     /// The actions whose jobs may be reserved for a preferred worker, and until when.
-    pub patient: BTreeMap<String, Timestamp>,
+    pub reserved: BTreeMap<String, Timestamp>,
     /// The worker that last claimed a job of each action.
     pub last_workers: BTreeMap<String, WorkerId>,
     pub level: Level,
@@ -84,7 +84,7 @@ impl State {
             sequence: self.sequence,
             last_lease: self.last_lease,
             last_job: self.last_job,
-            due_mark: self.due_mark,
+            due_cursor: self.due_cursor,
             jobs: self.jobs.values().map(Arc::clone).collect(),
             workers: self.workers.values().map(Arc::clone).collect(),
             paused: self
@@ -102,7 +102,7 @@ impl State {
             calendars: self.calendars.values().map(Arc::clone).collect(),
             rules: self.rules().map(Arc::clone).collect(),
             retained: self.retained_rules().map(Arc::clone).collect(),
-            buckets: self.gates.buckets().map(|(bucket, _)| bucket.clone()).collect(),
+            buckets: self.limiters.buckets().map(|(bucket, _)| bucket.clone()).collect(),
             healths: self.healths().map(Arc::clone).collect(),
             storms: self.storms().cloned().collect(),
             declared_number: self.declared_number,
@@ -112,9 +112,9 @@ impl State {
             is_closed: self.is_closed,
             invitations: self.members.invitations().cloned().collect(),
             removed: self.members.removed().collect(),
-            machine_invitations: self.machines.invitations.values().cloned().collect(),
-            former_machines: self.machines.former.iter().copied().collect(),
-            patient: self.preferences.patient.clone(),
+            worker_invitations: self.remote_workers.invitations.values().cloned().collect(),
+            removed_workers: self.remote_workers.removed.iter().copied().collect(),
+            reserved: self.preferences.reserved.clone(),
             last_workers: self.preferences.last_workers.clone(),
             level: self.level,
             #[cfg(feature = "next-level")]
@@ -129,9 +129,12 @@ impl State {
             sequence: parts.sequence,
             last_lease: parts.last_lease,
             last_job: parts.last_job,
-            due_mark: parts.due_mark,
+            due_cursor: parts.due_cursor,
             roster: Roster::of(parts.workers.iter()),
-            machines: Machines::from_parts(parts.machine_invitations, parts.former_machines),
+            remote_workers: RemoteWorkers::from_parts(
+                parts.worker_invitations,
+                parts.removed_workers,
+            ),
             workers: parts.workers.into_iter().map(|worker| (worker.id, worker)).collect(),
             recent: Recent::from_parts(parts.recently_ended_floor, parts.recently_ended),
             last_generation: parts.last_generation,
@@ -187,7 +190,7 @@ impl State {
             state.storms.put(storm);
         }
         state.preferences =
-            Preferences { patient: parts.patient, last_workers: parts.last_workers };
+            Preferences { reserved: parts.reserved, last_workers: parts.last_workers };
         state.apply_limits(parts.buckets);
         invariant::check(&state)?;
         Ok(state)

@@ -15,7 +15,7 @@ use crate::state::{Shape, State};
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Preferences {
     /// The actions whose due jobs may be reserved for a preferred worker, and until when.
-    pub(crate) patient: BTreeMap<String, Timestamp>,
+    pub(crate) reserved: BTreeMap<String, Timestamp>,
     /// The worker that last claimed a job of each action.
     pub(crate) last_workers: BTreeMap<String, WorkerId>,
 }
@@ -33,7 +33,7 @@ impl State {
         job: JobId,
     ) -> bool {
         if shape.worker.is_some()
-            || !self.preferences.patient.contains_key(action)
+            || !self.preferences.reserved.contains_key(action)
             || reserved_until(self.expect_job(job)) <= self.now
         {
             return false;
@@ -82,27 +82,27 @@ impl State {
         let own = job.policy.placement.as_ref().and_then(|placement| placement.prefer);
         let prefers = own.or_else(|| self.prefer_of(action)).is_some() || failed_on(job).is_some();
         if job.policy.pinned_to().is_none() && prefers {
-            let until = self.preferences.patient.entry(action.clone()).or_default();
+            let until = self.preferences.reserved.entry(action.clone()).or_default();
             *until = reserved_until(job).max(*until);
         }
     }
 
     /// Returns the next time at which to wake workers for jobs whose reservation has ended.
     pub(crate) fn next_reservation_check(&self) -> Option<Timestamp> {
-        (!self.preferences.patient.is_empty()).then(|| next_check_after(self.now))
+        (!self.preferences.reserved.is_empty()).then(|| next_check_after(self.now))
     }
 
     /// Wakes the workers if this entry may have made a reserved job available to them. `before` is the time
     /// of the previous entry.
     pub(crate) fn update_reservations(&mut self, before: Timestamp, events: &mut Events) {
-        let patient = &mut self.preferences.patient;
-        patient.retain(|action, _| self.queue.len_of(action) > 0);
-        if patient.is_empty() {
+        let reserved = &mut self.preferences.reserved;
+        reserved.retain(|action, _| self.queue.len_of(action) > 0);
+        if reserved.is_empty() {
             return;
         }
         let is_time = next_check_after(before) <= self.now;
         if is_time {
-            patient.retain(|_, until| *until > self.now);
+            reserved.retain(|_, until| *until > self.now);
         }
         let changes_the_best = |event: &Event| {
             matches!(

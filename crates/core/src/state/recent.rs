@@ -35,9 +35,9 @@ impl Recent {
         self.ids.contains(&id)
     }
 
-    /// Checks whether every job that finished since command `drawn` is still remembered.
-    pub(crate) fn remembers_since(&self, drawn: u64) -> bool {
-        drawn >= self.floor
+    /// Checks whether every job that finished since command `id_sequence` is still remembered.
+    pub(crate) fn remembers_since(&self, id_sequence: u64) -> bool {
+        id_sequence >= self.floor
     }
 
     pub(crate) const fn floor(&self) -> u64 {

@@ -19,14 +19,14 @@ pub(crate) struct Roster {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     is_gone: bool,
-    is_machine: bool,
+    is_remote: bool,
     id: WorkerId,
 }
 
 impl Rank {
     fn of(worker: &Worker) -> Self {
         let is_gone = worker.status != WorkerStatus::Running;
-        Self { is_gone, is_machine: worker.machine.is_some(), id: worker.id }
+        Self { is_gone, is_remote: worker.remote.is_some(), id: worker.id }
     }
 }
 
@@ -57,7 +57,7 @@ impl Roster {
         for action in worker.actions.keys() {
             self.offering.entry(action.clone()).or_default().insert(rank);
         }
-        if rank.is_gone && rank.is_machine && worker.runs.is_empty() {
+        if rank.is_gone && rank.is_remote && worker.runs.is_empty() {
             self.gone.insert((worker.heartbeat_expiration, worker.id));
         }
     }

@@ -10,7 +10,7 @@ use crate::record::{
     limits,
 };
 use crate::state::State;
-use crate::state::gates::Limiters;
+use crate::state::limiters::Limiters;
 
 impl State {
     /// Returns all declared rules, sorted by key.
@@ -154,7 +154,7 @@ impl State {
     /// whose per-key limit changed are visited.
     pub(crate) fn apply_limits(&mut self, buckets: Vec<Bucket>) {
         let limits = self.limits_by_action();
-        self.gates = self.build_limiters(&limits, buckets);
+        self.limiters = self.build_limiters(&limits, buckets);
         let keyed = self.queue.keyed_actions().chain(limits.keys()).cloned();
         for action in keyed.collect::<BTreeSet<_>>() {
             let per_key = limits.get(&action).and_then(|limits| limits.per_key.as_ref());
@@ -169,16 +169,16 @@ impl State {
 
     /// Stops limiting an action that has no jobs. Unlike [`Self::apply_limits`] it does not visit other rules.
     pub(crate) fn drop_limits(&mut self, action: &str) {
-        self.gates.remove_action(action);
+        self.limiters.remove_action(action);
         self.queue.set_per_key(action, None, std::iter::empty());
     }
 
     /// Checks that no rule has a dangling reference, and that the limiters match the running jobs.
     pub(crate) fn rules_are_valid(&self) -> bool {
-        let buckets = self.gates.buckets().map(|(bucket, _)| bucket.clone()).collect();
+        let buckets = self.limiters.buckets().map(|(bucket, _)| bucket.clone()).collect();
         self.undeclared().is_none()
             && self.retained_rules_are_valid()
-            && self.gates == self.build_limiters(&self.limits_by_action(), buckets)
+            && self.limiters == self.build_limiters(&self.limits_by_action(), buckets)
     }
 
     fn build_limiters(
@@ -190,12 +190,12 @@ impl State {
             let Rule::Pool(name, limit) = rule else { return None };
             Some((name.as_str(), *limit))
         });
-        let mut gates = Limiters::new(pools, limits, buckets);
+        let mut limiters = Limiters::new(pools, limits, buckets);
         let runs = self.workers.values().flat_map(|worker| worker.runs.keys());
         for job in runs.filter_map(|id| self.jobs.get(id)) {
-            gates.count_run(&job.spec.action, true);
+            limiters.count_run(&job.spec.action, true);
         }
-        gates
+        limiters
     }
 
     fn rules_in_force(&self) -> impl Iterator<Item = &Rule> {

@@ -7,7 +7,7 @@ use crate::record::{
     Bottleneck, CapacityMap, DeclaredAction, Job, JobId, RuleKey, Selector, Timestamp, Worker,
     WorkerId, limits,
 };
-use crate::state::gates::Passed;
+use crate::state::limiters::Passed;
 use crate::state::{ListKey, Shape, State};
 
 /// The reason why a claimable job has not been claimed.
@@ -218,7 +218,7 @@ impl State {
             let key = key.take(limits::NAME_BYTES_MAX).collect();
             return Some(WaitReason::Key { key, max_running: limit.max_running.get() });
         }
-        self.gates.closed(self.gates.of(action), &Passed::new(), self.now)
+        self.limiters.closed(self.limiters.of(action), &Passed::new(), self.now)
     }
 
     /// Returns the live workers that offer the action and match the selectors, or the reason why there are

@@ -5,8 +5,8 @@ use stint_core::{
 };
 
 use super::cluster::Cluster;
+use super::notifications::watched;
 use super::rules::put;
-use super::told::watched;
 
 const NOTHING: [&str; 0] = [];
 

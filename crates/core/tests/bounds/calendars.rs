@@ -62,7 +62,7 @@ fn cron_of(policy: CronPolicy) -> NewCron {
 /// Fires the next tick on time, as if on `day`. Returns the reason if it was skipped.
 fn fire(cluster: &mut Cluster, day: Option<Day>) -> Option<SkipReason> {
     let firing = Firing { day, ..cluster.next_tick() };
-    cluster.now_ms = cluster.now_ms.max(firing.mark.as_ms());
+    cluster.now_ms = cluster.now_ms.max(firing.cursor.as_ms());
     let (_, events) = cluster.ok(Command::Fire(vec![firing]));
     cluster.check();
     let ticked = |event| if let Event::CronTicked(ticked) = event { Some(ticked) } else { None };
@@ -105,7 +105,7 @@ fn ticks_on_an_excluded_day_share_one_record() {
     let policy = CronPolicy { missed: Missed::All, ..policy(&[FEASTS], &[]) };
     cluster.ok(put_cron(cron_of(policy)));
     let first = cluster.next_tick();
-    let at = |n: u64| first.mark.plus(Span::from_ms(n));
+    let at = |n: u64| first.cursor.plus(Span::from_ms(n));
     let passed = Some(Passed { last: at(4), count: 5 });
     let firing = Firing {
         passed,
@@ -119,7 +119,7 @@ fn ticks_on_an_excluded_day_share_one_record() {
     let cron = cluster.state.cron(ACTION).expect("it exists");
     let records: Vec<_> = cron.history.records.iter().collect();
     let [record] = records.as_slice() else { panic!("{records:?}") };
-    assert_eq!((record.first, record.last, record.count), (first.mark, at(6), 7));
+    assert_eq!((record.first, record.last, record.count), (first.cursor, at(6), 7));
     assert_eq!((cron.last_tick, cron.next_run), (Some(at(6)), Some(at(7))));
 }
 

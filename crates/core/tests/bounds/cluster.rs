@@ -176,7 +176,7 @@ impl Cluster {
         Firing {
             cron: ACTION.into(),
             generation: cron.generation,
-            mark: tick,
+            cursor: tick,
             passed: None,
             ticks: vec![tick],
             has_more: false,

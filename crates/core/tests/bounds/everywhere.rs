@@ -17,7 +17,7 @@ pub(super) fn put_everywhere(overlap: Overlap, retries: u32) -> Command {
 /// Fires the next tick and returns the outcome for each worker.
 fn tick(cluster: &mut Cluster) -> Vec<(u64, &'static str)> {
     let firing = cluster.next_tick();
-    cluster.now_ms = cluster.now_ms.max(firing.mark.as_ms());
+    cluster.now_ms = cluster.now_ms.max(firing.cursor.as_ms());
     let (_, events) = cluster.ok(Command::Fire(vec![firing.clone(), firing]));
     cluster.check();
     let said = |event: &Event| {
@@ -52,7 +52,7 @@ fn each_matching_worker_gets_its_own_job_or_a_reason() {
     );
     runs(&mut cluster, 2, 0);
     assert_eq!(tick(&mut cluster)[..2], [(2, "job"), (1, "overlap")]);
-    let run = |n| Command::RunCron { cron: ACTION.into(), job: job(n), drawn: 0 };
+    let run = |n| Command::RunCron { cron: ACTION.into(), job: job(n), id_sequence: 0 };
     for _ in 0..2 {
         assert!(matches!(cluster.ok(run(1)).0, Reply::Submitted(first) if first.id == job(1)));
         assert_eq!(cluster.state.live_count(), 4);
@@ -99,7 +99,7 @@ fn a_large_fan_out_spans_several_entries() {
     cluster.ok(put_everywhere(Overlap::Allow, 0));
     cluster.ok(cluster.expiry(1));
     let mut firing = cluster.next_tick();
-    let ticks = [0, 1, 2].map(|ms| firing.mark.plus(Span::from_ms(ms)));
+    let ticks = [0, 1, 2].map(|ms| firing.cursor.plus(Span::from_ms(ms)));
     (firing.ticks, cluster.now_ms) = (ticks.into(), 1_500);
     cluster.ok(Command::Fire(vec![firing]));
     let cron = cluster.state.cron(ACTION).unwrap();

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionOffer, CapacityMap, Command, DeclaredChange, DeclaredOffer, Epoch, Event, Finished,
-    Incarnation, Job, JobId, Labels, Level, MachinesChange, NewJob, Offer, Placement, Prefer,
-    Profile, Registration, Timestamp, TokenHash,
+    Incarnation, Job, JobId, Labels, Level, NewJob, Offer, Placement, Prefer, Profile,
+    Registration, RemoteWorkersChange, Timestamp, TokenHash,
 };
 
 use super::cluster::{ACTION, Cluster, exit, new_job, registration, worker};
@@ -31,26 +31,26 @@ pub(super) fn placed(number: u64, selector: &str, prefer: Option<Prefer>) -> New
 
 pub(super) fn invite(hash: TokenHash, with: &str, uses: u32, until_ms: u64) -> Command {
     let (labels, expires_at) = (labels(with), Timestamp::from_ms(until_ms));
-    Command::Machines(Box::new(MachinesChange::Invite { hash, labels, uses, expires_at }))
+    Command::RemoteWorkers(Box::new(RemoteWorkersChange::Invite { hash, labels, uses, expires_at }))
 }
 
 pub(super) fn admit(invitation: TokenHash, number: u64, token: u8) -> Command {
     let (worker, token) = (worker(number), TokenHash([token; 32]));
-    Command::Machines(Box::new(MachinesChange::Admit { invitation, worker, token }))
+    Command::RemoteWorkers(Box::new(RemoteWorkersChange::Admit { invitation, worker, token }))
 }
 
 pub(super) fn revoke(number: u64) -> Command {
-    Command::Machines(Box::new(MachinesChange::Revoke { worker: worker(number) }))
+    Command::RemoteWorkers(Box::new(RemoteWorkersChange::Revoke { worker: worker(number) }))
 }
 
 impl Cluster {
     /// Creates remote workers with these labels, numbered from 1. Each can run three jobs at once.
-    pub(super) fn fleet(machines: &[&str]) -> Self {
+    pub(super) fn fleet(remote_workers: &[&str]) -> Self {
         let mut cluster = Self { now_ms: 1_000, ..Self::default() };
         cluster.ok(Command::RaiseLevel { to: Level::FIFTH });
         cluster.ok(invite(OPEN, "", u32::MAX, 10_000_000_000));
         cluster.place_action("", None);
-        for (number, labels) in (1..).zip(machines) {
+        for (number, labels) in (1..).zip(remote_workers) {
             cluster.ok(admit(OPEN, number, 0));
             cluster.boot(number, labels);
         }

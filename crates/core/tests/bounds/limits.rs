@@ -228,14 +228,14 @@ fn a_submission_too_old_to_deduplicate_is_refused() {
     let first = || new_job(1);
     assert_eq!(cluster.ok(Command::Submit(first())).0, Reply::SubmittedBefore(job(1)));
     // When one more job ends, the oldest is forgotten.
-    cluster.submit(NewJob { drawn: 1_000, ..new_job(0) });
+    cluster.submit(NewJob { id_sequence: 1_000, ..new_job(0) });
     cluster.ok(Command::Cancel { job: job(0) });
-    for drawn in [0, 1_000] {
-        let late = Command::Submit(NewJob { drawn, ..first() });
-        assert_eq!(cluster.apply(late).reply, Err(Refusal::SubmitTooLate(job(1))), "{drawn}");
+    for id_sequence in [0, 1_000] {
+        let late = Command::Submit(NewJob { id_sequence, ..first() });
+        assert_eq!(cluster.apply(late).reply, Err(Refusal::SubmitTooLate(job(1))), "{id_sequence}");
     }
     // This id was generated after the forgotten job ended, so it is not a duplicate.
-    cluster.submit(NewJob { drawn: 1_001, ..first() });
+    cluster.submit(NewJob { id_sequence: 1_001, ..first() });
     assert_eq!(cluster.ok(Command::Submit(new_job(2))).0, Reply::SubmittedBefore(job(2)));
     cluster.check();
 }
@@ -329,7 +329,7 @@ fn unusual_but_valid_input_is_accepted() {
     let end_of_time = Some(Timestamp::from_ms(u64::MAX));
     cluster.submit(NewJob { spec: odd, ..new_job(1) });
     cluster.submit(NewJob { scheduled_at: end_of_time, ..new_job(2) });
-    cluster.submit(NewJob { drawn: u64::MAX, ..needing(u64::MAX, &[]) });
+    cluster.submit(NewJob { id_sequence: u64::MAX, ..needing(u64::MAX, &[]) });
     let run = cluster.claim(1).remove(0);
     cluster.finish(&run, exit(i32::MIN));
     cluster.now_ms = u64::MAX;

@@ -47,16 +47,16 @@ fn cron(cluster: &Cluster, name: Option<&str>) -> Arc<Cron> {
 /// Fires a cron's next tick on time and returns its outcome.
 fn fire(cluster: &mut Cluster, name: Option<&str>) -> TickOutcome {
     let cron = cron(cluster, name);
-    let mark = cron.next_run.expect("the cron has a next tick");
-    cluster.now_ms = cluster.now_ms.max(mark.as_ms());
+    let cursor = cron.next_run.expect("the cron has a next tick");
+    cluster.now_ms = cluster.now_ms.max(cursor.as_ms());
     let firing = Firing {
         cron: cron.key(),
         generation: cron.generation,
-        mark,
+        cursor,
         passed: None,
-        ticks: vec![mark],
+        ticks: vec![cursor],
         has_more: false,
-        next_run: Some(mark.plus(Span::from_ms(10_000))),
+        next_run: Some(cursor.plus(Span::from_ms(10_000))),
         day: None,
     };
     let (_, events) = cluster.ok(Command::Fire(vec![firing]));

@@ -22,7 +22,7 @@
 //! cron ACTION NEXT [name=weekly] [set=shop] [paused=yes] [schedule=@hourly] [zone=Europe/Berlin] [retries=2] [id=1]
 //!     [missed=skip|one|all] [window=5s] [overlap=allow|skip|replace] [jitter=5s]
 //! no-cron ACTION | pause-cron ACTION | resume-cron ACTION | run ACTION JOB
-//! fire ACTION TICK... [next=20s] [passed=10s:3] [more=yes] [mark=5s] [generation=1]
+//! fire ACTION TICK... [next=20s] [passed=10s:3] [more=yes] [cursor=5s] [generation=1]
 //! config ACTION [with=a:x,b:y] [id=1]
 //! no-config ACTION
 //! settings [compaction=on] [keep=5] [age=24h] [cron=5s]
@@ -39,9 +39,9 @@
 //! - WORKER is a 12-digit id. JOB is any word. The retry of `a` is `a'`, and its retry is `a''`.
 //! - Epochs, renewals and leases default to the current ones.
 //! - N is a number that stands for a token's secret.
-//! - NEXT and `expires` are relative to now. TICK, `next`, `passed` (last tick and count) and `mark` are
+//! - NEXT and `expires` are relative to now. TICK, `next`, `passed` (last tick and count) and `cursor` are
 //!   absolute.
-//! - `mark` defaults to the cron's next tick. Without `next`, the schedule has ended.
+//! - `cursor` defaults to the cron's next tick. Without `next`, the schedule has ended.
 //! - `with=nothing` is an empty map. `keep=all` and `age=any` mean no limit.
 
 use std::collections::BTreeMap;
@@ -230,7 +230,7 @@ pub(crate) fn line(line: &str, state: &State, names: &mut Names) -> Result<Step,
         "resume-cron" => Step::Entry(Command::ResumeCron { cron: crons::key(&mut words)? }),
         "run" => {
             let (cron, job) = (crons::key(&mut words)?, words.job(names)?);
-            Step::Entry(Command::RunCron { cron, job, drawn: state.sequence() })
+            Step::Entry(Command::RunCron { cron, job, id_sequence: state.sequence() })
         }
         "fire" => Step::Entry(fire(&mut words, state)?),
         "config" => Step::Entry(config(&mut words)?),

@@ -285,7 +285,7 @@ pub(crate) fn spec(job: &Job) -> String {
     let needs = job.spec.capacity_map.as_ref().map_or("null".to_owned(), list);
     let (left, total) = (job.retries_left, job.retries_total);
     let actual = parameters(job.spec.parameters.as_ref());
-    let tried = job.former.map_or(String::new(), |f| format!(", tried {} times", f.attempts));
+    let tried = job.retry_chain.map_or(String::new(), |f| format!(", tried {} times", f.attempts));
     format!(
         "deadline {deadline}, stop {stop}, retries {left}/{total}, needs {needs}, parameters {actual}{tried}"
     )

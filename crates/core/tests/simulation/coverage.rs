@@ -168,7 +168,7 @@ impl Coverage {
                     }
                 }
                 Event::Submitted(job) if !job.from_config.is_empty() => {
-                    if job.left_out.iter().count() == 4 {
+                    if job.defaulted.iter().count() == 4 {
                         self.words.insert("used all of its action's defaults");
                     }
                     self.words.insert("had a parameter of a config");

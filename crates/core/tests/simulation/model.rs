@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_core::{
-    CapacityMap, Command, DefaultedField, DefaultedFields, Ending, Event, Former, Job, JobId,
-    JobSpec, LazyMore, LeaseId, Names, NewJob, Outcome, Parts, Policy, QueuePause, Refusal, Reply,
-    Status, Timestamp, Worker, limits,
+    CapacityMap, Command, DefaultedField, DefaultedFields, Ending, Event, Job, JobId, JobSpec,
+    LazyExtra, LeaseId, Names, NewJob, Outcome, Parts, Policy, QueuePause, Refusal, Reply,
+    RetryChain, Status, Timestamp, Worker, limits,
 };
 use stint_promises::table;
 
@@ -25,7 +25,7 @@ mod disconnect;
 mod family;
 mod members;
 mod policies;
-mod questions;
+mod queries;
 mod runs;
 mod ticks;
 mod tokens;
@@ -103,7 +103,7 @@ impl Model {
             Command::SubmitAll(_)
             | Command::Renew(_)
             | Command::ReportSaturation { .. }
-            | Command::Machines(_)
+            | Command::RemoteWorkers(_)
             | Command::Report { .. }
             | Command::ReportConditions(_)
             | Command::SetCheckSecret { .. }
@@ -137,7 +137,7 @@ impl Model {
             Command::Fire(firings) => self.fire(firings),
             Command::PauseCron { cron } => self.pause_cron(cron, true),
             Command::ResumeCron { cron } => self.pause_cron(cron, false),
-            Command::RunCron { cron, job, drawn } => self.run_cron(cron, *job, *drawn),
+            Command::RunCron { cron, job, id_sequence } => self.run_cron(cron, *job, *id_sequence),
             Command::PutActionConfig(config) => self.put_action_config(config),
             Command::DeleteActionConfig { action } => self.delete_action_config(action),
             Command::Declare(new) => self.declare(new),
@@ -209,7 +209,7 @@ impl Model {
             let same = Reply::Submitted(Arc::new(job.clone()));
             return if is_same { Ok(same) } else { Err(Refusal::IdTaken(new.id)) };
         }
-        if let Some(answer) = self.find_duplicate(new.id, new.drawn) {
+        if let Some(answer) = self.find_duplicate(new.id, new.id_sequence) {
             return answer;
         }
         if let Some(twin) = self.job_with_same_key(new) {
@@ -228,7 +228,7 @@ impl Model {
         self.admit(new)?;
         new.parent.map_or(Ok(()), |parent| self.takes_child(parent))?;
         let scheduled_at = new.scheduled_at.unwrap_or(Timestamp::from_ms(self.now));
-        let (spec, retries, from_config, left_out) = if new.retry_from.is_none() {
+        let (spec, retries, from_config, defaulted) = if new.retry_from.is_none() {
             self.with_defaults(new)?
         } else {
             // A retry must satisfy the action's current declarations.
@@ -246,26 +246,26 @@ impl Model {
         let retry_from = new.retry_from.unwrap_or(new.id);
         let i = self.create(new.id, retry_from, spec, scheduled_at, (retries, retries));
         self.jobs[i].submitted = new.spec.clone();
-        if left_out.contains(DefaultedField::Retries) {
+        if defaulted.contains(DefaultedField::Retries) {
             self.jobs[i].submitted_retries = None;
         }
         self.jobs[i].job.policy = new.policy.clone();
         self.jobs[i].job.from_config = from_config.into_iter().collect();
         self.jobs[i].job.parent = new.parent.map(|parent| parent.job);
-        self.jobs[i].job.left_out = left_out;
-        self.jobs[i].job.former = new.former;
+        self.jobs[i].job.defaulted = defaulted;
+        self.jobs[i].job.retry_chain = new.retry_chain;
         Ok(i)
     }
 
     /// Returns the reply if the submission is a duplicate, or if that cannot be ruled out.
-    fn find_duplicate(&self, id: JobId, drawn: u64) -> Option<Answer> {
+    fn find_duplicate(&self, id: JobId, id_sequence: u64) -> Option<Answer> {
         let forgotten = self.ended.len().saturating_sub(limits::RECENTLY_ENDED_MAX);
         let (forgotten, remembered) = self.ended.split_at(forgotten);
         if remembered.iter().any(|(_, ended)| *ended == id) {
             return Some(Ok(Reply::SubmittedBefore(id)));
         }
         let forgotten_up_to = forgotten.last().map_or(self.forgotten_before, |(entry, _)| *entry);
-        (drawn < forgotten_up_to).then_some(Err(Refusal::SubmitTooLate(id)))
+        (id_sequence < forgotten_up_to).then_some(Err(Refusal::SubmitTooLate(id)))
     }
 
     /// Checks the limits that a simulated submission can hit.
@@ -311,9 +311,9 @@ impl Model {
             retries_left,
             retries_total,
             from_config: Names::default(),
-            left_out: DefaultedFields::default(),
+            defaulted: DefaultedFields::default(),
             policy: Policy::default(),
-            more: LazyMore::default(),
+            more: LazyExtra::default(),
         };
         let submitted_retries = Some(retries_total);
         self.jobs.push(Entry { job, is_over: false, submitted, submitted_retries });
@@ -371,7 +371,7 @@ impl Model {
 
     /// Ends the job with `status` once its children have finished.
     fn end(&mut self, i: usize, status: Status) {
-        self.conclude(i, Ending::Over(status));
+        self.conclude(i, Ending::Final(status));
     }
 
     fn fail(&mut self, i: usize) {
@@ -403,9 +403,10 @@ impl Model {
         self.jobs[retry].job.policy = failed.policy.clone();
         if self.level > 1 {
             let runs = u32::try_from(failed.attempts.len()).expect("a small number");
-            let former = failed.former.map_or((failed.id, 0), |line| (line.first, line.attempts));
-            let (first, attempts) = (former.0, former.1 + runs);
-            self.jobs[retry].job.former = Some(Former { first, attempts });
+            let previous =
+                failed.retry_chain.map_or((failed.id, 0), |line| (line.first, line.attempts));
+            let (first, attempts) = (previous.0, previous.1 + runs);
+            self.jobs[retry].job.retry_chain = Some(RetryChain { first, attempts });
         }
         self.announce_new(retry);
     }

@@ -89,8 +89,8 @@ impl Observer {
     fn watch_generations(&mut self, outcome: &Outcome) -> Checked {
         for event in &outcome.events {
             let Event::CronChanged(cron) = event else { continue };
-            let former = self.generations.insert(cron.key(), cron.generation);
-            if former == Some(cron.generation) {
+            let previous = self.generations.insert(cron.key(), cron.generation);
+            if previous == Some(cron.generation) {
                 continue;
             }
             let last = std::mem::replace(&mut self.last_generation, cron.generation);
@@ -125,9 +125,9 @@ impl Observer {
             self.crons.remove(&cron.key());
         }
         let Event::CronChanged(cron) = event else { return };
-        let former = self.crons.insert(cron.key(), cron.generation);
-        let former = former.filter(|_| after.level() >= Level::SECOND);
-        if let Some(last) = former.and_then(|former| self.ticks.get(&former)).copied() {
+        let previous = self.crons.insert(cron.key(), cron.generation);
+        let previous = previous.filter(|_| after.level() >= Level::SECOND);
+        if let Some(last) = previous.and_then(|previous| self.ticks.get(&previous)).copied() {
             self.ticks.insert(cron.generation, last);
         }
     }

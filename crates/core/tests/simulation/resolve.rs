@@ -238,7 +238,7 @@ fn job_id(model: &Model, role_of_job: JobRole) -> JobId {
             let jobs = model.live_jobs().filter(|job| job.status == status).collect();
             chosen(jobs, number).or_else(|| live(number))
         }
-        JobRole::Over(number) => {
+        JobRole::Ended(number) => {
             let over = model.jobs.iter().filter(|entry| entry.is_over).map(|entry| &entry.job);
             let aged = nearly_forgotten(model, number);
             aged.or_else(|| chosen(over.collect(), number))
@@ -259,7 +259,7 @@ fn epoch(model: &Model, caller: &Caller) -> Epoch {
     let current = model.worker(worker_id(caller.worker)).map_or(1, |w| model.workers[w].epoch.0);
     Epoch(match caller.epoch {
         WhichEpoch::Current => current,
-        WhichEpoch::Former => current.saturating_sub(1),
+        WhichEpoch::Previous => current.saturating_sub(1),
         WhichEpoch::Next => current + 1,
     })
 }
@@ -267,7 +267,7 @@ fn epoch(model: &Model, caller: &Caller) -> Epoch {
 fn registration(op: &Op, model: &Model) -> Option<Registration> {
     let Op::Register { worker, incarnation, actions, capacity, ttl } = op else { return None };
     let worker = worker_id(*worker);
-    let former = model.worker(worker).map(|w| model.workers[w].incarnation);
+    let previous = model.worker(worker).map(|w| model.workers[w].incarnation);
     let actions = actions::offered(*actions);
     let keeps_runs = Profile { keeps_runs: true, runs_max: u32::MAX, ..Profile::default() };
     let profile = ttl.is_multiple_of(3).then(|| keeps_runs.into());
@@ -280,7 +280,7 @@ fn registration(op: &Op, model: &Model) -> Option<Registration> {
             ttl => pick(ttl, 4),
         }],
     );
-    let incarnation = incarnation.map(Incarnation).or(former).unwrap_or(Incarnation(1));
+    let incarnation = incarnation.map(Incarnation).or(previous).unwrap_or(Incarnation(1));
     Some(Registration {
         previous: Previous { epoch, ..Previous::default() },
         worker,

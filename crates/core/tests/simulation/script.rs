@@ -39,7 +39,7 @@ pub(crate) enum Clock {
 pub(crate) enum JobRole {
     Live(u64),
     In(Status, u64),
-    Over(u64),
+    Ended(u64),
     Unknown,
 }
 
@@ -53,7 +53,7 @@ pub(crate) struct Caller {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum WhichEpoch {
     Current,
-    Former,
+    Previous,
     Next,
 }
 
@@ -264,7 +264,7 @@ fn submit(rng: &mut Rng) -> Op {
 }
 
 fn usually_finished(rng: &mut Rng) -> JobRole {
-    if rng.one_in(4) { role_of_job(rng) } else { JobRole::Over(rng.next()) }
+    if rng.one_in(4) { role_of_job(rng) } else { JobRole::Ended(rng.next()) }
 }
 
 fn bulk(rng: &mut Rng) -> Op {
@@ -342,8 +342,11 @@ fn fault(rng: &mut Rng) -> Fault {
 }
 
 fn caller(rng: &mut Rng, worker: u64) -> Caller {
-    let epoch =
-        rng.weighted(&[(12, WhichEpoch::Current), (2, WhichEpoch::Former), (1, WhichEpoch::Next)]);
+    let epoch = rng.weighted(&[
+        (12, WhichEpoch::Current),
+        (2, WhichEpoch::Previous),
+        (1, WhichEpoch::Next),
+    ]);
     // Occasionally use a worker that never registers.
     Caller { worker: if rng.one_in(40) { WORKERS } else { worker }, epoch }
 }
@@ -358,7 +361,7 @@ fn role_of_job(rng: &mut Rng) -> JobRole {
         (8, JobRole::In(WorkerDead, number)),
         (3, JobRole::In(WorkerShutdown, number)),
         (4, JobRole::In(WorkerResurrection, number)),
-        (3, JobRole::Over(number)),
+        (3, JobRole::Ended(number)),
         (1, JobRole::Unknown),
     ])
 }

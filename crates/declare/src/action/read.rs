@@ -11,15 +11,15 @@ use stint_core::{
 };
 use toml::Spanned;
 
-use super::written::{self, Written};
+use super::raw::{self, Raw};
 use super::{Action, OutputLimits, SHELL};
 use crate::command_line::CommandLine;
 use crate::confinement::Confinement;
 use crate::container::Container;
+use crate::error::KeyError;
 use crate::limits::REUSE_MAX;
 use crate::names::{capacity, is_name};
 use crate::parameters;
-use crate::wrong::KeyError;
 
 /// Collects the errors in one action's table.
 struct Reader<'a> {
@@ -52,7 +52,7 @@ impl Reader<'_> {
 
     /// Returns the value, or records the error.
     fn or_report<T>(&mut self, read: Result<T, KeyError>) -> Option<T> {
-        read.map_err(|wrong| self.errors.push(wrong)).ok()
+        read.map_err(|err| self.errors.push(err)).ok()
     }
 }
 
@@ -60,59 +60,58 @@ impl Reader<'_> {
 ///
 /// # Errors
 /// Returns all errors, in the order in which they were found.
-pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<KeyError>> {
+pub fn action(name: &str, raw: Spanned<Raw>) -> Result<Action, Vec<KeyError>> {
     let mut reader = Reader { name, errors: Vec::new() };
-    let command = command(&mut reader, &written);
-    let written = written.into_inner();
-    let confinement = confinement(&mut reader, &written);
-    let reuse = reuse(&mut reader, command.as_ref(), &written);
-    let container = container(&mut reader, &written);
-    let disconnect_timeout = disconnect_timeout(&mut reader, &written);
-    let backoff = written.backoff.map(|written| {
-        backoff(*written.get_ref(), |what| reader.report(&written, "backoff", what))
-    });
-    let environment = environment(&mut reader, written.environment);
+    let command = command(&mut reader, &raw);
+    let raw = raw.into_inner();
+    let confinement = confinement(&mut reader, &raw);
+    let reuse = reuse(&mut reader, command.as_ref(), &raw);
+    let container = container(&mut reader, &raw);
+    let disconnect_timeout = disconnect_timeout(&mut reader, &raw);
+    let backoff =
+        raw.backoff.map(|raw| backoff(*raw.get_ref(), |what| reader.report(&raw, "backoff", what)));
+    let environment = environment(&mut reader, raw.environment);
     let retries =
-        reader.in_range("retries", written.retries.as_ref(), 0..=limits::RETRIES_MAX).unwrap_or(0);
-    let capacity_map = written
+        reader.in_range("retries", raw.retries.as_ref(), 0..=limits::RETRIES_MAX).unwrap_or(0);
+    let capacity_map = raw
         .capacity
         .map(|given| reader.or_report(capacity(&format!("actions.{name}.capacity"), given)));
-    let parameters = parameters(&mut reader, command.as_ref(), written.parameters);
+    let parameters = parameters(&mut reader, command.as_ref(), raw.parameters);
     let Some(command) = command.filter(|_| reader.errors.is_empty()) else {
         return Err(reader.errors);
     };
     let default = OutputLimits::default();
     Ok(Action {
-        description: written.description.unwrap_or_default(),
+        description: raw.description.unwrap_or_default(),
         command,
-        working_dir: written.working_dir.map(Spanned::into_inner),
+        working_dir: raw.working_dir.map(Spanned::into_inner),
         environment,
         defaults: Defaults {
-            deadline: written.deadline.map(|deadline| deadline.into_inner().0),
-            stop_timeout: written.stop_timeout.map(|timeout| timeout.into_inner().0),
+            deadline: raw.deadline.map(|deadline| deadline.into_inner().0),
+            stop_timeout: raw.stop_timeout.map(|timeout| timeout.into_inner().0),
             retries,
             capacity_map: capacity_map.flatten(),
         },
-        declarations: Declarations { parameters, is_closed: written.only_declared },
+        declarations: Declarations { parameters, is_closed: raw.only_declared },
         traits: ActionTraits {
-            on_worker_loss: written.on_worker_loss.into(),
-            has_children: written.children,
+            on_worker_loss: raw.on_worker_loss.into(),
+            has_children: raw.children,
             disconnect_timeout,
             backoff: backoff.unwrap_or(Backoff::DEFAULT),
         },
         output: OutputLimits {
-            line_bytes_max: written.line_bytes_max.map_or(default.line_bytes_max, |bytes| {
+            line_bytes_max: raw.line_bytes_max.map_or(default.line_bytes_max, |bytes| {
                 usize::try_from(bytes.into_inner()).unwrap_or(usize::MAX)
             }),
-            lines_max: written.lines_max.map_or(default.lines_max, Spanned::into_inner),
-            bytes_max: written.output_bytes_max.map_or(default.bytes_max, Spanned::into_inner),
+            lines_max: raw.lines_max.map_or(default.lines_max, Spanned::into_inner),
+            bytes_max: raw.output_bytes_max.map_or(default.bytes_max, Spanned::into_inner),
         },
-        merges_stderr: written.merge_stderr,
-        waits_for_background: written.wait_for_background.unwrap_or(false),
+        merges_stderr: raw.merge_stderr,
+        waits_for_background: raw.wait_for_background.unwrap_or(false),
         confinement,
         placement: Placement::of(
-            written.selector.and_then(|choice| choice.0),
-            written.prefer.and_then(|choice| choice.0),
+            raw.selector.and_then(|choice| choice.0),
+            raw.prefer.and_then(|choice| choice.0),
         ),
         reuse,
         container,
@@ -120,8 +119,8 @@ pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<KeyEr
 }
 
 /// Builds the command line from `command` or `shell`.
-fn command(reader: &mut Reader<'_>, written: &Spanned<Written>) -> Option<CommandLine> {
-    let Written { command, shell, interpreter, container, .. } = written.get_ref();
+fn command(reader: &mut Reader<'_>, raw: &Spanned<Raw>) -> Option<CommandLine> {
+    let Raw { command, shell, interpreter, container, .. } = raw.get_ref();
     if let (Some(interpreter), None) = (interpreter, shell) {
         let what =
             format!("actions.{}.interpreter: this key requires a script in `shell`", reader.name);
@@ -149,23 +148,23 @@ fn command(reader: &mut Reader<'_>, written: &Spanned<Written>) -> Option<Comman
                 "actions.{}: missing key \"command\" or \"shell\": set one of them to say what the action runs",
                 reader.name
             );
-            reader.errors.push(KeyError::missing(&written.span(), &what));
+            reader.errors.push(KeyError::missing(&raw.span(), &what));
             None
         }
     }
 }
 
 /// Validates `reuse`, which conflicts with per-job settings that are fixed when the process starts.
-fn reuse(reader: &mut Reader<'_>, command: Option<&CommandLine>, written: &Written) -> u32 {
-    let Some(reuse) = written.reuse.as_ref().filter(|jobs| *jobs.get_ref() > 0) else { return 0 };
-    if written.container.is_some() {
+fn reuse(reader: &mut Reader<'_>, command: Option<&CommandLine>, raw: &Raw) -> u32 {
+    let Some(reuse) = raw.reuse.as_ref().filter(|jobs| *jobs.get_ref() > 0) else { return 0 };
+    if raw.container.is_some() {
         reader.report(
             reuse,
             "reuse",
             "cannot be combined with `container`, because each job gets its own container",
         );
     }
-    if written.cpu_time.is_some() {
+    if raw.cpu_time.is_some() {
         let what = "cannot be combined with `cpu_time`, which would count all jobs of a process together: use `deadline` instead";
         reader.report(reuse, "reuse", what);
     }
@@ -179,32 +178,32 @@ fn reuse(reader: &mut Reader<'_>, command: Option<&CommandLine>, written: &Writt
     reader.in_range("reuse", Some(reuse), 0..=REUSE_MAX).unwrap_or(0)
 }
 
-fn disconnect_timeout(reader: &mut Reader<'_>, written: &Written) -> Option<Span> {
-    let written = written.disconnect_timeout.as_ref()?;
-    let timeout = span(written.get_ref().0);
+fn disconnect_timeout(reader: &mut Reader<'_>, raw: &Raw) -> Option<Span> {
+    let raw = raw.disconnect_timeout.as_ref()?;
+    let timeout = span(raw.get_ref().0);
     if timeout > DISCONNECT_TIMEOUT_MAX {
-        reader.report(written, "disconnect_timeout", "too long: the maximum is 7d");
+        reader.report(raw, "disconnect_timeout", "too long: the maximum is 7d");
     }
     Some(timeout)
 }
 
 /// Validates `container`, and rejects keys that a container engine cannot apply.
-fn container(reader: &mut Reader<'_>, written: &Written) -> Option<Container> {
-    let container = written.container.as_ref()?;
+fn container(reader: &mut Reader<'_>, raw: &Raw) -> Option<Container> {
+    let container = raw.container.as_ref()?;
     for (key, is_set) in [
-        ("umask", written.umask.is_some()),
-        ("nice", written.nice.is_some()),
-        ("private_pids", written.private_pids.is_some()),
-        ("wait_for_background", written.wait_for_background == Some(true)),
+        ("umask", raw.umask.is_some()),
+        ("nice", raw.nice.is_some()),
+        ("private_pids", raw.private_pids.is_some()),
+        ("wait_for_background", raw.wait_for_background == Some(true)),
     ] {
         if is_set {
             reader.report(container, key, "not supported in a container: remove it");
         }
     }
-    if let (Some(group), None) = (&written.group, &written.user) {
+    if let (Some(group), None) = (&raw.group, &raw.user) {
         reader.report(group, "group", "in a container, this also requires `user`");
     }
-    if let Some(dir) = written.working_dir.as_ref().filter(|dir| !dir.get_ref().is_absolute()) {
+    if let Some(dir) = raw.working_dir.as_ref().filter(|dir| !dir.get_ref().is_absolute()) {
         reader.report(dir, "working_dir", "must be an absolute path inside the container");
     }
     Some(container.get_ref().clone())
@@ -212,10 +211,10 @@ fn container(reader: &mut Reader<'_>, written: &Written) -> Option<Container> {
 
 fn environment(
     reader: &mut Reader<'_>,
-    written: BTreeMap<Spanned<String>, Spanned<String>>,
+    raw: BTreeMap<Spanned<String>, Spanned<String>>,
 ) -> BTreeMap<String, String> {
     let mut environment = BTreeMap::new();
-    for (variable, value) in written {
+    for (variable, value) in raw {
         // `STINT_CA` is allowed because a process that submits children may need the CA of the replicas'
         // certificates.
         if variable.get_ref().starts_with("STINT_") && variable.get_ref() != "STINT_CA" {
@@ -230,8 +229,8 @@ fn environment(
     environment
 }
 
-fn confinement(reader: &mut Reader<'_>, written: &Written) -> Confinement {
-    for (key, name) in [("user", &written.user), ("group", &written.group)] {
+fn confinement(reader: &mut Reader<'_>, raw: &Raw) -> Confinement {
+    for (key, name) in [("user", &raw.user), ("group", &raw.group)] {
         if let Some(name) = name.as_ref().filter(|name| name.get_ref().is_empty()) {
             reader.report(
                 name,
@@ -240,23 +239,23 @@ fn confinement(reader: &mut Reader<'_>, written: &Written) -> Confinement {
             );
         }
     }
-    if let Some(size) = written.memory.as_ref().filter(|size| size.get_ref().0 < MEMORY_MIN) {
+    if let Some(size) = raw.memory.as_ref().filter(|size| size.get_ref().0 < MEMORY_MIN) {
         reader.report(size, "memory", "must be at least 1MiB");
     }
-    if let Some(time) = written.cpu_time.as_ref().filter(|t| t.get_ref().0 < CPU_TIME_MIN) {
+    if let Some(time) = raw.cpu_time.as_ref().filter(|t| t.get_ref().0 < CPU_TIME_MIN) {
         reader.report(time, "cpu_time", "must be at least 1s");
     }
     let text = |name: &Option<Spanned<String>>| name.as_ref().map(|name| name.get_ref().clone());
     Confinement {
-        user: text(&written.user),
-        group: text(&written.group),
-        umask: written.umask.as_ref().map(|umask| umask.get_ref().0),
-        nice: reader.in_range("nice", written.nice.as_ref(), -20..=19),
-        memory_bytes: written.memory.as_ref().map(|size| size.get_ref().0),
-        pids: reader.in_range("pids", written.pids.as_ref(), 1..=PIDS_MAX),
-        cpu_time: written.cpu_time.as_ref().map(|time| time.get_ref().0),
-        open_files: reader.in_range("open_files", written.open_files.as_ref(), FILES),
-        private_pids: written.private_pids,
+        user: text(&raw.user),
+        group: text(&raw.group),
+        umask: raw.umask.as_ref().map(|umask| umask.get_ref().0),
+        nice: reader.in_range("nice", raw.nice.as_ref(), -20..=19),
+        memory_bytes: raw.memory.as_ref().map(|size| size.get_ref().0),
+        pids: reader.in_range("pids", raw.pids.as_ref(), 1..=PIDS_MAX),
+        cpu_time: raw.cpu_time.as_ref().map(|time| time.get_ref().0),
+        open_files: reader.in_range("open_files", raw.open_files.as_ref(), FILES),
+        private_pids: raw.private_pids,
     }
 }
 
@@ -272,8 +271,8 @@ const PIDS_MAX: u64 = 4_194_304;
 /// The range of `open_files`. The standard streams need three, and loading a program needs a few more.
 const FILES: RangeInclusive<u64> = 8..=1_048_576;
 
-pub(crate) fn backoff(written: written::Backoff, mut report: impl FnMut(&str)) -> Backoff {
-    let written::Backoff { first, factor_percent, max, jitter_percent } = written;
+pub(crate) fn backoff(raw: raw::Backoff, mut report: impl FnMut(&str)) -> Backoff {
+    let raw::Backoff { first, factor_percent, max, jitter_percent } = raw;
     let factor_percent = factor_percent.unwrap_or(100);
     let jitter_percent = jitter_percent.unwrap_or(0);
     let longest = Duration::from_millis(limits::BACKOFF_MAX.as_ms());
@@ -296,12 +295,12 @@ pub(crate) fn backoff(written: written::Backoff, mut report: impl FnMut(&str)) -
 fn parameters(
     reader: &mut Reader<'_>,
     command: Option<&CommandLine>,
-    written: BTreeMap<Spanned<String>, Spanned<written::Parameter>>,
+    raw: BTreeMap<Spanned<String>, Spanned<raw::Parameter>>,
 ) -> BTreeMap<String, Declaration> {
     let mut declared = BTreeMap::new();
-    for (name, parameter) in written {
+    for (name, parameter) in raw {
         reader.or_report(is_name("parameter", name.get_ref(), &name.span()));
-        let written::Parameter {
+        let raw::Parameter {
             description,
             required,
             default,

@@ -9,8 +9,8 @@ use stint_core::limits::CALENDAR_DAYS_MAX;
 use toml::Spanned;
 
 use super::Calendar;
+use crate::error::KeyError;
 use crate::source::Source;
-use crate::wrong::KeyError;
 
 mod components;
 mod days;
@@ -31,7 +31,7 @@ const YEAR_END: i32 = 2100;
 /// A `[calendars.NAME]` table before validation.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Written {
+pub(super) struct Raw {
     #[serde(default)]
     dates: Vec<Date>,
     file: Option<Spanned<PathBuf>>,
@@ -59,23 +59,23 @@ impl<'de> Deserialize<'de> for Date {
 pub(super) fn calendar(
     path: &str,
     source: &Source,
-    written: &Written,
+    raw: &Raw,
     errors: &mut Vec<KeyError>,
 ) -> Calendar {
     let before = errors.len();
-    check_options(path, written, errors);
-    let Some(file) = written.file.as_ref().filter(|_| errors.len() == before) else {
-        let dates = written.dates.iter().map(|date| date.0).collect();
+    check_options(path, raw, errors);
+    let Some(file) = raw.file.as_ref().filter(|_| errors.len() == before) else {
+        let dates = raw.dates.iter().map(|date| date.0).collect();
         return Calendar { dates, ..Calendar::default() };
     };
-    read_file(source, file.get_ref(), written).unwrap_or_else(|why| {
+    read_file(source, file.get_ref(), raw).unwrap_or_else(|why| {
         errors.push(KeyError::new(&file.span(), &format!("{path}.file: {why}")));
         Calendar::default()
     })
 }
 
 /// Validates the keys that apply to a `file`.
-fn check_options(path: &str, written: &Written, errors: &mut Vec<KeyError>) {
+fn check_options(path: &str, raw: &Raw, errors: &mut Vec<KeyError>) {
     let is_blank = |texts: &Vec<String>| texts.iter().any(|text| text.trim().is_empty());
     let of_filter = |texts: &Spanned<Vec<String>>| {
         (
@@ -88,37 +88,36 @@ fn check_options(path: &str, written: &Written, errors: &mut Vec<KeyError>) {
         (name.span(), is_unknown.then_some("unknown time zone: write it like \"Europe/Berlin\""))
     };
     for (key, given) in [
-        ("include", written.include.as_ref().map(of_filter)),
-        ("exclude", written.exclude.as_ref().map(of_filter)),
-        ("time_zone", written.time_zone.as_ref().map(of_zone)),
+        ("include", raw.include.as_ref().map(of_filter)),
+        ("exclude", raw.exclude.as_ref().map(of_filter)),
+        ("time_zone", raw.time_zone.as_ref().map(of_zone)),
     ] {
         let Some((place, problem)) = given else { continue };
-        let needless = written.file.is_none().then_some("this key requires `file`");
+        let needless = raw.file.is_none().then_some("this key requires `file`");
         if let Some(problem) = needless.or(problem) {
             errors.push(KeyError::new(&place, &format!("{path}.{key}: {problem}")));
         }
     }
 }
 
-fn read_file(source: &Source, file: &Path, written: &Written) -> Result<Calendar, String> {
+fn read_file(source: &Source, file: &Path, raw: &Raw) -> Result<Calendar, String> {
     let Some(dir) = &source.dir else {
         return Err("files are not read here: list the days in `dates` instead".to_owned());
     };
     let file = dir.join(file);
     let said = |why: String| format!("{}: {why}", file.display());
     let text = stint_text::read(&file).map_err(|error| said(error.to_string()))?;
-    read_text(&text, written, DateTime::<Utc>::from(SystemTime::now()).date_naive()).map_err(said)
+    read_text(&text, raw, DateTime::<Utc>::from(SystemTime::now()).date_naive()).map_err(said)
 }
 
 /// Returns the days of the selected events, and those of `dates`. `today` matters only if there are too many.
-fn read_text(text: &str, written: &Written, today: NaiveDate) -> Result<Calendar, String> {
-    let [include, exclude] = [&written.include, &written.exclude]
+fn read_text(text: &str, raw: &Raw, today: NaiveDate) -> Result<Calendar, String> {
+    let [include, exclude] = [&raw.include, &raw.exclude]
         .map(|texts| texts.clone().map(Spanned::into_inner).unwrap_or_default());
     let (mut filter, mut days) = (Filter::new(include, exclude), Days::new(today));
     let mut budget = Budget::default();
     for calendar in &components::parse(text)? {
-        let zones =
-            Zones::of(calendar, written.time_zone.as_ref().map(|name| name.get_ref().as_str()));
+        let zones = Zones::of(calendar, raw.time_zone.as_ref().map(|name| name.get_ref().as_str()));
         Reader { zones, filter: &mut filter, budget: &mut budget, days: &mut days }
             .calendar(calendar)?;
     }
@@ -126,7 +125,7 @@ fn read_text(text: &str, written: &Written, today: NaiveDate) -> Result<Calendar
         let left = if filter.is_empty() { "" } else { " that match `include` and `exclude`" };
         return Err(format!("the file has no events{left}"));
     }
-    for Date(day) in &written.dates {
+    for Date(day) in &raw.dates {
         days.add(*day, *day, None);
     }
     let (events, is_cut) = days.finish();

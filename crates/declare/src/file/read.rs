@@ -17,7 +17,8 @@ use super::rules::{ACTION_RULE_KEYS, NotifyTable};
 use super::schedule::{self, Value};
 use super::tables::{Read, for_each, parse, split_off, table};
 use super::{File, Schedule, calendar};
-use crate::action::{Choice, DefaultPlacement, Written};
+use crate::action::{Choice, DefaultPlacement, Raw};
+use crate::error::KeyError;
 use crate::foreign::foreign;
 use crate::limits::PROBLEMS_MAX;
 use crate::memory::memory_to_read;
@@ -25,10 +26,9 @@ use crate::names::{check_label, is_name};
 use crate::parameters::Rules;
 use crate::problem::Problem;
 use crate::source::Source;
-use crate::wrong::KeyError;
 use crate::{Action, Sender};
 
-mod ruled;
+mod rule_tables;
 
 /// Parses and merges several sources. An action and its schedules may be in different ones.
 ///
@@ -174,7 +174,7 @@ impl Reader {
         } else {
             errors.extend(syntax_errors.into_iter().map(KeyError::from));
         }
-        self.errors.extend(errors.into_iter().map(|wrong| (self.number, wrong)));
+        self.errors.extend(errors.into_iter().map(|err| (self.number, err)));
     }
 
     fn set(&mut self, value: &Spanned<DeValue<'_>>, errors: &mut Vec<KeyError>) {
@@ -215,8 +215,8 @@ impl Reader {
         errors: &mut Vec<KeyError>,
     ) {
         let path = format!("actions.{}", name.get_ref());
-        if let Err(wrong) = is_name("action", name.get_ref(), &name.span()) {
-            return errors.push(wrong);
+        if let Err(err) = is_name("action", name.get_ref(), &name.span()) {
+            return errors.push(err);
         }
         let schedules = if let DeValue::Table(table) = value.get_mut() {
             table.remove("schedules")
@@ -297,8 +297,8 @@ impl Reader {
         errors: &mut Vec<KeyError>,
     ) {
         let path = format!("action_configs.{}", action.get_ref());
-        if let Err(wrong) = is_name("action", action.get_ref(), &action.span()) {
-            return errors.push(wrong);
+        if let Err(err) = is_name("action", action.get_ref(), &action.span()) {
+            return errors.push(err);
         }
         let Some(read) = table::<ActionConfig>(&path, value, errors) else { return };
         let parameters = read.value.parameters.into_iter();
@@ -318,8 +318,8 @@ impl Reader {
         errors: &mut Vec<KeyError>,
     ) {
         let path = format!("calendars.{}", name.get_ref());
-        if let Err(wrong) = is_name("calendar", name.get_ref(), &name.span()) {
-            return errors.push(wrong);
+        if let Err(err) = is_name("calendar", name.get_ref(), &name.span()) {
+            return errors.push(err);
         }
         let Some(read) = table(&path, value, errors) else { return };
         let calendar = calendar::calendar(&path, source, &read.value, errors);
@@ -341,11 +341,11 @@ impl Reader {
         let mut rules: Option<(&String, Rules)> = None;
         for ((action, _), (schedule, (source, place))) in &self.schedules {
             let path = format!("actions.{action}.schedules");
-            let mut wrong = |what: &str| {
+            let mut err = |what: &str| {
                 errors.push((*source, KeyError::new(place, &format!("{path}.{what}"))));
             };
             if let Err(Mismatch { parameter, problem }) = check_environment(&schedule.parameters) {
-                wrong(&format!("parameters: the parameter {parameter:?} {problem}"));
+                err(&format!("parameters: the parameter {parameter:?} {problem}"));
             }
             // The schedules are sorted by action, so its rules are compiled only once.
             if rules.as_ref().is_none_or(|(of, _)| *of != action) {
@@ -361,7 +361,7 @@ impl Reader {
                 }
             }
             if let Err(why) = rules.check(&told) {
-                wrong(&format!("parameters: {why}"));
+                err(&format!("parameters: {why}"));
             }
         }
         self.errors.extend(errors);
@@ -381,12 +381,12 @@ impl Reader {
             self.check_references();
         }
         // Truncate first, because computing each line number scans the source.
-        self.errors.sort_by_key(|(source, wrong)| (*source, wrong.place.start));
+        self.errors.sort_by_key(|(source, err)| (*source, err.place.start));
         self.errors.truncate(PROBLEMS_MAX);
         let told = self
             .errors
             .into_iter()
-            .filter_map(|(source, wrong)| sources.get(source).map(|source| source.problem(wrong)));
+            .filter_map(|(source, err)| sources.get(source).map(|source| source.problem(err)));
         self.problems.extend(told);
         if !self.problems.is_empty() {
             self.problems.dedup();
@@ -454,7 +454,7 @@ fn action(
         return None;
     }
     let before = errors.len();
-    let read = table::<Spanned<Written>>(path, value, errors);
+    let read = table::<Spanned<Raw>>(path, value, errors);
     errors.iter_mut().skip(before).for_each(add_expected_rule_keys);
     let Read { mut value, is_partial } = read?;
     placed.fill(value.get_mut());
@@ -470,7 +470,7 @@ fn action(
     let action = match crate::action::action(name.get_ref(), value) {
         Ok(action) => action,
         Err(more) => {
-            errors.extend(more.into_iter().filter(|wrong| !(is_partial && wrong.is_missing_key)));
+            errors.extend(more.into_iter().filter(|err| !(is_partial && err.is_missing_key)));
             return None;
         }
     };
@@ -485,11 +485,10 @@ fn action(
 
 /// Adds the schedule and rule keys to an unknown-key error. They were split off before parsing, so serde does
 /// not list them.
-fn add_expected_rule_keys(wrong: &mut KeyError) {
+fn add_expected_rule_keys(err: &mut KeyError) {
     let known = "\"interpreter\", ";
     let more = ACTION_RULE_KEYS.join("\", \"");
-    wrong.message =
-        wrong.message.replacen(known, &format!("{known}\"schedules\", \"{more}\", "), 1);
+    err.message = err.message.replacen(known, &format!("{known}\"schedules\", \"{more}\", "), 1);
 }
 
 #[cfg(test)]

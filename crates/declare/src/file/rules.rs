@@ -13,10 +13,10 @@ use toml::de::{DeTable, DeValue};
 
 use super::schedule::Value;
 use super::tables::{Read, split_off, table};
+use crate::error::KeyError;
 use crate::limits::{STORM_MAX_DEFAULT, STORM_WITHIN_DEFAULT};
 use crate::names::is_name;
 use crate::sender::{self, Sender};
-use crate::wrong::KeyError;
 
 pub(super) mod cluster;
 mod values;
@@ -100,25 +100,25 @@ pub(super) fn of_action(
 ) -> Option<(ActionLimits, Alerts)> {
     let has_key = value.get_ref().get("concurrency_key").is_some();
     check_burst_has_rate(path, &value, errors);
-    let written = table::<ActionTable>(path, value, errors)?.value;
-    if let Some(count) = &written.max_running_per_key {
-        let mut wrong = |what: &str| {
+    let raw = table::<ActionTable>(path, value, errors)?.value;
+    if let Some(count) = &raw.max_running_per_key {
+        let mut err = |what: &str| {
             errors
                 .push(KeyError::new(&count.span(), &format!("{path}.max_running_per_key: {what}")));
         };
         let (found, most) = (count.get_ref().0.get(), limits::RUNNING_PER_KEY_MAX);
         if !has_key {
-            wrong("this requires a concurrency key: add `concurrency_key = \"{param:NAME}\"`");
+            err("this requires a concurrency key: add `concurrency_key = \"{param:NAME}\"`");
         } else if found > most {
-            wrong(&format!("{found} is out of range: expected 1 to {most}"));
+            err(&format!("{found} is out of range: expected 1 to {most}"));
         }
     }
-    let ActionTable { max_running, rate, burst, late, slow, expect_every, notify, .. } = written;
-    let of_each = written.max_running_per_key.map_or(NonZeroU32::MIN, |count| count.into_inner().0);
+    let ActionTable { max_running, rate, burst, late, slow, expect_every, notify, .. } = raw;
+    let of_each = raw.max_running_per_key.map_or(NonZeroU32::MIN, |count| count.into_inner().0);
     let limits = ActionLimits {
         own: LimitTable { max_running, rate, burst }.into(),
-        per_key: written.concurrency_key.map(|key| PerKey { key: key.0, max_running: of_each }),
-        uses: written.uses.0,
+        per_key: raw.concurrency_key.map(|key| PerKey { key: key.0, max_running: of_each }),
+        uses: raw.uses.0,
     };
     Some((limits, alerts(notify, [late, slow, expect_every])))
 }
@@ -151,11 +151,11 @@ pub(super) fn limit(
 }
 
 impl From<LimitTable> for Limit {
-    fn from(written: LimitTable) -> Self {
-        let burst = written.burst.map(|count| count.0);
+    fn from(raw: LimitTable) -> Self {
+        let burst = raw.burst.map(|count| count.0);
         Self {
-            max_running: written.max_running.map(|count| count.0),
-            rate: written.rate.map(|RateValue { count, per }| Rate { count, per, burst }),
+            max_running: raw.max_running.map(|count| count.0),
+            rate: raw.rate.map(|RateValue { count, per }| Rate { count, per, burst }),
         }
     }
 }
@@ -214,15 +214,15 @@ pub(super) fn notifier(
     }
     if has(&"action") {
         let ActionNotifier { action, parameters } = table(&path, value, errors)?.value;
-        if let Err(wrong) = is_name("action", action.get_ref(), &action.span()) {
-            errors.push(KeyError::new(&wrong.place, &format!("{path}.action: {}", wrong.message)));
+        if let Err(err) = is_name("action", action.get_ref(), &action.span()) {
+            errors.push(KeyError::new(&err.place, &format!("{path}.action: {}", err.message)));
         }
-        let parameters = parameters.map(|written| notifier_parameters(&path, written, errors));
+        let parameters = parameters.map(|raw| notifier_parameters(&path, raw, errors));
         return Some((notifier(action.into_inner(), parameters.unwrap_or_default()), None));
     }
-    let Read { value, is_partial } = table::<Spanned<sender::Written>>(&path, value, errors)?;
+    let Read { value, is_partial } = table::<Spanned<sender::Raw>>(&path, value, errors)?;
     let sender = sender::sender(name, value).map_err(|more| {
-        errors.extend(more.into_iter().filter(|wrong| !(is_partial && wrong.is_missing_key)));
+        errors.extend(more.into_iter().filter(|err| !(is_partial && err.is_missing_key)));
     });
     Some((notifier(format!("{SENDER_PREFIX}{name}"), Parameters::new()), Some(sender.ok()?)))
 }
@@ -230,26 +230,26 @@ pub(super) fn notifier(
 /// Validates a notifier's parameters, which must not collide with those of a notification.
 fn notifier_parameters(
     path: &str,
-    written: Spanned<BTreeMap<String, Value>>,
+    raw: Spanned<BTreeMap<String, Value>>,
     errors: &mut Vec<KeyError>,
 ) -> Parameters {
-    let place = written.span();
-    let mut wrong = |name: &str, what: &str| {
+    let place = raw.span();
+    let mut err = |name: &str, what: &str| {
         let what = format!("{path}.parameters: the parameter {name:?} {what}");
         errors.push(KeyError::new(&place, &what));
     };
-    let own = written.into_inner().into_iter();
+    let own = raw.into_inner().into_iter();
     let own: Parameters = own.map(|(name, value)| (name, value.0)).collect();
     let mut all = own.clone();
     // The worker adds `link` and `retry`.
     for name in Notification::PARAMETERS.into_iter().chain(["link", "retry"]) {
         if own.contains_key(name) {
-            wrong(name, "is set by each notification: choose another name");
+            err(name, "is set by each notification: choose another name");
         }
         all.insert(name.to_owned(), String::new());
     }
     if let Err(Mismatch { parameter, problem }) = check_environment(&all) {
-        wrong(&parameter, &problem);
+        err(&parameter, &problem);
     }
     own
 }

@@ -11,14 +11,14 @@ use toml::Spanned;
 
 use super::Schedule;
 use super::rules::{self, NotifyTable, Period};
+use crate::error::KeyError;
 use crate::names::{capacity, check_label};
 use crate::text::Time;
-use crate::wrong::KeyError;
 
 /// A schedule table before validation.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Written {
+pub(super) struct Raw {
     name: Option<Spanned<String>>,
     schedule: Spanned<String>,
     time_zone: Option<Spanned<String>>,
@@ -120,26 +120,26 @@ impl From<OverlapName> for Overlap {
 pub(super) fn schedule(
     action: &str,
     zone: Option<&str>,
-    written: Written,
+    raw: Raw,
     known: &mut ScheduleCache,
     errors: &mut Vec<KeyError>,
 ) -> Option<(Schedule, Alerts)> {
     let path = format!("actions.{action}.schedules");
     let before = errors.len();
-    if let Some(name) = &written.name
+    if let Some(name) = &raw.name
         && let Err(why) = check_label(name.get_ref())
     {
         errors.push(KeyError::new(&name.span(), &format!("{path}.name: {why}")));
     }
-    let schedule = known.read(&written, zone).map_err(|error| {
+    let schedule = known.read(&raw, zone).map_err(|error| {
         let of_zone = matches!(error, ScheduleError::UnknownTimeZone(_));
-        let (key, place) = match &written.time_zone {
+        let (key, place) = match &raw.time_zone {
             Some(zone) if of_zone => ("time_zone", zone.span()),
-            Some(_) | None => ("schedule", written.schedule.span()),
+            Some(_) | None => ("schedule", raw.schedule.span()),
         };
         errors.push(KeyError::new(&place, &format!("{path}.{key}: {error}")));
     });
-    if let Some(retries) = written.retries.as_ref().filter(|r| *r.get_ref() > limits::RETRIES_MAX) {
+    if let Some(retries) = raw.retries.as_ref().filter(|r| *r.get_ref() > limits::RETRIES_MAX) {
         let (found, most) = (retries.get_ref(), limits::RETRIES_MAX);
         let what = format!("{path}.retries: {found} is out of range: expected 0 to {most}");
         errors.push(KeyError::new(&retries.span(), &what));
@@ -154,37 +154,34 @@ pub(super) fn schedule(
         }
         Some(time.into_inner().0)
     };
-    let window = bounded("missed_window", written.missed_window, limits::WINDOW_MAX);
-    let jitter = bounded("jitter", written.jitter, limits::JITTER_MAX);
-    let capacity = written.capacity.map(|given| {
-        capacity(&format!("{path}.capacity"), given).map_err(|wrong| errors.push(wrong)).ok()
+    let window = bounded("missed_window", raw.missed_window, limits::WINDOW_MAX);
+    let jitter = bounded("jitter", raw.jitter, limits::JITTER_MAX);
+    let capacity = raw.capacity.map(|given| {
+        capacity(&format!("{path}.capacity"), given).map_err(|err| errors.push(err)).ok()
     });
     let (schedule, time_zone) = schedule.ok().filter(|_| errors.len() == before)?;
     let schedule = Schedule {
         action: action.to_owned(),
-        name: written.name.map(Spanned::into_inner),
+        name: raw.name.map(Spanned::into_inner),
         schedule,
         time_zone,
-        parameters: written.parameters.into_iter().map(|(name, value)| (name, value.0)).collect(),
+        parameters: raw.parameters.into_iter().map(|(name, value)| (name, value.0)).collect(),
         capacity: capacity.flatten(),
-        retries: written.retries.map(Spanned::into_inner),
-        deadline: written.deadline.map(|time| time.0),
-        stop_timeout: written.stop_timeout.map(|time| time.0),
+        retries: raw.retries.map(Spanned::into_inner),
+        deadline: raw.deadline.map(|time| time.0),
+        stop_timeout: raw.stop_timeout.map(|time| time.0),
         policy: CronPolicy {
-            missed: written.missed.into(),
+            missed: raw.missed.into(),
             window,
-            overlap: written.overlap.into(),
+            overlap: raw.overlap.into(),
             jitter,
-            except: written.except,
-            only: written.only,
-            everywhere: written.everywhere,
+            except: raw.except,
+            only: raw.only,
+            everywhere: raw.everywhere,
         },
-        paused: written.paused,
+        paused: raw.paused,
     };
-    Some((
-        schedule,
-        rules::alerts(written.notify, [written.late, written.slow, written.expect_every]),
-    ))
+    Some((schedule, rules::alerts(raw.notify, [raw.late, raw.slow, raw.expect_every])))
 }
 
 /// A schedule expression and its time zone.
@@ -198,9 +195,9 @@ pub(super) struct ScheduleCache(BTreeMap<Text, Text>);
 impl ScheduleCache {
     /// Parses the expression. Its time zone comes from the `time_zone` key or a `TZ=` prefix, or else from
     /// `zone`.
-    fn read(&mut self, written: &Written, zone: Option<&str>) -> Result<Text, ScheduleError> {
-        let text = written.schedule.get_ref();
-        let own = written.time_zone.as_ref().map(|zone| zone.get_ref().as_str());
+    fn read(&mut self, raw: &Raw, zone: Option<&str>) -> Result<Text, ScheduleError> {
+        let text = raw.schedule.get_ref();
+        let own = raw.time_zone.as_ref().map(|zone| zone.get_ref().as_str());
         let key = (text.clone(), own.or(zone).map(str::to_owned));
         if let Some(known) = self.0.get(&key) {
             return Ok(known.clone());

@@ -6,9 +6,9 @@ use serde::de::DeserializeOwned;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, ValueDeserializer};
 
+use crate::error::KeyError;
 use crate::limits::{ALL_ERRORS_BYTES_MAX, PROBLEMS_MAX};
 use crate::memory::may_be_copied;
-use crate::wrong::KeyError;
 
 /// A deserialized table, and whether invalid keys had to be dropped from it.
 pub(super) struct Read<T> {

@@ -10,16 +10,16 @@ use http::{HeaderName, HeaderValue, Uri};
 use stint_core::limits::RETRIES_MAX;
 use toml::Spanned;
 
+use super::raw::{self, Raw};
 use super::template::{self, Encoding, Template};
-use super::written::{self, Written};
 use super::{
     BACKOFF, DEADLINE, Destination, Form, Mail, MailTls, Mailbox, RETRIES, Sender, Webhook,
     page_url,
 };
 use crate::action::read_backoff;
+use crate::error::KeyError;
 use crate::limits::{HEADERS_MAX, MAILBOX_BYTES_MAX, RECIPIENTS_MAX, URL_BYTES_MAX};
 use crate::text::duration;
-use crate::wrong::KeyError;
 
 /// Collects the errors in one notifier's table.
 struct Reader<'a> {
@@ -46,10 +46,10 @@ impl Reader<'_> {
 }
 
 /// Validates the table of the notifier `name`.
-pub(crate) fn sender(name: &str, written: Spanned<Written>) -> Result<Sender, Vec<KeyError>> {
+pub(crate) fn sender(name: &str, raw: Spanned<Raw>) -> Result<Sender, Vec<KeyError>> {
     let mut reader = Reader { name, errors: Vec::new() };
-    let (place, written) = (written.span(), written.into_inner());
-    let (destination, ca) = match (&written.mail, &written.webhook) {
+    let (place, raw) = (raw.span(), raw.into_inner());
+    let (destination, ca) = match (&raw.mail, &raw.webhook) {
         (Some(table), None) => {
             (mail(&mut reader, table).map(Destination::Mail), reader.read("mail.ca", &table.ca, ca))
         }
@@ -71,15 +71,15 @@ pub(crate) fn sender(name: &str, written: Spanned<Written>) -> Result<Sender, Ve
             (None, None)
         }
     };
-    let page_url = reader.read("page_url", &written.page_url, page_url);
-    if let Some(retries) = written.retries.as_ref().filter(|count| *count.get_ref() > RETRIES_MAX) {
+    let page_url = reader.read("page_url", &raw.page_url, page_url);
+    if let Some(retries) = raw.retries.as_ref().filter(|count| *count.get_ref() > RETRIES_MAX) {
         let what = format!("{} is out of range: expected 0 to {RETRIES_MAX}", retries.get_ref());
         reader.report(retries, "retries", &what);
     }
-    if let Some(time) = written.deadline.as_ref().filter(|t| t.get_ref().0.span().as_ms() == 0) {
+    if let Some(time) = raw.deadline.as_ref().filter(|t| t.get_ref().0.span().as_ms() == 0) {
         reader.report(time, "deadline", "must not be zero: use a duration like \"1m\"");
     }
-    let backoff = written.backoff.map_or(BACKOFF, |backoff| {
+    let backoff = raw.backoff.map_or(BACKOFF, |backoff| {
         read_backoff(*backoff.get_ref(), |what| reader.report(&backoff, "backoff", what))
     });
     let Some(destination) = destination.filter(|_| reader.errors.is_empty()) else {
@@ -90,39 +90,39 @@ pub(crate) fn sender(name: &str, written: Spanned<Written>) -> Result<Sender, Ve
         destination,
         ca,
         page_url,
-        output_bytes_max: written.output_bytes_max,
-        selector: written.selector.and_then(|choice| choice.0),
-        retries: written.retries.map_or(RETRIES, Spanned::into_inner),
+        output_bytes_max: raw.output_bytes_max,
+        selector: raw.selector.and_then(|choice| choice.0),
+        retries: raw.retries.map_or(RETRIES, Spanned::into_inner),
         backoff,
-        deadline: written.deadline.map_or_else(usual, |time| time.into_inner().0),
+        deadline: raw.deadline.map_or_else(usual, |time| time.into_inner().0),
     })
 }
 
-fn mail(reader: &mut Reader<'_>, written: &written::Mail) -> Option<Mail> {
-    let recipients = &written.to.get_ref().0;
+fn mail(reader: &mut Reader<'_>, raw: &raw::Mail) -> Option<Mail> {
+    let recipients = &raw.to.get_ref().0;
     if !(1..=RECIPIENTS_MAX).contains(&recipients.len()) {
         let what = format!("expected 1 to {RECIPIENTS_MAX} addresses, found {}", recipients.len());
-        reader.report(&written.to, "mail.to", &what);
+        reader.report(&raw.to, "mail.to", &what);
     }
     let to: Result<Vec<_>, _> = recipients.iter().map(|text| mailbox(text)).collect();
-    let to = to.map_err(|what| reader.report(&written.to, "mail.to", &what)).ok();
-    let from = reader.read("mail.from", &written.from, mailbox);
-    let user = reader.read("mail.user", &written.user, |user| {
-        if written.password.is_none() {
+    let to = to.map_err(|what| reader.report(&raw.to, "mail.to", &what)).ok();
+    let from = reader.read("mail.from", &raw.from, mailbox);
+    let user = reader.read("mail.user", &raw.user, |user| {
+        if raw.password.is_none() {
             return Err("this requires a password: add password = \"{secret:NAME}\"".to_owned());
         }
         line_with_secrets(user)
     });
-    let password = reader.read("mail.password", &written.password, secret);
-    let (host, port) = reader.read("mail.server", &written.server, server)?;
-    let tls = written.tls.unwrap_or(MailTls::default_for_port(port));
+    let password = reader.read("mail.password", &raw.password, secret);
+    let (host, port) = reader.read("mail.server", &raw.server, server)?;
+    let tls = raw.tls.unwrap_or(MailTls::default_for_port(port));
     if tls == MailTls::None {
         let is_here = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-        if let Some(password) = written.password.as_ref().filter(|_| !is_here) {
+        if let Some(password) = raw.password.as_ref().filter(|_| !is_here) {
             let what = "with tls = \"none\" the password would be sent in the clear: enable TLS or remove the password";
             reader.report(password, "mail.password", what);
         }
-        if let Some(ca) = &written.ca {
+        if let Some(ca) = &raw.ca {
             reader.report(ca, "mail.ca", "has no effect with tls = \"none\"");
         }
     }
@@ -166,45 +166,45 @@ fn host_and_port(authority: &Authority) -> Option<(String, Option<u16>)> {
     (!host.is_empty() && (is_name || host.parse::<Ipv6Addr>().is_ok())).then_some((host, port))
 }
 
-fn webhook(reader: &mut Reader<'_>, written: &written::Webhook) -> Option<Webhook> {
-    let url = reader.read("webhook.url", &written.url, url_with_secrets);
-    let form = form(reader, written);
-    let headers = headers(reader, &written.headers);
-    let sign = reader.read("webhook.sign", &written.sign, secret);
+fn webhook(reader: &mut Reader<'_>, raw: &raw::Webhook) -> Option<Webhook> {
+    let url = reader.read("webhook.url", &raw.url, url_with_secrets);
+    let form = form(reader, raw);
+    let headers = headers(reader, &raw.headers);
+    let sign = reader.read("webhook.sign", &raw.sign, secret);
     Some(Webhook { url: url?, form: form?, headers, sign })
 }
 
-fn form(reader: &mut Reader<'_>, written: &written::Webhook) -> Option<Form> {
-    let named = written.form.as_ref().map(|form| *form.get_ref());
-    let is_paged = named == Some(written::Form::PagerDuty);
-    if let Some(key) = written.routing_key.as_ref().filter(|_| !is_paged) {
+fn form(reader: &mut Reader<'_>, raw: &raw::Webhook) -> Option<Form> {
+    let named = raw.form.as_ref().map(|form| *form.get_ref());
+    let is_paged = named == Some(raw::Form::PagerDuty);
+    if let Some(key) = raw.routing_key.as_ref().filter(|_| !is_paged) {
         reader.report(key, "webhook.routing_key", "this key requires form = \"pagerduty\"");
     }
-    if let Some(template) = &written.template {
-        if let Some(form) = &written.form {
+    if let Some(template) = &raw.template {
+        if let Some(form) = &raw.form {
             reader.report(form, "webhook.form", "`template` is also set; use only one of them");
         }
-        let encoding = match &written.content_type {
+        let encoding = match &raw.content_type {
             Some(text) => reader.read("webhook.content_type", text, Encoding::parse)?,
             None => Encoding::Json,
         };
         let parse = |text: &str| Template::parse(text, encoding);
         return reader.read("webhook.template", template, parse).map(Form::Template);
     }
-    if let Some(text) = &written.content_type {
+    if let Some(text) = &raw.content_type {
         reader.report(text, "webhook.content_type", "this key requires `template`");
     }
     Some(match named {
-        None | Some(written::Form::Json) => Form::Json,
-        Some(written::Form::Slack) => Form::Slack,
-        Some(written::Form::Teams) => Form::Teams,
-        Some(written::Form::Ntfy) => Form::Ntfy,
-        Some(written::Form::PagerDuty) => {
-            if let (Some(form), None) = (&written.form, &written.routing_key) {
+        None | Some(raw::Form::Json) => Form::Json,
+        Some(raw::Form::Slack) => Form::Slack,
+        Some(raw::Form::Teams) => Form::Teams,
+        Some(raw::Form::Ntfy) => Form::Ntfy,
+        Some(raw::Form::PagerDuty) => {
+            if let (Some(form), None) = (&raw.form, &raw.routing_key) {
                 let what = "PagerDuty needs routing_key = \"{secret:NAME}\", the integration key";
                 reader.report(form, "webhook.form", what);
             }
-            let routing_key = reader.read("webhook.routing_key", &written.routing_key, secret)?;
+            let routing_key = reader.read("webhook.routing_key", &raw.routing_key, secret)?;
             Form::PagerDuty { routing_key }
         }
     })
@@ -212,14 +212,14 @@ fn form(reader: &mut Reader<'_>, written: &written::Webhook) -> Option<Form> {
 
 fn headers(
     reader: &mut Reader<'_>,
-    written: &BTreeMap<Spanned<String>, Spanned<String>>,
+    raw: &BTreeMap<Spanned<String>, Spanned<String>>,
 ) -> BTreeMap<String, String> {
-    if let Some(name) = written.keys().nth(HEADERS_MAX) {
-        let what = format!("too many headers ({}); the limit is {HEADERS_MAX}", written.len());
+    if let Some(name) = raw.keys().nth(HEADERS_MAX) {
+        let what = format!("too many headers ({}); the limit is {HEADERS_MAX}", raw.len());
         reader.report(name, "webhook.headers", &what);
     }
     let mut headers: BTreeMap<String, String> = BTreeMap::new();
-    for (name, value) in written.iter().take(HEADERS_MAX) {
+    for (name, value) in raw.iter().take(HEADERS_MAX) {
         let name = reader.read("webhook.headers", name, |text| match text.parse::<HeaderName>() {
             Err(_) => Err(format!("{text:?} is not a valid header name")),
             Ok(name) if is_reserved_header(name.as_str()) || name == "content-type" => {

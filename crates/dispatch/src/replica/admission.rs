@@ -17,7 +17,7 @@ pub(super) fn hash(secret: &str) -> TokenHash {
 /// Returns whether `token` belongs to this remote worker. Comparing hashes leaks nothing about the secret
 /// through timing.
 pub(super) fn is_known(state: &State, worker: WorkerId, token: TokenHash) -> bool {
-    let machine = state.worker(worker).and_then(|worker| worker.machine.as_ref());
+    let machine = state.worker(worker).and_then(|worker| worker.remote.as_ref());
     machine.is_some_and(|machine| machine.token == token)
 }
 

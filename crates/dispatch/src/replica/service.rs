@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use futures_util::stream::{self, BoxStream};
 use stint_consensus::VERSION;
-use stint_core::{Command, MachinesChange, MachinesRefusal, Refusal};
+use stint_core::{Command, Refusal, RemoteWorkerRefusal, RemoteWorkersChange};
 use stint_proto::work::v1::work_server::{Work, WorkServer};
 use stint_proto::work::v1::{self as pb, to_worker};
 use tonic::metadata::MetadataValue;
@@ -39,8 +39,11 @@ impl Work for Service {
         hub.replica
             .with_state(|state| state.may_admit(invitation, worker, token, now))
             .map_err(refused)?;
-        let command =
-            Command::Machines(Box::new(MachinesChange::Admit { invitation, worker, token }));
+        let command = Command::RemoteWorkers(Box::new(RemoteWorkersChange::Admit {
+            invitation,
+            worker,
+            token,
+        }));
         let answer = hub.replica.propose(command).await;
         answer.map_err(|error| Status::unavailable(error.to_string()))?.map_err(refused)?;
         hub.refusals.lock().forget(worker);
@@ -63,7 +66,7 @@ impl Work for Service {
         }
         let previous =
             hub.replica.with_state(|state| state.check_not_revoked_or_forgotten(caller.worker));
-        if let Err(Refusal::Machines(MachinesRefusal::Revoked(_))) = previous {
+        if let Err(Refusal::RemoteWorkers(RemoteWorkerRefusal::Revoked(_))) = previous {
             let last = pb::ToWorker { call: 0, kind: Some(to_worker::Kind::Revoked(true)) };
             return Ok(Response::new(Box::pin(stream::iter([Ok(last)]))));
         }

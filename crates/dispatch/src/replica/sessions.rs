@@ -93,7 +93,7 @@ impl Sessions {
                     self.notify(worker.id, &Update::Upgraded);
                 }
             }
-            Event::WorkerRemoved(worker) if worker.machine.is_some() => {
+            Event::WorkerRemoved(worker) if worker.remote.is_some() => {
                 // Close its streams. The worker learns the reason when it reconnects.
                 self.of(worker.id).into_iter().for_each(|session| self.detach(session));
             }

@@ -224,7 +224,7 @@ impl Attention {
                     (worker.status == WorkerStatus::Dead).then_some(worker.heartbeat_expiration);
                 self.add(ProblemKind::Dead, || item(&message, since));
             } else if workers::is_missed(status, worker) {
-                let message = if worker.machine.is_some() {
+                let message = if worker.remote.is_some() {
                     "is dead: bring its host back, or revoke the worker"
                 } else {
                     "is dead: bring its replica back, or remove it from the cluster"

@@ -266,13 +266,13 @@ impl Api {
         let expires_at = job.policy.expires_at.filter(|at| *at > now);
         NewJob {
             id,
-            drawn: generated,
+            id_sequence: generated,
             spec,
             scheduled_at: None,
             retries: Some(job.retries_total),
             policy: Policy { expires_at, ..job.policy.clone() },
             retry_from: Some(job.id),
-            former: keep_attempts.then(|| job.tried()),
+            retry_chain: keep_attempts.then(|| job.chain_for_retry()),
             parent: None,
         }
     }

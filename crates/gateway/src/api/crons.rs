@@ -234,7 +234,7 @@ impl Api {
         let cron = checked_key(key)?;
         let generated = self.replica.with_state(State::sequence);
         let job = JobId::from_bytes(Uuid::now_v7().into_bytes());
-        let command = Command::RunCron { cron, job, drawn: generated };
+        let command = Command::RunCron { cron, job, id_sequence: generated };
         self.created(caller, command, job).await
     }
 
@@ -263,7 +263,7 @@ impl Api {
             }
             (false, true) => {
                 let cron = self.get_cron(caller, &key).await?.cron;
-                let schedule = Schedule::kept(&cron.schedule, cron.time_zone.as_deref())?;
+                let schedule = Schedule::parse_stored(&cron.schedule, cron.time_zone.as_deref())?;
                 let is_past = |tick: &Timestamp| *tick <= now;
                 let first = match cron.next_run.filter(is_past) {
                     Some(_) => schedule.next_after(now, cron.anchor),

@@ -61,17 +61,17 @@ impl Submission {
     /// Builds the job to propose, given its id and the state sequence number at which the id was generated.
     pub(super) fn into_job(self, caller: &Caller, id: JobId, generated: u64) -> NewJob {
         let Self { spec, retries, scheduled_at, policy, key: _ } = self;
-        let (retry_from, former, parent) = (None, None, caller.parent());
+        let (retry_from, retry_chain, parent) = (None, None, caller.parent());
         NewJob {
             id,
-            drawn: generated,
+            id_sequence: generated,
             spec,
             scheduled_at,
             retries,
             parent,
             policy,
             retry_from,
-            former,
+            retry_chain,
         }
     }
 }

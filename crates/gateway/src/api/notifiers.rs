@@ -51,7 +51,8 @@ impl Api {
         let none = || ApiError::undeclared(&RuleKey::Notifier(truncate_action(name).to_owned()));
         let generated = generated.await?.ok_or_else(none)?;
         let job = JobId::from_bytes(Uuid::now_v7().into_bytes());
-        let command = Command::TestNotifier { notifier: name.to_owned(), job, drawn: generated };
+        let command =
+            Command::TestNotifier { notifier: name.to_owned(), job, id_sequence: generated };
         self.created(caller, command, job).await
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stint_core::{
-    CapacityMap, Command, Disconnect, Labels, MachinesChange, State, Timeout, WORKER_REFUSED,
+    CapacityMap, Command, Disconnect, Labels, RemoteWorkersChange, State, Timeout, WORKER_REFUSED,
     Worker, WorkerId, WorkerStatus, check_labels,
 };
 
@@ -97,8 +97,8 @@ impl Api {
         let invited = self.generate_invitation(expires_in, |one| one.member.client_address).await?;
         let (hash, expires_at) = (invited.invitation.secret.hash(), invited.expires_at);
         let uses = uses.unwrap_or(1);
-        let change = MachinesChange::Invite { hash, labels, uses, expires_at };
-        self.execute(caller, Command::Machines(Box::new(change))).await?;
+        let change = RemoteWorkersChange::Invite { hash, labels, uses, expires_at };
+        self.execute(caller, Command::RemoteWorkers(Box::new(change))).await?;
         Ok((invited, uses))
     }
 
@@ -108,7 +108,11 @@ impl Api {
         caller: &Caller,
         worker: WorkerId,
     ) -> Result<(), ApiError> {
-        self.execute(caller, Command::Machines(Box::new(MachinesChange::Revoke { worker }))).await
+        self.execute(
+            caller,
+            Command::RemoteWorkers(Box::new(RemoteWorkersChange::Revoke { worker })),
+        )
+        .await
     }
 
     /// Releases the disconnected runs of a worker whose host is off.

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use stint_core::{
-    ActionTraits, AttemptEnd, CronId, CronPolicy, DefaultedFields, Epoch, JobSpec, LeaseId, Missed,
-    More, Names, Overlap, Policy, Status, WorkerId,
+    ActionTraits, AttemptEnd, CronId, CronPolicy, DefaultedFields, Epoch, JobExtra, JobSpec,
+    LeaseId, Missed, Names, Overlap, Policy, Status, WorkerId,
 };
 
 use super::*;
@@ -33,8 +33,8 @@ fn finished() -> Job {
         retries_total: 0,
         policy: Policy::default(),
         from_config: Names::default(),
-        left_out: DefaultedFields::default(),
-        more: More {
+        defaulted: DefaultedFields::default(),
+        more: JobExtra {
             worker: Some(worker),
             attempt_count: 1,
             attempts: vec![Attempt {
@@ -47,7 +47,7 @@ fn finished() -> Job {
                 end: Some((Timestamp::from_ms(1_487_293_814_117), AttemptEnd::Exited(0))),
             }],
             line_count: 3,
-            ..More::default()
+            ..JobExtra::default()
         }
         .into(),
     }

@@ -22,11 +22,11 @@ pub(crate) fn worker(worker: &Worker) -> v0::Worker {
         draining: worker.draining.is_some(),
         drain_stops_at: worker.draining.and_then(|drain| drain.stops_at).map(timestamp),
         labels: worker.labels(),
-        kind: if worker.machine.is_some() { "machine" } else { "replica" }.to_owned(),
+        kind: if worker.remote.is_some() { "machine" } else { "replica" }.to_owned(),
         version: profile.map(|profile| profile.version.clone()).unwrap_or_default(),
         warnings: profile.map(|profile| profile.warnings.clone()).unwrap_or_default(),
         revoked: worker.is_revoked(),
-        joined_at: worker.machine.as_ref().map(|machine| timestamp(machine.joined_at)),
+        joined_at: worker.remote.as_ref().map(|machine| timestamp(machine.joined_at)),
         declared_actions: Vec::new(),
         has_more_declared_actions: false,
     }

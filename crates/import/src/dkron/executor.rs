@@ -21,7 +21,8 @@ const CURL: [&str; 10] = [
 
 /// Sets what the job `name` runs.
 pub(super) fn run(
-    (job, name): (&mut Node, &str),
+    job: &mut Node,
+    name: &str,
     action: &mut Action,
     unsupported: &mut Unsupported,
     source: &Source,
@@ -31,7 +32,7 @@ pub(super) fn run(
     if executor.as_deref() == Some("http") {
         request(&mut config, action, unsupported)?;
     } else {
-        command((job, name), &mut config, action)?;
+        command(job, name, &mut config, action)?;
     }
     for (name, value) in config.into_pairs() {
         if value.has_content() {
@@ -56,7 +57,8 @@ fn flag(node: &mut Node, name: &str) -> bool {
 }
 
 fn command(
-    (job, name): (&mut Node, &str),
+    job: &mut Node,
+    name: &str,
     config: &mut Node,
     action: &mut Action,
 ) -> Result<(), String> {

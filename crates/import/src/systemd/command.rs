@@ -40,7 +40,8 @@ struct Reader<'a> {
 /// Sets what the action runs, as which user, in which directory and with which variables.
 pub(super) fn run(
     service: &mut Unit,
-    (manager, options): (&Manager, &Options),
+    manager: &Manager,
+    options: &Options,
     keys: &mut Keys,
     unsupported: &mut Unsupported,
 ) -> Result<(), String> {

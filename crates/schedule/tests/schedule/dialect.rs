@@ -314,7 +314,8 @@ fn newer_syntax_needs_a_higher_feature_level() {
 
 #[test]
 fn first_release_schedules_keep_their_meaning() {
-    let hourly = Schedule::kept("0 12 * * ? *", None).expect("stored crons are parsed leniently");
+    let hourly =
+        Schedule::parse_stored("0 12 * * ? *", None).expect("stored crons are parsed leniently");
     let after = at("2026-12-23T12:30:00Z");
     assert_eq!(hourly.next_after(after, after), Some(at("2026-12-23T13:12:00Z")));
 }

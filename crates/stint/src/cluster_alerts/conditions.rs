@@ -20,7 +20,7 @@ pub(super) fn observe(
     open: &BTreeSet<String>,
 ) -> BTreeMap<String, String> {
     let mut all: Vec<_> = status.members.iter().flat_map(|one| of_replica(one, open)).collect();
-    let remote = state.workers().filter(|worker| worker.machine.is_some() && !worker.is_revoked());
+    let remote = state.workers().filter(|worker| worker.remote.is_some() && !worker.is_revoked());
     let (mut single, new): (Vec<_>, Vec<_>) =
         remote.filter_map(|worker| of_worker(worker)).partition(|(title, _)| open.contains(title));
     single.extend(new);

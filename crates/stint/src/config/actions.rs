@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stint_core::{BUILT_IN_ACTIONS, check_labels};
-use stint_declare::{WrittenAction, capacity, is_name, page_url};
+use stint_declare::{RawAction, capacity, is_name, page_url};
 use stint_worker::{Accepts, Action, Config, Containers, Rule, Webhooks};
 use toml::Spanned;
 
@@ -16,7 +16,7 @@ use super::file;
 use super::source::{Error, Source};
 use super::webhook::webhooks;
 
-pub(super) type Actions = BTreeMap<Spanned<String>, Spanned<WrittenAction>>;
+pub(super) type Actions = BTreeMap<Spanned<String>, Spanned<RawAction>>;
 
 /// Builds the worker configuration of a replica or remote worker. Returns `None` if the worker is disabled.
 pub(super) fn worker(
@@ -171,7 +171,7 @@ fn read(source: Source<'_>, actions: Actions) -> Result<BTreeMap<String, Action>
 pub(super) fn action(
     source: Source<'_>,
     name: &str,
-    written: Spanned<WrittenAction>,
+    written: Spanned<RawAction>,
 ) -> Result<Action, Error> {
     let mut action = stint_declare::action(name, written).map_err(|errors| {
         // Configuration errors are reported one at a time.

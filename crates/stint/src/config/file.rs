@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::Deserialize;
-use stint_declare::{Length, Size, WrittenAction};
+use stint_declare::{Length, RawAction, Size};
 use toml::Spanned;
 
 use super::text::{Address, AdminTokenHash, AllowedOrigin, ClusterId, Listen, ReplicaId};
@@ -30,7 +30,7 @@ pub(super) struct File {
     #[serde(default)]
     pub(super) webhook: Webhook,
     #[serde(default)]
-    pub(super) actions: BTreeMap<Spanned<String>, Spanned<WrittenAction>>,
+    pub(super) actions: BTreeMap<Spanned<String>, Spanned<RawAction>>,
 }
 
 /// A remote worker's configuration file.
@@ -42,7 +42,7 @@ pub(super) struct RemoteWorker {
     pub(super) worker: Worker,
     pub(super) log: Log,
     pub(super) webhook: Webhook,
-    pub(super) actions: BTreeMap<Spanned<String>, Spanned<WrittenAction>>,
+    pub(super) actions: BTreeMap<Spanned<String>, Spanned<RawAction>>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -70,7 +70,7 @@ pub(super) struct Actions {
     #[serde(default)]
     pub(super) webhook: Webhook,
     #[serde(default)]
-    pub(super) actions: BTreeMap<Spanned<String>, Spanned<WrittenAction>>,
+    pub(super) actions: BTreeMap<Spanned<String>, Spanned<RawAction>>,
 }
 
 #[derive(Debug, Deserialize)]

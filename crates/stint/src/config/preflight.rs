@@ -1,7 +1,7 @@
 //! Finds actions that cannot run on this host because a program, user or directory is missing. `stint config
 //! check` reports them as errors, but a replica still starts, since the missing piece may be installed later.
 
-use stint_declare::WrittenAction;
+use stint_declare::RawAction;
 use toml::Spanned;
 
 use super::actions::{Actions, action};
@@ -45,7 +45,7 @@ impl Findings {
     fn check_actions(&mut self, source: Source<'_>, actions: Actions) -> Result<(), Error> {
         for (name, written) in actions {
             let whole = written.span();
-            let WrittenAction { command, shell, interpreter, working_dir, user, group, .. } =
+            let RawAction { command, shell, interpreter, working_dir, user, group, .. } =
                 written.get_ref();
             let places = [
                 ("command", command.as_ref().map(Spanned::span)),

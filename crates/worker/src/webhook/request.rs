@@ -212,7 +212,7 @@ fn mac(secret: &[u8], at: u64, body: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use stint_core::{Former, JobId};
+    use stint_core::{JobId, RetryChain};
 
     use super::*;
     use crate::testing::job;
@@ -232,7 +232,7 @@ mod tests {
     fn a_retry_has_the_key_of_the_first_job_and_counts_on() {
         let mut retry = Job::clone(&job("webhook", &[("url", "https://a")]));
         let first = JobId::from_bytes([1; 16]);
-        retry.former = Some(Former { first, attempts: 2 });
+        retry.retry_chain = Some(RetryChain { first, attempts: 2 });
         let sent = Delivery::of(&retry, retry.run().unwrap(), &Webhooks::default()).unwrap();
         assert_eq!(header(&sent, "idempotency-key"), Some(&*first.to_string()));
         assert_eq!(header(&sent, "stint-job-id"), Some(&*retry.id.to_string()));

@@ -191,10 +191,10 @@ pub(crate) async fn submit(replica: &Replica, spec: JobSpec, retries: u32) -> Jo
     let id = JobId::from_bytes(u128::from(number).to_be_bytes());
     let is_offered = || async { replica.with_state(|s| s.offers(&spec.action)).then_some(()) };
     eventually("the action is offered", is_offered).await;
-    let drawn = replica.with_state(State::sequence);
+    let id_sequence = replica.with_state(State::sequence);
     let policy = Policy::default();
     let retries = Some(retries);
-    let job = NewJob { retries, policy, ..NewJob::new(id, drawn, spec) };
+    let job = NewJob { retries, policy, ..NewJob::new(id, id_sequence, spec) };
     replica.propose(Command::Submit(job)).await.expect("a cluster").expect("no refusal");
     id
 }

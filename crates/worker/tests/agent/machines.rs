@@ -7,8 +7,8 @@ use std::time::Duration;
 use sha2::{Digest as _, Sha256};
 use stint_core::{
     ActionOffer, COMPACTION_ACTION, CapacityMap, Change, Command, Epoch, Exit, ExitCause, Finished,
-    Incarnation, Labels, Level, Line, MachinesChange, Profile, Registration, Reply, SettingsChange,
-    Span, State, Status, Stream, TokenHash,
+    Incarnation, Labels, Level, Line, Profile, Registration, RemoteWorkersChange, Reply,
+    SettingsChange, Span, State, Status, Stream, TokenHash,
 };
 use stint_dispatch::{Dispatcher, Identity, Route, connect, join};
 use stint_proto::work::v1::{JoinRequest, work_client::WorkClient};
@@ -36,14 +36,14 @@ impl Yard {
             (replica.with_state(State::level) >= Level::FIFTH).then_some(())
         })
         .await;
-        let invite = MachinesChange::Invite {
+        let invite = RemoteWorkersChange::Invite {
             hash: TokenHash(Sha256::digest(INVITATION).into()),
             labels: Labels::new(),
             uses: 100,
             expires_at: replica.now().plus(Span::from_ms(3_600_000)),
         };
         replica
-            .propose(Command::Machines(Box::new(invite)))
+            .propose(Command::RemoteWorkers(Box::new(invite)))
             .await
             .expect("a cluster")
             .expect("no refusal");

@@ -88,14 +88,14 @@ impl Story {
         let key = format!("alice-{number}");
         let new = NewJob {
             id: id(number),
-            drawn: self.state.sequence(),
+            id_sequence: self.state.sequence(),
             spec: spec(ACTION, Some(&key)),
             scheduled_at: None,
             retries: None,
             parent: None,
             policy: Policy::default(),
             retry_from: None,
-            former: None,
+            retry_chain: None,
         };
         self.apply(Command::Submit(new));
         self.call(id(number), Ask::Submit(key), Answer::Done(None));
@@ -212,19 +212,19 @@ fn tick(story: &mut Story) {
         undecided: None,
     })));
     for number in 0..2 {
-        let mark = Timestamp::from_ms(next.as_ms() + number * 2_000);
-        while story.time() < mark {
+        let cursor = Timestamp::from_ms(next.as_ms() + number * 2_000);
+        while story.time() < cursor {
             story.now += STEP;
         }
         let generation = story.state.cron(BEAT).expect("it is put").generation;
         story.apply(Command::Fire(vec![Firing {
             cron: BEAT.into(),
             generation,
-            mark,
+            cursor,
             passed: None,
-            ticks: vec![mark],
+            ticks: vec![cursor],
             has_more: false,
-            next_run: Some(Timestamp::from_ms(mark.as_ms() + 2_000)),
+            next_run: Some(Timestamp::from_ms(cursor.as_ms() + 2_000)),
             day: None,
         }]));
         let running = story.begin(1);

@@ -23,13 +23,13 @@ fn submitted(bytes: usize) -> Event {
     let id = JobId::from_bytes([7; 16]);
     let new = NewJob {
         id,
-        drawn: 0,
+        id_sequence: 0,
         spec,
         scheduled_at: None,
         retries: None,
         policy: Policy::default(),
         retry_from: None,
-        former: None,
+        retry_chain: None,
         parent: None,
     };
     let outcome = State::default().apply(Timestamp::from_ms(1_000), Command::Submit(new));

@@ -113,14 +113,14 @@ fn state() -> State {
     });
     let submit = Command::Submit(NewJob {
         id: JobId::from_bytes([9; 16]),
-        drawn: 0,
+        id_sequence: 0,
         spec: spec_with(None, None),
         scheduled_at: None,
         retries: None,
         parent: None,
         policy: Policy::default(),
         retry_from: None,
-        former: None,
+        retry_chain: None,
     });
     let spec = JobSpec { action: "sleep".to_owned(), ..spec_with(None, None) };
     let other = Command::PutCron(Box::new(some_cron(spec, None)));
@@ -151,11 +151,11 @@ fn a_checkpoint_restores_all_configuration() {
     // Give one cron fired and skipped ticks, an exhausted schedule and a pause.
     let generation = state.cron("scan").unwrap().generation;
     let passed = Some(Passed { last: at(3_000), count: 2 });
-    let (cron, mark, ticks) = ("scan".into(), at(2_000), vec![at(4_000)]);
+    let (cron, cursor, ticks) = ("scan".into(), at(2_000), vec![at(4_000)]);
     let firing = Firing {
         cron,
         generation,
-        mark,
+        cursor,
         passed,
         ticks,
         has_more: false,

@@ -27,7 +27,7 @@ pub(super) fn settings() -> Vec<Command> {
         Command::Fire(vec![firing()]),
         Command::PauseCron { cron: "encode".into() },
         Command::ResumeCron { cron: "encode".into() },
-        Command::RunCron { cron: "encode".into(), job: JOB, drawn: 300 },
+        Command::RunCron { cron: "encode".into(), job: JOB, id_sequence: 300 },
         Command::PutActionConfig(ActionConfig {
             id: ActionConfigId::from_bytes([3; 16]),
             action: "encode".to_owned(),
@@ -41,7 +41,7 @@ fn firing() -> Firing {
     Firing {
         cron: "encode".into(),
         generation: Generation(4),
-        mark: Timestamp::from_ms(1_700_000_000_000),
+        cursor: Timestamp::from_ms(1_700_000_000_000),
         passed: Some(Passed { last: Timestamp::from_ms(1_700_000_001_000), count: 2 }),
         ticks: vec![Timestamp::from_ms(1_700_000_002_000)],
         has_more: true,

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use stint_core::{
-    ActionOffer, Change, Command, Declare, DeclaredChange, DeclaredOffer, Epoch, FormerMachine,
-    JobResult, JobSpec, Labels, Machine, MachineInvitation, MachinesChange, MachinesRefusal,
-    NewJob, Parts, Placement, Prefer, Profile, Refusal, Skip, SkipReason, State, TickOutcome,
-    TickRecord, Timeout, Timestamp, TokenHash,
+    ActionOffer, Change, Command, Declare, DeclaredChange, DeclaredOffer, Epoch, JobResult,
+    JobSpec, Labels, NewJob, Parts, Placement, Prefer, Profile, Refusal, RemoteIdentity,
+    RemoteWorkerRefusal, RemoteWorkersChange, RemovedWorker, Skip, SkipReason, State, TickOutcome,
+    TickRecord, Timeout, Timestamp, TokenHash, WorkerInvitation,
 };
 
 use super::{JOB, worker_id};
@@ -43,15 +43,16 @@ fn placed(prefer: Prefer) -> NewJob {
 }
 
 pub(crate) fn commands() -> Vec<(&'static str, Command)> {
-    let (machines, worker) = (|change| Command::Machines(Box::new(change)), worker_id());
-    let invite = MachinesChange::Invite { hash: HASH, labels: labels(), uses: 3, expires_at: AT };
+    let (machines, worker) = (|change| Command::RemoteWorkers(Box::new(change)), worker_id());
+    let invite =
+        RemoteWorkersChange::Invite { hash: HASH, labels: labels(), uses: 3, expires_at: AT };
     let offer = ActionOffer { placement: Some(placement(Prefer::Pack)), ..ActionOffer::default() };
     let (name, definition) = ("mix".into(), String::new());
     let changes = vec![DeclaredChange::PutAction { name, definition, offer: Box::new(offer) }];
     let mut all = vec![
         ("invite", machines(invite)),
-        ("admit", machines(MachinesChange::Admit { invitation: HASH, worker, token: TOKEN })),
-        ("revoke", machines(MachinesChange::Revoke { worker })),
+        ("admit", machines(RemoteWorkersChange::Admit { invitation: HASH, worker, token: TOKEN })),
+        ("revoke", machines(RemoteWorkersChange::Revoke { worker })),
         ("renew", Command::Renew(vec![(worker, Epoch(3)), (worker, Epoch(4))])),
         ("submit", Command::Submit(placed(Prefer::Spread))),
         ("submit_all", Command::SubmitAll(Prefer::ALL.map(placed).into())),
@@ -81,18 +82,19 @@ pub(crate) fn parts() -> Parts {
     let result = JobResult::Reference { location: "/r/1".into(), bytes: 70_000, sha256: [5; 32] };
     (job.result, job.policy.placement) = (Some(Arc::new(result)), Some(placement(Prefer::Same)));
     let mut worker = Arc::unwrap_or_clone(super::parts().workers.remove(0));
-    let machine = Machine { token: TOKEN, labels: labels(), joined_at: AT, is_revoked: true };
-    (worker.machine, worker.profile) = (Some(Arc::new(machine)), Some(profile()));
+    let machine =
+        RemoteIdentity { token: TOKEN, labels: labels(), joined_at: AT, is_revoked: true };
+    (worker.remote, worker.profile) = (Some(Arc::new(machine)), Some(profile()));
     worker.declared = Some(DeclaredOffer::default());
     let invitation =
-        MachineInvitation { hash: HASH, labels: labels(), uses: 3, used: 2, expires_at: AT };
+        WorkerInvitation { hash: HASH, labels: labels(), uses: 3, used: 2, expires_at: AT };
     let mut parts = Parts {
         jobs: vec![Arc::new(job)],
         workers: vec![Arc::new(worker)],
         crons: vec![Arc::new(cron())],
-        machine_invitations: vec![invitation],
-        former_machines: vec![FormerMachine { id: worker_id(), is_revoked: true }],
-        patient: [("mix".into(), AT)].into(),
+        worker_invitations: vec![invitation],
+        removed_workers: vec![RemovedWorker { id: worker_id(), is_revoked: true }],
+        reserved: [("mix".into(), AT)].into(),
         last_workers: [("mix".into(), worker_id())].into(),
         ..Parts::default()
     };
@@ -118,18 +120,18 @@ fn cron() -> stint_core::Cron {
     cron
 }
 
-pub(super) const fn refusal_number(refusal: &MachinesRefusal) -> usize {
+pub(super) const fn refusal_number(refusal: &RemoteWorkerRefusal) -> usize {
     match refusal {
-        MachinesRefusal::NoSuchInvitation => 0,
-        MachinesRefusal::InvitationExpired(_) => 1,
-        MachinesRefusal::InvitationUsedUp { .. } => 2,
-        MachinesRefusal::BadInvitation => 3,
-        MachinesRefusal::DuplicateInvitation => 4,
-        MachinesRefusal::TooManyInvitations => 5,
-        MachinesRefusal::IdInUse(_) => 6,
-        MachinesRefusal::Revoked(_) => 7,
-        MachinesRefusal::Forgotten(_) => 8,
-        MachinesRefusal::NotAMachine(_) => 9,
+        RemoteWorkerRefusal::NoSuchInvitation => 0,
+        RemoteWorkerRefusal::InvitationExpired(_) => 1,
+        RemoteWorkerRefusal::InvitationUsedUp { .. } => 2,
+        RemoteWorkerRefusal::BadInvitation => 3,
+        RemoteWorkerRefusal::DuplicateInvitation => 4,
+        RemoteWorkerRefusal::TooManyInvitations => 5,
+        RemoteWorkerRefusal::IdInUse(_) => 6,
+        RemoteWorkerRefusal::Revoked(_) => 7,
+        RemoteWorkerRefusal::Forgotten(_) => 8,
+        RemoteWorkerRefusal::NotRemote(_) => 9,
     }
 }
 
@@ -139,16 +141,16 @@ pub(super) fn refusals() -> Vec<Refusal> {
         Refusal::BadLabels("too many".into()),
         Refusal::NoWorkerFor("mix".into()),
         Refusal::InBatch { index: 7, refusal: Box::new(Refusal::IdTaken(JOB)) },
-        MachinesRefusal::NoSuchInvitation.into(),
-        MachinesRefusal::InvitationExpired(AT).into(),
-        MachinesRefusal::InvitationUsedUp { uses: 3 }.into(),
-        MachinesRefusal::BadInvitation.into(),
-        MachinesRefusal::DuplicateInvitation.into(),
-        MachinesRefusal::TooManyInvitations.into(),
-        MachinesRefusal::IdInUse(worker_id()).into(),
-        MachinesRefusal::Revoked(worker_id()).into(),
-        MachinesRefusal::Forgotten(worker_id()).into(),
-        MachinesRefusal::NotAMachine(worker_id()).into(),
+        RemoteWorkerRefusal::NoSuchInvitation.into(),
+        RemoteWorkerRefusal::InvitationExpired(AT).into(),
+        RemoteWorkerRefusal::InvitationUsedUp { uses: 3 }.into(),
+        RemoteWorkerRefusal::BadInvitation.into(),
+        RemoteWorkerRefusal::DuplicateInvitation.into(),
+        RemoteWorkerRefusal::TooManyInvitations.into(),
+        RemoteWorkerRefusal::IdInUse(worker_id()).into(),
+        RemoteWorkerRefusal::Revoked(worker_id()).into(),
+        RemoteWorkerRefusal::Forgotten(worker_id()).into(),
+        RemoteWorkerRefusal::NotRemote(worker_id()).into(),
         Refusal::WorkerAlive(worker_id()),
     ]
 }

@@ -11,7 +11,7 @@ pub(super) fn changes() -> Vec<Command> {
     let (hash, replica) = (TokenHash([5; 32]), worker_id());
     let changes = [
         MembersChange::Invite { hash, expires_at: Timestamp::from_ms(1_700_000_002_000) },
-        MembersChange::Join { hash, replica, disk: [9; 16], knows: Level::FIRST },
+        MembersChange::Join { hash, replica, disk: [9; 16], newest_level: Level::FIRST },
         MembersChange::Remove { replica },
         MembersChange::Lead { replica },
     ];
@@ -21,7 +21,8 @@ pub(super) fn changes() -> Vec<Command> {
 pub(super) fn invitations() -> Vec<Invitation> {
     let expires_at = Timestamp::from_ms(1_700_000_002_000);
     let at = Timestamp::from_ms(0);
-    let taken_by = Some(Joiner { replica: worker_id(), disk: [9; 16], knows: Level::FIRST, at });
+    let taken_by =
+        Some(Joiner { replica: worker_id(), disk: [9; 16], newest_level: Level::FIRST, at });
     vec![
         Invitation { hash: TokenHash([5; 32]), expires_at, taken_by: None },
         Invitation { hash: TokenHash([6; 32]), expires_at, taken_by },
@@ -38,8 +39,12 @@ pub(crate) fn refusals() -> Vec<Refusal> {
         MembersRefusal::DuplicateInvitation,
         MembersRefusal::TooManyInvitations { limit: 64 },
         MembersRefusal::ReplicaRemoved(worker_id()),
-        MembersRefusal::TooOld { replica: worker_id(), knows: Level::FIRST, level: Level::new(3) },
-        MembersRefusal::JoinInProgress { replica: worker_id(), knows: Level::new(2) },
+        MembersRefusal::TooOld {
+            replica: worker_id(),
+            newest_level: Level::FIRST,
+            level: Level::new(3),
+        },
+        MembersRefusal::JoinInProgress { replica: worker_id(), newest_level: Level::new(2) },
     ];
     all.into_iter().map(Refusal::Members).collect()
 }

@@ -56,7 +56,7 @@ pub(crate) fn refusal_number(refusal: &Refusal) -> usize {
         Refusal::BadLabels(_) => 54,
         Refusal::NoWorkerFor(_) => 55,
         Refusal::InBatch { .. } => 56,
-        Refusal::Machines(refused) => 57 + machines::refusal_number(refused),
+        Refusal::RemoteWorkers(refused) => 57 + machines::refusal_number(refused),
         Refusal::WorkerAlive(_) => 67,
     }
 }

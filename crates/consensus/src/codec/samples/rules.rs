@@ -52,7 +52,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
         ("success", report(Report::Success)),
         ("failure", report(Report::Failure { exit_code: Some(3), output: "no room".into() })),
         ("secret", Command::SetCheckSecret { check: "old".into(), hash: TokenHash([8; 32]) }),
-        ("test", Command::TestNotifier { notifier: "ops".into(), job: JOB, drawn: 300 }),
+        ("test", Command::TestNotifier { notifier: "ops".into(), job: JOB, id_sequence: 300 }),
     ]
 }
 

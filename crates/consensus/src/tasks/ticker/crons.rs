@@ -117,7 +117,7 @@ fn plan_one(
     now: Timestamp,
     ticks_max: usize,
 ) -> Result<Firing, ScheduleError> {
-    let schedule = Schedule::kept(&cron.schedule, cron.time_zone.as_deref())?;
+    let schedule = Schedule::parse_stored(&cron.schedule, cron.time_zone.as_deref())?;
     if let Some(days) = days {
         return Ok(days::plan(cron, &schedule, days, now, ticks_max));
     }
@@ -141,7 +141,7 @@ fn plan_one(
     Ok(Firing {
         cron: cron.key(),
         generation: cron.generation,
-        mark: cursor,
+        cursor,
         passed,
         ticks: latest.into(),
         has_more: has_backlog || !rest.is_empty(),

@@ -30,18 +30,19 @@ pub(crate) fn run(
     state: &mut State,
     events: &mut Events,
     key: &CronKey,
-    (id, drawn): (JobId, u64),
+    id: JobId,
+    id_sequence: u64,
 ) -> Answer {
     let is_same = |job: &Job| {
         job.spec.action == key.action && job.cron.is_some_and(|link| link.tick.is_none())
     };
-    if let Some(reply) = submit::find_duplicate(state, (id, drawn), is_same)? {
+    if let Some(reply) = submit::find_duplicate(state, id, id_sequence, is_same)? {
         return Ok(reply);
     }
     let cron = state.crons.get(key).ok_or_else(|| Refusal::NoSuchCron(key.truncated()))?;
     let (spec, retries) = (cron.spec.clone(), cron.retries);
     let link = CronLink { id: cron.id, tick: None };
-    let new = NewJob { retries, ..NewJob::new(id, drawn, spec) };
+    let new = NewJob { retries, ..NewJob::new(id, id_sequence, spec) };
     if cron.policy.everywhere {
         return run_everywhere(state, events, &new, link);
     }

@@ -75,7 +75,7 @@ fn skip_notification(cron: &Cron, record: &TickRecord) -> Option<Notification> {
 fn excluded_ticks(firing: &Firing, now: Timestamp) -> Option<TickRecord> {
     let (last, count) = (firing.last()?, firing.count());
     let fate = TickOutcome::skip(SkipReason::Calendar);
-    Some(TickRecord { first: firing.mark, last, count, at: now, fate, worker: None })
+    Some(TickRecord { first: firing.cursor, last, count, at: now, fate, worker: None })
 }
 
 /// Fires or skips each tick according to the cron's policy.
@@ -89,7 +89,7 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
             Missed::Skip | Missed::One | Missed::All => SkipReason::TooMany,
         };
         let fate = TickOutcome::skip(reason);
-        records.push(TickRecord { first: firing.mark, last, count, at: now, fate, worker: None });
+        records.push(TickRecord { first: firing.cursor, last, count, at: now, fate, worker: None });
     }
     let missed = firing.ticks.partition_point(|tick| cron.is_missed(*tick, now));
     let is_last = missed == firing.ticks.len() && !firing.has_more;
@@ -187,15 +187,15 @@ fn apply_overlap_policy(
     let max = limits::REPLACED_PER_TICK_MAX;
     let pinned =
         worker.map(|worker| state.index.pinned_by(cron.id, worker).take(max + 1).collect());
-    let former = pinned.as_ref().map_or_else(|| jobs_of(state, cron), |pinned| vec![pinned]);
-    let job = former.iter().filter_map(|jobs| jobs.first()).min().copied()?;
+    let previous = pinned.as_ref().map_or_else(|| jobs_of(state, cron), |pinned| vec![pinned]);
+    let job = previous.iter().filter_map(|jobs| jobs.first()).min().copied()?;
     let overlap = TickOutcome::Skipped(Skip { reason: SkipReason::Overlap, job: Some(job) });
     if cron.policy.overlap == Overlap::Skip {
         return Some(overlap);
     }
-    let are_all = former.iter().map(|jobs| jobs.len()).sum::<usize>() <= max;
+    let are_all = previous.iter().map(|jobs| jobs.len()).sum::<usize>() <= max;
     let mut oldest: Vec<_> =
-        former.iter().flat_map(|jobs| jobs.iter().take(max)).copied().collect();
+        previous.iter().flat_map(|jobs| jobs.iter().take(max)).copied().collect();
     oldest.sort_unstable();
     for job in oldest.into_iter().take(max) {
         // This cannot fail: each job was live, and canceling one does not end another.

@@ -45,7 +45,7 @@ fn count_due(named: &Firing, cron: &Cron, first: Timestamp, now: Timestamp) -> O
         return None;
     }
     // Some ticks may have been processed since the list was made.
-    let (passed, ticks) = if named.mark == first {
+    let (passed, ticks) = if named.cursor == first {
         (named.passed, named.ticks.as_slice())
     } else {
         let at = named.ticks.iter().position(|tick| *tick == first)?;
@@ -103,8 +103,8 @@ mod tests {
 
     /// Returns the ticks that a proposer would list `seconds` after the anchor.
     fn named(cron: &Cron, seconds: u64) -> Firing {
-        let mark = cron.next_run.expect("a next tick");
-        let first = (mark.as_ms() - ANCHOR_MS) / 10_000;
+        let cursor = cron.next_run.expect("a next tick");
+        let first = (cursor.as_ms() - ANCHOR_MS) / 10_000;
         let due = (first..first + 1_000)
             .take_while(|n| cron.with_jitter(at(n * 10)) <= at(seconds))
             .count();
@@ -114,8 +114,16 @@ mod tests {
         let next_run = Some(at(ahead.end * 10));
         let ticks = ahead.map(|n| at(n * 10)).collect();
         let (generation, cron) = (cron.generation, cron.key());
-        let named =
-            Firing { cron, generation, mark, passed, ticks, has_more: false, next_run, day: None };
+        let named = Firing {
+            cron,
+            generation,
+            cursor,
+            passed,
+            ticks,
+            has_more: false,
+            next_run,
+            day: None,
+        };
         assert!(named.is_in_order(), "{named:?}");
         named
     }

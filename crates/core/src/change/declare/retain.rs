@@ -147,12 +147,12 @@ fn release_with_dependencies(state: &mut State, mut keys: Vec<RuleKey>) {
             Rule::Notifier(_, notifier) => {
                 state.forget_action_if_unused(&notifier.action);
                 // A sender has built-in limits. There are few notifiers, so a full rebuild is affordable.
-                let buckets = state.gates.buckets().map(|(bucket, _)| bucket.clone()).collect();
+                let buckets = state.limiters.buckets().map(|(bucket, _)| bucket.clone()).collect();
                 state.apply_limits(buckets);
                 keys.push(RuleKey::Limits(notifier.action.clone()));
             }
             Rule::Limits(action, _) => state.drop_limits(action),
-            Rule::Pool(..) => state.gates.remove_shared(&key),
+            Rule::Pool(..) => state.limiters.remove_shared(&key),
             Rule::Alerts(subject, _) => health::forget_if_gone(state, subject),
             Rule::Default(..) | Rule::Exclusive(_) | Rule::Cluster(_) => {}
         }

@@ -25,7 +25,7 @@ impl Command {
                 Level::SIXTH
             }
             Self::Finish { runs, .. } if runs.iter().any(lost_lease) => Level::SIXTH,
-            Self::SubmitAll(_) | Self::Renew(_) | Self::Machines(_) => Level::FIFTH,
+            Self::SubmitAll(_) | Self::Renew(_) | Self::RemoteWorkers(_) => Level::FIFTH,
             Self::Register(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
             Self::Offer(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
             Self::Finish { runs, .. } if runs.iter().any(|run| run.result.is_some()) => {
@@ -96,7 +96,7 @@ impl NewJob {
     fn needs_level(&self) -> Level {
         if self.policy.placement.is_some() {
             Level::FIFTH
-        } else if self.former.is_some() {
+        } else if self.retry_chain.is_some() {
             Level::SECOND
         } else {
             Level::FIRST

@@ -12,7 +12,7 @@ pub struct Firing {
     pub cron: CronKey,
     pub generation: Generation,
     /// The first tick in this firing, which must equal the cron's next tick.
-    pub mark: Timestamp,
+    pub cursor: Timestamp,
     /// The oldest ticks, if there are too many to catch up on.
     pub passed: Option<Passed>,
     /// The ticks after `passed`, oldest first.
@@ -52,18 +52,18 @@ impl Firing {
     /// Checks that the ticks are strictly increasing and start at the expected first tick.
     pub(crate) fn is_in_order(&self) -> bool {
         let (first, after) = match self.passed {
-            Some(passed) => (Some(self.mark), passed.last),
+            Some(passed) => (Some(self.cursor), passed.last),
             None => (self.ticks.first().copied(), Timestamp::ZERO),
         };
         let passed_is_right = self.passed.is_none_or(|passed| {
-            passed.last >= self.mark
+            passed.last >= self.cursor
                 && passed.count > 0
-                && (passed.count == 1) == (passed.last == self.mark)
+                && (passed.count == 1) == (passed.last == self.cursor)
         });
-        first == Some(self.mark)
+        first == Some(self.cursor)
             && passed_is_right
             && (self.passed.is_none() || self.ticks.first().is_none_or(|tick| *tick > after))
-            && self.ticks.is_sorted_by(|former, latter| former < latter)
+            && self.ticks.is_sorted_by(|previous, latter| previous < latter)
             && self.last().is_some_and(|last| self.next_run.is_none_or(|next| next > last))
     }
 
@@ -71,7 +71,7 @@ impl Firing {
     pub(crate) fn is_valid_for(&self, cron: &Cron, now: Timestamp) -> bool {
         cron.generation == self.generation
             && !cron.is_paused()
-            && cron.next_run == Some(self.mark)
+            && cron.next_run == Some(self.cursor)
             && (self.day.is_some() || !cron.policy.has_calendars())
             && self.is_in_order()
             && self.last().is_some_and(|last| cron.with_jitter(last) <= now)

@@ -203,9 +203,9 @@ impl TickHistory {
     pub(crate) fn add(&mut self, record: TickRecord) {
         self.counts.add(&record);
         if let Some(last) = self.records.back_mut()
-            && let (TickOutcome::Skipped(former), TickOutcome::Skipped(skip)) =
+            && let (TickOutcome::Skipped(previous), TickOutcome::Skipped(skip)) =
                 (last.fate, record.fate)
-            && former == skip
+            && previous == skip
             && last.worker == record.worker
         {
             last.last = record.last;

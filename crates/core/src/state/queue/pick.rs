@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{WaitingLine, WaitingLines};
 use crate::record::{JobId, SENDER_PREFIX, Worker, WorkerId, limits};
-use crate::state::gates::Passed;
+use crate::state::limiters::Passed;
 use crate::state::{Shape, State};
 
 impl State {
@@ -46,7 +46,7 @@ impl State {
             // A single subqueue never holds more jobs of a key than it has free slots, so it needs no key
             // check.
             let keyed = self.queue.keyed.get(action).filter(|_| lines.len() > 1);
-            let limits = (action, self.gates.of(action), keyed);
+            let limits = (action, self.limiters.of(action), keyed);
             for (shape, line) in lines_for(lines, worker) {
                 let mut rest = line.open.iter();
                 if capacity.fits(&in_use, &shape.need)
@@ -60,10 +60,10 @@ impl State {
         while picked.len() < max
             && let Some((_, ((id, key), shape, limits, mut rest))) = heads.pop_first()
         {
-            let ((action, gates, keyed), need) = (limits, &shape.need);
+            let ((action, limiters, keyed), need) = (limits, &shape.need);
             // Drop the whole subqueue: usage only grows during a claim, so its other jobs cannot fit either.
             if !capacity.fits(&in_use, need)
-                || self.gates.closed(gates, &passed, self.now).is_some()
+                || self.limiters.closed(limiters, &passed, self.now).is_some()
             {
                 continue;
             }
@@ -80,7 +80,7 @@ impl State {
             });
             if has_room {
                 in_use.take(need);
-                for limiter in gates {
+                for limiter in limiters {
                     *passed.entry(*limiter).or_default() += 1;
                 }
                 picked.push(id);

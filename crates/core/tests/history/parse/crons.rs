@@ -85,7 +85,7 @@ fn firing(words: &mut Words<'_>, state: &State, key: CronKey) -> Result<Firing, 
     let cron = state.cron(&key);
     let generation = cron.map_or(0, |cron| cron.generation.0);
     let generation = Generation(words.named_number("generation", generation)?);
-    let mark = match words.named("mark") {
+    let cursor = match words.named("cursor") {
         Some(text) => instant(text)?,
         None => cron.and_then(|cron| cron.next_run).unwrap_or_default(),
     };
@@ -99,5 +99,5 @@ fn firing(words: &mut Words<'_>, state: &State, key: CronKey) -> Result<Firing, 
     let next_run = words.named("next").map(instant).transpose()?;
     let has_more = words.named("more").is_some();
     let ticks = words.plain.by_ref().map(instant).collect::<Result<_, _>>()?;
-    Ok(Firing { cron: key, generation, mark, passed, ticks, has_more, next_run, day: None })
+    Ok(Firing { cron: key, generation, cursor, passed, ticks, has_more, next_run, day: None })
 }

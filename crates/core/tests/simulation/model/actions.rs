@@ -44,9 +44,9 @@ impl Model {
         let mut spec = new.spec.clone();
         let (parameters, mut from_config) = self.merged_parameters(&new.spec);
         spec.parameters = parameters;
-        let mut left_out = DefaultedFields::default();
+        let mut defaulted = DefaultedFields::default();
         let Some(offer) = self.offered(&spec.action) else {
-            return Ok((spec, new.retries.unwrap_or(0), from_config, left_out));
+            return Ok((spec, new.retries.unwrap_or(0), from_config, defaulted));
         };
         let mut all = spec.parameters.clone().unwrap_or_default();
         for (name, declared) in &offer.declarations.parameters {
@@ -73,14 +73,14 @@ impl Model {
             (DefaultedField::Retries, new.retries.is_none() && offer.defaults.retries > 0),
         ] {
             if is_missing {
-                left_out.insert(what);
+                defaulted.insert(what);
             }
         }
         let defaults = offer.defaults;
         spec.deadline = spec.deadline.or(defaults.deadline);
         spec.stop_timeout = spec.stop_timeout.or(defaults.stop_timeout);
         spec.capacity_map = spec.capacity_map.or(defaults.capacity_map);
-        Ok((spec, new.retries.unwrap_or(defaults.retries), from_config, left_out))
+        Ok((spec, new.retries.unwrap_or(defaults.retries), from_config, defaulted))
     }
 
     /// Checks the kinds of parameter declarations that the simulation uses.

@@ -71,61 +71,61 @@ pub(super) fn wait(cron: &mut Cron, is_wanted: Option<bool>, now: Timestamp) {
 
 impl Model {
     pub(super) fn put_cron(&mut self, new: &NewCron) -> Answer {
-        let former = self.configuration.cron(&new.key());
+        let previous = self.configuration.cron(&new.key());
         // From feature level 2 on, a cron keeps its state when it is put again.
         let stays = self.level >= 2;
         let mut cron = begin(new, Generation(self.configuration.cron_count + 1));
-        if let Some(former) = former.map(|c| &self.configuration.crons[c]) {
+        if let Some(previous) = previous.map(|c| &self.configuration.crons[c]) {
             let does = |cron: &Cron| {
                 let (schedule, time_zone) = (cron.schedule.clone(), cron.time_zone.clone());
                 (cron.spec.clone(), cron.retries, schedule, time_zone, cron.policy.clone())
             };
-            let is_same = does(former) == does(&cron);
-            let is_sent_again = (former.id, former.anchor) == (cron.id, cron.anchor);
-            let has_the_rest = (new.set.is_none() || new.set == former.set)
-                && new.paused.is_none_or(|is_paused| is_paused == waits(former));
+            let is_same = does(previous) == does(&cron);
+            let is_sent_again = (previous.id, previous.anchor) == (cron.id, cron.anchor);
+            let has_the_rest = (new.set.is_none() || new.set == previous.set)
+                && new.paused.is_none_or(|is_paused| is_paused == waits(previous));
             if is_same && (is_sent_again || stays && has_the_rest) {
                 return Ok(Reply::Ok);
             }
             if is_same && new.set.is_none() {
-                cron.set.clone_from(&former.set);
+                cron.set.clone_from(&previous.set);
             }
         }
         self.cron_within_limits(new)?;
         let now = Timestamp::from_ms(self.now);
-        if let Some(former) = former.map(|c| &mut self.configuration.crons[c])
+        if let Some(previous) = previous.map(|c| &mut self.configuration.crons[c])
             && stays
-            && (&former.schedule, &former.time_zone) == (&new.schedule, &new.time_zone)
+            && (&previous.schedule, &previous.time_zone) == (&new.schedule, &new.time_zone)
         {
-            (former.spec, former.policy) = (cron.spec, cron.policy);
-            (former.retries, former.set) = (cron.retries, cron.set);
-            wait(former, new.paused, now);
-            let changed = Arc::new(former.clone());
+            (previous.spec, previous.policy) = (cron.spec, cron.policy);
+            (previous.retries, previous.set) = (cron.retries, cron.set);
+            wait(previous, new.paused, now);
+            let changed = Arc::new(previous.clone());
             self.events.push(Event::CronChanged(changed));
             return Ok(Reply::Ok);
         }
-        let lost = match former.map(|c| &self.configuration.crons[c]) {
+        let lost = match previous.map(|c| &self.configuration.crons[c]) {
             Some(cron) => self.lost_ticks(cron, new.undecided.as_ref(), SkipReason::Replaced)?,
             None => None,
         };
-        if let Some(former) = former.map(|c| &self.configuration.crons[c])
+        if let Some(previous) = previous.map(|c| &self.configuration.crons[c])
             && stays
         {
             let mut ticks =
-                self.configuration.ticks.get(&former.generation).cloned().unwrap_or_default();
+                self.configuration.ticks.get(&previous.generation).cloned().unwrap_or_default();
             ticks.extend(lost);
             cron.last_tick = ticks.last().map(|tick| tick.last);
             if cron.last_tick >= cron.next_run {
                 return Err(Refusal::TicksChanged(new.key()));
             }
-            (cron.id, cron.pause, cron.history) = (former.id, former.pause, history(&ticks));
+            (cron.id, cron.pause, cron.history) = (previous.id, previous.pause, history(&ticks));
             self.configuration.ticks.insert(cron.generation, ticks);
         }
         wait(&mut cron, new.paused, now);
         self.configuration.cron_count += 1;
-        if let Some(former) = former {
-            let former = self.configuration.crons.remove(former);
-            self.emit_skipped(&former, lost);
+        if let Some(previous) = previous {
+            let previous = self.configuration.crons.remove(previous);
+            self.emit_skipped(&previous, lost);
         }
         self.configuration.crons.push(cron.clone());
         self.events.push(Event::CronChanged(Arc::new(cron)));
@@ -172,8 +172,8 @@ impl Model {
             return Ok(Reply::Ok);
         }
         self.known(&config.action)?;
-        if let Some(former) = self.configuration.action_config(&config.action) {
-            self.configuration.action_configs.remove(former);
+        if let Some(previous) = self.configuration.action_config(&config.action) {
+            self.configuration.action_configs.remove(previous);
         }
         self.configuration.action_configs.push(config.clone());
         self.events.push(Event::ActionConfigChanged(Arc::new(config.clone())));
@@ -193,7 +193,7 @@ impl Model {
             let bytes = u64::try_from(age.text().len()).expect("a small number");
             over_limit(bytes, u64::try_from(limits::TIMEOUT_BYTES_MAX).expect("a small number"))?;
         }
-        let former = self.configuration.settings.clone();
+        let previous = self.configuration.settings.clone();
         let settings = &mut self.configuration.settings;
         if let Change::To(enabled) = change.job_history_compaction_enabled {
             settings.job_history_compaction_enabled = enabled;
@@ -205,17 +205,17 @@ impl Model {
             settings.job_history_max_age.clone_from(age);
         }
         let is_first =
-            settings.job_history_compaction_enabled && !former.job_history_compaction_enabled;
+            settings.job_history_compaction_enabled && !previous.job_history_compaction_enabled;
         let settings = settings.clone();
         if let Some(new) = &change.compaction_cron
             && is_first
             && self.configuration.crons.iter().all(|cron| cron.spec.action != new.spec.action)
             && let Err(refusal) = self.put_cron(new)
         {
-            self.configuration.settings = former;
+            self.configuration.settings = previous;
             return Err(refusal);
         }
-        if settings != former {
+        if settings != previous {
             self.events.push(Event::SettingsChanged(settings));
         }
         Ok(Reply::Ok)

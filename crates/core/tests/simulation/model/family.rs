@@ -102,11 +102,12 @@ impl Model {
         let (have_failed, may_be_tried) = (job.children.failed > 0, job.retries_left > 0);
         let as_what = match (ending, was_asked_to_stop) {
             (Ending::Success, _) if !have_failed => Status::Done,
-            (Ending::Success | Ending::Over(Status::WorkerDead | Status::WorkerShutdown), true) => {
-                Status::Cancel
-            }
+            (
+                Ending::Success | Ending::Final(Status::WorkerDead | Status::WorkerShutdown),
+                true,
+            ) => Status::Cancel,
             (Ending::Success | Ending::Failure, _) => Status::Error,
-            (Ending::Over(status), _) => status,
+            (Ending::Final(status), _) => status,
         };
         self.jobs[i].job.ending = None;
         let is_tried_again = as_what == Status::Error && may_be_tried && !was_asked_to_stop;

@@ -38,13 +38,13 @@ impl Model {
         let mut invited: Vec<_> = self.members.invited.iter().collect();
         invited.sort_by_key(|one| one.0.0);
         for (_, _, joiner) in invited {
-            if let Some((replica, _, knows, at)) = *joiner
-                && knows < to
+            if let Some((replica, _, newest_level, at)) = *joiner
+                && newest_level < to
                 && self.now < at + limits::JOIN_DURATION_MAX.as_ms()
                 && !self.members.removed.contains(&replica)
             {
-                let knows = Level::new(knows);
-                return Err(MembersRefusal::JoinInProgress { replica, knows }.into());
+                let newest_level = Level::new(newest_level);
+                return Err(MembersRefusal::JoinInProgress { replica, newest_level }.into());
             }
         }
         self.level = to;
@@ -65,7 +65,7 @@ impl Model {
                     self.members.invited.push((hash, expires_at, None));
                 }
             },
-            MembersChange::Join { hash, replica, disk, knows } => {
+            MembersChange::Join { hash, replica, disk, newest_level } => {
                 let (level, at) = (self.level, self.now);
                 self.check_not_removed(replica)?;
                 let mut invited = self.members.invited.iter_mut();
@@ -80,11 +80,11 @@ impl Model {
                     }
                     None => {}
                 }
-                if knows.get() < level {
+                if newest_level.get() < level {
                     let level = Level::new(level);
-                    return Err(MembersRefusal::TooOld { replica, knows, level }.into());
+                    return Err(MembersRefusal::TooOld { replica, newest_level, level }.into());
                 }
-                one.2 = Some((replica, disk, knows.get(), at));
+                one.2 = Some((replica, disk, newest_level.get(), at));
             }
             MembersChange::Remove { replica } => {
                 if !self.members.removed.contains(&replica) {

@@ -35,7 +35,7 @@ pub(super) fn history(ticks: &[TickRecord]) -> TickHistory {
         match tick.fate {
             TickOutcome::Fired(_) => counts.fired += tick.count,
             TickOutcome::Skipped(skip) => {
-                *counts.skipped.entry(skip.reason).or_default() += tick.count
+                *counts.skipped.entry(skip.reason).or_default() += tick.count;
             }
         }
     }
@@ -50,8 +50,8 @@ fn nothing(reason: SkipReason) -> TickOutcome {
 fn named(firing: &Firing) -> Option<Vec<Timestamp>> {
     let mut all = Vec::new();
     if let Some(passed) = firing.passed {
-        all.push(firing.mark);
-        let is_one = passed.last == firing.mark;
+        all.push(firing.cursor);
+        let is_one = passed.last == firing.cursor;
         if passed.count == 0 || is_one != (passed.count == 1) {
             return None;
         }
@@ -62,7 +62,7 @@ fn named(firing: &Firing) -> Option<Vec<Timestamp>> {
     all.extend(&firing.ticks);
     let last = *all.last()?;
     all.extend(firing.next_run);
-    let is_right = all[0] == firing.mark && all.windows(2).all(|pair| pair[0] < pair[1]);
+    let is_right = all[0] == firing.cursor && all.windows(2).all(|pair| pair[0] < pair[1]);
     is_right.then(|| all.into_iter().filter(|tick| *tick <= last).collect())
 }
 
@@ -86,7 +86,7 @@ impl Model {
         let has_calendars = !cron.policy.except.is_empty() || !cron.policy.only.is_empty();
         let is_for_it = cron.generation == firing.generation
             && (firing.day.is_some() || !has_calendars)
-            && cron.next_run == Some(firing.mark)
+            && cron.next_run == Some(firing.cursor)
             && cron.pause.is_none_or(|pause| pause.until.is_some())
             && cron.with_jitter(last).as_ms() <= self.now;
         if !is_for_it {
@@ -97,7 +97,7 @@ impl Model {
                 let passed = firing.passed.map_or(0, |passed| passed.count);
                 let count = passed + u64::try_from(firing.ticks.len()).expect("a small number");
                 let (at, fate) = (Timestamp::from_ms(self.now), nothing(SkipReason::Calendar));
-                vec![TickRecord { first: firing.mark, last, count, at, fate, worker: None }]
+                vec![TickRecord { first: firing.cursor, last, count, at, fate, worker: None }]
             }
             _ => self.decide(&cron, firing, last),
         };
@@ -137,7 +137,7 @@ impl Model {
             let (last, count) = (passed.last, passed.count);
             let fate = nothing(reason);
             decided.push(TickRecord {
-                first: firing.mark,
+                first: firing.cursor,
                 last,
                 count,
                 at: now,
@@ -204,11 +204,11 @@ impl Model {
             told.ticks.iter().copied().filter(|tick| *tick >= first && is_due(*tick)).collect();
         let mut count = u64::try_from(due.len()).expect("a small number");
         match told.passed {
-            Some(passed) if told.mark == first && is_due(passed.last) => {
+            Some(passed) if told.cursor == first && is_due(passed.last) => {
                 due.insert(0, passed.last);
                 count += passed.count;
             }
-            Some(_) if told.mark == first => return Err(wrong),
+            Some(_) if told.cursor == first => return Err(wrong),
             _ if due.first() != Some(&first) => return Err(wrong),
             _ => {}
         }
@@ -230,20 +230,20 @@ impl Model {
             .map(|other| other.id)
             .collect();
         let overlaps = |id| id == cron.id || cron.name.is_none() && !named.contains(&id);
-        let mut former: Vec<JobId> = self
+        let mut previous: Vec<JobId> = self
             .live_jobs()
             .filter(|job| job.spec.action == *action)
             .filter(|job| job.cron.is_some_and(|link| overlaps(link.id)))
             .map(|job| job.id)
             .collect();
-        former.sort();
-        match (cron.policy.overlap, former.first()) {
+        previous.sort();
+        match (cron.policy.overlap, previous.first()) {
             (Overlap::Skip, Some(job)) => {
                 let skip = Skip { reason: SkipReason::Overlap, job: Some(*job) };
                 return TickOutcome::Skipped(skip);
             }
             (Overlap::Replace, _) => {
-                for job in former {
+                for job in previous {
                     let _live = self.cancel(job);
                 }
             }
@@ -280,7 +280,7 @@ impl Model {
         Ok(Reply::Submitted(Arc::new(self.jobs[i].job.clone())))
     }
 
-    pub(super) fn run_cron(&mut self, key: &CronKey, id: JobId, drawn: u64) -> Answer {
+    pub(super) fn run_cron(&mut self, key: &CronKey, id: JobId, id_sequence: u64) -> Answer {
         if let Some(i) = self.live(id) {
             let job = &self.jobs[i].job;
             let is_same =
@@ -288,7 +288,7 @@ impl Model {
             let same = Reply::Submitted(Arc::new(job.clone()));
             return if is_same { Ok(same) } else { Err(Refusal::IdTaken(id)) };
         }
-        if let Some(answer) = self.find_duplicate(id, drawn) {
+        if let Some(answer) = self.find_duplicate(id, id_sequence) {
             return answer;
         }
         let c = self.configuration.cron(key);
@@ -297,7 +297,7 @@ impl Model {
         let spec = cron.spec.clone();
         self.create_for(
             &cron,
-            &NewJob { retries: cron.retries, ..NewJob::new(id, drawn, spec) },
+            &NewJob { retries: cron.retries, ..NewJob::new(id, id_sequence, spec) },
             None,
         )
     }

@@ -56,8 +56,8 @@ impl Model {
         if let Some(t) = self.tokens.of(new.hash) {
             let Token { id, user, role, hash, created_at: _, expires_at, description } =
                 self.tokens.all[t].clone();
-            let former = NewToken { user, role, hash, expires_at, description };
-            return if former == *new { Ok(Reply::Ok) } else { Err(Refusal::TokenTaken(id)) };
+            let previous = NewToken { user, role, hash, expires_at, description };
+            return if previous == *new { Ok(Reply::Ok) } else { Err(Refusal::TokenTaken(id)) };
         }
         if !self.tokens.is_closed {
             return Err(Refusal::ClusterIsOpen);

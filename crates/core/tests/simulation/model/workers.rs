@@ -41,12 +41,12 @@ impl Model {
 
     pub(super) fn register(&mut self, new: &Registration) -> Answer {
         self.check_not_removed(new.worker)?;
-        let former = self.worker(new.worker).map(|w| self.workers[w].clone());
-        if let Some(former) = &former
-            && former.status == WorkerStatus::Running
-            && former.incarnation == new.incarnation
+        let previous = self.worker(new.worker).map(|w| self.workers[w].clone());
+        if let Some(previous) = &previous
+            && previous.status == WorkerStatus::Running
+            && previous.incarnation == new.incarnation
         {
-            return Ok(Reply::Registered { epoch: former.epoch });
+            return Ok(Reply::Registered { epoch: previous.epoch });
         }
         capacity_limits(&new.capacity)?;
         over_limit(new.ttl.as_ms(), limits::TTL_MAX.as_ms())?;
@@ -54,11 +54,12 @@ impl Model {
             let (got, limit) = (new.ttl.as_ms(), limits::TTL_MIN.as_ms());
             return Err(Refusal::LeaseTooShort { got, limit });
         }
-        let has_survived = former.as_ref().is_some_and(|former| former.epoch == new.previous.epoch);
+        let has_survived =
+            previous.as_ref().is_some_and(|previous| previous.epoch == new.previous.epoch);
         for i in self.runs_of(new.worker) {
             self.lose(i, Status::WorkerDead, !has_survived);
         }
-        let epoch = Epoch(former.as_ref().map_or(1, |former| former.epoch.0 + 1));
+        let epoch = Epoch(previous.as_ref().map_or(1, |previous| previous.epoch.0 + 1));
         let now = Timestamp::from_ms(self.now);
         let worker = Worker {
             id: new.worker,
@@ -71,14 +72,14 @@ impl Model {
             offer_number: 0,
             saturated: None,
             capacity_declared: new.capacity.clone(),
-            capacity_set: former.as_ref().and_then(|former| former.capacity_set.clone()),
+            capacity_set: previous.as_ref().and_then(|previous| previous.capacity_set.clone()),
             capacity_in_use: CapacityMap::default(),
             runs: std::collections::BTreeMap::new(),
             ttl: new.ttl,
-            renewal: former.as_ref().map_or(0, |former| former.renewal) + 1,
+            renewal: previous.as_ref().map_or(0, |previous| previous.renewal) + 1,
             heartbeat_expiration: now.plus(new.ttl),
-            draining: former.as_ref().and_then(|former| former.draining),
-            machine: None,
+            draining: previous.as_ref().and_then(|previous| previous.draining),
+            remote: None,
             profile: new.profile.clone(),
             inherited_up_to: stint_core::LeaseId(0),
             claims: stint_core::Claims::default(),
@@ -212,9 +213,9 @@ impl Model {
             over_limit(limit.as_ms(), limits::DRAIN_LIMIT_MAX.as_ms())?;
         }
         let now = Timestamp::from_ms(self.now);
-        let former = self.workers[w].draining;
+        let previous = self.workers[w].draining;
         self.workers[w].draining = Some(Draining {
-            since: former.map_or(now, |draining| draining.since),
+            since: previous.map_or(now, |draining| draining.since),
             stops_at: limit.map(|limit| now.plus(limit)),
         });
         self.emit_worker_changed(w);

@@ -33,7 +33,7 @@ pub(super) fn resolve(op: &Op, model: &Model) -> Option<Command> {
         Op::RunCron { number, id, lag } => Command::RunCron {
             cron: cron_of(*number, model),
             job: numbered(*id),
-            drawn: model.sequence.saturating_sub(*lag),
+            id_sequence: model.sequence.saturating_sub(*lag),
         },
         Op::PutActionConfig { id, kind, parameters } => Command::PutActionConfig(ActionConfig {
             id: ActionConfigId::from_bytes(numbered(*id).to_bytes()),
@@ -160,13 +160,13 @@ fn firings(op: &Op, model: &Model) -> Option<Vec<Firing>> {
     match fault {
         None => {}
         Some(0) => firing.generation = Generation(firing.generation.0 + 1),
-        Some(1) => firing.mark = tick(firing.mark.as_ms() + 1),
+        Some(1) => firing.cursor = tick(firing.cursor.as_ms() + 1),
         Some(2) => firing.ticks.reverse(),
         Some(3) => firing.ticks.push(tick(model.now + 100_000)),
-        Some(4) => firing.next_run = Some(firing.mark),
+        Some(4) => firing.next_run = Some(firing.cursor),
         Some(5) => (firing.ticks, firing.passed) = (Vec::new(), None),
-        Some(6) => firing.passed = Some(Passed { last: firing.mark, count: 0 }),
-        Some(7) => firing.ticks = vec![firing.mark; 513],
+        Some(6) => firing.passed = Some(Passed { last: firing.cursor, count: 0 }),
+        Some(7) => firing.ticks = vec![firing.cursor; 513],
         Some(8) => all = vec![all[0].clone(); 257],
         Some(_) => firing.cron = "unheard".into(),
     }
@@ -174,9 +174,9 @@ fn firings(op: &Op, model: &Model) -> Option<Vec<Firing>> {
 }
 
 fn firing(cron: &Cron, number: u64, model: &Model) -> Firing {
-    let mark = cron.next_run.unwrap_or(Timestamp::from_ms(model.now));
+    let cursor = cron.next_run.unwrap_or(Timestamp::from_ms(model.now));
     let step = [1, 10, 100, 1_000][pick(number / 8, 4)];
-    let nth = |n: u64| Timestamp::from_ms(mark.as_ms() + n * step);
+    let nth = |n: u64| Timestamp::from_ms(cursor.as_ms() + n * step);
     let is_due = |tick: &Timestamp| cron.with_jitter(*tick).as_ms() <= model.now;
     let wanted = 1 + number / 32 % 6;
     let mut ticks: Vec<_> = (0..wanted).map(nth).take_while(is_due).collect();
@@ -191,7 +191,7 @@ fn firing(cron: &Cron, number: u64, model: &Model) -> Firing {
     Firing {
         cron: cron.key(),
         generation: cron.generation,
-        mark,
+        cursor,
         passed,
         ticks,
         has_more: number.is_multiple_of(5),
@@ -213,7 +213,7 @@ pub(super) fn undecided(key: &CronKey, number: u64, model: &Model) -> Option<Fir
     let step = [1, 10, 100, 1_000][pick(number / 8, 4)];
     let ahead = [4, 100, 1_000][pick(number / 3, 3)];
     let last = named.ticks.last().copied().or(named.passed.map(|passed| passed.last));
-    let first = last.map_or(named.mark.as_ms(), |last| last.as_ms() + step);
+    let first = last.map_or(named.cursor.as_ms(), |last| last.as_ms() + step);
     let more = (0..ahead).map(|n| Timestamp::from_ms(first + n * step));
     named.ticks.extend(more);
     named.next_run = (!number.is_multiple_of(3)).then(|| Timestamp::from_ms(first + ahead * step));
@@ -221,10 +221,10 @@ pub(super) fn undecided(key: &CronKey, number: u64, model: &Model) -> Option<Fir
         named.generation = Generation(named.generation.0 + 1);
     }
     if number.is_multiple_of(13) {
-        let later = named.mark.as_ms().saturating_sub(step);
+        let later = named.cursor.as_ms().saturating_sub(step);
         named.passed = None;
-        named.mark = Timestamp::from_ms(later);
-        named.ticks.insert(0, named.mark);
+        named.cursor = Timestamp::from_ms(later);
+        named.ticks.insert(0, named.cursor);
     }
     Some(named)
 }

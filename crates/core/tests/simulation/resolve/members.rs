@@ -24,9 +24,9 @@ pub(super) fn resolve(op: &Op, model: &Model) -> Option<Command> {
             let disk = [u8::try_from(*disk).expect("one of two"); 16];
             // Some replicas support exactly the current level, which blocks a raise, and some support less.
             let too_little = u32::from((secret + replica) % 2 == 0 && model.level > 1);
-            let knows = Level::new(model.level.max(1) - too_little);
+            let newest_level = Level::new(model.level.max(1) - too_little);
             let replica = replica_id(*replica);
-            MembersChange::Join { hash: hash(*secret), replica, disk, knows }
+            MembersChange::Join { hash: hash(*secret), replica, disk, newest_level }
         }
         // Occasionally remove a replica that has a worker, which disables that worker.
         Op::RemoveReplica(3) => MembersChange::Remove { replica: worker_id(3) },

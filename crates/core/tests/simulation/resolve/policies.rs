@@ -62,13 +62,13 @@ fn retry(model: &Model, role_of_job: JobRole, id: u64) -> NewJob {
     };
     NewJob {
         id: numbered(id),
-        drawn: model.sequence,
+        id_sequence: model.sequence,
         spec,
         scheduled_at: None,
         retries: Some(retries),
         policy,
         retry_from: Some(of),
-        former: job.filter(|_| model.level > 1).map(stint_core::Job::tried),
+        retry_chain: job.filter(|_| model.level > 1).map(stint_core::Job::chain_for_retry),
         parent: None,
     }
 }

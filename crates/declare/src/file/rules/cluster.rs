@@ -7,9 +7,9 @@ use toml::de::DeValue;
 
 use super::values::{Names, Period};
 use crate::Sender;
+use crate::error::KeyError;
 use crate::file::tables::table;
 use crate::toml_text::{Keys, line, list};
-use crate::wrong::KeyError;
 
 /// Long enough for an election or the restart of a replica, so that a rolling upgrade sends no message.
 const GRACE_DEFAULT: Span = Span::from_ms(30_000);
@@ -19,7 +19,7 @@ const HEARTBEAT_EVERY_DEFAULT: Span = Span::from_ms(60_000);
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Written {
+struct Raw {
     #[serde(default)]
     notify: Names<{ limits::NOTIFY_NAMES_MAX }>,
     grace: Option<Period>,
@@ -38,8 +38,7 @@ pub(in crate::file) fn read(
         errors.push(KeyError::new(&value.span(), what));
         return None;
     }
-    let Written { notify, grace, heartbeat, heartbeat_every } =
-        table("cluster", value, errors)?.value;
+    let Raw { notify, grace, heartbeat, heartbeat_every } = table("cluster", value, errors)?.value;
     if let Some(url) = &heartbeat
         && let Err(why) = Sender::heartbeat(url.get_ref())
     {

@@ -141,7 +141,7 @@ fn files_of_one_set_cannot_contradict_each_other() {
 
 #[test]
 fn rules_in_a_replica_file_point_to_stint_apply() {
-    let said = |text| misplaced(DeTable::parse(text).unwrap().get_ref()).map(|wrong| wrong.message);
+    let said = |text| misplaced(DeTable::parse(text).unwrap().get_ref()).map(|err| err.message);
     for (text, key) in [
         ("[actions.a]\nshell = 'a'\nlate = '1m'", "actions.a.late: "),
         ("[limits.database]\nmax_running = 1", "limits.database: "),

@@ -36,7 +36,7 @@ fn next_run(cron: &Cron, days: Option<&AllowedDays>) -> Option<Timestamp> {
     let due = cron.due()?;
     let (Some(days), Some(tick)) = (days, cron.next_run) else { return Some(due) };
     // A schedule written by a newer version may not parse here.
-    let Ok(schedule) = Schedule::kept(&cron.schedule, cron.time_zone.as_deref()) else {
+    let Ok(schedule) = Schedule::parse_stored(&cron.schedule, cron.time_zone.as_deref()) else {
         return Some(due);
     };
     if days.has(schedule.day(tick)) {

@@ -203,13 +203,13 @@ fn submit(state: &mut State, number: u8, need: (&str, u64)) {
     };
     let new = NewJob {
         id: JobId::from_bytes([number; 16]),
-        drawn: 0,
+        id_sequence: 0,
         spec,
         scheduled_at: None,
         retries: None,
         policy: Policy::default(),
         retry_from: None,
-        former: None,
+        retry_chain: None,
         parent: None,
     };
     apply(state, Command::Submit(new));

@@ -47,7 +47,7 @@ fn warn_each(
 /// Returns whether a worker is dead and expected to return. The worker of a removed replica is not.
 pub(in crate::api) fn is_missed(status: &ClusterStatus, worker: &Worker) -> bool {
     worker.status == WorkerStatus::Dead
-        && (worker.machine.is_some() || status.members.iter().any(|member| member.id == worker.id))
+        && (worker.remote.is_some() || status.members.iter().any(|member| member.id == worker.id))
 }
 
 /// Describes the worker's disconnected runs, if it has any.
@@ -79,7 +79,7 @@ pub(in crate::api) fn complaint(worker: &Worker) -> Option<String> {
 
 /// Returns the worker's id. A remote worker's id is generated, so its host name is added.
 pub(in crate::api) fn name(worker: &Worker) -> String {
-    match worker.label("host").filter(|_| worker.machine.is_some()) {
+    match worker.label("host").filter(|_| worker.remote.is_some()) {
         Some(host) => format!("{} ({host})", worker.id),
         None => worker.id.to_string(),
     }

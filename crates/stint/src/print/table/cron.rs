@@ -101,7 +101,7 @@ fn retries(cron: &v0::Cron) -> String {
 pub(in crate::print) fn preview(upcoming: &v0::PreviewScheduleResponse) -> String {
     let schedule_zone =
         Some(upcoming.time_zone.as_str()).filter(|name| !name.is_empty()).unwrap_or("UTC");
-    in_both_zones(&upcoming.ticks, &local::zone_name(), &Zone::here(), schedule_zone)
+    in_both_zones(&upcoming.ticks, &local::zone_name(), &Zone::system(), schedule_zone)
 }
 
 fn in_both_zones(

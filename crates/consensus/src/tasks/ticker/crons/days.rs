@@ -41,7 +41,7 @@ pub(super) fn plan(
     Firing {
         cron: cron.key(),
         generation: cron.generation,
-        mark: cursor,
+        cursor,
         passed,
         ticks,
         has_more: later > 0 || !rest.is_empty(),

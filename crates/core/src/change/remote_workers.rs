@@ -8,45 +8,45 @@ use std::sync::Arc;
 
 use crate::change::{cancel, lease};
 use crate::record::{
-    Answer, Event, Events, FormerMachine, Machine, MachineInvitation, MachinesChange,
-    MachinesRefusal, Refusal, Reply, Timestamp, TokenHash, Worker, WorkerId, WorkerStatus,
+    Answer, Event, Events, Refusal, RemoteIdentity, RemoteWorkerRefusal, RemoteWorkersChange,
+    RemovedWorker, Reply, Timestamp, TokenHash, Worker, WorkerId, WorkerInvitation, WorkerStatus,
     check_labels, limits,
 };
 use crate::state::State;
 
-pub(crate) fn apply(state: &mut State, events: &mut Events, change: MachinesChange) -> Answer {
+pub(crate) fn apply(state: &mut State, events: &mut Events, change: RemoteWorkersChange) -> Answer {
     match change {
-        MachinesChange::Invite { hash, labels, uses, expires_at } => {
+        RemoteWorkersChange::Invite { hash, labels, uses, expires_at } => {
             check_labels(&labels).map_err(Refusal::BadLabels)?;
-            invite(state, MachineInvitation { hash, labels, uses, used: 0, expires_at })?;
+            invite(state, WorkerInvitation { hash, labels, uses, used: 0, expires_at })?;
         }
-        MachinesChange::Admit { invitation, worker, token } => {
+        RemoteWorkersChange::Admit { invitation, worker, token } => {
             state.may_admit(invitation, worker, token, state.now)?;
             if !state.workers.contains_key(&worker) {
                 admit(state, events, invitation, worker, token);
             }
         }
-        MachinesChange::Revoke { worker } => revoke(state, events, worker)?,
+        RemoteWorkersChange::Revoke { worker } => revoke(state, events, worker)?,
     }
     Ok(Reply::Ok)
 }
 
-fn invite(state: &mut State, new: MachineInvitation) -> Result<(), MachinesRefusal> {
-    let (now, invitations) = (state.now, &mut state.machines.invitations);
-    if let Some(former) = invitations.get(&new.hash.0) {
-        let is_same = *former == MachineInvitation { used: former.used, ..new };
-        return if is_same { Ok(()) } else { Err(MachinesRefusal::DuplicateInvitation) };
+fn invite(state: &mut State, new: WorkerInvitation) -> Result<(), RemoteWorkerRefusal> {
+    let (now, invitations) = (state.now, &mut state.remote_workers.invitations);
+    if let Some(previous) = invitations.get(&new.hash.0) {
+        let is_same = *previous == WorkerInvitation { used: previous.used, ..new };
+        return if is_same { Ok(()) } else { Err(RemoteWorkerRefusal::DuplicateInvitation) };
     }
-    let latest = now.plus(limits::MACHINE_INVITATION_MAX);
+    let latest = now.plus(limits::WORKER_INVITATION_MAX);
     if new.uses == 0 || new.expires_at <= now || new.expires_at > latest {
-        return Err(MachinesRefusal::BadInvitation);
+        return Err(RemoteWorkerRefusal::BadInvitation);
     }
-    if invitations.len() >= limits::MACHINE_INVITATIONS_MAX {
+    if invitations.len() >= limits::WORKER_INVITATIONS_MAX {
         // Used-up and expired invitations are only kept for better error messages.
         invitations.retain(|_, one| one.used < one.uses && one.expires_at > now);
     }
-    if invitations.len() >= limits::MACHINE_INVITATIONS_MAX {
-        return Err(MachinesRefusal::TooManyInvitations);
+    if invitations.len() >= limits::WORKER_INVITATIONS_MAX {
+        return Err(RemoteWorkerRefusal::TooManyInvitations);
     }
     invitations.insert(new.hash.0, new);
     Ok(())
@@ -54,27 +54,27 @@ fn invite(state: &mut State, new: MachineInvitation) -> Result<(), MachinesRefus
 
 fn admit(state: &mut State, events: &mut Events, by: TokenHash, id: WorkerId, token: TokenHash) {
     let invitation = state
-        .machines
+        .remote_workers
         .invitations
         .get_mut(&by.0)
         .expect("may_admit checked that the invitation exists");
     invitation.used += 1;
     let labels = invitation.labels.clone();
-    let machine = Machine { token, labels, joined_at: state.now, is_revoked: false };
-    state.machines.former.retain(|former| former.id != id);
-    state.put_worker(Worker::admitted(id, machine));
+    let remote = RemoteIdentity { token, labels, joined_at: state.now, is_revoked: false };
+    state.remote_workers.removed.retain(|previous| previous.id != id);
+    state.put_worker(Worker::admitted(id, remote));
     lease::announce(state, events, id);
 }
 
 fn revoke(state: &mut State, events: &mut Events, id: WorkerId) -> Result<(), Refusal> {
-    if state.machines.was_revoked(id) {
+    if state.remote_workers.was_revoked(id) {
         return Ok(());
     }
     let worker = state.workers.get(&id).ok_or(Refusal::NoSuchWorker(id))?;
-    let machine = worker.machine.as_deref().ok_or(MachinesRefusal::NotAMachine(id))?;
-    if !machine.is_revoked {
-        let machine = Arc::new(Machine { is_revoked: true, ..machine.clone() });
-        state.change_worker(id, |worker| worker.machine = Some(machine));
+    let remote = worker.remote.as_deref().ok_or(RemoteWorkerRefusal::NotRemote(id))?;
+    if !remote.is_revoked {
+        let remote = Arc::new(RemoteIdentity { is_revoked: true, ..remote.clone() });
+        state.change_worker(id, |worker| worker.remote = Some(remote));
         lease::announce(state, events, id);
         forget_if_revoked(state, events, id);
     }
@@ -94,9 +94,9 @@ pub(crate) fn forget_if_revoked(state: &mut State, events: &mut Events, id: Work
 /// next entry, because this one may carry the time of an old backup. Invitations are dropped, because they
 /// may have been used since.
 pub(crate) fn refound(state: &mut State) {
-    state.machines.invitations.clear();
-    let machines = state.workers().filter(|worker| worker.machine.is_some());
-    for id in machines.map(|worker| worker.id).collect::<Vec<_>>() {
+    state.remote_workers.invitations.clear();
+    let remote_workers = state.workers().filter(|worker| worker.remote.is_some());
+    for id in remote_workers.map(|worker| worker.id).collect::<Vec<_>>() {
         state.relist_worker(id, |worker| worker.heartbeat_expiration = Timestamp::ZERO);
     }
 }
@@ -124,12 +124,12 @@ fn forget(state: &mut State, events: &mut Events, id: WorkerId) {
             cancel::cancel_one(state, events, job);
         }
     }
-    if worker.machine.is_some() {
-        let former = &mut state.machines.former;
-        if former.len() >= limits::FORMER_MACHINES_MAX {
-            former.pop_front();
+    if worker.remote.is_some() {
+        let previous = &mut state.remote_workers.removed;
+        if previous.len() >= limits::REMOVED_WORKERS_MAX {
+            previous.pop_front();
         }
-        former.push_back(FormerMachine { id, is_revoked: worker.is_revoked() });
+        previous.push_back(RemovedWorker { id, is_revoked: worker.is_revoked() });
         events.push(Event::WorkerRemoved(worker));
     }
 }

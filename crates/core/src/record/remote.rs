@@ -9,7 +9,7 @@ pub const WORKER_REFUSED: &str = "a worker was refused: ";
 
 /// The identity of a remote worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Machine {
+pub struct RemoteIdentity {
     /// The hash of its secret, which authorizes only this worker's own requests.
     pub token: TokenHash,
     /// The labels from its invitation. They override the worker's own labels.
@@ -21,7 +21,7 @@ pub struct Machine {
 
 /// A change to the set of remote workers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum MachinesChange {
+pub enum RemoteWorkersChange {
     /// Creates an invitation.
     Invite {
         /// The hash of the invitation's secret.
@@ -30,7 +30,7 @@ pub enum MachinesChange {
         labels: Labels,
         /// The number of workers that may use it, at least one.
         uses: u32,
-        /// At most [`limits::MACHINE_INVITATION_MAX`] from now.
+        /// At most [`limits::WORKER_INVITATION_MAX`] from now.
         expires_at: Timestamp,
     },
     /// Admits a worker with an invitation. Repeating it with the same token changes nothing.
@@ -48,7 +48,7 @@ pub enum MachinesChange {
 
 /// An invitation for one or more remote workers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MachineInvitation {
+pub struct WorkerInvitation {
     /// The hash of its secret.
     pub hash: TokenHash,
     /// The labels for each worker that uses it.
@@ -63,7 +63,7 @@ pub struct MachineInvitation {
 /// A remote worker whose record was removed. It is remembered so that an in-flight registration cannot
 /// restore it, and so that the refusal can give the reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FormerMachine {
+pub struct RemovedWorker {
     pub id: WorkerId,
     /// Whether it was revoked. If not, it was absent for too long and may join again.
     pub is_revoked: bool,
@@ -71,7 +71,7 @@ pub struct FormerMachine {
 
 /// A refusal that concerns a remote worker or its invitation.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum MachinesRefusal {
+pub enum RemoteWorkerRefusal {
     /// The invitation is for another cluster, or was dropped long ago.
     #[error(
         "this cluster has no such invitation (is it for another cluster?); make a new one with: stint worker invite"
@@ -87,7 +87,7 @@ pub enum MachinesRefusal {
     /// The invitation has no uses, or its expiry is in the past or too far in the future.
     #[error(
         "an invitation needs at least 1 use, and must expire in the future, within {} days",
-        limits::MACHINE_INVITATION_MAX.as_ms() / 86_400_000
+        limits::WORKER_INVITATION_MAX.as_ms() / 86_400_000
     )]
     BadInvitation,
     /// The same secret was sent twice with different settings.
@@ -96,7 +96,7 @@ pub enum MachinesRefusal {
     #[error(
         "{} worker invitations are still valid; wait for some to expire, and use --uses to invite \
          several workers at once",
-        limits::MACHINE_INVITATIONS_MAX
+        limits::WORKER_INVITATIONS_MAX
     )]
     TooManyInvitations,
     #[error("the id {0} is in use by another worker or a replica; join with another id")]
@@ -110,5 +110,5 @@ pub enum MachinesRefusal {
     Forgotten(WorkerId),
     /// The worker of a replica cannot be revoked.
     #[error("worker {0} belongs to a replica; drain it, or remove it with: stint cluster remove")]
-    NotAMachine(WorkerId),
+    NotRemote(WorkerId),
 }

@@ -1,8 +1,8 @@
 //! Admitting, revoking and forgetting remote workers.
 
-use stint_core::MachinesRefusal::{
+use stint_core::RemoteWorkerRefusal::{
     BadInvitation, DuplicateInvitation, Forgotten, IdInUse, InvitationExpired, InvitationUsedUp,
-    NoSuchInvitation, NotAMachine, Revoked,
+    NoSuchInvitation, NotRemote, Revoked,
 };
 use stint_core::{
     ActionOffer, Change, Command, Epoch, Event, Level, MembersChange, Refusal, Reply,
@@ -23,8 +23,12 @@ fn invitations_enforce_their_uses_and_expiry() {
     for command in [admit(once, 2, 7), admit(once, 2, 7), invite(once, "zone=eu", 1, 9_000)] {
         cluster.ok(command);
     }
-    let join =
-        MembersChange::Join { hash: once, replica: worker(1), disk: [0; 16], knows: Level::FIFTH };
+    let join = MembersChange::Join {
+        hash: once,
+        replica: worker(1),
+        disk: [0; 16],
+        newest_level: Level::FIFTH,
+    };
     for (command, refusal) in [
         (admit(once, 3, 7), InvitationUsedUp { uses: 1 }),
         (admit(brief, 3, 7), InvitationExpired(Timestamp::from_ms(2_000))),
@@ -36,15 +40,15 @@ fn invitations_enforce_their_uses_and_expiry() {
         (invite(other, "", 0, 9_000), BadInvitation),
         (invite(other, "", 1, 2_000), BadInvitation),
         (invite(other, "", 1, u64::MAX), BadInvitation),
-        (revoke(9), NotAMachine(worker(9))),
+        (revoke(9), NotRemote(worker(9))),
     ] {
         assert_eq!(cluster.apply(command).reply, Err(refusal.into()));
     }
     let reply = cluster.apply(invite(other, "a&b", 1, 9_000)).reply;
     assert!(matches!(reply, Err(Refusal::BadLabels(_))), "{reply:?}");
     cluster.boot(2, "zone=us gpu");
-    let machine = cluster.state.worker(worker(2)).unwrap();
-    assert_eq!((machine.labels(), machine.label("zone")), (labels("zone=eu gpu"), Some("eu")));
+    let remote = cluster.state.worker(worker(2)).unwrap();
+    assert_eq!((remote.labels(), remote.label("zone")), (labels("zone=eu gpu"), Some("eu")));
     cluster.check();
 }
 
@@ -137,8 +141,8 @@ fn remote_workers_survive_a_restore_from_an_old_backup() {
 fn remote_workers_leave_slots_for_replicas() {
     let limit = limits::WORKERS_MAX - limits::WORKERS_RESERVED;
     let mut cluster = Cluster::fleet(&[]);
-    for machine in 1..=number(limit) {
-        cluster.ok(admit(OPEN, machine, 0));
+    for remote in 1..=number(limit) {
+        cluster.ok(admit(OPEN, remote, 0));
     }
     assert_eq!(cluster.apply(admit(OPEN, 9_999, 0)).reply, Err(Refusal::TooManyWorkers { limit }));
     cluster.ok(Command::Register(registration(9_999)));

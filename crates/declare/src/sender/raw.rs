@@ -16,7 +16,7 @@ use crate::text::Time;
 /// A `[notifiers.NAME]` table that has no `action`, with its `storm` key removed.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Written {
+pub(crate) struct Raw {
     pub(super) mail: Option<Mail>,
     pub(super) webhook: Option<Webhook>,
     pub(super) page_url: Option<Spanned<String>>,

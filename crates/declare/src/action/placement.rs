@@ -27,7 +27,7 @@ pub(crate) struct DefaultPlacement {
 
 impl DefaultPlacement {
     /// Applies the defaults to the keys that the action does not set.
-    pub(crate) fn fill(&self, action: &mut super::Written) {
+    pub(crate) fn fill(&self, action: &mut super::Raw) {
         action.selector = action.selector.take().or_else(|| self.selector.clone());
         action.prefer = action.prefer.take().or_else(|| self.prefer.clone());
     }

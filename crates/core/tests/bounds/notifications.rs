@@ -75,7 +75,7 @@ impl Cluster {
         self.ok(Command::RunCron {
             cron: ACTION.into(),
             job: job(self.state.sequence()),
-            drawn: 0,
+            id_sequence: 0,
         });
         self.next_exits(code)
     }
@@ -125,7 +125,7 @@ fn only_jobs_of_a_schedule_recover_it() {
     assert_eq!(cluster.state.troubled().count(), 1);
     cluster.submit(NewJob {
         retry_from: Some(failed.id),
-        former: Some(failed.tried()),
+        retry_chain: Some(failed.chain_for_retry()),
         ..new_job(1)
     });
     assert_eq!(cluster.next_exits(0), ["ops recovery"]);

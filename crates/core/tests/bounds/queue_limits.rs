@@ -37,7 +37,7 @@ fn put(spec: JobSpec, overlap: Overlap) -> Command {
 /// Fires the cron's next tick on time and returns its outcome.
 fn fire(cluster: &mut Cluster) -> TickOutcome {
     let firing = cluster.next_tick();
-    cluster.now_ms = firing.mark.as_ms();
+    cluster.now_ms = firing.cursor.as_ms();
     let (_, events) = cluster.ok(Command::Fire(vec![firing]));
     let fate = |event: &Event| {
         if let Event::CronTicked(ticked) = event { Some(ticked.record.fate) } else { None }
@@ -64,7 +64,7 @@ fn cron_jobs_respect_the_parameter_size_limit() {
     fill_queue_leaving(&mut cluster, 99);
     assert_eq!(reason(fire(&mut cluster)), Some(SkipReason::QueueFull));
     let limit = limits::LIVE_PARAMETER_BYTES_MAX;
-    let run = |n| Command::RunCron { cron: ACTION.into(), job: job(n), drawn: 0 };
+    let run = |n| Command::RunCron { cron: ACTION.into(), job: job(n), id_sequence: 0 };
     assert_eq!(cluster.apply(run(1)).reply, Err(Refusal::QueueTooLarge { limit }));
     cluster.check();
     cluster.ok(Command::Cancel { job: job(100) });
@@ -130,7 +130,7 @@ fn replacing_many_jobs_takes_several_ticks() {
     cluster.ok(put(spec(None), Overlap::Replace));
     let most = number(limits::REPLACED_PER_TICK_MAX);
     for n in 0..=most {
-        cluster.ok(Command::RunCron { cron: ACTION.into(), job: job(n), drawn: 0 });
+        cluster.ok(Command::RunCron { cron: ACTION.into(), job: job(n), id_sequence: 0 });
     }
     assert_eq!(reason(fire(&mut cluster)), Some(SkipReason::Overlap));
     assert_eq!(cluster.state.jobs().len(), 1, "the others are canceled");
@@ -148,7 +148,7 @@ fn firings_and_ticks_per_entry_are_limited() {
     let of_crons = |count| Command::Fire(vec![firing.clone(); count]);
     cluster.assert_over_limit("crons per log entry", of_crons(limits::FIRINGS_PER_ENTRY_MAX + 1));
     let of_ticks = |count: usize| {
-        let tick = |n: usize| firing.mark.plus(Span::from_ms(1_000 * number(n)));
+        let tick = |n: usize| firing.cursor.plus(Span::from_ms(1_000 * number(n)));
         let ticks = (0..count).map(tick).collect();
         Command::Fire(vec![Firing { ticks, next_run: Some(tick(count)), ..firing.clone() }])
     };
@@ -162,7 +162,7 @@ fn firings_and_ticks_per_entry_are_limited() {
     cluster.check();
     // Of identical firings, only the first has an effect.
     let firing = cluster.next_tick();
-    cluster.now_ms = firing.mark.as_ms();
+    cluster.now_ms = firing.cursor.as_ms();
     cluster.ok(Command::Fire(vec![firing; limits::FIRINGS_PER_ENTRY_MAX]));
     assert_eq!(cluster.state.jobs().len(), 12);
     cluster.check();

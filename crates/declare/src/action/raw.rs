@@ -18,7 +18,7 @@ use crate::text::{Length, Size, Time, Umask};
 /// An `[actions.NAME]` table before validation. `docs/actions.md` describes each key.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Written {
+pub struct Raw {
     pub(super) description: Option<String>,
     #[serde(default, deserialize_with = "words")]
     pub command: Option<Spanned<Vec<String>>>,

@@ -5,9 +5,9 @@ use toml::Spanned;
 use toml::de::DeValue;
 
 use super::Reader;
+use crate::error::KeyError;
 use crate::file::rules::{self, NotifyTable};
 use crate::names::check_label;
-use crate::wrong::KeyError;
 
 impl Reader {
     /// Records `defaults.notify`, which applies to the whole set regardless of the file that it is in.

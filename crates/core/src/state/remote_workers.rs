@@ -3,34 +3,34 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::record::{
-    FormerMachine, MachineInvitation, MachinesRefusal, Refusal, Timestamp, TokenHash, WorkerId,
+    Refusal, RemoteWorkerRefusal, RemovedWorker, Timestamp, TokenHash, WorkerId, WorkerInvitation,
     WorkerStatus, limits,
 };
 use crate::state::{Roster, State};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Machines {
-    pub(crate) invitations: BTreeMap<[u8; 32], MachineInvitation>,
+pub(crate) struct RemoteWorkers {
+    pub(crate) invitations: BTreeMap<[u8; 32], WorkerInvitation>,
     /// The revoked and forgotten workers, oldest first.
-    pub(crate) former: VecDeque<FormerMachine>,
+    pub(crate) removed: VecDeque<RemovedWorker>,
 }
 
-impl Machines {
+impl RemoteWorkers {
     pub(crate) fn from_parts(
-        invitations: Vec<MachineInvitation>,
-        former: Vec<FormerMachine>,
+        invitations: Vec<WorkerInvitation>,
+        removed: Vec<RemovedWorker>,
     ) -> Self {
         let invitations = invitations.into_iter().map(|one| (one.hash.0, one)).collect();
-        Self { invitations, former: former.into() }
+        Self { invitations, removed: removed.into() }
     }
 
     pub(crate) fn was_revoked(&self, id: WorkerId) -> bool {
-        self.former.contains(&FormerMachine { id, is_revoked: true })
+        self.removed.contains(&RemovedWorker { id, is_revoked: true })
     }
 }
 
 impl State {
-    /// Predicts the result of [`crate::MachinesChange::Admit`] at `now`, so that an unauthorized caller
+    /// Predicts the result of [`crate::RemoteWorkersChange::Admit`] at `now`, so that an unauthorized caller
     /// causes no log entry.
     ///
     /// A worker that is already admitted needs no valid invitation. A caller with neither a token nor an
@@ -43,24 +43,24 @@ impl State {
         now: Timestamp,
     ) -> Result<(), Refusal> {
         let known = self.workers.get(&worker);
-        if known.and_then(|known| known.machine.as_ref()).is_some_and(|own| own.token == token) {
+        if known.and_then(|known| known.remote.as_ref()).is_some_and(|own| own.token == token) {
             return self.check_not_revoked_or_forgotten(worker);
         }
-        let invitation = self.machines.invitations.get(&invitation.0);
-        let invitation = invitation.ok_or(MachinesRefusal::NoSuchInvitation)?;
+        let invitation = self.remote_workers.invitations.get(&invitation.0);
+        let invitation = invitation.ok_or(RemoteWorkerRefusal::NoSuchInvitation)?;
         let mut joining = self.members.invitations().filter_map(|one| one.taken_by);
         let limit = limits::WORKERS_MAX - limits::WORKERS_RESERVED;
-        Err(if self.machines.was_revoked(worker) {
-            MachinesRefusal::Revoked(worker).into()
+        Err(if self.remote_workers.was_revoked(worker) {
+            RemoteWorkerRefusal::Revoked(worker).into()
         } else if invitation.used >= invitation.uses {
-            MachinesRefusal::InvitationUsedUp { uses: invitation.uses }.into()
+            RemoteWorkerRefusal::InvitationUsedUp { uses: invitation.uses }.into()
         } else if invitation.expires_at <= now.max(self.now) {
-            MachinesRefusal::InvitationExpired(invitation.expires_at).into()
+            RemoteWorkerRefusal::InvitationExpired(invitation.expires_at).into()
         } else if known.is_some()
             || self.is_removed(worker)
             || joining.any(|by| by.replica == worker)
         {
-            MachinesRefusal::IdInUse(worker).into()
+            RemoteWorkerRefusal::IdInUse(worker).into()
         } else if self.workers.len() >= limit {
             Refusal::TooManyWorkers { limit }
         } else {
@@ -72,18 +72,23 @@ impl State {
     pub fn check_not_revoked_or_forgotten(&self, id: WorkerId) -> Result<(), Refusal> {
         let is_revoked = match self.workers.get(&id) {
             Some(worker) => worker.is_revoked().then_some(true),
-            None => self.machines.former.iter().find(|one| one.id == id).map(|one| one.is_revoked),
+            None => self
+                .remote_workers
+                .removed
+                .iter()
+                .find(|one| one.id == id)
+                .map(|one| one.is_revoked),
         };
         match is_revoked {
-            Some(true) => Err(MachinesRefusal::Revoked(id).into()),
-            Some(false) => Err(MachinesRefusal::Forgotten(id).into()),
+            Some(true) => Err(RemoteWorkerRefusal::Revoked(id).into()),
+            Some(false) => Err(RemoteWorkerRefusal::Forgotten(id).into()),
             None => Ok(()),
         }
     }
 
     /// Checks whether this id belongs to a current or removed remote worker.
     pub(crate) fn is_remote_worker_id(&self, id: WorkerId) -> bool {
-        self.workers.get(&id).is_some_and(|worker| worker.machine.is_some())
+        self.workers.get(&id).is_some_and(|worker| worker.remote.is_some())
             || self.check_not_revoked_or_forgotten(id).is_err()
     }
 
@@ -93,17 +98,17 @@ impl State {
     }
 
     /// Checks that the roster matches the workers, and that the remote worker records are valid.
-    pub(crate) fn machines_are_valid(&self) -> bool {
-        let Machines { invitations, former } = &self.machines;
+    pub(crate) fn remote_workers_are_valid(&self) -> bool {
+        let RemoteWorkers { invitations, removed } = &self.remote_workers;
         self.roster == Roster::of(self.workers())
             && self.workers.len() <= limits::WORKERS_MAX
-            && invitations.len() <= limits::MACHINE_INVITATIONS_MAX
+            && invitations.len() <= limits::WORKER_INVITATIONS_MAX
             && invitations.values().all(|one| one.used <= one.uses)
-            && former.len() <= limits::FORMER_MACHINES_MAX
-            && former.iter().all(|one| !self.workers.contains_key(&one.id))
+            && removed.len() <= limits::REMOVED_WORKERS_MAX
+            && removed.iter().all(|one| !self.workers.contains_key(&one.id))
             && self
                 .workers()
                 .filter(|worker| worker.is_revoked())
-                .all(|machine| machine.status == WorkerStatus::Running || !machine.runs.is_empty())
+                .all(|remote| remote.status == WorkerStatus::Running || !remote.runs.is_empty())
     }
 }

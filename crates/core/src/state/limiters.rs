@@ -110,11 +110,11 @@ impl Limiters {
     /// Returns the wait reason from the first of these limiters that admits no further job.
     pub(crate) fn closed(
         &self,
-        gates: &[usize],
+        limiters: &[usize],
         passed: &Passed,
         now: Timestamp,
     ) -> Option<WaitReason> {
-        gates.iter().find_map(|at| {
+        limiters.iter().find_map(|at| {
             let Limiter { limit, running, bucket } = self.all.get(at)?;
             let passed = passed.get(at).copied().unwrap_or(0);
             if let Some(max) = limit.max_running.filter(|max| running + passed >= max.get().into())

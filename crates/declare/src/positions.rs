@@ -7,10 +7,10 @@ use std::ops::Range;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use crate::error::KeyError;
 use crate::limits::PROBLEMS_MAX;
 use crate::problem::Problem;
 use crate::source::Source;
-use crate::wrong::KeyError;
 
 impl Source {
     /// Converts errors that are identified by key path into problems with positions, sorted by line.
