@@ -1,4 +1,4 @@
-//! The program of guardians, and nothing else.
+//! A guardian executable for tests.
 
 fn main() -> std::process::ExitCode {
     stint_worker::guardian()

@@ -1,5 +1,5 @@
-//! Which declared actions may run here: who declares them administers the cluster, and who says what runs
-//! on a machine is its operator.
+//! Decides which declared actions may run here. Cluster administrators declare actions, but each host's
+//! operator decides what runs on it.
 
 use std::path::PathBuf;
 
@@ -10,29 +10,29 @@ use crate::account;
 
 mod directories;
 
-/// What an operator says of the actions that are declared for the whole cluster.
+/// The operator's policy for actions that are declared for the whole cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Accepts {
-    /// None of them: what runs here stands in this replica's own file.
+    /// Run none of them, only the actions in the local configuration file.
     #[default]
     Nothing,
-    /// All of them, as whoever they want to be.
+    /// Run all of them, as any user.
     Everything,
-    /// Some of them.
+    /// Run those that pass the rule.
     Only(Rule),
 }
 
-/// What a declared action has to keep to.
+/// Restrictions on declared actions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Rule {
-    /// It runs as one of these, with the groups that the user has; `None` is anybody.
+    /// The users that an action may run as, with their own groups only. `None` allows any user.
     pub users: Option<Vec<String>>,
-    /// Its program is in one of these directories, or below; `None` is anywhere.
+    /// The directories that must contain the program, at any depth. `None` allows any path.
     pub directories: Option<Vec<PathBuf>>,
 }
 
 impl Accepts {
-    /// Whether jobs of this action may run here, or why not. Asks the disk and the system's user database.
+    /// Checks whether jobs of this action may run here. Reads the disk and the user database.
     pub(crate) fn judge(&self, action: &Action) -> Result<(), String> {
         match self {
             Self::Nothing => Err("this worker accepts no declared actions".to_owned()),
@@ -65,7 +65,8 @@ impl Rule {
     }
 }
 
-/// An image brings its own programs, and says itself what the name of a user means.
+/// Checks a container action. An image has its own programs and user names, so only numeric IDs can be
+/// checked.
 fn may_be_contained(rule: &Rule, action: &Action) -> Result<(), String> {
     if rule.directories.is_some() {
         return Err(
@@ -87,7 +88,7 @@ fn may_be_contained(rule: &Rule, action: &Action) -> Result<(), String> {
     ))
 }
 
-/// Whether it runs as one of these users. A number and a name may mean the same one.
+/// Checks that the action runs as one of `users`, comparing by user ID.
 fn is_one_of(users: &[String], action: &Action) -> Result<(), String> {
     let confinement = &action.confinement;
     if let Some(group) = &confinement.group {

@@ -1,5 +1,5 @@
-//! What the process of a job needs to submit children: where the cluster is, and a token that is
-//! worth something for as long as this run lasts, and not a moment longer.
+//! Credentials that let a job submit child jobs: the cluster's addresses, and a token that expires with the
+//! run.
 
 use std::fmt;
 use std::path::Path;
@@ -12,17 +12,17 @@ use tokio::sync::watch;
 use crate::limits::PAUSE_MIN;
 use crate::orders::{self, Orders};
 
-/// Bytes of the randomness of a token: nobody finds one by trying.
+/// Random bytes in a token: too many to guess.
 const SECRET_BYTES: usize = 32;
 
 /// The variable that holds the token of a run.
 pub(crate) const TOKEN_VARIABLE: &str = "STINT_TOKEN";
 
-/// Where the cluster is, and what lets a process in.
+/// The cluster's addresses and the run's token.
 pub(crate) struct Access {
     addresses: String,
     token: String,
-    /// By what it knows the cluster, if connections are encrypted.
+    /// The path of the cluster's CA certificate, if connections use TLS.
     ca: Option<String>,
 }
 
@@ -32,25 +32,25 @@ impl fmt::Debug for Access {
     }
 }
 
-/// What came of giving a run access.
+/// The outcome of issuing a run token.
 pub(crate) enum Given {
-    /// The cluster knows its token.
+    /// The cluster has stored the token's hash.
     Access(Access),
     /// The lease is lost.
     Lost,
-    /// The run is to end before it has begun.
+    /// The run was told to stop before it started.
     NotWanted(Orders),
-    /// There is no token to be had.
+    /// No token could be generated.
     Failed(String),
 }
 
 impl Access {
-    /// The same for a cluster that is known by the authority in this file.
+    /// Sets the path of the cluster's CA certificate.
     pub(crate) fn by(self, ca: Option<&Path>) -> Self {
         Self { ca: ca.map(|file| file.display().to_string()), ..self }
     }
 
-    /// The variables that tell a process.
+    /// Returns the environment variables that pass these credentials to a process.
     pub(crate) fn variables(self) -> impl Iterator<Item = (String, String)> {
         let Self { addresses, token, ca } = self;
         let told =
@@ -59,8 +59,7 @@ impl Access {
     }
 }
 
-/// Draws a token for a run and has the cluster know it. It costs an entry of the log, so only
-/// actions that say so have one.
+/// Generates a run token and registers it with the cluster. This costs a log entry, so actions must opt in.
 pub(crate) async fn give(
     cluster: &Cluster,
     job: JobId,

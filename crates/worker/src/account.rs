@@ -1,4 +1,4 @@
-//! Users and groups: from what an operator wrote to the numbers that the kernel knows.
+//! Resolves configured user and group names to numeric IDs.
 
 use std::ffi::CString;
 use std::path::Path;
@@ -6,52 +6,51 @@ use std::path::Path;
 use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
 use stint_declare::Confinement;
 
-/// Whom a process becomes.
+/// The user and groups that a process switches to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Account {
     pub(crate) uid: u32,
     pub(crate) gid: u32,
-    /// All its groups.
+    /// All of its group IDs.
     pub(crate) groups: Vec<u32>,
-    /// How the operator called it, for messages.
+    /// The user and group as configured, for messages.
     pub(crate) label: String,
 }
 
-/// Whom a process runs as.
+/// The user that a process runs as.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Identity {
-    /// Whom it becomes; `None` if it stays who the worker is.
+    /// The account to switch to. `None` keeps the worker's user.
     pub(crate) account: Option<Account>,
-    /// What tells the process who it is, and where it is at home.
+    /// The variables `HOME`, `USER`, `LOGNAME` and `SHELL`.
     pub(crate) variables: [(&'static str, String); 4],
 }
 
-/// Whom a process of `confinement` runs as, or why that cannot be said. Asks the system's user
-/// database, and may wait for it.
+/// Resolves the user and group of `confinement`. May block on the user database.
 pub(crate) fn resolve(confinement: &Confinement) -> Result<Identity, String> {
     let own = Uid::effective();
     let found = confinement.user.as_deref().map(find_user).transpose()?;
     let variables = match &found {
         Some((uid, user)) => variables(*uid, user.as_ref()),
-        // A worker whose user is unknown runs jobs all the same.
+        // Jobs still run if the worker's user is not in the database.
         None => variables(own, User::from_uid(own).ok().flatten().as_ref()),
     };
     Ok(Identity { account: account(confinement, found.as_ref())?, variables })
 }
 
-/// The number of a user, or of who the worker is.
+/// Returns the ID of `user`, or the worker's own for `None`.
 pub(crate) fn number(user: Option<&str>) -> Result<u32, String> {
     user.map_or(Ok(Uid::effective()), |user| find_user(user).map(|(uid, _)| uid)).map(Uid::as_raw)
 }
 
-/// The numbers of a user and of that user's own group.
+/// Returns the IDs of a user and of its primary group.
 pub(crate) fn numbers(user: &str) -> Option<(u32, u32)> {
     let user = find_user(user).ok()?.1?;
     Some((user.uid.as_raw(), user.gid.as_raw()))
 }
 
-/// What login gives as well. Where that would be a shell which refuses everybody, as system users have
-/// one, it is the one that cron takes: programs start others with it.
+/// Returns the variables that `login` sets. Like cron, it gives a system user `/bin/sh` instead of `nologin`,
+/// because programs start subprocesses with `$SHELL`.
 fn variables(uid: Uid, user: Option<&User>) -> [(&'static str, String); 4] {
     let text = |path: &Path| path.to_str().filter(|text| !text.is_empty()).map(str::to_owned);
     let name = user.map_or_else(|| uid.to_string(), |user| user.name.clone());
@@ -102,7 +101,7 @@ fn account(
     Ok(Some(Account { uid: uid.as_raw(), gid: gid.as_raw(), groups, label }))
 }
 
-/// By name first, as everywhere; a number need not be in the database.
+/// Looks up a user by name, then by ID. An ID need not be in the database.
 fn find_user(text: &str) -> Result<(Uid, Option<User>), String> {
     let cannot = |error| format!("cannot look up user \"{text}\": {error}");
     if let Some(user) = User::from_name(text).map_err(cannot)? {

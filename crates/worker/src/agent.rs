@@ -1,8 +1,7 @@
-//! The agent: one loop that hears what happens and does what is due.
+//! The worker's event loop.
 //!
-//! It acts on what a replica has applied, never on the answer to a claim: an answer can be lost,
-//! an applied entry cannot. After each thing that it hears it looks at what is due now, so that
-//! nothing depends on the order in which things are heard.
+//! The agent starts jobs from applied log entries, never from the response to a claim, because a response can
+//! be lost. After each event it checks everything that may be due, so the order of events does not matter.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -43,17 +42,16 @@ use load::{Load, LoadEvent};
 use offer::Untold;
 use profile::{Findings, Inspected};
 
-/// A worker at work.
+/// The state of the worker's event loop.
 pub(crate) struct Agent {
     me: WorkerId,
     config: Config,
     configs: watch::Receiver<Config>,
     actions: BTreeMap<String, Arc<Action>>,
-    /// What it offered before it was told otherwise: a job may have been claimed until the cluster
-    /// hears of that.
-    /// A declared action comes with the rule that it was accepted under.
+    /// The actions from before the last reload. Their jobs can still be claimed until the cluster has the new
+    /// offer. A declared action comes with the rule that it was accepted under.
     former_actions: BTreeMap<String, (Arc<Action>, Option<crate::Rule>)>,
-    /// What it runs of the actions that are declared for the whole cluster.
+    /// The actions that are declared for the whole cluster.
     declared: Declared,
     untold: Untold,
     findings: Findings,
@@ -62,7 +60,7 @@ pub(crate) struct Agent {
     shutdown: oneshot::Receiver<()>,
 
     life: Life,
-    /// The life that has ended last.
+    /// The epoch that ended most recently.
     last_epoch: Option<Epoch>,
     arrival: Option<Arrival>,
     renewal: Renewal,
@@ -70,66 +68,66 @@ pub(crate) struct Agent {
     inventory: Inventory,
     load: Load,
     runs: JoinSet<Option<Exit>>,
-    /// The largest lease that it has heard of. Numbers only grow: what is not above is known.
+    /// The highest lease ID seen. IDs only grow, so a claim at or below it is a duplicate.
     last_lease: LeaseId,
-    /// What it has asked for, and has had no offer since.
+    /// The request for work that the dispatcher has not answered yet.
     wanted: Option<Want>,
-    /// So many jobs it has just been offered.
+    /// The number of jobs that the dispatcher has just offered.
     offered: Option<u32>,
 
     proposals: JoinSet<Answer>,
     in_flight: InFlight,
-    /// After a failed proposal, nothing but renewals is proposed before this.
+    /// After a failed proposal, only renewals are proposed until this time.
     paused_until: Option<Instant>,
     pause: Duration,
 
-    /// Runs that have ended, and of which something may have escaped.
+    /// Finished runs that may have left processes behind.
     ended_marks: BTreeSet<Mark>,
-    /// At most one search for processes that are to be ended.
+    /// At most one search for processes to kill.
     searches: JoinSet<Searched>,
     search_at: Instant,
-    /// The next pause after a search that has found something.
+    /// The pause after the next search that finds processes.
     search_pause: Duration,
-    /// When it was last said that a search has found something, if nothing has been in between.
+    /// When leftover processes were last logged. A search that finds none resets it.
     search_told_at: Option<Instant>,
 
     upgrade: Upgrade,
     farewell: Option<Farewell>,
-    /// When what runs is to be stopped, because an operator has given this worker so long to drain.
+    /// When the drain deadline passes and the remaining runs are stopped.
     drained_at: Option<Instant>,
-    /// Why it cannot go on.
+    /// The fatal error that stops the worker.
     stopped: Option<Error>,
 }
 
-/// What has been proposed in this life and not answered.
+/// The unanswered proposals of this epoch.
 #[derive(Debug, Default)]
 struct InFlight {
-    /// A registration, a confirmation or a goodbye.
+    /// A `Register`, `Confirm` or `Leave` command.
     is_life: bool,
     renewals: usize,
     is_claim: bool,
     is_finish: bool,
 }
 
-/// What processes are searched for.
+/// The scope of a search for processes to kill.
 #[derive(Debug)]
 enum Search {
-    /// Whatever runs under any note.
+    /// The processes of every run that has a record.
     Leftovers,
-    /// What has escaped from these runs, which have ended.
+    /// The processes that these finished runs left behind.
     Escaped(BTreeSet<Mark>),
 }
 
-/// What a search came to.
+/// The result of a search.
 #[derive(Debug)]
 struct Searched {
     search: Search,
-    /// How many processes there were; they have been sent SIGKILL.
+    /// The number of processes found and sent SIGKILL.
     found: io::Result<usize>,
     took: Duration,
 }
 
-/// What an agent hears.
+/// An event that wakes the agent.
 enum Wake {
     Heard(Vec<Update>),
     Answered(Answer),
@@ -192,7 +190,7 @@ impl Agent {
         }
     }
 
-    /// Works until it is asked to stop, or until it cannot go on.
+    /// Runs the loop until shutdown or a fatal error.
     pub(crate) async fn work(mut self) -> Result<(), Error> {
         loop {
             self.act(Instant::now());
@@ -218,7 +216,7 @@ impl Agent {
         &self.context.cluster
     }
 
-    /// Waits for the next thing to hear. Nothing is lost if one is heard and others are ready.
+    /// Waits for the next event. Other ready events stay pending.
     async fn next_wake(&mut self) -> Wake {
         let (timer, mut news) = (self.next_timer(), Vec::new());
         let reads_news = self.stopped.is_none() && self.upgrade.knows_its_actions();
@@ -259,7 +257,7 @@ impl Agent {
         }
     }
 
-    /// It will hear nothing any more.
+    /// Handles a fatal error, after which no more updates arrive.
     fn hear_stop(&mut self, error: Error) {
         if self.stopped.is_none() {
             self.end_life(&error.to_string());
@@ -267,7 +265,7 @@ impl Agent {
         }
     }
 
-    /// Does all that is due.
+    /// Does everything that is due.
     fn act(&mut self, now: Instant) {
         if self.paused_until.is_some_and(|until| until <= now) {
             self.paused_until = None;
@@ -286,7 +284,7 @@ impl Agent {
         self.leave(now);
     }
 
-    /// When something is due that nothing else would wake it for.
+    /// Returns the earliest time at which the agent must wake without an event.
     fn next_timer(&self) -> Option<Instant> {
         [self.paused_until, self.renewal_due(), self.search_due(), self.farewell_due()]
             .into_iter()
@@ -307,13 +305,13 @@ fn shared(actions: &BTreeMap<String, Action>) -> BTreeMap<String, Arc<Action>> {
 }
 
 impl Drop for Agent {
-    /// Whether it is dropped by its owner or by a panic: nothing that it runs goes on.
+    /// Kills all runs, also when the agent panics.
     fn drop(&mut self) {
         self.context.lease.end();
     }
 }
 
-/// The next task that ends by itself: the others were aborted. Waits for ever if there is none.
+/// Returns the result of the next task that was not aborted. Waits forever if there is none.
 async fn next<T: 'static>(tasks: &mut JoinSet<T>) -> T {
     loop {
         match tasks.join_next().await {

@@ -1,4 +1,4 @@
-//! The actions that every worker has: they run inside of it, without a process.
+//! Built-in actions, which run inside the worker without a process.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::run::{self, sleep_until};
 use crate::stop::Stop;
 use crate::webhook;
 
-/// How their jobs are treated.
+/// The traits of all built-in actions.
 pub(crate) const TRAITS: ActionTraits = ActionTraits {
     on_worker_loss: OnWorkerLoss::Reclaim,
     disconnect_timeout: None,
@@ -26,7 +26,7 @@ pub(crate) const TRAITS: ActionTraits = ActionTraits {
     has_children: false,
 };
 
-/// What the worker tells the cluster of them.
+/// Returns the offers of the built-in actions.
 pub(crate) fn offers() -> BTreeMap<String, ActionOffer> {
     BUILT_IN_ACTIONS.map(|name| (name.to_owned(), offer(name))).into()
 }
@@ -54,7 +54,7 @@ fn offer(name: &str) -> ActionOffer {
     }
 }
 
-/// How the action ends, if it is one that ends at once: no task and no timer is worth it.
+/// Returns the exit of an action that finishes immediately and so needs no task.
 pub(crate) fn instant(action: &str) -> Option<Exit> {
     let code = match action {
         "noop" => 0,

@@ -1,12 +1,10 @@
-//! Control groups, where the machine lets the worker have any: runs are killed as a whole by them,
-//! and limited as a whole.
+//! Control groups, used where permitted to kill and limit each run as a whole.
 //!
-//! A worker has one directory in each hierarchy that it uses, below the cgroup that it was started
-//! in: `guardians` in it holds its guardians, and a directory named by its lease each run. So what
-//! freezes the worker freezes neither. Where the worker's own cgroup was delegated to it, it moves
-//! itself to `replica` in that directory: version 2 gives controllers only to cgroups whose parent
-//! holds no process. Without the permission for any of this there are no cgroups, and what depends
-//! on them is done as well as it can be without.
+//! In each hierarchy the worker creates a directory below the cgroup that it was started in. It contains
+//! `guardians`, and one directory per run, named after the lease. If the worker's cgroup was delegated to it,
+//! the worker moves itself to `replica` in that directory. Freezing it there freezes neither guardians nor
+//! runs, and cgroup v2 enables controllers only below a cgroup without processes. Without permission the
+//! worker uses no cgroups and falls back to weaker mechanisms.
 //!
 //! Cgroups also keep runs from starving the worker and its guardians (`priority`).
 
@@ -31,11 +29,11 @@ use mounts::Mounts;
 /// The cgroups of one worker.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Cgroups {
-    /// Every run is in a directory of each of these, and can be killed by the first.
+    /// The hierarchies that contain every run. The first is used for killing.
     all: Vec<Tree>,
-    /// Where memory can be limited.
+    /// The hierarchy that limits memory.
     memory: Option<Tree>,
-    /// Where the number of processes can.
+    /// The hierarchy that limits the number of processes.
     pids: Option<Tree>,
     /// The hierarchy that shares out CPU time.
     cpu: Option<Tree>,
@@ -48,7 +46,7 @@ struct Tree {
     is_unified: bool,
 }
 
-/// What no cgroup limits, and what is done instead.
+/// The limits that no cgroup can enforce, so that an rlimit must be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Lacking {
     pub(crate) memory: bool,
@@ -56,7 +54,7 @@ pub(crate) struct Lacking {
 }
 
 impl Cgroups {
-    /// Makes the directories of the worker with this `key`, wherever it may.
+    /// Creates the directories of the worker named `key`, where permitted.
     pub(crate) fn prepare(key: &str) -> Self {
         let mounts = match Mounts::read() {
             Ok(mounts) => mounts,
@@ -79,7 +77,7 @@ impl Cgroups {
         cgroups
     }
 
-    /// What the limits of `confinement` have to do without.
+    /// Returns which limits of `confinement` have no cgroup controller.
     pub(crate) fn lacking(&self, confinement: &Confinement) -> Lacking {
         Lacking {
             memory: confinement.memory_bytes.is_some() && self.memory.is_none(),
@@ -96,12 +94,12 @@ impl Cgroups {
         self.all.iter().chain(&self.memory).chain(&self.pids).chain(&self.cpu)
     }
 
-    /// No more than where a guardian is.
+    /// Returns a group that only places the guardian, without a cgroup for the run.
     pub(crate) fn for_guardian(&self) -> Group {
         Group { homes: self.all.iter().map(Tree::guardians).collect(), ..Group::default() }
     }
 
-    /// The cgroup of one run. It is its guardian that makes it.
+    /// Describes the cgroup of a run. Its guardian creates it.
     pub(crate) fn group(&self, lease: LeaseId, confinement: &Confinement) -> Group {
         let mut group = self.for_guardian();
         for tree in &self.all {
@@ -121,7 +119,7 @@ impl Cgroups {
         group
     }
 
-    /// All that there may be of one run, whatever its limits were.
+    /// Returns every directory that a run may have, whatever its limits were.
     fn whole(&self, lease: LeaseId) -> Group {
         let mut group = Group::default();
         for tree in self.trees() {
@@ -130,7 +128,7 @@ impl Cgroups {
         group
     }
 
-    /// Kills what is in the cgroup of this run, and says how many processes that were.
+    /// Kills the processes in a run's cgroup, and returns their number.
     pub(crate) fn kill(&self, lease: LeaseId) -> usize {
         let group = self.whole(lease);
         let count = group.processes();
@@ -140,17 +138,17 @@ impl Cgroups {
         count
     }
 
-    /// Removes the cgroup of this run. Processes in it keep it there.
+    /// Removes a run's cgroup, unless it still has processes.
     pub(crate) fn remove(&self, lease: LeaseId) {
         self.whole(lease).remove();
     }
 
-    /// The runs that have a cgroup.
+    /// Lists the runs that have a cgroup.
     pub(crate) fn runs(&self) -> io::Result<Vec<LeaseId>> {
         let mut leases = Vec::new();
         for tree in self.trees() {
             let entries = match fs::read_dir(&tree.dir) {
-                // Somebody has tidied up. No cgroup can be removed that holds a process.
+                // It was removed externally, which is possible only if it had no processes.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 entries => entries?,
             };
@@ -164,10 +162,10 @@ impl Cgroups {
         Ok(leases)
     }
 
-    /// Removes what is empty of the worker's own directories: it works no more.
+    /// Removes the worker's empty directories at shutdown.
     pub(crate) fn close(&self) {
         for tree in self.trees() {
-            // What is in use, by this very process for example, stays.
+            // This fails for a cgroup in use, for example by this process.
             fs::remove_dir(tree.guardians()).ok();
             fs::remove_dir(&tree.dir).ok();
         }
@@ -175,7 +173,7 @@ impl Cgroups {
 }
 
 impl Tree {
-    /// Makes the worker's directory in the cgroup `own`, if that is allowed.
+    /// Creates the worker's directory in the cgroup `own`, if permitted.
     fn prepare(own: &Path, key: &str, is_unified: bool) -> Option<Self> {
         let tree = Self { dir: own.join(key), is_unified };
         let made = fs::create_dir_all(tree.guardians());
@@ -183,7 +181,7 @@ impl Tree {
             tracing::debug!(dir = %tree.dir.display(), %error, "a cgroup cannot be made");
             return None;
         }
-        // The root of a hierarchy can be neither frozen nor limited, and holds what it will.
+        // A root cgroup cannot be frozen or limited and may always contain processes, so no move is needed.
         let is_root = if is_unified {
             !own.join("cgroup.type").exists()
         } else {
@@ -207,7 +205,7 @@ impl Tree {
         fs::write(home.join("cgroup.procs"), std::process::id().to_string())
     }
 
-    /// Asks for the controllers that limit runs. Those that are not given are not used.
+    /// Enables the controllers that limit runs. Unavailable ones are skipped.
     fn take_controllers(&self, own: &Path) {
         for controller in ["+memory", "+pids", "+cpu", "+io"] {
             for dir in [own, &self.dir] {
@@ -220,7 +218,7 @@ impl Tree {
         }
     }
 
-    /// Whether runs in it can be limited by this controller.
+    /// Returns whether this controller is enabled for runs.
     fn has(&self, controller: &str) -> bool {
         fs::read_to_string(self.dir.join("cgroup.subtree_control"))
             .is_ok_and(|given| given.split_ascii_whitespace().any(|name| name == controller))
@@ -235,7 +233,7 @@ impl Tree {
     }
 }
 
-/// A name for the cgroups of the worker whose data are in `dir`: another worker's is another.
+/// Returns a cgroup name that is unique to the worker whose data is in `dir`.
 pub(crate) fn key(dir: &Path) -> io::Result<String> {
     use std::os::unix::fs::MetadataExt;
     let found = fs::metadata(dir)?;

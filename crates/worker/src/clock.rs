@@ -1,16 +1,16 @@
-//! The clock of leases: it counts the time that the machine sleeps, and nobody can set it.
+//! The clock for leases. It keeps counting during suspend, and cannot be set.
 
 use std::time::Duration;
 
 use rustix::time::{ClockId, Timespec, clock_gettime};
 use tokio::time::Instant;
 
-/// What a worker's lease is counted on.
+/// The source of time for a worker's lease.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Clock {
     /// The boot-time clock of the machine.
     Machine,
-    /// The runtime's own since then, which a simulation sets forward.
+    /// The runtime's clock since this instant, which a simulation advances.
     Simulated(Instant),
 }
 
@@ -23,7 +23,7 @@ impl Clock {
     }
 }
 
-/// An instant of the boot-time clock: the time since the machine started, sleep included.
+/// An instant of `CLOCK_BOOTTIME`: the time since boot, including suspend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Boottime(Duration);
 
@@ -37,12 +37,12 @@ impl Boottime {
         Self(self.0.saturating_add(span))
     }
 
-    /// The time from the start of the machine on.
+    /// Returns the time since boot.
     pub(crate) fn since_start(self) -> Duration {
         self.0
     }
 
-    /// Nanoseconds since the machine started; enough for five centuries.
+    /// Returns the nanoseconds since boot. A `u64` lasts five centuries.
     pub(crate) fn nanoseconds(self) -> u64 {
         u64::try_from(self.0.as_nanos()).unwrap_or(u64::MAX)
     }
@@ -51,12 +51,12 @@ impl Boottime {
         Self(Duration::from_nanos(nanoseconds))
     }
 
-    /// How long it is until then; nothing if it is past.
+    /// Returns the time from `earlier` to `self`, or zero if `earlier` is later.
     pub(crate) fn since(self, earlier: Self) -> Duration {
         self.0.saturating_sub(earlier.0)
     }
 
-    /// The form that timers of the kernel take. Never zero, which would stop a timer.
+    /// Converts to a kernel timer value. Never zero, which would disarm the timer.
     pub(crate) fn to_timespec(self) -> Timespec {
         let whole = self.0.max(Duration::from_nanos(1));
         let longest = Timespec { tv_sec: i64::MAX, tv_nsec: 0 };

@@ -1,7 +1,7 @@
-//! The built-in action that compacts the history of jobs: has its replica remove what is to go, step by step.
+//! The built-in action that compacts the job history, by asking a replica to remove old jobs in steps.
 //!
-//! What goes is decided by the settings in the log, checked again where each step is applied. A
-//! step that is refused because they have changed is chosen anew; one under a lost lease ends the run.
+//! The cluster's settings decide what is removed, and are checked again when each step is applied. A step
+//! that is refused because they have changed is planned again. A step under a lost lease ends the run.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ struct Run {
     removed: Removed,
 }
 
-/// Removes what the settings of the cluster do not want to be kept. Nothing if the lease was lost.
+/// Removes the jobs that the retention settings do not keep. Returns `None` if the lease was lost.
 pub(crate) async fn compact(
     channel: Channel,
     job: Arc<Job>,
@@ -54,7 +54,7 @@ impl Run {
                 rest = APPEND_RETRY_PAUSE;
                 continue;
             };
-            // Others propose, too: at least half of the time is theirs.
+            // Leave at least half of the time to other proposals.
             rest = start.elapsed().max(COMPACTION_REST_MIN);
             if !std::mem::replace(&mut has_told, true) {
                 let off = "the job history is not compacted: jobHistoryCompactionEnabled is false";
@@ -79,7 +79,7 @@ impl Run {
         Ok(orders::until_stopped(rest, &mut self.stop, &mut self.orders).await?.is_some())
     }
 
-    /// `None` if it is to be tried again a little later.
+    /// Runs one step. Returns `None` if it should be retried after a pause.
     async fn step(&mut self) -> Result<Option<Compacted>, Lost> {
         let step = self.channel.cluster.compact(self.channel.mark.job);
         match orders::unless_lost(step, &mut self.orders).await? {
@@ -95,12 +95,12 @@ impl Run {
         }
     }
 
-    /// Says it in the output of the job, unless the lease is lost first.
+    /// Appends a line to the job's output, unless the lease is lost first.
     async fn say(&mut self, text: String) -> Result<(), Lost> {
         let lines = vec![Line { stream: Stream::Out, text }];
         let append = append_lines(self.channel.clone(), self.next_line, lines);
         let line_count = orders::unless_lost(append, &mut self.orders).await??;
-        // A job that may have no more lines has said enough.
+        // At the job's line limit, the line is dropped.
         self.next_line = line_count.unwrap_or(self.next_line);
         Ok(())
     }

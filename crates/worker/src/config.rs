@@ -1,4 +1,4 @@
-//! How a worker works: what the operator says of it.
+//! The worker's configuration.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -20,53 +20,53 @@ use crate::secrets::Secrets;
 use crate::simulated::Runner;
 use crate::webhook::Webhooks;
 
-/// How a worker works.
+/// The configuration of a worker.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// Where the worker notes what it runs, in a subdirectory `runs` that it creates.
+    /// The worker's data directory. It keeps its run records in the subdirectory `runs`.
     pub data_dir: PathBuf,
-    /// What guardians are: a program of this build that calls [`role`](crate::role) first of all.
-    /// Each run has one more process of it, so that a small one is best. `None` is the one that has
-    /// this program's path with `-guardian` behind it; this very program if there is none.
+    /// The guardian executable: a program of this build that calls [`role`](crate::role) first. Each run has
+    /// a guardian process, so a small one is best. `None` uses this program's path plus `-guardian`, or this
+    /// program if that file is missing.
     pub program: Option<PathBuf>,
-    /// The file of the authority by which clients know the replicas, if they speak to them encrypted:
-    /// what processes that may submit jobs get as `STINT_CA`.
+    /// The CA certificate with which clients verify replicas under TLS. Jobs that may submit children get it
+    /// as `STINT_CA`.
     pub ca: Option<PathBuf>,
-    /// What the worker has, unless an operator has set something else through the API.
+    /// The worker's capacity, unless an operator overrides it through the API.
     pub capacity: CapacityMap,
-    /// What it is, beside `os`, `arch`, `host` and `engine`, which it finds out by itself.
+    /// Labels in addition to the detected `os`, `arch`, `host` and `engine`.
     pub labels: Labels,
-    /// Where results are kept that are too large for the record of a job.
+    /// The directory for results that are too large for a job's record.
     pub results_dir: Option<PathBuf>,
-    /// Its container engine, and what containers may have of this machine.
+    /// The container engine, and what containers may access.
     pub containers: Containers,
-    /// The actions that it offers by name, beside the built-in ones.
+    /// The local actions by name, in addition to the built-in ones.
     pub actions: BTreeMap<String, Action>,
-    /// Which of the actions it runs that are declared for the whole cluster.
+    /// The policy for actions that are declared for the whole cluster.
     pub accepts: Accepts,
     /// The user of declared actions that name none. `None` is the worker's own user.
     pub default_user: Option<String>,
-    /// Whether it sends mail and calls webhooks for notifiers; `None` is whether it accepts declared actions.
+    /// Whether the worker sends mail and webhooks for notifiers. By default it does if it accepts declared
+    /// actions.
     pub notifiers: Option<bool>,
-    /// Where people open the web page, without a slash at the end: links in notifications lead there.
+    /// The base URL of the web page for links in notifications, without a trailing slash.
     pub page_url: Option<String>,
-    /// What its webhooks may do.
+    /// The webhook settings.
     pub webhooks: Arc<Webhooks>,
-    /// A directory of files with secrets, by whose names actions ask for them.
+    /// A directory with one file per secret, named after the secret.
     pub secrets_dir: Option<PathBuf>,
-    /// How long its lease lasts after a renewal; it renews three times in that.
+    /// How long the lease lasts after a renewal. The worker renews three times per TTL.
     pub ttl: Duration,
-    /// How many jobs run at once, whatever their capacity maps say.
+    /// The most jobs that run at once, regardless of capacity.
     pub runs_max: usize,
-    /// How long running jobs have to end when the worker is stopped, even if their own
-    /// `stopTimeout` is longer.
+    /// How long running jobs get to exit at shutdown, even if their `stopTimeout` is longer.
     pub drain_limit: Duration,
-    /// What runs in the place of processes, where whole replicas are simulated; `None` anywhere else.
+    /// Replaces processes in simulations. `None` everywhere else.
     pub runner: Option<Arc<dyn Runner>>,
 }
 
 impl Config {
-    /// The defaults, with no capacity and only the built-in actions.
+    /// Returns the defaults: no capacity, and only the built-in actions.
     pub fn new(data_dir: PathBuf) -> Self {
         Self {
             data_dir,
@@ -90,10 +90,10 @@ impl Config {
         }
     }
 
-    /// Whether a worker can work by this.
+    /// Validates the configuration.
     ///
     /// # Errors
-    /// [`Error::Config`], which names what is wrong.
+    /// [`Error::Config`], which names the invalid setting.
     pub fn check(&self) -> Result<(), Error> {
         let ttl_ms = self.ttl.as_millis();
         let (shortest, longest) = (core_limits::TTL_MIN.as_ms(), core_limits::TTL_MAX.as_ms());
@@ -125,12 +125,12 @@ impl Config {
         self.default_user = Some(user);
     }
 
-    /// Where actions find their secrets.
+    /// Returns the sources of secrets.
     pub(crate) fn secrets(&self) -> Secrets {
         Secrets { files: Arc::clone(&self.webhooks), directory: self.secrets_dir.clone() }
     }
 
-    /// What the worker tells the cluster of its actions.
+    /// Returns the offers of the built-in and local actions.
     pub(crate) fn offers(&self) -> BTreeMap<String, ActionOffer> {
         let own = self.actions.iter().map(|(name, action)| (name.clone(), action.offer()));
         builtin::offers().into_iter().chain(own).collect()

@@ -1,7 +1,7 @@
-//! A run in a container, by the API that Docker and Podman share.
+//! Runs a job in a container, through the API that Docker and Podman share.
 //!
-//! The worker pulls, creates, starts and listens. Removing is the guardian's (`guardian/container.rs`), and
-//! the job is not over before that is done: its retry would run beside it.
+//! The worker pulls, creates, starts and attaches. The guardian removes the container
+//! (`guardian/container.rs`). The job finishes only after that, so that a retry cannot overlap with it.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -42,7 +42,7 @@ use image::Progress;
 use plan::Plan;
 pub(crate) use tidy::Tidy;
 
-/// Runs the job in this container. Its deadline counts the pull too.
+/// Runs the job in a container. The pull counts toward its deadline.
 pub(crate) async fn run(
     run: &Arc<Run>,
     wanted: &Container,
@@ -55,7 +55,7 @@ pub(crate) async fn run(
     let mut progress = Progress { channel: run.channel(), line_count: job.line_count };
     let creating = async {
         let image = image::provide(run, wanted, &plan, &mut progress).await;
-        // After a failure too: it may be that of a full disk.
+        // Clean up after a failed pull too, since a full disk may be the cause.
         context.tidy.begin(run, &plan.api);
         image?;
         Created::new(&plan, &mut progress).await
@@ -97,7 +97,7 @@ pub(crate) async fn adopt(
     Ok(watched.follow(attached, stop, orders).await)
 }
 
-/// How it finished, by what the engine says, if that was waited for, and by what its guardian has `said`.
+/// Determines the outcome from the engine's exit status, if there is one, and the guardian's report.
 fn finish(exited: Option<Result<Exited, String>>, said: Finish, stop: &Stop) -> Finish {
     match exited {
         Some(Ok(Exited { code, is_out_of_memory: false }))
@@ -121,7 +121,7 @@ struct Watched<'a> {
     created: Created,
     /// The request that sends it SIGTERM, and at its end the copying of its remaining output.
     tasks: JoinSet<()>,
-    /// What the guardian has said when it began to remove it.
+    /// The guardian's report from when it began to remove the container.
     said: Option<Finish>,
 }
 
@@ -146,7 +146,7 @@ impl Watched<'_> {
             attached.watch(first);
             process.link().tell(&Order::Hold(first.pid, first.started));
             self.context.roots.insert(self.running.mark.lease, first.pid);
-            // Its name still tells whose it is.
+            // If this fails, the container can still be found by its name.
             self.context.notes.started(self.running.mark, first.pid).ok();
         }
         Ok(attached)
@@ -163,7 +163,7 @@ impl Watched<'_> {
             let ticket = match self.supervise(&mut attached, &mut stop, orders).await {
                 Outcome::Ended(exited) => break exited,
                 Outcome::Park(ticket) => ticket,
-                // Without a lease the guardian removes it, and the worker looks for what is left of its note.
+                // Without a lease the guardian removes it, and the agent cleans up from the run record.
                 Outcome::Lost => return None,
             };
             let mark = self.running.mark;
@@ -246,7 +246,7 @@ impl Watched<'_> {
     }
 }
 
-/// Returns when nothing of the container runs, with what the guardian has said.
+/// Waits until nothing of the container runs, and returns the guardian's report.
 async fn remove(context: &Context, mark: Mark, process: &Process, said: Option<Finish>) -> Finish {
     process.kill();
     let said = match said {

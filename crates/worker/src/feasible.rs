@@ -1,5 +1,5 @@
-//! What keeps every job of an action from starting on this machine, for an operator to hear before the
-//! first one fails.
+//! Detects problems that would fail every job of an action on this host, so that the operator is warned
+//! early.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read as _};
@@ -17,15 +17,15 @@ pub(crate) mod service;
 
 pub(crate) use abilities::{Abilities, Verdict};
 
-/// Bytes of a program in which the kernel looks for its interpreter.
+/// The bytes of a script that the kernel reads to find its interpreter.
 const FIRST_LINE_BYTES: u64 = 256;
 
-/// Why no job of it could ever start here: what is missing, each under the key of the action that
-/// asks for it. What cannot be known, as in a directory that may not be looked into, is no reason.
-/// Asks the disk and the system's user database.
+/// Returns why no job of the action could start here, each reason with the action key that it concerns.
+/// Anything that cannot be checked, such as an unreadable directory, is not reported. Reads the disk and the
+/// user database.
 pub fn obstacles(action: &Action) -> Vec<(&'static str, String)> {
     if action.container.is_some() {
-        // All of that is in its image.
+        // Programs, directories and users come from the image.
         return Vec::new();
     }
     let dir = action.working_dir.as_deref().unwrap_or(Path::new("/"));
@@ -46,7 +46,7 @@ fn is_missing(file: &Path) -> bool {
     matches!(error, Some(ErrorKind::NotFound | ErrorKind::NotADirectory))
 }
 
-/// Whether this can be a program, as far as that shows.
+/// Checks that a file looks executable.
 fn can_start(program: &Path) -> Result<(), String> {
     let shown = program.display();
     if is_missing(program) {
@@ -68,7 +68,7 @@ fn can_start(program: &Path) -> Result<(), String> {
     interpreter(&String::from_utf8_lossy(&first)).map_err(|why| format!("{shown}: {why}"))
 }
 
-/// What runs a script has to be there, and to be called as its first line says.
+/// Checks that a script's `#!` line is well formed and names an existing interpreter.
 fn interpreter(beginning: &str) -> Result<(), String> {
     let first = beginning.lines().next().unwrap_or_default();
     if first.starts_with("\u{feff}#!") {
@@ -79,7 +79,7 @@ fn interpreter(beginning: &str) -> Result<(), String> {
         );
     }
     let Some(line) = first.strip_prefix("#!") else { return Ok(()) };
-    // `lines` takes the carriage return away, which the kernel does not.
+    // `lines` strips the carriage return, but the kernel does not.
     if beginning.get(first.len()..).is_some_and(|rest| rest.starts_with('\r')) {
         return Err(format!(
             "its first line ends as Windows ends lines, and so it looks for a program of another name \
@@ -144,7 +144,7 @@ mod tests {
             let is_right =
                 if expected.is_empty() { found.is_empty() } else { found.contains(expected) };
             assert!(is_right, "{text:?}: {found}");
-            // The same, named by its place in the directory where the process starts.
+            // The same script, by a path relative to the working directory.
             let beside = missing("./script", |action| action.working_dir = Some(dir.path().into()));
             assert_eq!(beside.is_empty(), expected.is_empty(), "{text:?}: {beside}");
         }

@@ -1,18 +1,22 @@
-//! The guardian of one run: a small process that ends the run when its worker's lease is over.
+//! The guardian: a small process per run that kills the run when the worker's lease expires.
 //!
-//! A worker can be killed, stopped or frozen; then its jobs must end all the same before another
-//! worker starts them. So each run has a process of its own between the worker and the job. It
-//! holds the end of the lease on the boot-time clock, hears of renewals from the worker, and kills
-//! the run at the deadline, at the worker's death, or by its order. Where the machine allows it, it is
-//! the first process of a PID namespace, which the kernel ends with it (`pids`); elsewhere it is the
-//! run's subreaper, and finds whatever the run has forked (`hunt`). If it is stopped itself, the kernel
-//! sees to the end of the lease (`fuse`). It has no part in the run's output, and is a small program
-//! (`program`); a fork of it becomes the job's program (`stage`). To start it costs more than a short job
-//! does, so after a run that has ended by itself it takes another. A `container` is guarded in its own way.
+//! A worker can be killed, stopped or frozen, and its jobs must still end before another worker starts them.
+//! So a guardian sits between the worker and each job. It keeps the lease deadline on the boot-time clock and
+//! receives renewals from the worker. It kills the run at the deadline, when the worker dies, or on the
+//! worker's order.
 //!
-//! It must not be late because a disk hangs, which may be why the lease was lost. So it waits for
-//! no file: it logs nothing, on the way to the kill there is nothing that may wait, and where no
-//! fuse kills in its place it keeps itself in memory (`memory`).
+//! Where permitted, the guardian is PID 1 of a PID namespace, so the kernel kills the run when the guardian
+//! dies (`pids`). Elsewhere it is the run's subreaper and finds every descendant (`descendants`). If the
+//! guardian itself is stopped, a kernel timer enforces the deadline (`kill_timer`). Containers need another
+//! approach (`container`).
+//!
+//! The guardian is a small executable (`program`) and does not handle the run's output. It forks to execute
+//! the job's program (`stage`). Starting it costs more than a short job, so it is reused after a run that
+//! ended on its own.
+//!
+//! A hung disk may be why the lease was lost, so it must not delay the kill. The guardian therefore never
+//! logs and does nothing that can block on the way to the kill. Where no kill timer can kill in its place, it
+//! locks itself in memory (`memory`).
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -48,22 +52,22 @@ use begin::Prepared;
 use launch::Launch;
 use wire::{End, Ended, Order, Report};
 
-/// What this program is started as to be a guardian. It is no name of a replica's: who kills those by
-/// name does not kill the guardians of their runs.
+/// The `argv[0]` of a guardian. It differs from the replica's name, so killing replicas by name spares
+/// guardians.
 pub(crate) const GUARDIAN: &str = "run-guardian";
 
-/// Guards a run, if this process was started by a worker for that; to be called before anything else,
-/// so that these processes stay small and start at once.
+/// Runs the guardian if a worker started this process as one. Call it first in `main`, so that guardians stay
+/// small and start quickly.
 pub fn role() -> Option<ExitCode> {
     play(false)
 }
 
-/// `is_small` is whether this is the program that is nothing else.
+/// Runs the guardian if `argv[0]` asks for it. `is_small` is true in the dedicated executable.
 fn play(is_small: bool) -> Option<ExitCode> {
     (std::env::args_os().next()? == GUARDIAN).then(|| guard(is_small))
 }
 
-/// All that the small program of guardians does.
+/// The `main` function of the dedicated guardian executable.
 pub fn guardian() -> ExitCode {
     play(true).unwrap_or_else(usage)
 }
@@ -74,7 +78,7 @@ fn usage() -> ExitCode {
     ExitCode::from(64)
 }
 
-/// The other end of our standard input, which becomes nothing.
+/// Takes the control socket from standard input, and redirects the standard streams to `/dev/null`.
 fn control() -> io::Result<OwnedFd> {
     let control = rustix::io::fcntl_dupfd_cloexec(rustix::stdio::stdin(), 3)?;
     rustix::net::sockopt::socket_type(&control)?;
@@ -82,7 +86,7 @@ fn control() -> io::Result<OwnedFd> {
     Ok(control)
 }
 
-/// Has nothing in the place of its standard files.
+/// Redirects the standard streams to `/dev/null`.
 fn let_go_of_files() -> io::Result<()> {
     let nothing = rustix::fs::open("/dev/null", OFlags::RDWR, Mode::empty())?;
     rustix::stdio::dup2_stdin(&nothing)?;
@@ -97,7 +101,7 @@ fn guard(is_small: bool) -> ExitCode {
         wire::put(&control, &Report::Failed(reason).encode(), false).ok();
         return ExitCode::from(65);
     }
-    // The file that it was started from is a number.
+    // It was executed as `/proc/self/fd/N`, so its name would be a number.
     rustix::thread::set_name(c"run-guardian").ok();
     let closed = inherited::close_all_except(&control)
         .map_err(|error| format!("its guardian cannot close inherited files: {error}"));
@@ -105,8 +109,8 @@ fn guard(is_small: bool) -> ExitCode {
         Ok(None) => return begin::try_out(&control, is_small),
         Ok(Some((launch, until))) => match begin::prepare(&launch, until) {
             Ok(Some(prepared)) => {
-                // The large program is too large for that, and a namespace ends without any page of its
-                // guardian's (`fuse`).
+                // The main executable is too large to lock. With a PID namespace no lock is needed, because
+                // the kill timer works without any page of the guardian.
                 if is_small && !launch.has_own_pids {
                     memory::keep();
                 }
@@ -128,7 +132,7 @@ fn guard(is_small: bool) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Guards this run, and those that the worker has after it.
+/// Guards this run, and any further runs that the worker sends.
 fn one_after_another(mut run: Run) {
     while run.begin() {
         match run.prepared.next(&run.control) {
@@ -139,27 +143,27 @@ fn one_after_another(mut run: Run) {
     }
 }
 
-/// A run that is watched over.
+/// The guardian's state for one run.
 struct Run {
-    /// To the worker.
+    /// The socket to the worker.
     control: OwnedFd,
     prepared: Prepared,
     launch: Launch,
     until: Boottime,
-    /// Of its standard input, by which a warm process is told from others.
+    /// The inode of the run's standard input, which identifies a warm process.
     input_inode: u64,
-    /// To the process until it has become the job's program.
+    /// The socket to the forked child, until it executes the job's program.
     stage: Option<OwnedFd>,
-    /// The first process of the run, which leads a process group of its own; nothing before it has
-    /// started and after it was reaped, when its number may be another's.
+    /// The run's first process, which leads its own process group. `None` before it starts, and after it is
+    /// reaped, when its PID may be reused.
     leader: Option<Pid>,
-    /// The leader was sent a signal by order of the worker.
+    /// Whether the leader was signaled on the worker's order.
     is_by_order: bool,
-    /// The lease was over before the run was.
+    /// Whether the lease expired before the run ended.
     is_lapsed: bool,
-    /// Everything is being killed.
+    /// Set while the run is being killed.
     ending: Option<Ending>,
-    /// There is no child any more.
+    /// Whether the guardian has no children left.
     is_empty: bool,
 }
 
@@ -185,9 +189,10 @@ impl Run {
         }
     }
 
-    /// Starts the run, and returns when nothing of it is left: whether this guardian takes another.
+    /// Starts the run and waits until all of its processes are gone. Returns whether the guardian can be
+    /// reused.
     fn begin(&mut self) -> bool {
-        // The worker may be gone by now, or its lease over.
+        // The worker may have died by now, or its lease may have expired.
         if self.may_begin() {
             match stage::spawn(&self.launch) {
                 Ok((stage, leader)) => {
@@ -204,13 +209,13 @@ impl Run {
         false
     }
 
-    /// Hears the worker, and says whether the job's program may begin.
+    /// Reads pending orders, and returns whether the job's program may start.
     fn may_begin(&mut self) -> bool {
         self.hear();
         self.ending.is_none() && self.until > Boottime::now()
     }
 
-    /// Returns when nothing of the run is left: whether this guardian takes another.
+    /// Waits until all processes of the run are gone. Returns whether the guardian can be reused.
     fn watch(&mut self) -> bool {
         loop {
             self.hear();
@@ -230,7 +235,7 @@ impl Run {
             if self.launch.cgroup.remove() {
                 break;
             }
-            // The kernel is still taking its last process apart.
+            // The kernel is still tearing down the last process.
             poll(&mut [], Some(&timespec(CGROUP_PAUSE))).ok();
         }
         let is_spare = self.ending.is_none() && self.prepared.leave();
@@ -238,7 +243,7 @@ impl Run {
         is_spare
     }
 
-    /// Obeys the worker. That it is gone is an order, too.
+    /// Carries out pending orders. A closed socket means that the worker is dead, and kills the run.
     fn hear(&mut self) {
         loop {
             let packet = match wire::take(&self.control, false) {
@@ -248,7 +253,7 @@ impl Run {
             };
             match packet.as_deref().and_then(Order::decode) {
                 Some(Order::Renew(until)) => {
-                    // A worker renews nothing that is over by its own clock, which is ours.
+                    // The worker uses the same clock, and never renews a lease that has expired.
                     self.until = self.until.max(until);
                     if self.ending.is_none() {
                         self.prepared.renew(self.until);
@@ -274,7 +279,8 @@ impl Run {
         }
     }
 
-    /// SIGTERM, and SIGCONT so that a stopped process can obey; unless it has ended by itself.
+    /// Sends SIGTERM, and SIGCONT so that a stopped process handles it. Does nothing if the leader has
+    /// exited.
     fn terminate(&mut self) {
         self.see_end();
         if let Some(leader) = self.leader {
@@ -284,7 +290,7 @@ impl Run {
         }
     }
 
-    /// Stops a warm process: between two jobs it has no lease under which it could act.
+    /// Stops a warm process, which must not act between jobs because it has no lease then.
     fn pause(&mut self) {
         self.hear_stage();
         let is_alone = self.leader.is_some() && hunt::is_alone(self.input_inode);
@@ -294,11 +300,11 @@ impl Run {
         self.report(&Report::Paused(is_alone));
     }
 
-    /// Hears whether the first process has become the job's program.
+    /// Checks whether the forked child has executed the job's program, and reports that.
     fn hear_stage(&mut self) {
         let Some((stage, leader)) = self.stage.as_ref().zip(self.leader) else { return };
         let report = match wire::take(stage, false) {
-            // The worker knows no numbers of this run's own.
+            // A PID from the run's namespace would mean nothing to the worker.
             Ok(None) => Report::Started(Some(leader).filter(|_| !self.has_own_pids())),
             Ok(Some(packet)) => match Report::decode(&packet) {
                 Some(failed @ Report::Failed(_)) => failed,
@@ -315,7 +321,7 @@ impl Run {
         }
     }
 
-    /// Takes note of children that have ended. When there is none, nothing of the run is left.
+    /// Reaps exited children. When no child is left, the whole run is gone.
     fn reap(&mut self) {
         let look = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
         loop {
@@ -339,8 +345,8 @@ impl Run {
         }
     }
 
-    /// If the leader has ended, says how. What it has left may have something to write yet: when that
-    /// has gone on for long enough is for the worker to say.
+    /// Reaps the leader if it has exited, and reports its status. Its descendants may still write output, so
+    /// the worker decides when to kill them.
     fn see_end(&mut self) {
         let Some(leader) = self.leader else { return };
         let look = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
@@ -348,7 +354,7 @@ impl Run {
         if !matches!(waitid(Id::Pid(id), look), Ok(status) if status != WaitStatus::StillAlive) {
             return;
         }
-        // It is over, so that nothing more will be said of its start.
+        // The leader has exited, so its start report is final. Send that first.
         self.hear_stage();
         let options = rustix::process::WaitOptions::NOHANG;
         let status = rustix::process::waitpid(Some(leader), options).ok().flatten();
@@ -368,7 +374,7 @@ impl Run {
         }
     }
 
-    /// Names what goes on though the leader has ended, and is killed now.
+    /// Reports the processes that outlived the leader and are about to be killed.
     fn tell_of_rest(&self) {
         if self.leader.is_none() && self.ending.is_none() {
             let names = hunt::names();
@@ -378,7 +384,7 @@ impl Run {
         }
     }
 
-    /// Begins to kill everything.
+    /// Starts killing all processes of the run.
     fn end(&mut self) {
         if self.ending.is_none() {
             let pause = HUNT_PAUSE_MIN;
@@ -386,8 +392,8 @@ impl Run {
             if self.has_own_pids() {
                 return pids::kill_all();
             }
-            // First what takes no lock and no memory of the kernel's, for which others may wait that
-            // wait for a disk.
+            // Signal the group first. That needs no kernel lock or allocation, which could wait behind tasks
+            // that are blocked on a disk.
             if let Some(leader) = self.leader {
                 kill_process_group(leader, Signal::KILL).ok();
             }
@@ -398,7 +404,7 @@ impl Run {
         }
     }
 
-    /// What did not end with its group is slower to find, and is looked for until there is nothing.
+    /// Repeats the slower search for processes outside the group, with backoff, until none is left.
     fn kill_again(&mut self, now: Instant) {
         let has_own_pids = self.has_own_pids();
         let Some(ending) = self.ending.as_mut().filter(|ending| ending.next <= now) else { return };
@@ -406,14 +412,14 @@ impl Run {
         if has_own_pids {
             pids::kill_all();
         } else {
-            // If processes cannot be listed now, there is another time.
+            // If listing processes fails, the next pass retries.
             hunt::kill_descendants().ok();
             self.launch.cgroup.kill();
         }
         ending.next = Instant::now() + ending.pause;
     }
 
-    /// Waits until there is something to do.
+    /// Waits for a signal, an order, the lease deadline or the next kill pass.
     fn wait(&mut self) {
         let pause = self.ending.as_ref().map(|ending| {
             let pause = ending.next.saturating_duration_since(Instant::now());
@@ -434,12 +440,12 @@ impl Run {
     }
 
     fn report(&self, report: &Report) {
-        // A worker that is gone does not hear; one that is stopped will.
+        // Never block. A dead worker needs no report, and a stopped one reads it later.
         wire::put(&self.control, &report.encode(), false).ok();
     }
 }
 
-/// Has the timer fire then.
+/// Arms the timer to fire once at `at`.
 pub(crate) fn arm(timer: &OwnedFd, at: Boottime) -> rustix::io::Result<()> {
     let never = Timespec { tv_sec: 0, tv_nsec: 0 };
     let once = Itimerspec { it_interval: never, it_value: at.to_timespec() };

@@ -1,4 +1,4 @@
-//! What this worker has of the cluster's jobs: runs that go on, and runs that are to be reported.
+//! Tracks the worker's active runs, and the results that it still has to report.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -11,12 +11,12 @@ use crate::limits::{ENDED_MAX, FINISH_MAX, FINISH_RESULT_BYTES_MAX};
 use crate::orders::Orders;
 use crate::proc::Mark;
 
-/// The runs of one worker, by the lease that each has.
+/// The runs of one worker, by lease.
 #[derive(Debug, Default)]
 pub(crate) struct Inventory {
     running: BTreeMap<LeaseId, Running>,
     ended: VecDeque<Finished>,
-    /// The leases of what is in `ended`, and of what is being reported.
+    /// The leases in `ended`, and those whose report is in flight.
     unreported: BTreeSet<LeaseId>,
 }
 
@@ -28,17 +28,17 @@ struct Running {
     has_process: bool,
 }
 
-/// A run that goes on no longer.
+/// A run whose task has ended.
 #[derive(Debug)]
 pub(crate) struct Over {
     pub(crate) mark: Mark,
     pub(crate) has_process: bool,
-    /// It was told that its lease is lost.
+    /// Whether it was told that its lease is lost.
     pub(crate) is_lost: bool,
 }
 
 impl Inventory {
-    /// A run goes on in `task`.
+    /// Adds a run that executes in `task`.
     pub(crate) fn begin(
         &mut self,
         mark: Mark,
@@ -50,7 +50,7 @@ impl Inventory {
         self.running.insert(mark.lease, run);
     }
 
-    /// The run of `task` goes on no longer.
+    /// Removes and returns the run of `task`.
     pub(crate) fn end(&mut self, task: Id) -> Option<Over> {
         let lease = *self.running.iter().find(|(_, run)| run.task == task)?.0;
         let Running { job, orders, has_process, .. } = self.running.remove(&lease)?;
@@ -58,13 +58,13 @@ impl Inventory {
         Some(Over { mark: Mark { lease, job }, has_process, is_lost })
     }
 
-    /// A run ended like this, which the cluster is to hear.
+    /// Queues a result for reporting.
     pub(crate) fn report(&mut self, mark: Mark, exit: Exit, result: Option<Arc<JobResult>>) {
         self.unreported.insert(mark.lease);
         self.ended.push_back(Finished { job: mark.job, lease: mark.lease, exit, result });
     }
 
-    /// What is to be reported next: few enough for one entry. `None` if there is nothing.
+    /// Takes as many queued results as fit into one log entry, or `None` if there are none.
     pub(crate) fn take_ended(&mut self) -> Option<Vec<Finished>> {
         let mut bytes = 0;
         let fits = |run: &&Finished| {
@@ -75,37 +75,37 @@ impl Inventory {
         (count > 0).then(|| self.ended.drain(..count).collect())
     }
 
-    /// These could not be reported, and are to be reported first of all.
+    /// Returns results to the front of the queue after a failed report.
     pub(crate) fn put_back(&mut self, runs: Vec<Finished>) {
         runs.into_iter().rev().for_each(|run| self.ended.push_front(run));
     }
 
-    /// The cluster has heard of these.
+    /// Forgets results that the cluster has received.
     pub(crate) fn forget(&mut self, runs: &[Finished]) {
         for run in runs {
             self.unreported.remove(&run.lease);
         }
     }
 
-    /// Nothing is to be reported any more: the leases are lost.
+    /// Drops all results, because their leases are lost.
     pub(crate) fn forget_all(&mut self) {
         self.ended.clear();
         self.unreported.clear();
     }
 
-    /// Tells one run; one that goes on no longer need not be told.
+    /// Changes the orders of one run, if it is still active.
     pub(crate) fn order(&self, lease: LeaseId, change: impl Fn(&mut Orders)) {
         if let Some(run) = self.running.get(&lease) {
             tell(run, change);
         }
     }
 
-    /// Tells all runs.
+    /// Changes the orders of all runs.
     pub(crate) fn order_all(&self, change: impl Fn(&mut Orders)) {
         self.running.values().for_each(|run| tell(run, &change));
     }
 
-    /// The leases of the runs that go on.
+    /// Returns the leases of the active runs.
     pub(crate) fn running(&self) -> impl ExactSizeIterator<Item = LeaseId> {
         self.running.keys().copied()
     }
@@ -115,17 +115,17 @@ impl Inventory {
         self.running.get(&lease).map(|run| run.job)
     }
 
-    /// Whether nothing goes on.
+    /// Returns whether no run is active.
     pub(crate) fn is_idle(&self) -> bool {
         self.running.is_empty()
     }
 
-    /// Whether the cluster has heard of all that has ended.
+    /// Returns whether the cluster has received all results.
     pub(crate) fn is_reported(&self) -> bool {
         self.unreported.is_empty()
     }
 
-    /// How many more jobs may be claimed if at most `runs_max` are to run at once.
+    /// Returns how many more jobs may be claimed under `runs_max` and the limit on unreported results.
     pub(crate) fn room(&self, runs_max: usize) -> usize {
         let unreported = ENDED_MAX.saturating_sub(self.unreported.len());
         runs_max.saturating_sub(self.running.len()).min(unreported)

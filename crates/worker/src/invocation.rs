@@ -1,4 +1,4 @@
-//! What exactly a job's process is started with: program, arguments, environment, directory.
+//! Resolves a job's program, arguments, environment and working directory.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,30 +13,29 @@ use crate::limits::PATH_DEFAULT;
 use crate::secrets;
 use stint_declare::Confinement;
 
-/// Finds the secret of a name.
+/// Looks up a secret by name.
 pub(crate) type Secret<'a> = &'a dyn Fn(&str) -> Result<String, String>;
 
-/// One process to be started.
+/// The specification of a job's process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Invocation {
-    /// The program as the operator wrote it, which is also the process's `argv[0]`.
+    /// The program as configured, which is also `argv[0]`.
     pub(crate) name: String,
-    /// Where the program is: with a slash, so that nobody searches for it again; in a container as written.
+    /// The resolved path, which has a slash so that `exec` does not search again. Unresolved for a container.
     pub(crate) program: PathBuf,
-    /// What comes after the program.
+    /// The arguments after `argv[0]`.
     pub(crate) arguments: Vec<String>,
-    /// All of its environment.
+    /// The complete environment.
     pub(crate) environment: BTreeMap<String, String>,
-    /// Where it starts.
     pub(crate) working_dir: PathBuf,
-    /// Whom it becomes; `None` stays who the worker is.
+    /// The account to switch to. `None` keeps the worker's user.
     pub(crate) account: Option<Account>,
-    /// What else it may be, and how much it may use.
+    /// The resource limits and isolation settings.
     pub(crate) confinement: Confinement,
 }
 
 impl Invocation {
-    /// What `job` is started with, or why it cannot be started.
+    /// Resolves the process for an attempt of `job`, or returns why it cannot start.
     pub(crate) fn new(
         action: &Action,
         job: &Job,
@@ -55,7 +54,7 @@ impl Invocation {
         Self::of_run(action, parameters, marks, secret)
     }
 
-    /// What a run with these parameters and these marks is started with, or why it cannot be.
+    /// Resolves the process from a job's parameters and the variables that identify its run.
     pub(crate) fn of_run(
         action: &Action,
         parameters: &Parameters,
@@ -87,7 +86,7 @@ impl Invocation {
     }
 }
 
-/// The variables of action and job. What a client wrote can set `STINT_PARAM_*` and nothing else.
+/// Builds the environment. A client can set only the `STINT_PARAM_*` variables.
 fn environment(
     action: &Action,
     marks: [(&str, String); 5],
@@ -101,7 +100,7 @@ fn environment(
         variables.insert(name.clone(), value);
     }
     variables.extend(marks.map(owned));
-    // The log has looked at that, unless the job is older than what it looks at.
+    // The state machine checks this at submission, but the job may predate that check.
     stint_core::check_environment(parameters).map_err(|Mismatch { parameter, problem }| {
         format!("the parameter {parameter:?} {problem}")
     })?;
@@ -110,7 +109,7 @@ fn environment(
     Ok(variables)
 }
 
-/// Where the program is, as `execvp` would search for it along the process's own `PATH`.
+/// Searches for a program in the job's `PATH`, like `execvp`.
 pub(crate) fn find(name: &str, path: &str) -> Result<PathBuf, String> {
     if name.contains('/') {
         return Ok(PathBuf::from(name));

@@ -1,8 +1,8 @@
-//! The worker's own view of its lease: what may run, and until when.
+//! The worker's local view of its lease, which decides what may run and until when.
 //!
-//! Each run has a guardian, which is a process of its own and kills the run at the end of the lease
-//! (`guardian.rs`). Here the end is kept and passed on to all of them when it moves.
-//! The guardian of a run with a `disconnect_timeout` is given an end that is later by that timeout.
+//! Each run has a guardian process that kills it at the lease deadline (`guardian.rs`). This module keeps the
+//! deadline and sends every renewal to all guardians. For a run with a `disconnect_timeout`, the guardian's
+//! deadline is later by that timeout.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,7 +22,7 @@ use crate::proc::Mark;
 use crate::process::{Told, watched};
 use crate::run::sleep_until;
 
-/// The keeper of one worker's lease.
+/// The lease of one worker.
 #[derive(Debug)]
 pub(crate) struct Lease {
     held: Arc<Mutex<Held>>,
@@ -33,17 +33,17 @@ pub(crate) struct Lease {
 /// Fires at the end of the lease.
 #[derive(Debug)]
 enum Timer {
-    /// On a clock that counts the time that the machine sleeps.
+    /// A timerfd on the boot-time clock, which counts suspend.
     Machine(AsyncFd<OwnedFd>),
-    /// On the runtime's own, in a simulation.
+    /// The runtime's clock, in a simulation.
     Simulated(watch::Sender<Option<Boottime>>),
 }
 
 #[derive(Debug, Default)]
 struct Held {
-    /// When the lease ends; without one, nothing may run.
+    /// The lease deadline. `None` means that there is no lease.
     until: Option<Boottime>,
-    /// When it would have ended without its last renewal.
+    /// The deadline before the last renewal.
     former: Option<Boottime>,
     /// When it lapsed, if it has.
     lapsed_at: Option<Boottime>,
@@ -58,11 +58,11 @@ struct Guardian {
     link: Arc<dyn Told>,
     /// How long its run may outlive the lease.
     timeout: Duration,
-    /// When it kills its run, as it was last told.
+    /// The last deadline that it was sent.
     until: Boottime,
 }
 
-/// A run whose guardian hears of the lease, until this is dropped.
+/// A guardian's subscription to lease renewals. Dropping it unsubscribes.
 #[derive(Debug)]
 pub(crate) struct Guarded {
     held: Arc<Mutex<Held>>,
@@ -76,7 +76,7 @@ impl Drop for Guarded {
 }
 
 impl Lease {
-    /// No lease yet. Needs a runtime around it.
+    /// Creates the state without a lease. Must be called within a runtime.
     pub(crate) fn new() -> io::Result<Self> {
         let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
         let timer = timerfd_create(TimerfdClockId::Boottime, flags)?;
@@ -84,19 +84,19 @@ impl Lease {
         Ok(Self { held: Arc::default(), clock: Clock::Machine, timer })
     }
 
-    /// The same on the clock of the runtime.
+    /// Creates the state on the runtime's clock, for simulations.
     pub(crate) fn simulated() -> Self {
         let timer = Timer::Simulated(watch::Sender::new(None));
         Self { held: Arc::default(), clock: Clock::Simulated(Instant::now()), timer }
     }
 
-    /// What time it is for leases.
+    /// Returns the current time on the lease clock.
     pub(crate) fn now(&self) -> Boottime {
         self.clock.now()
     }
 
-    /// The lease lasts until then. One that is over does not come back to life: what ran under it
-    /// has been killed, and a renewal of it comes too late.
+    /// Extends the lease to `until`. An expired lease is never revived, because its runs have already been
+    /// killed.
     pub(crate) fn renew(&self, until: Boottime) {
         let mut held = lock(&self.held);
         if held.until.is_some_and(|end| end < until && end > self.now()) {
@@ -106,7 +106,7 @@ impl Lease {
         }
     }
 
-    /// A new lease begins. Nothing runs under a former one.
+    /// Begins a new lease. No run of an earlier lease may be left.
     pub(crate) fn begin(&self, until: Boottime) {
         let mut held = lock(&self.held);
         assert!(held.runs.is_empty(), "a lease begins while {} runs have another", held.runs.len());
@@ -146,13 +146,13 @@ impl Lease {
         lock(&self.held).valid_for(run, self.now()).is_some()
     }
 
-    /// Whether there is a lease, and something may be started under it.
+    /// Returns whether there is an unexpired lease.
     pub(crate) fn is_valid(&self) -> bool {
         lock(&self.held).valid(self.now()).is_some()
     }
 
-    /// Whether a run may have been killed because the lease was over: it is, or was renewed so late that not
-    /// everybody who kills has heard of it in time.
+    /// Returns whether lease expiry may have killed a run. That is so if the lease has expired, or if the
+    /// previous deadline has passed and a guardian may have missed the last renewal.
     pub(crate) fn may_have_killed(&self) -> bool {
         let (held, now) = (lock(&self.held), self.now());
         held.valid(now).is_none() || held.former.is_some_and(|end| end <= now)
@@ -173,14 +173,14 @@ impl Lease {
         Some((Guarded { held: Arc::clone(&self.held), mark }, until))
     }
 
-    /// The lease is over before its time: everything under it is killed at once.
+    /// Ends the lease early, and kills all runs immediately.
     pub(crate) fn end(&self) {
         let mut held = lock(&self.held);
         held.until = None;
         held.runs.values().for_each(|run| run.link.tell(&Order::Kill));
     }
 
-    /// Returns when a lease has run out, once for each. Nothing is lost if this is dropped.
+    /// Waits until the lease expires. Returns once per expiry. Cancel safe.
     pub(crate) async fn lapsed(&self) {
         loop {
             if self.fired().await && self.is_over() {
@@ -189,12 +189,12 @@ impl Lease {
         }
     }
 
-    /// Returns when the timer has fired, or seems to have: whether it has.
+    /// Waits for the timer. Returns false after a spurious wakeup.
     async fn fired(&self) -> bool {
         match &self.timer {
             Timer::Machine(timer) => {
                 let Ok(mut ready) = timer.readable().await else {
-                    // The runtime is going down.
+                    // The runtime is shutting down.
                     return std::future::pending().await;
                 };
                 ready.clear_ready();
@@ -207,7 +207,7 @@ impl Lease {
                 tokio::select! {
                     _ = changes.changed() => false,
                     () = sleep_until(left) => {
-                        // Once, as the kernel's does.
+                        // Fire only once, like a timerfd.
                         set.send_replace(None);
                         true
                     }
@@ -216,7 +216,7 @@ impl Lease {
         }
     }
 
-    /// Ends the lease if its time has come; whether it has just done so.
+    /// Ends the lease if its deadline has passed, and returns whether this call did so.
     fn is_over(&self) -> bool {
         let mut held = lock(&self.held);
         let is_over = held.until.is_some_and(|until| until <= self.now());
@@ -226,7 +226,7 @@ impl Lease {
         is_over
     }
 
-    /// Called with the lock held, so that the timer always has the last end of the lease.
+    /// Arms the timer. Call it with the lock held, so that the timer always has the latest deadline.
     fn arm(&self, at: Boottime) {
         let timer = match &self.timer {
             Timer::Machine(timer) => timer,
@@ -240,7 +240,7 @@ impl Lease {
 }
 
 impl Drop for Lease {
-    /// Kills what is still under the lease: it is nobody's any more.
+    /// Kills all remaining runs, since nothing would supervise them.
     fn drop(&mut self) {
         self.end();
     }
@@ -273,7 +273,7 @@ impl Held {
 }
 
 fn lock(held: &Mutex<Held>) -> MutexGuard<'_, Held> {
-    // What a panicking holder left is whole: each change is one assignment.
+    // A panic cannot leave the state inconsistent: each change is one assignment.
     held.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

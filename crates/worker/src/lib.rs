@@ -1,9 +1,9 @@
-//! Runs jobs as processes. Claims through the log, obeys its lease, ends what it started.
+//! The worker: claims jobs through the log, runs them as processes, and kills them when its lease ends.
 //!
-//! It decides nothing about who gets a job: that is `stint-core`'s. It knows no HTTP and no disk
-//! but the small notes by which it finds what a former life of it left running. Start at
-//! [`Worker`], then `agent`, `run`, `stop` and `process`; what keeps a run within its lease is
-//! `guardian`, a process of its own.
+//! `stint-core` decides which worker gets a job. This crate serves no API, and its main state on disk is a
+//! small record per run, with which it finds leftover processes after a crash. Start reading at [`Worker`],
+//! then `agent`, `run`, `stop` and `process`. `guardian` is the separate process that keeps a run within its
+//! lease.
 #![deny(missing_docs)]
 
 mod accepts;

@@ -1,45 +1,43 @@
-//! Every bound of the worker, with its reason.
+//! The worker's limits and timeouts, each with its reason.
 
 use std::time::Duration;
 
-/// Processes that run at once, unless the operator says otherwise: enough for jobs that wait for
-/// the network, few enough for the process table and the file descriptors of a small machine.
+/// The default limit on concurrent runs: enough for jobs that wait for the network, and within a small host's
+/// limits on processes and descriptors.
 pub(crate) const RUNS_MAX_DEFAULT: usize = 256;
 
-/// The most runs that an operator can ask for: each takes three file descriptors and a task.
+/// The highest configurable limit on runs. Each takes three file descriptors and a task.
 pub(crate) const RUNS_MAX_LIMIT: usize = 16_384;
 
-/// How long a lease lasts after a renewal, unless the operator says otherwise: a worker that is
-/// lost is noticed after this, and an election of a new leader takes a tenth of it.
+/// The default lease TTL. A lost worker is detected after this time, and a leader election takes a tenth of
+/// it.
 pub(crate) const TTL_DEFAULT: Duration = Duration::from_secs(10);
 
-/// A worker ends its processes this part of its lease before the lease ends, 1 s of 10 s: time to
-/// kill them, and for clocks that do not tick at the same pace.
+/// Runs are killed TTL / this before the lease expires (1 s of 10 s), to allow for kill latency and clock
+/// drift.
 pub(crate) const LEASE_MARGIN_PART: u32 = 10;
 
-/// A worker renews this often in the time of one lease, so that one lost renewal costs nothing.
+/// Renewals per TTL, so that one lost renewal is harmless.
 pub(crate) const RENEWALS_PER_LEASE: u32 = 3;
 
-/// After a renewal that failed at once, the next is tried this part of a lease later, 0.5 s of
-/// 10 s: often enough to use every chance, too seldom to burden a cluster in trouble.
+/// A failed renewal is retried after TTL / this (0.5 s of 10 s): soon, but without flooding a struggling
+/// cluster.
 pub(crate) const RENEWAL_TRIES_PER_LEASE: u32 = 20;
 
-/// How long running jobs have to end when the worker is stopped.
+/// How long running jobs get to exit at shutdown, by default.
 pub(crate) const DRAIN_LIMIT_DEFAULT: Duration = Duration::from_secs(30);
 
-/// From SIGTERM to SIGKILL, where neither the job nor its action says: what `docker stop` gives.
+/// The default time from SIGTERM to SIGKILL, the same as for `docker stop`.
 pub(crate) const STOP_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
-/// Where a process's programs are, unless its action says otherwise.
+/// The `PATH` of a job whose action sets none.
 pub(crate) const PATH_DEFAULT: &str = "/usr/local/bin:/usr/bin:/bin";
 
-/// Output lines that are proposed at once. One batch of a job is under way at a time: with so many
-/// lines in it 20,000 a second of ordinary length take no more than 20 to 30 entries, whatever the
-/// disk; short ones are bounded by this and long ones by their bytes.
+/// Output lines per proposal. A job has one batch in flight, so 20,000 ordinary lines a second take only 20
+/// to 30 log entries. This bounds batches of short lines, and the byte limit bounds the others.
 pub(crate) const BATCH_LINES_MAX: usize = 1_024;
 
-/// Bytes of output that are proposed at once, beyond the first line: a chatty job must not fill
-/// the log of its cluster.
+/// Output bytes per proposal, unless its first line is longer. A chatty job must not crowd the log.
 pub(crate) const BATCH_BYTES_MAX: usize = 64 * 1024;
 
 /// A run with a `disconnect_timeout` spools its output once a batch has been in flight for this long.
@@ -63,11 +61,11 @@ pub(crate) const LINE_OVERHEAD_BYTES: usize = 64;
 /// Bytes of one read from a pipe.
 pub(crate) const READ_BYTES: usize = 8 * 1024;
 
-/// Bytes that are read from a pipe after all that may write to it are dead: the most that a pipe
-/// holds, so that a process that has escaped cannot keep its worker reading.
+/// Bytes read from a pipe after the run has ended. This is the largest pipe capacity, and keeps an escaped
+/// process from making the worker read forever.
 pub(crate) const PIPE_BYTES_MAX: usize = 1024 * 1024;
 
-/// The least that a compaction rests after each of its steps.
+/// The shortest pause between compaction steps.
 pub(crate) const COMPACTION_REST_MIN: Duration = Duration::from_millis(5);
 
 /// How long a full disk may refuse the output of a finished run before the job ends with only its last lines. A
@@ -77,77 +75,74 @@ pub(crate) const FULL_DISK_GRACE: Duration = Duration::from_secs(5);
 /// The size of those last lines, counting [`LINE_OVERHEAD_BYTES`] for each. Replicas accept 4 KiB on a full disk.
 pub(crate) const FULL_DISK_TAIL_BYTES: usize = 3 * 1024;
 
-/// Between two attempts to append lines that could not be.
+/// The pause before retrying a failed append of output.
 pub(crate) const APPEND_RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// How long the request of a webhook may take, unless its job says otherwise.
+/// The default timeout of a webhook.
 pub(crate) const WEBHOOK_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 
-/// The longest that a job may say: whoever needs longer answers at once and works afterwards.
+/// The longest webhook timeout. A slower receiver should respond first and do its work afterwards.
 pub(crate) const WEBHOOK_TIMEOUT_MAX: Duration = Duration::from_mins(10);
 
-/// Bytes of a URL, as many as servers take.
+/// The longest URL, in line with what servers accept.
 pub(crate) const WEBHOOK_URL_BYTES_MAX: usize = 4_096;
 
 /// How long one address of a webhook's host may stay silent before the next is tried beside it. The kernel repeats
 /// a lost SYN after this time.
 pub(crate) const WEBHOOK_NEXT_ADDRESS_AFTER: Duration = Duration::from_secs(1);
 
-/// Headers that a job adds to its webhook.
+/// The most custom headers of a webhook.
 pub(crate) const WEBHOOK_HEADERS_MAX: usize = 32;
 
-/// Bytes of an answer that become output, and of its head: what a person reads of an error.
+/// The limit on a response's head, and on the body that becomes output. Enough for an error message.
 pub(crate) const WEBHOOK_ANSWER_BYTES_MAX: usize = 16 * 1024;
 
-/// The longest wait before a retry that the answer to a webhook can ask for: whoever is asked again
-/// then can say so again, and a wrong clock on the other side costs no more.
+/// The longest `Retry-After` that is honored. The receiver can ask again, and this bounds the effect of a
+/// wrong clock.
 pub(crate) const WEBHOOK_RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
 
-/// How long the built-in action `sleep` sleeps, unless its job says otherwise.
+/// The default duration of the built-in action `sleep`.
 pub(crate) const SLEEP_DEFAULT: Duration = Duration::from_mins(1);
 
-/// Runs that are reported at once: with the longest reasons, half a megabyte.
+/// Results per report: half a megabyte with the longest failure reasons.
 pub(crate) const FINISH_MAX: usize = 512;
 
-/// Runs that have ended and that the cluster has not heard of: beyond this, none are claimed.
+/// The worker stops claiming when it has this many unreported results.
 pub(crate) const ENDED_MAX: usize = 4_096;
 
-/// Renewals that are under way at once: one that hangs must not keep the next from being sent.
+/// Renewals in flight, so that a stuck one does not block the next.
 pub(crate) const RENEWALS_IN_FLIGHT_MAX: usize = 3;
 
-/// The pause after a proposal that failed, doubled with each that fails after it.
+/// The initial backoff after a failed proposal. It doubles with each further failure.
 pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// The longest such pause: a cluster that is back should not wait for its workers.
+/// The longest backoff, so that workers return soon after the cluster recovers.
 pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The pause after a registration that was refused: an operator has to do something first.
+/// The pause after a refused registration, which usually needs an operator.
 pub(crate) const REFUSED_PAUSE: Duration = Duration::from_secs(10);
 
-/// Between two looks for processes that were killed and are not gone yet, doubled with each look.
+/// The initial pause between checks for killed processes that still exist. It doubles each time.
 pub(crate) const LEFTOVER_PAUSE: Duration = Duration::from_millis(20);
-/// The longest such pause: what is left then waits for the kernel.
+/// The longest such pause. Any process still left is stuck in the kernel.
 pub(crate) const LEFTOVER_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// Of processes that stay though they are killed one line in this time is logged.
+/// The interval between log lines about processes that survive SIGKILL.
 pub(crate) const LEFTOVER_LOG_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Between two searches for what runs that have ended left behind. A search looks at every
-/// process of the machine, so that many short jobs share one.
+/// The pause between searches for leftovers of finished runs. A search scans all processes, so many short
+/// jobs share one.
 pub(crate) const SWEEP_PAUSE: Duration = Duration::from_millis(250);
-/// On a machine with many processes the pause is at least so many times the search, so that
-/// searching takes no more than a tenth of one core.
+/// The pause is at least this multiple of the search time, so that searches take at most a tenth of a core.
 pub(crate) const SWEEP_REST: u32 = 9;
 
-/// After the last process has been killed at the drain limit: time to see it gone and to hand in
-/// its last lines.
+/// The time after the drain limit for killed runs to exit and flush their output.
 pub(crate) const DRAIN_GRACE: Duration = Duration::from_secs(1);
 
-/// How long a worker that is being stopped tries to report its last runs and to say goodbye: the
-/// time in which a cluster that has just lost its leader has another one.
+/// How long a stopping worker tries to report its last runs and leave. Enough for a leader election.
 pub(crate) const FAREWELL_MAX: Duration = Duration::from_secs(5);
 
-/// Bytes of one packet between a worker and a guardian: a few make up the longest command line,
-/// and a guardian that holds one stays small.
+/// The largest packet between a worker and a guardian. A few hold the longest command line, and the guardian
+/// stays small.
 pub(crate) const PACKET_BYTES_MAX: usize = 32 * 1024;
 
 /// Descriptors in one packet of a handover: the most that the kernel takes (`SCM_MAX_FD`).
@@ -160,140 +155,138 @@ pub(crate) const HANDOVER_WAIT_MAX: Duration = Duration::from_secs(3);
 /// Jobs that are named when they hold up a handover.
 pub(crate) const HANDOVER_JOBS_NAMED_MAX: usize = 3;
 
-/// How long a guardian may take to hear what it is to start: it has nothing else to do.
+/// How long an otherwise idle guardian may take to read its launch.
 pub(crate) const LAUNCH_MAX: Duration = Duration::from_secs(10);
 
-/// A guardian that has not ended its run so long after the end of the lease is stopped, and the kernel
-/// kills it: half of what the shortest lease leaves before others may know.
+/// The kill timer fires this long after the lease deadline, when the guardian must be stopped. It is half the
+/// safety margin of the shortest lease.
 pub(crate) const FUSE_DELAY: Duration = Duration::from_millis(25);
 
-/// How long a guardian may take to obey an order to kill, before its worker does it.
+/// How long a guardian gets to carry out a kill before the worker does it.
 pub(crate) const OBEY_MAX: Duration = Duration::from_millis(500);
 
-/// After the first process of a run has ended, its worker waits so long for the rest to be gone
-/// before it reports the end. What is not gone then waits for the kernel, in a dead disk, say.
+/// How long the worker waits for a run's killed processes before it reports the result. Any still left are
+/// stuck in the kernel, for example on a dead disk.
 pub(crate) const GONE_MAX: Duration = Duration::from_secs(2);
 
-/// After the first process of a run has ended, the others are killed when they have written nothing for so
-/// long: a filter of its output (`exec > >(...)`) needs a moment, and a daemon has no end.
+/// After a run's first process exits, the others are killed once they are silent for this long. An output
+/// filter (`exec > >(...)`) needs a moment, and a daemon never exits.
 pub(crate) const LEFT_QUIET_MAX: Duration = Duration::from_secs(1);
 
-/// However much they write, they are killed after this.
+/// They are killed after this time even if they keep writing.
 pub(crate) const LEFT_MAX: Duration = Duration::from_secs(30);
 
-/// Of processes that were left and killed so many are named.
+/// The most leftover processes that a job's note lists by name.
 pub(crate) const LEFT_NAMED_MAX: usize = 8;
 
-/// Text that no line feed ends is a piece of a line after this, so that a prompt is seen while the process
-/// waits for an answer. Each further piece of the line takes twice as long: dots that show progress are
-/// not a line each.
+/// An unterminated line is flushed after this time, so that a prompt is visible. The delay doubles for each
+/// further piece, so that progress dots do not become one line each.
 pub(crate) const PIECE_AFTER: Duration = Duration::from_millis(500);
-/// The longest that a piece takes.
+/// The longest such delay.
 pub(crate) const PIECE_AFTER_MAX: Duration = Duration::from_mins(1);
 
-/// What does not end with its process group and cgroup is looked for after this, and again after
-/// pauses that double, for as long as there is any.
+/// The initial pause between searches for processes that survive the kill of their group and cgroup. It
+/// doubles each time.
 pub(crate) const HUNT_PAUSE_MIN: Duration = Duration::from_millis(5);
-/// The longest such pause: what is left then waits for the kernel.
+/// The longest such pause. Any process still left is stuck in the kernel.
 pub(crate) const HUNT_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// Looks for processes that are still to be stopped, before all are killed: more than the doublings
-/// that fill any process table.
+/// Passes that stop processes before all are killed: more doublings than a fork bomb needs to fill any
+/// process table.
 pub(crate) const HUNT_PASSES_MAX: usize = 64;
 
-/// A cgroup whose last process has been reaped can be removed at once, or nearly.
+/// Attempts to remove a cgroup, which may be busy briefly after its last process is reaped.
 pub(crate) const CGROUP_TRIES: usize = 3;
-/// Between these tries.
+/// The pause between those attempts.
 pub(crate) const CGROUP_PAUSE: Duration = Duration::from_millis(2);
 
-/// The last lines of a job in a notification.
+/// The most output lines in a notification.
 pub(crate) const MESSAGE_LINES_MAX: u8 = 50;
 
-/// Bytes of one of them: a long one must not crowd out the others.
+/// The longest such line, so that one cannot crowd out the others.
 pub(crate) const MESSAGE_LINE_BYTES_MAX: usize = 1_000;
 
-/// Bytes of the text of a notification, which has room for all of these lines.
+/// The longest text of a notification. All of those lines fit.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 64 * 1024;
 
-/// How long a notification waits for these lines: longer than an election takes.
+/// How long a notification waits for the job's output. Longer than an election.
 pub(crate) const MESSAGE_READ_MAX: Duration = Duration::from_secs(15);
 
-/// Bytes of output for Slack, where the text of a block has 3,000 characters.
+/// Output bytes for Slack, which allows 3,000 characters per block.
 pub(crate) const SLACK_OUTPUT_BYTES_MAX: usize = 2_900;
 
-/// Bytes of output for Teams, which takes 28 KB: JSON may double them, and the card is around them.
+/// Output bytes for Teams, which accepts 28 KB. JSON escaping can double them, and the card adds more.
 pub(crate) const TEAMS_OUTPUT_BYTES_MAX: usize = 6_000;
 
-/// Bytes of a message for ntfy, which makes a file of 4,096 and more.
+/// The longest ntfy message. From 4,096 bytes on, ntfy turns it into an attachment.
 pub(crate) const NTFY_BYTES_MAX: usize = 4_000;
 
-/// Bytes that are kept of what a server answers to a notification.
+/// The bytes kept of a server's response to a notification.
 pub(crate) const REPLY_BYTES_MAX: usize = 1_000;
 
 /// Shorter secrets and parts of secrets are not masked: they would match ordinary words and status codes.
 pub(crate) const SECRET_WORD_BYTES_MIN: usize = 4;
 
-/// How long a worker that is being stopped goes on with a message.
+/// How long a stopping worker keeps sending a message.
 pub(crate) const SENDING_GRACE: Duration = Duration::from_secs(5);
 
-/// How often a worker looks whether the secrets and files of notifiers have come or gone.
+/// The interval between checks of the secrets and files that notifiers need.
 pub(crate) const SENDERS_LOOK_PAUSE: Duration = Duration::from_secs(2);
 
 /// How long one address of a mail server may take to accept a connection, before the next is tried.
 pub(crate) const MAIL_CONNECT_MAX: Duration = Duration::from_secs(10);
 
-/// How long a mail server may take to say goodbye, while it is not recorded yet that the message is sent.
+/// The timeout for SMTP `QUIT`. It is short because the delivery is not recorded yet.
 pub(crate) const MAIL_QUIT_MAX: Duration = Duration::from_millis(200);
 
-/// From this attempt on a mail goes without the receivers whom the server puts off, such as one whose mailbox
-/// is full: by default the others have waited for a minute then.
+/// From this attempt on, mail is sent without deferred recipients, such as one with a full mailbox. By
+/// default the others have waited a minute by then.
 pub(crate) const RECEIVER_ATTEMPTS_MAX: u32 = 6;
 
-/// How often a worker looks whether the programs of its actions, and its container engine, are there.
+/// The interval between checks of the actions' programs and the container engine.
 pub(crate) const INSPECTION_PAUSE: Duration = Duration::from_secs(30);
 
-/// Bytes of results that are reported in one entry: half of what it can hold.
+/// Result bytes per report: half of a log entry's capacity.
 pub(crate) const FINISH_RESULT_BYTES_MAX: usize = 448 * 1024;
 
-/// How long a guardian waits for another run: where runs are further apart, starting one costs nothing that
-/// counts.
+/// How long an idle guardian waits for another run. At lower job rates, its startup cost is negligible.
 pub(crate) const SPARE_IDLE_MAX: Duration = Duration::from_millis(250);
 
-/// Guardians that wait so: as many runs as begin at once by default.
+/// The most idle guardians: the default limit on concurrent runs.
 pub(crate) const SPARE_MAX: usize = RUNS_MAX_DEFAULT;
 
-/// How long a warm process waits for another job: it outlasts a schedule of each minute.
+/// How long a warm process waits for another job. Long enough for a schedule that runs every minute.
 pub(crate) const WARM_IDLE_MAX: Duration = Duration::from_secs(90);
 
-/// Warm processes that wait so: their memory counts against no capacity.
+/// The most idle warm processes. Their memory does not count against any capacity.
 pub(crate) const WARM_MAX: usize = 32;
 
-/// Bytes of the answer of a warm process: an exit code, or enough of something else to show it.
+/// The longest reply of a warm process: an exit code, or enough of an invalid reply to show it.
 pub(crate) const WARM_ANSWER_BYTES_MAX: usize = 64;
 
-/// Bytes of a result that is kept by reference: it is copied before its job is over.
+/// The largest result file. It is copied before the job finishes.
 pub(crate) const RESULT_FILE_BYTES_MAX: u64 = 1 << 30;
 
-/// How long a thread waits for a container engine, before it asks again or does without.
+/// The timeout of a quick request to the container engine.
 pub(crate) const ENGINE_LOOK_MAX: Duration = Duration::from_secs(10);
 
-/// How long a run waits for an engine's answer, or for the next word of a pull: it may unpack gigabytes.
+/// The timeout for an engine's response or the next progress update of a pull, which may unpack gigabytes.
 pub(crate) const ENGINE_ANSWER_MAX: Duration = Duration::from_mins(5);
 
-/// Bytes of an engine's answer: a container with the largest environment, or a list of thousands.
+/// The largest engine response: a container with the largest environment, or a list of thousands.
 pub(crate) const ENGINE_ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Bytes of one that a guardian reads: its head and a message.
+/// The bytes of a response that a guardian reads: the head and an error message.
 pub(crate) const ENGINE_LOOK_BYTES_MAX: u64 = 8 * 1024;
 
-/// Between two attempts to remove a container.
+/// The pause between attempts to remove a container.
 pub(crate) const ENGINE_PAUSE: Duration = Duration::from_millis(200);
 
-/// Between two lines on the progress of a pull.
+/// The pause between progress lines of a pull.
 pub(crate) const PULL_PROGRESS_PAUSE: Duration = Duration::from_secs(5);
 
-/// How long an image is kept that no job uses.
+/// How long an unused image is kept, by default.
 pub(crate) const KEEP_IMAGES_DEFAULT: Duration = Duration::from_hours(7 * 24);
 
-/// Between two looks for images and containers that are of no use any more.
+/// The interval between collections of unused images and containers.
 pub(crate) const TIDY_PAUSE: Duration = Duration::from_hours(1);

@@ -1,8 +1,8 @@
-//! Jobs that are notifications: the worker adds what the log does not have, and sends them.
+//! Runs notification jobs: adds the details that the log entry lacks, and sends the message.
 //!
-//! The log has exactly one job for each notification. Sending and recording that it was sent are two steps,
-//! though, and a worker can die between them. So every attempt and retry has the same id, by which a receiver
-//! knows a repetition, and the time between the two steps is kept short.
+//! The log has exactly one job per notification. But a worker can die between sending a message and recording
+//! that. So all attempts and retries carry the same ID, which lets receivers deduplicate, and the gap between
+//! the two steps is kept short.
 
 use std::sync::Arc;
 
@@ -36,10 +36,10 @@ pub use direct::{DirectSender, NotSent};
 use message::Message;
 pub(crate) use outbox::Outbox;
 
-/// The last line of a job whose message has been taken.
+/// The last output line of a job whose message was accepted. Later attempts match on this text.
 const SENT: &str = "the message is sent";
 
-/// Sends the notification that `job` is; nothing if the lease was lost.
+/// Sends the notification of `job`. Returns `None` if the lease was lost.
 pub(crate) async fn send(
     context: Context,
     (job, attempt): (Arc<Job>, Attempt),
@@ -108,7 +108,7 @@ pub(crate) async fn command(
     };
     let (mut job, mut action) = (Arc::unwrap_or_clone(job), Arc::unwrap_or_clone(action));
     message.add_to(job.spec.parameters.get_or_insert_default());
-    // What the worker adds need not be declared.
+    // The added parameters need not be declared.
     action.declarations.is_closed = false;
     Box::pin(run::command(context, (Arc::new(job), attempt), Arc::new(action), orders)).await
 }
@@ -128,7 +128,7 @@ async fn deliver(
     }
 }
 
-/// Goes on with what comes before a run, unless the run is to end.
+/// Runs a preparatory step, unless new orders arrive first.
 async fn unless_ordered<T>(
     work: impl Future<Output = T>,
     orders: &mut watch::Receiver<Orders>,
@@ -140,7 +140,8 @@ async fn unless_ordered<T>(
     }
 }
 
-/// A worker that is being stopped ends the message that it has begun: the next would send it again.
+/// Sends until the run is stopped. At shutdown the message gets a grace period, or the next worker would send
+/// it again.
 async fn with_grace<T>(
     mut sending: impl Future<Output = T> + Unpin,
     stop: &mut Stop,
@@ -157,13 +158,13 @@ async fn with_grace<T>(
     }
 }
 
-/// The notification in the parameters of a job that the cluster says is one.
+/// Parses the notification from the parameters of a notification job.
 pub(crate) fn notification(job: &Job) -> Option<Notification> {
     Notification::from_parameters(job.spec.parameters.as_ref()?)
 }
 
-/// Returns what the replica knows of the notification, if it has answered; and the message, which goes without the
-/// job's lines rather than not at all.
+/// Fetches the notification's context from a replica and builds the message. After a timeout, the message is
+/// built without the job's output.
 async fn gather(
     cluster: &Cluster,
     job: &Job,
@@ -192,7 +193,7 @@ async fn gather(
         Ok(output) => output,
         Err(_) => "(stint could not read the output in time)".to_owned(),
     };
-    // While a retry waited, later news may have overtaken it.
+    // The subject's state may have changed while this retry waited.
     if job.retry_chain.is_some() {
         what.is_failing =
             known.as_ref().and_then(|known| known.is_failing).unwrap_or(what.is_failing);

@@ -1,4 +1,4 @@
-//! What the agent tells a run that goes on.
+//! The agent's orders to an active run.
 
 use std::time::Duration;
 
@@ -10,19 +10,19 @@ use crate::pump::Lost;
 use crate::run::sleep_until;
 use crate::stop::{Due, Reason, Stop};
 
-/// The orders that stand. They are only added to.
+/// The current orders of a run. An order is never withdrawn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Orders {
-    /// A client wants the run to end.
+    /// A client has canceled the job.
     pub(crate) is_canceled: bool,
-    /// The worker is being stopped: the run is to end, and by then it is over.
+    /// The worker is shutting down, and the run must be gone by this time.
     pub(crate) end_by: Option<Instant>,
-    /// The lease is lost: the run ends at once, and nobody wants to hear of it.
+    /// The lease is lost. The run is killed immediately and reports no result.
     pub(crate) is_lost: bool,
 }
 
 impl Orders {
-    /// Has `stop` carry these out.
+    /// Applies these orders to `stop`.
     pub(crate) fn apply(&self, now: Instant, stop: &mut Stop) {
         if self.is_canceled {
             stop.ask(now, Reason::Canceled);
@@ -33,7 +33,7 @@ impl Orders {
         }
     }
 
-    /// How a run ends that was to end before it had begun; nothing if its lease is lost.
+    /// Returns the exit of a run that was stopped before it started, or `None` if its lease is lost.
     pub(crate) fn before_it_began(self) -> Option<Exit> {
         let now = Instant::now();
         let mut stop = Stop::new(now, None, Duration::ZERO);
@@ -43,7 +43,7 @@ impl Orders {
     }
 }
 
-/// Waits for orders that have not been seen yet; for ever if there can be none any more.
+/// Waits for new orders. Waits forever if the sender is gone.
 pub(crate) async fn next(orders: &mut watch::Receiver<Orders>) -> Orders {
     if orders.changed().await.is_err() {
         std::future::pending::<()>().await;
@@ -51,8 +51,7 @@ pub(crate) async fn next(orders: &mut watch::Receiver<Orders>) -> Orders {
     *orders.borrow_and_update()
 }
 
-/// Goes on with `work` until it is done. Nothing comes of it if its deadline is over first, or somebody
-/// wants it ended.
+/// Runs `work` to completion. Returns `None` if the deadline passes or the run is told to stop first.
 pub(crate) async fn until_stopped<T>(
     work: impl Future<Output = T>,
     stop: &mut Stop,
@@ -78,7 +77,7 @@ pub(crate) async fn until_stopped<T>(
     }
 }
 
-/// Goes on with `work` until it is done, whatever is wanted, unless the lease is lost first.
+/// Runs `work` to completion, ignoring all orders except a lost lease.
 pub(crate) async fn unless_lost<T>(
     work: impl Future<Output = T>,
     orders: &mut watch::Receiver<Orders>,

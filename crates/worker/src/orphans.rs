@@ -1,10 +1,9 @@
-//! Finding and ending what runs without a guardian that would end it.
+//! Finds and kills processes that have no working guardian.
 //!
-//! Each run has a note on disk, written before its guardian may start anything and removed when
-//! nothing of it is left. A note without a run is a leftover, of a former life of this worker or of
-//! a run whose guardian was killed. What belongs to it is found by its cgroup, by its guardian
-//! (descendants and session), by its process group, and by the mark that it carries in its
-//! environment; a container by its name.
+//! Each run has a record on disk, written before its guardian may start anything and removed when all of its
+//! processes are gone. A record without an active run is a leftover, from an earlier epoch or from a run
+//! whose guardian was killed. Its processes are found by cgroup, by guardian (descendants and session), by
+//! process group, and by the run ID in their environment. A container is found by name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions};
@@ -22,19 +21,19 @@ use crate::guardian::engine::Named;
 use crate::proc::{self, Mark, Stat};
 use crate::result;
 
-/// The notes of one worker: a file for each run, named by its lease.
+/// The run records of one worker: one file per run, named after its lease.
 #[derive(Debug)]
 pub(crate) struct Notes {
     pub(crate) dir: PathBuf,
-    /// Tells this worker from the others of its machine.
+    /// Distinguishes this worker from others on the host.
     pub(crate) key: String,
-    /// The notes that outlive their runs on purpose: those of warm processes.
+    /// The records of warm processes, which outlive their runs on purpose.
     kept: Mutex<BTreeSet<LeaseId>>,
     boot_id: String,
     pub(crate) cgroups: Cgroups,
 }
 
-/// What a note says.
+/// The contents of a run record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Note {
     mark: Mark,
@@ -45,18 +44,18 @@ struct Note {
     container: Option<Named>,
 }
 
-/// One process of one boot: its number, and when it started.
+/// A PID and a start time, which identify a process within one boot.
 type Identity = (i32, u64);
 
 impl Notes {
-    /// The notes in `data_dir`, which is created if it is not there.
+    /// Opens the records in `data_dir`, creating the directory if needed.
     pub(crate) fn open(data_dir: &Path) -> Result<Self, Error> {
         let notes = Self::reopen(data_dir)?;
         result::remove_leftovers(&notes.dir);
         Ok(notes)
     }
 
-    /// Opens the notes after an upgrade, keeping the result files of the runs that continue.
+    /// Opens the records after an upgrade, keeping the result files of the runs that continue.
     pub(crate) fn reopen(data_dir: &Path) -> Result<Self, Error> {
         let dir = data_dir.join("runs");
         let cannot = |what, path: &Path| {
@@ -65,7 +64,8 @@ impl Notes {
         };
         fs::create_dir_all(&dir).map_err(cannot("create the directory", &dir))?;
         let dir = dir.canonicalize().map_err(cannot("look at", &dir))?;
-        // Results are written here. A file system without permissions has no other users either.
+        // Results are written here. Failure is harmless: a file system without permissions has no other
+        // users.
         fs::set_permissions(&dir, fs::Permissions::from_mode(0o700)).ok();
         let boot_id = proc::boot_id()
             .map_err(cannot("read", Path::new("/proc/sys/kernel/random/boot_id")))?;
@@ -73,18 +73,18 @@ impl Notes {
         Ok(Self { dir, boot_id, cgroups: Cgroups::prepare(&key), key, kept: Mutex::default() })
     }
 
-    /// Notes that a process of this run is about to start.
+    /// Creates a run's record, before any of its processes starts.
     pub(crate) fn begin(&self, mark: Mark) -> io::Result<()> {
         let text = format!("job {}\nboot {}\n", mark.job, self.boot_id);
         fs::write(self.path(mark.lease), text)
     }
 
-    /// Notes which container is about to start.
+    /// Records the container that is about to start.
     pub(crate) fn contained(&self, mark: Mark, Named { socket, name }: &Named) -> io::Result<()> {
         self.append(mark, &format!("container {name} {}\n", socket.display()))
     }
 
-    /// What this run has started stays for other jobs, and is no leftover.
+    /// Marks a run's processes as kept for later jobs, so that they are not leftovers.
     pub(crate) fn keep(&self, lease: LeaseId) {
         self.kept().insert(lease);
     }
@@ -93,12 +93,12 @@ impl Notes {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes which process is the guardian of this run.
+    /// Records the run's guardian.
     pub(crate) fn guarded(&self, mark: Mark, pid: Pid) -> io::Result<()> {
         self.add(mark, "guardian", pid)
     }
 
-    /// Notes which process has started.
+    /// Records the run's first process.
     pub(crate) fn started(&self, mark: Mark, pid: Pid) -> io::Result<()> {
         self.add(mark, "leader", pid)
     }
@@ -112,20 +112,20 @@ impl Notes {
         OpenOptions::new().append(true).open(self.path(mark.lease))?.write_all(line.as_bytes())
     }
 
-    /// Notes that nothing of this run is left.
+    /// Removes the record and the cgroup of a run whose processes are all gone.
     pub(crate) fn end(&self, lease: LeaseId) {
         self.kept().remove(&lease);
         self.cgroups.remove(lease);
         if let Err(error) = fs::remove_file(self.path(lease))
             && error.kind() != io::ErrorKind::NotFound
         {
-            // The note is looked at again when the worker starts, and finds nothing then.
+            // Harmless: the next start reads the record and finds no processes.
             tracing::warn!(%lease, %error, "the note of a run cannot be removed");
         }
     }
 
-    /// Kills whatever runs under any note or in any cgroup of a run, and says how many processes
-    /// there still were. Once there are none, there are no notes any more.
+    /// Kills the processes of every record and run cgroup, and returns how many there were. If there were
+    /// none, removes the records.
     pub(crate) fn end_leftovers(&self) -> io::Result<usize> {
         let (notes, cut_off) = self.read()?;
         let others = self.cgroups.runs()?.into_iter().chain(cut_off);
@@ -133,7 +133,7 @@ impl Notes {
         self.end_all(&notes, &leases)
     }
 
-    /// The same for these runs, which are over.
+    /// Like `end_leftovers`, but only for these finished runs.
     pub(crate) fn end_runs(&self, marks: &BTreeSet<Mark>) -> io::Result<usize> {
         let leases: BTreeSet<_> = marks.iter().map(|mark| mark.lease).collect();
         let (mut notes, _) = self.read()?;
@@ -156,13 +156,13 @@ impl Notes {
         for stray in &strays {
             proc::signal(stray, Signal::KILL);
         }
-        // Each is tried, whatever has become of the others.
+        // Try every removal, even if one fails.
         let removals: Vec<_> =
             notes.values().map(|note| self.remove_container(note, &processes)).collect();
         removals.into_iter().collect::<io::Result<()>>()?;
         let mut alive = in_cgroups.max(strays.len());
         if alive == 0 {
-            // Last of all, because it holds on to what descends from it.
+            // Kill guardians last: while one lives, its descendants can be found through it.
             alive = guardians(&processes, &current)
                 .filter(|guardian| proc::signal(guardian, Signal::KILL))
                 .count();
@@ -175,11 +175,11 @@ impl Notes {
         Ok(alive)
     }
 
-    /// Fails if the note has a container of which nobody can say whether it runs.
+    /// Removes the record's container. Fails if it may still run and its processes cannot be found.
     fn remove_container(&self, note: &Note, processes: &[Stat]) -> io::Result<()> {
         let Some(container) = &note.container else { return Ok(()) };
         let is_current = note.boot_id == self.boot_id;
-        // One that is stopped keeps the engine from seeing the end of the process that it holds.
+        // A stopped guardian that traces the container keeps the engine from seeing its exit.
         for guardian in guardians(processes, &[note]).filter(|_| is_current) {
             proc::signal(guardian, Signal::KILL);
         }
@@ -191,17 +191,17 @@ impl Notes {
                 container.socket.display(),
                 self.path(note.mark.lease).display()
             ))),
-            // Its processes are looked for as those of any run, and the rest is litter.
+            // Its processes are killed like those of any run, and a dead container is harmless.
             Ok(()) | Err(_) => Ok(()),
         }
     }
 
-    /// Returns the marks of all notes.
+    /// Returns the run IDs of all records.
     pub(crate) fn marks(&self) -> io::Result<BTreeSet<Mark>> {
         Ok(self.read()?.0.into_values().map(|note| note.mark).collect())
     }
 
-    /// Whether something of this run may be left.
+    /// Returns whether this run may have left processes.
     pub(crate) fn has(&self, lease: LeaseId) -> bool {
         let is_kept = self.kept().contains(&lease);
         !is_kept && self.path(lease).exists()
@@ -211,8 +211,8 @@ impl Notes {
         self.dir.join(lease.to_string())
     }
 
-    /// The notes, and those that are not whole: cut off while they were written, before a process
-    /// would have started.
+    /// Reads all records. Also returns the leases of truncated ones, whose runs cannot have started a
+    /// process.
     fn read(&self) -> io::Result<(BTreeMap<LeaseId, Note>, Vec<LeaseId>)> {
         let (mut notes, mut cut_off) = (BTreeMap::new(), Vec::new());
         for entry in fs::read_dir(&self.dir)? {
@@ -222,7 +222,7 @@ impl Notes {
                 continue;
             };
             let text = match fs::read_to_string(entry.path()) {
-                // A run of this life that has just ended.
+                // The run has just finished.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 text => text?,
             };
@@ -237,7 +237,7 @@ impl Notes {
     }
 }
 
-/// Removes the containers that the notes in `data_dir` name. The notes stay for the worker's next start.
+/// Removes the containers that the records in `data_dir` name. The records stay for the worker's next start.
 pub(crate) fn remove_containers(data_dir: &Path) -> io::Result<()> {
     let notes = Notes {
         dir: data_dir.join("runs"),
@@ -264,23 +264,22 @@ pub(crate) fn remove_containers(data_dir: &Path) -> io::Result<()> {
 }
 
 impl Drop for Notes {
-    /// The worker works no more.
     fn drop(&mut self) {
         self.cgroups.close();
     }
 }
 
-/// The guardians of these runs that are there, dead ones too.
+/// Returns the existing guardians of these runs, including zombies.
 fn guardians<'a>(processes: &'a [Stat], notes: &[&Note]) -> impl Iterator<Item = &'a Stat> {
     let known: BTreeSet<_> = notes.iter().filter_map(|note| note.guardian).collect();
     processes.iter().filter(move |process| known.contains(&process.identity()))
 }
 
-/// What lives of these runs, but for their guardians.
+/// Returns the live processes of these runs, except their guardians.
 ///
-/// While a group or a session has a member, the kernel gives its number to nobody; and a process
-/// that started when the note says is the one that the note means. A group whose leader is gone is
-/// left to the search for marks.
+/// PID reuse cannot cause a false match: the kernel does not reuse the ID of a group or session that has
+/// members, and a recorded process is matched by its start time too. A group whose leader is gone is found
+/// only by the run ID in the environment.
 fn strays(processes: &[Stat], notes: &[&Note]) -> Vec<Stat> {
     let marks: BTreeSet<_> = notes.iter().map(|note| note.mark).collect();
     let leaders: BTreeSet<_> = notes.iter().filter_map(|note| note.leader).collect();
@@ -356,7 +355,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let notes = Notes::open(dir.path()).unwrap();
         notes.begin(mark(1)).unwrap();
-        // Neither of the two carries the mark: only their group tells that they are ours.
+        // Neither process has the run ID, so only the group identifies them.
         let mut leader =
             Command::new("sh").args(["-c", "sleep 600 & wait"]).process_group(0).spawn().unwrap();
         notes.started(mark(1), pid_of(&leader)).unwrap();

@@ -1,4 +1,4 @@
-//! What a process writes, as lines: read from its two pipes, escaped, counted, batched, bounded.
+//! Reads a process's stdout and stderr, and turns them into bounded batches of escaped lines.
 
 use std::collections::VecDeque;
 use std::io;
@@ -30,7 +30,7 @@ use allowance::{Admission, Allowance};
 use splitter::Splitter;
 use spool::{Spool, Step};
 
-/// Bytes that are all there, as lines of standard output.
+/// Splits a complete buffer into stdout lines.
 pub(crate) fn lines_of(bytes: &[u8], line_bytes_max: usize) -> Vec<Line> {
     let mut splitter = Splitter::new(Stream::Out, line_bytes_max);
     let mut lines = Vec::new();
@@ -41,8 +41,8 @@ pub(crate) fn lines_of(bytes: &[u8], line_bytes_max: usize) -> Vec<Line> {
 
 /// The output of one run on its way from the pipes to the log.
 ///
-/// It reads no more than one batch ahead of what is taken from it, so that a process that writes
-/// faster than the cluster accepts is slowed by its full pipes. A spool relaxes that during an outage.
+/// It reads at most one batch ahead, so full pipes slow down a process that writes faster than the cluster
+/// accepts. A spool relaxes that during an outage.
 #[derive(Debug)]
 pub(crate) struct Output {
     sources: [Option<Source>; 2],
@@ -50,23 +50,23 @@ pub(crate) struct Output {
     allowance: Allowance,
     waiting: VecDeque<Line>,
     waiting_bytes: usize,
-    /// What is said of the run when all of its own has been read.
+    /// The note to append after all of the run's own output.
     last: Option<Line>,
     spool: Option<Spool>,
     pulse: Arc<Pulse>,
     mask: Mask,
 }
 
-/// Whether a run is still heard of.
+/// Tracks whether a run is still writing output.
 #[derive(Debug, Default)]
 pub(crate) struct Pulse {
     reads: AtomicU64,
-    /// There is no room for more, so that nobody knows whether there is any.
+    /// The buffer is full, so it is unknown whether the run has more to write.
     is_held_up: AtomicBool,
 }
 
 impl Pulse {
-    /// Whether nothing has come since this was asked last, though it would have been taken.
+    /// Returns whether nothing was read since the last call, although the buffer had space.
     pub(crate) fn is_quiet(&self, before: &mut u64) -> bool {
         let reads = self.reads.load(Ordering::Relaxed);
         std::mem::replace(before, reads) == reads && !self.is_held_up.load(Ordering::Relaxed)
@@ -79,19 +79,19 @@ struct Source {
     buffer: Vec<u8>,
     held: Held,
     splitter: Splitter,
-    /// When what has come of a line that goes on is a piece of it.
+    /// When to flush the unterminated line as a piece.
     piece_at: Option<Instant>,
 }
 
 #[derive(Debug)]
 enum Pipe {
     Open(pipe::Receiver),
-    // Every process that may write to it is dead: what it holds now is all that counts.
+    // The run has ended, so only the bytes already in the pipe are read.
     Closing { end: OwnedFd, bytes_left: usize },
 }
 
 impl Output {
-    /// Reads from `pipes`; the job has `line_count` lines already.
+    /// Creates a reader of `pipes` for a job that already has `line_count` lines.
     pub(crate) fn new(pipes: Pipes, limits: OutputLimits, line_count: u64) -> io::Result<Self> {
         Ok(Self {
             sources: [
@@ -123,20 +123,20 @@ impl Output {
         self.spool.get_or_insert_with(Spool::new);
     }
 
-    /// By which others know whether there is still something to read.
+    /// Returns a handle for checking whether the run is still writing.
     pub(crate) fn pulse(&self) -> Arc<Pulse> {
         Arc::clone(&self.pulse)
     }
 
-    /// Waits until there is more to take, or all is read. Without room or a spool it waits for ever:
-    /// something must be taken first. Nothing is lost if this is dropped.
+    /// Reads more output, or the end of a stream. Waits forever if the buffer is full and there is no spool.
+    /// Cancel safe.
     pub(crate) async fn read(&mut self) {
         self.wait_for_room().await;
         let [out, err] = &mut self.sources;
         let piece_at = [&*out, &*err].into_iter().flatten().filter_map(|source| source.piece_at);
         let piece_at = piece_at.min();
-        // What stands on both was mostly written to standard output first. One that floods its pipe
-        // leaves the other one its turn.
+        // Prefer stdout, which was usually written first. After a full read, switch, so that one stream
+        // cannot starve the other.
         let (first, second) = if self.is_errs_turn { (err, out) } else { (out, err) };
         let (source, got) = tokio::select! {
             biased;
@@ -148,7 +148,7 @@ impl Output {
         self.pulse.reads.fetch_add(1, Ordering::Relaxed);
         let mut lines = Vec::new();
         match (source.as_mut(), got) {
-            // Nobody takes it any more: it is not worth splitting.
+            // The output limit is reached, so skip the splitting.
             (Some(_), Some(1..)) if self.allowance.is_exhausted() => {}
             (Some(source), Some(count @ 1..)) => source.split(count, &self.mask, &mut lines),
             (_, Some(0) | None) | (None, Some(_)) => {
@@ -161,7 +161,7 @@ impl Output {
         self.say_last();
     }
 
-    /// The next lines in order: few enough for one entry. `None` if there are none now.
+    /// Takes the next lines, as many as fit into one log entry, or `None` if there are none yet.
     pub(crate) fn take(&mut self) -> Option<Vec<Line>> {
         let memory = self.memory();
         let mut batch = Vec::from_iter(self.spool.as_mut().and_then(|spool| spool.taken(memory)));
@@ -177,18 +177,18 @@ impl Output {
         (!batch.is_empty()).then_some(batch)
     }
 
-    /// Whether everything has been read and taken.
+    /// Returns whether all output has been read and taken.
     pub(crate) fn is_over(&self) -> bool {
         self.has_read_all() && self.waiting.is_empty()
     }
 
-    /// Whether there is nothing more to read.
+    /// Returns whether both streams have ended.
     pub(crate) fn has_read_all(&self) -> bool {
         self.sources.iter().all(Option::is_none)
     }
 
-    /// The run is over: what its pipes hold now is read, and nothing waited for. A process that
-    /// has escaped may keep them open for ever. After all that, `last` is said of the run.
+    /// Reads only what the pipes hold now, since an escaped process could keep them open forever. `last` is
+    /// appended after that.
     pub(crate) fn close(&mut self, last: Option<Line>) {
         for source in &mut self.sources {
             *source = source.take().and_then(|source| {
@@ -202,7 +202,7 @@ impl Output {
         self.say_last();
     }
 
-    /// From now on everything is read and dropped: nobody takes it any more.
+    /// Discards buffered and future output. The pipes are still drained.
     pub(crate) fn discard(&mut self) {
         self.allowance = Allowance::none();
         self.last = None;
@@ -246,7 +246,7 @@ impl Output {
         }
     }
 
-    /// Its limits are the run's own: what is said of it has room beyond them.
+    /// Appends the final note once all output is read. It does not count against the output limits.
     fn say_last(&mut self) {
         if self.has_read_all() {
             self.waiting.extend(self.last.take());
@@ -275,7 +275,7 @@ impl Source {
         })
     }
 
-    /// Takes in what was read, and adds the lines that it completes.
+    /// Masks the `count` bytes just read, and appends the lines that they complete.
     fn split(&mut self, count: usize, mask: &Mask, lines: &mut Vec<Line>) {
         let masked = mask.push(&mut self.held, self.buffer.get(..count).unwrap_or_default());
         self.splitter.push(&masked, lines);
@@ -294,14 +294,14 @@ impl Source {
         lines
     }
 
-    /// What has come of a line that goes on, if it was kept back for long enough.
+    /// Returns the unterminated line as a piece, if it has waited long enough.
     fn piece(&mut self, now: Instant) -> Option<Line> {
         self.piece_at.take_if(|at| *at <= now)?;
         self.splitter.piece()
     }
 
-    /// How many bytes are in the buffer now; none if there will be no more. Waits for ever if
-    /// there is no source.
+    /// Reads into the buffer. Returns the byte count, which is 0 or `None` at the end. Waits forever without
+    /// a source.
     async fn read(source: &mut Option<Self>) -> Option<usize> {
         let Some(Self { pipe, buffer, .. }) = source else { return std::future::pending().await };
         match pipe {

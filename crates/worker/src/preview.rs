@@ -1,4 +1,4 @@
-//! What a job would be started with, for an operator who writes an action.
+//! Previews how a job would be started, for an operator who writes an action.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -9,28 +9,28 @@ use stint_declare::{Action, Confinement, Container};
 use crate::feasible::obstacles;
 use crate::invocation::Invocation;
 
-/// What the process of a job would be started with.
+/// The process that a job would start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Preview {
-    /// Where the program was found.
+    /// The resolved path of the program.
     pub program: PathBuf,
-    /// The program as the operator wrote it, and its arguments.
+    /// The program as configured, and its arguments.
     pub arguments: Vec<String>,
-    /// All of its environment; what differs from run to run stands as `<...>`.
+    /// The complete environment. Values that differ per run are shown as `<...>`.
     pub environment: BTreeMap<String, String>,
-    /// Where it starts.
+    /// The working directory.
     pub working_dir: PathBuf,
-    /// Whom it runs as, and how much it may use.
+    /// The user and the resource limits.
     pub confinement: Confinement,
     /// The container that it runs in.
     pub container: Option<Container>,
 }
 
 impl Preview {
-    /// What a job of the action called `name` would be started with on this machine.
+    /// Previews a job of the action `name` on this host.
     ///
     /// # Errors
-    /// Why it could not be started.
+    /// The reason why the job could not start.
     pub fn new(name: &str, action: &Action, mut parameters: Parameters) -> Result<Self, String> {
         for (parameter, declared) in &action.declarations.parameters {
             if let Some(default) = &declared.default

@@ -1,4 +1,4 @@
-//! What `/proc` says of processes that are not our children.
+//! Reads process information from `/proc`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,28 +7,28 @@ use std::io;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use stint_core::{JobId, LeaseId};
 
-/// What the processes of one run carry in their environment, whatever they forked into.
+/// The identity of a run. Its processes inherit it through their environment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Mark {
     pub(crate) lease: LeaseId,
     pub(crate) job: JobId,
 }
 
-/// One process.
+/// A process, as `/proc/PID/stat` describes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stat {
     pub(crate) pid: Pid,
-    /// Its parent, by number.
+    /// The PID of its parent.
     pub(crate) parent: i32,
-    /// Its process group.
+    /// The process group ID.
     pub(crate) group: i32,
-    /// Its session.
+    /// The session ID.
     pub(crate) session: i32,
-    /// When it started, in the kernel's ticks since boot: with the pid, its identity in this boot.
+    /// The start time in clock ticks since boot.
     pub(crate) started: u64,
-    /// It has ended, and only its parent has not looked yet.
+    /// It has exited and is not reaped yet.
     pub(crate) is_zombie: bool,
-    /// It has been stopped.
+    /// It is stopped by a signal or a tracer.
     pub(crate) is_stopped: bool,
 }
 
@@ -37,30 +37,30 @@ impl Stat {
         self.pid.as_raw_nonzero().get()
     }
 
-    /// What no other process of this boot is.
+    /// Returns the PID and start time, which are unique within one boot.
     pub(crate) fn identity(&self) -> (i32, u64) {
         (self.number(), self.started)
     }
 }
 
-/// The name of this run of the kernel.
+/// Returns the kernel's ID for this boot.
 pub(crate) fn boot_id() -> io::Result<String> {
     Ok(fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
 }
 
-/// The number that was last given to a process.
+/// Returns the most recently allocated PID.
 pub(crate) fn last_pid() -> u32 {
     let text = fs::read_to_string("/proc/sys/kernel/ns_last_pid").unwrap_or_default();
     text.trim().parse().unwrap_or(1)
 }
 
-/// All processes that we can see.
+/// Lists all visible processes.
 pub(crate) fn all() -> io::Result<Vec<Stat>> {
     let mut found = Vec::new();
     for entry in fs::read_dir("/proc")? {
         let name = entry?.file_name();
         let pid = name.to_str().and_then(|name| name.parse().ok()).and_then(Pid::from_raw);
-        // A process that ends while we look is no failure.
+        // Skip processes that exit during the scan.
         found.extend(pid.and_then(stat));
     }
     Ok(found)
@@ -82,20 +82,20 @@ pub(crate) fn threads_of(uid: u32) -> u64 {
     counts.sum()
 }
 
-/// One process, if there is such a one.
+/// Reads one process, if it exists.
 pub(crate) fn stat(pid: Pid) -> Option<Stat> {
     let text = fs::read(format!("/proc/{}/stat", pid.as_raw_nonzero())).ok()?;
     parse_stat(pid, &String::from_utf8_lossy(&text))
 }
 
-/// What a process is called, without what could be read as more than a name.
+/// Returns a process's name, with control characters replaced.
 pub(crate) fn name(pid: Pid) -> Option<String> {
     let name = fs::read(format!("/proc/{}/comm", pid.as_raw_nonzero())).ok()?;
     let name = String::from_utf8_lossy(name.trim_ascii_end()).into_owned();
     Some(name.replace(char::is_control, " "))
 }
 
-/// The processes that descend from `ancestor`, zombies included.
+/// Returns the descendants of `ancestor`, including zombies.
 pub(crate) fn descendants(processes: &[Stat], ancestor: Pid) -> Vec<Stat> {
     let mut children: BTreeMap<i32, Vec<&Stat>> = BTreeMap::new();
     for process in processes {
@@ -112,16 +112,15 @@ pub(crate) fn descendants(processes: &[Stat], ancestor: Pid) -> Vec<Stat> {
     found
 }
 
-/// Sends a signal to that very process, and says whether it has got it. If its number has been
-/// given to another one meanwhile, that one is left alone.
+/// Signals a process and returns whether that succeeded. A process that has reused the PID is not signaled.
 pub(crate) fn signal(process: &Stat, signal: Signal) -> bool {
-    // The descriptor holds on to one process: what is looked at again is what is signalled.
+    // The pidfd pins one process, so the one checked below is the one signaled.
     let Ok(held) = pidfd_open(process.pid, PidfdFlags::empty()) else { return false };
     stat(process.pid).is_some_and(|now| now.identity() == process.identity() && !now.is_zombie)
         && pidfd_send_signal(&held, signal).is_ok()
 }
 
-/// What a process carries. It is the same process for as long as it started when `process` did.
+/// Reads the run ID from a process's environment.
 pub(crate) fn mark(pid: Pid) -> Option<Mark> {
     let environment = fs::read(format!("/proc/{}/environ", pid.as_raw_nonzero())).ok()?;
     let value = |name: &str| {
@@ -132,7 +131,7 @@ pub(crate) fn mark(pid: Pid) -> Option<Mark> {
     Some(Mark { lease, job: value("STINT_JOB_ID=")?.parse().ok()? })
 }
 
-/// Reads the fields behind the name, which may itself hold spaces and parentheses.
+/// Parses the fields after the name, which may contain spaces and parentheses.
 fn parse_stat(pid: Pid, text: &str) -> Option<Stat> {
     let (_, fields) = text.rsplit_once(')')?;
     let fields: Vec<_> = fields.split_ascii_whitespace().collect();

@@ -1,4 +1,4 @@
-//! One run's processes, as their worker sees them: it talks to their guardian.
+//! The worker's handle on a run's processes, which it controls through their guardian.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -21,16 +21,16 @@ use crate::limits::{GONE_MAX, LAUNCH_MAX, LEFTOVER_PAUSE};
 use crate::orphans::Notes;
 use crate::proc::{self, Mark};
 
-/// What a run's processes write to.
+/// The read ends of a run's output pipes.
 #[derive(Debug)]
 pub(crate) struct Pipes {
     pub(crate) out: OwnedFd,
-    /// `None` if both write to the same.
+    /// `None` if stderr is merged into stdout.
     pub(crate) err: Option<OwnedFd>,
 }
 
 impl Pipes {
-    /// New ones, and their ends for standard output and error.
+    /// Creates the pipes, and also returns the write ends for stdout and stderr.
     pub(crate) fn new(merges_stderr: bool) -> io::Result<(Self, [OwnedFd; 2])> {
         let (out, to_out) = io::pipe()?;
         let (err, to_err) = if merges_stderr {
@@ -48,33 +48,33 @@ impl Pipes {
     }
 }
 
-/// The worker's end of what it and a guardian say to each other.
+/// The worker's end of the socket to a guardian.
 #[derive(Debug)]
 pub(crate) struct Link(AsyncFd<OwnedFd>);
 
 impl Link {
-    /// Needs a runtime around it.
+    /// Must be called within a runtime.
     pub(crate) fn new(socket: OwnedFd) -> io::Result<Self> {
         watched(socket).map(Self)
     }
 }
 
-/// Who is told of a lease and of orders: a guardian, or what stands for one.
+/// A receiver of orders and lease renewals: a guardian, or its stand-in in a simulation.
 pub(crate) trait Told: std::fmt::Debug + Send + Sync {
-    /// Says it, if there is room: one that does not listen holds up nobody.
+    /// Sends an order without blocking. It is dropped if the guardian's socket is full.
     fn tell(&self, order: &Order);
 }
 
 impl Told for Link {
     fn tell(&self, order: &Order) {
         if let Err(error) = wire::put(&self.0, &order.encode(), false) {
-            // Its end is seen by who listens to it.
+            // The task that reads this socket notices if the guardian has died.
             tracing::debug!(%error, ?order, "a guardian does not listen");
         }
     }
 }
 
-/// The processes of one run. Dropping this has them killed.
+/// The processes of one run. Dropping this kills them.
 #[derive(Debug)]
 pub(crate) struct Process {
     link: Arc<Link>,
@@ -87,7 +87,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Starts a guardian, with nothing to guard yet. Needs a runtime around it.
+    /// Starts an idle guardian. Must be called within a runtime.
     pub(crate) fn new(program: &Program) -> io::Result<Self> {
         let (ours, theirs) = wire::pair()?;
         set_socket_timeout(&ours, Timeout::Send, Some(LAUNCH_MAX))?;
@@ -102,7 +102,7 @@ impl Process {
         })
     }
 
-    /// Takes over a guardian that the previous program has started. Needs a runtime around it.
+    /// Takes over a guardian that the previous program has started. Must be called within a runtime.
     pub(crate) fn adopt(guardian: Pid, socket: OwnedFd) -> io::Result<Self> {
         Ok(Self {
             link: Arc::new(Link::new(socket)?),
@@ -122,28 +122,28 @@ impl Process {
         self.link.0.as_fd()
     }
 
-    /// Who listens to the guardian's worker.
+    /// Returns the link for sending orders.
     pub(crate) fn link(&self) -> &Arc<Link> {
         &self.link
     }
 
-    /// The guardian.
+    /// Returns the guardian's PID.
     pub(crate) fn guardian(&self) -> Pid {
         self.guardian
     }
 
-    /// Has the guardian start what it is to guard, with these as its output, errors and input.
+    /// Sends the launch to the guardian, with `files` as stdout, stderr and stdin.
     pub(crate) fn launch(&self, launch: &Launch, files: &[OwnedFd]) -> io::Result<()> {
         wire::launch(&self.link.0, &launch.encode(), files)
     }
 
-    /// Whether the guardian is there and has nothing to say.
+    /// Returns whether the guardian is alive and has no pending report.
     pub(crate) fn is_unchanged(&self) -> bool {
         let look = RecvFlags::PEEK | RecvFlags::DONTWAIT;
         recv(&self.link.0, &mut [0_u8; 1], look) == Err(rustix::io::Errno::AGAIN)
     }
 
-    /// Sends SIGTERM to the group, and wakes it if it is stopped, so that it can obey.
+    /// Sends SIGTERM to the process group, and wakes it if it is stopped.
     pub(crate) fn terminate(&self) {
         self.link.tell(&Order::Terminate);
     }
@@ -153,12 +153,12 @@ impl Process {
         self.link.tell(&Order::Kill);
     }
 
-    /// What happens next to the run; nothing if its guardian is gone, and may have left anything. Nothing
-    /// is lost if this is dropped.
+    /// Waits for the next report. Returns `None` if the guardian is gone, in which case processes may be
+    /// left. Cancel safe.
     pub(crate) async fn heard(&self) -> Option<Report> {
         loop {
             let Ok(mut ready) = self.link.0.readable().await else {
-                // The runtime is going down.
+                // The runtime is shutting down.
                 return std::future::pending().await;
             };
             match wire::take(&self.link.0, false) {
@@ -180,18 +180,18 @@ impl Process {
         self.is_out_of_memory.swap(false, Ordering::Relaxed)
     }
 
-    /// Lets go of the guardian of a run that is gone.
+    /// Dismisses and reaps the guardian of a run whose processes are gone.
     pub(crate) async fn part(mut self) {
-        // It may wait for another run.
+        // It may be waiting for another run.
         self.kill();
-        // When its end is closed, it is as good as dead.
+        // It closes its socket only when it exits, so the wait below is short.
         while self.heard().await.is_some() {}
         self.is_owned = !reap(self.guardian, WaitIdOptions::empty());
     }
 }
 
-/// Ends a run whose guardian does not: looks for what belongs to it and kills that, until nothing
-/// is found, or for so long that only the kernel can be what holds it up.
+/// Kills a run without its guardian's help. Repeats until no process is found, or until the rest must be
+/// stuck in the kernel.
 pub(crate) fn end_by_force(notes: &Notes, mark: Mark) {
     let give_up_at = Instant::now() + GONE_MAX;
     let marks = BTreeSet::from([mark]);
@@ -211,7 +211,7 @@ pub(crate) fn end_by_force(notes: &Notes, mark: Mark) {
 }
 
 impl Drop for Process {
-    /// A run that nobody waits for must not live on.
+    /// Kills the run, which must not continue unsupervised.
     fn drop(&mut self) {
         if self.is_owned {
             self.kill();
@@ -239,8 +239,7 @@ fn reap(pid: Pid, options: WaitIdOptions) -> bool {
     matches!(status, Ok(Some(_)))
 }
 
-/// Waits on a thread of its own for a guardian that nobody else waits for: it takes a moment to
-/// end, and would stay in the process table for as long as its worker lives.
+/// Reaps a guardian on a new thread. It takes a moment to exit, and would otherwise stay a zombie.
 fn reap_later(pid: Pid) {
     let wait = move || reap(pid, WaitIdOptions::empty());
     let thread = std::thread::Builder::new().name("stint-reaper".to_owned()).spawn(wait);
@@ -258,8 +257,8 @@ pub(crate) fn watched(file: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
     AsyncFd::with_interest(file, tokio::io::Interest::READABLE)
 }
 
-/// Waits for the end of a run for no longer than this; whether it has come. Takes note of what the run
-/// has left.
+/// Waits up to `limit` for all processes of a run to be gone, and returns whether they are. Stores the names
+/// of killed leftovers in `left`.
 pub(crate) async fn gone(process: &Process, limit: Duration, left: &mut Option<String>) -> bool {
     let until_gone = async {
         loop {

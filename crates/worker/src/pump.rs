@@ -20,11 +20,11 @@ use crate::limits::{
 use crate::output::Output;
 use crate::proc::Mark;
 
-/// The lease under which the lines are appended is not the job's any more.
+/// The run has lost its lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Lost;
 
-/// Where the lines of one run go.
+/// The destination of one run's output.
 #[derive(Clone)]
 pub(crate) struct Channel {
     pub(crate) cluster: Cluster,
@@ -36,7 +36,7 @@ pub(crate) struct Channel {
 }
 
 impl Channel {
-    /// That of this attempt of the job.
+    /// Returns the channel for an attempt of a job.
     pub(crate) fn of(cluster: &Cluster, job: JobId, attempt: &Attempt) -> Self {
         let Attempt { worker, epoch, lease, .. } = *attempt;
         let spools = attempt.traits.disconnect_timeout.is_some();

@@ -1,8 +1,8 @@
 //! The file in which a run leaves its result.
 //!
-//! Most runs leave none, so for a process of the worker's own user it is only a name. Another user cannot
-//! enter the worker's directory, and gets a file among the temporary ones. The worker may read much that the
-//! job may not: it follows no link, and takes only what belongs to the job's user.
+//! Most runs have no result, so a process of the worker's own user gets only a path. Other users cannot enter
+//! the worker's directory, and get a file in the temporary directory. The worker can read files that the job
+//! cannot, so it follows no symlink and accepts only a file that the job's user owns.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Read, Write as _};
@@ -21,25 +21,25 @@ use crate::handover::format;
 use crate::limits::RESULT_FILE_BYTES_MAX;
 use crate::proc::Mark;
 
-/// Names the file.
+/// The environment variable with the file's path.
 pub(crate) const VARIABLE: &str = "STINT_RESULT";
 
-/// How its name ends among the notes of runs.
+/// The extension of a result file in the directory of run records.
 const HERE: &str = "result";
 
-/// How a link there ends by which one among the temporary files is found after a crash.
+/// The extension of a symlink there to a result in the temporary directory, for cleanup after a crash.
 const ELSEWHERE: &str = "elsewhere";
 
-/// The place for the result of one run. Dropping this removes the file.
+/// The result file of one run. Dropping this removes it.
 #[derive(Debug)]
 pub(crate) struct Slot {
     path: PathBuf,
-    /// For another user: that user, and the link to the file.
+    /// If the job runs as another user, that user's ID and the symlink to the file.
     lent: Option<(u32, PathBuf)>,
 }
 
 impl Slot {
-    /// For a process that becomes `account`. `dir` is the worker's alone.
+    /// Prepares the file for a process that runs as `account`. `dir` is private to the worker.
     pub(crate) fn for_process(
         dir: &Path,
         lease: LeaseId,
@@ -49,7 +49,7 @@ impl Slot {
         let random = getrandom::u64().map_err(|error| format!("no random number: {error}"))?;
         let path = std::env::temp_dir().join(format!("stint-result-{lease}-{random:016x}"));
         let link = dir.join(format!("{lease}.{ELSEWHERE}"));
-        // A job without a result runs all the same, and one with a result is told why it cannot write.
+        // Ignore errors: a job without a result still runs, and any other gets an error when it writes.
         symlink(&path, &link)
             .and_then(|()| create(&path))
             .and_then(|file| fchown(file, Some(account.uid), Some(account.gid)))
@@ -57,7 +57,7 @@ impl Slot {
         Ok(Self { path, lent: Some((account.uid, link)) })
     }
 
-    /// To be mounted in a container, whose user only its image knows.
+    /// Creates a file to mount in a container. It is world-writable, because only the image knows its user.
     pub(crate) fn for_container(dir: &Path, lease: LeaseId) -> Result<Self, String> {
         let slot = Self::here(dir, lease);
         create(&slot.path)
@@ -66,7 +66,7 @@ impl Slot {
         Ok(slot)
     }
 
-    /// Whether a container has one under this lease.
+    /// Returns whether the container of this lease has a result file.
     pub(crate) fn exists(dir: &Path, lease: LeaseId) -> bool {
         dir.join(format!("{lease}.{HERE}")).try_exists().unwrap_or(true)
     }
@@ -87,12 +87,12 @@ impl Slot {
         self.path.to_string_lossy().into_owned()
     }
 
-    /// Whether there is something to read.
+    /// Returns whether the job has written a result.
     pub(crate) fn is_used(&self) -> bool {
         fs::symlink_metadata(&self.path).is_ok_and(|found| found.len() > 0)
     }
 
-    /// The result, or what is wrong with it, in words that follow "its result".
+    /// Reads the result. The error text continues the phrase "its result".
     pub(crate) fn read(&self, results_dir: Option<&Path>, mark: Mark) -> Result<JobResult, String> {
         let (file, bytes) = self.open()?;
         if bytes > RESULT_FILE_BYTES_MAX {
@@ -121,7 +121,7 @@ impl Slot {
     fn open(&self) -> Result<(File, u64), String> {
         let foreign =
             || format!("is not a plain file of the job's user: write to ${VARIABLE} itself");
-        // A named pipe would keep us waiting.
+        // Opening a named pipe would block.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = match rustix::fs::open(&self.path, flags, Mode::empty()) {
             Ok(file) => File::from(file),
@@ -145,7 +145,7 @@ impl Drop for Slot {
     }
 }
 
-/// Removes the results that a worker which was killed has not taken.
+/// Removes the result files that a killed worker left behind.
 pub(crate) fn remove_leftovers(dir: &Path) {
     for path in fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
         let ending = path.extension().unwrap_or_default();
@@ -162,7 +162,7 @@ fn create(path: &Path) -> io::Result<File> {
     File::options().write(true).create_new(true).mode(0o600).open(path)
 }
 
-/// Copies a result to `path` in `dir`. It is on disk before the log names it.
+/// Copies a result to `path` in `dir`, and syncs it before the log refers to it.
 fn keep(from: impl Read, dir: &Path, path: &Path) -> io::Result<JobResult> {
     let location = path.to_string_lossy().into_owned();
     if location.len() > RESULT_LOCATION_BYTES_MAX {

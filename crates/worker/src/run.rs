@@ -1,4 +1,4 @@
-//! One run of a job's command, from its claim to how it ended.
+//! One run of a job's command, from its claim to its exit status.
 
 use std::cell::RefCell;
 use std::sync::{Arc, OnceLock};
@@ -38,20 +38,20 @@ use follow::Followed;
 use start::Started;
 pub(crate) use start::{NotStarted, guard};
 
-/// What is to be run, and with what.
+/// The inputs of one run.
 pub(crate) struct Run {
     pub(crate) context: Context,
     pub(crate) job: Arc<Job>,
     pub(crate) attempt: Attempt,
     pub(crate) action: Arc<Action>,
-    /// The variables with which it submits jobs.
+    /// The variables that let the job submit children.
     access: Vec<(String, String)>,
     /// Set when its secrets have been read.
     mask: OnceLock<Mask>,
 }
 
-/// Runs the command of `action` for `job` under `attempt`, its lease. Returns when the process is
-/// gone or waits for another job, and its output is in the log; nothing if the lease was lost.
+/// Runs the command of `action` for an attempt of `job`. Returns when the process is gone or idle, and its
+/// output is in the log. Returns `None` if the lease was lost.
 pub(crate) async fn command(
     context: Context,
     (job, attempt): (Arc<Job>, Attempt),
@@ -85,7 +85,7 @@ async fn as_process(
 ) -> Result<Option<Exit>, NotStarted> {
     let Run { context, job, action, .. } = &**run;
     let rounds = (context.spare.round(), context.warm.round());
-    // It takes files, the user database and a new process, all of which may keep it waiting.
+    // This can block on files, the user database and the spawn.
     let Started { guardian, pipes, warm, slot } = run.blocking(start::process).await?;
     let output = Output::new(pipes, action.output, job.line_count)
         .map_err(|error| format!("cannot read its output: {error}"))?;
@@ -105,7 +105,7 @@ impl Run {
         Channel::of(&self.context.cluster, self.job.id, &self.attempt)
     }
 
-    /// What it is started with. Asks the disk.
+    /// Checks the operator's rule and resolves the process. Reads the disk.
     pub(crate) fn invocation(&self) -> Result<Invocation, String> {
         let checked = self.context.rule.as_ref().map(|rule| rule.check(&self.action)).transpose();
         let checked = checked.map_err(|why| format!("this worker refuses the action: {why}"))?;
@@ -121,7 +121,7 @@ impl Run {
             invocation.program = program;
         }
         for (name, value) in self.access.iter().cloned() {
-            // What an operator has written stays.
+            // The action's own variables take precedence.
             invocation.environment.entry(name).or_insert(value);
         }
         Ok(invocation)
@@ -132,7 +132,7 @@ impl Run {
         self.mask.get().cloned().unwrap_or_default()
     }
 
-    /// Does what may wait for a disk on a thread for that.
+    /// Runs `work` with this run on a blocking thread.
     pub(crate) async fn blocking<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> T + Send + 'static,
@@ -142,18 +142,18 @@ impl Run {
     }
 }
 
-/// Runs `work` on a thread where it may wait for a disk.
+/// Runs `work` on a blocking thread.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-        // The runtime is going down.
+        // The runtime is shutting down.
         Err(_) => std::future::pending().await,
     }
 }
 
-/// Takes the result of a run that is over, and carries the rest of its lines, with `note` as the last.
-/// Nothing if the lease is lost meanwhile.
+/// Collects the result of a finished run and flushes its output, with `note` as the last line. Returns `None`
+/// if the lease is lost meanwhile.
 pub(crate) async fn conclude(
     context: &Context,
     mark: Mark,
@@ -171,7 +171,7 @@ pub(crate) async fn conclude(
                     .put_result(mark.lease, JobResult::Inline(secrets.text(&text).as_str().into()));
             }
             Ok(result) => context.put_result(mark.lease, result),
-            // Whoever waits for the result must not take the job for done.
+            // Fail the job, so that a client does not see success without the result.
             Err(why) if exit.cause == ExitCause::Own && exit.code == 0 => {
                 exit = could_not_start(format!("it ran, but its result {why}"));
             }
@@ -182,18 +182,18 @@ pub(crate) async fn conclude(
     lines.flush(last, orders).await.ok().map(|()| secrets.exit(exit))
 }
 
-/// How a run finished, as its guardian says.
+/// The outcome of a run, according to its guardian.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Finish {
     Ended(End),
-    /// It was never started, and why.
+    /// It could not start, for this reason.
     Failed(String),
-    /// Its guardian does not say.
+    /// The guardian did not report an outcome.
     Lost,
 }
 
 impl Finish {
-    /// Whether it was the end of the lease that ended the run, by its guardian or by the kernel.
+    /// Returns whether lease expiry killed the run, through its guardian or the kill timer.
     pub(crate) fn is_lapsed(&self, lease: &Lease) -> bool {
         match self {
             Self::Ended(end) => end.is_lapsed,
@@ -203,11 +203,11 @@ impl Finish {
     }
 }
 
-/// What shells return for a command that a signal has ended: this and the signal's number.
+/// Shells report death by signal as this plus the signal number.
 pub(crate) const SIGNALED: i32 = 128;
 pub(crate) const SIGKILL: i32 = 9;
 
-/// How a run ended, and what made it: its own doing, unless it was sent a signal before.
+/// Converts an outcome to an exit. The cause is the job's own unless the worker had signaled it.
 pub(crate) fn exit(finish: Finish, stop: &Stop) -> Exit {
     let End { how, is_by_order, .. } = match finish {
         Finish::Ended(end) => end,
@@ -229,17 +229,16 @@ pub(crate) fn exit(finish: Finish, stop: &Stop) -> Exit {
 /// The output of a run on its way to the log.
 pub(crate) struct Lines {
     pump: Box<Pump>,
-    /// How the pump ended, once it has.
+    /// The pump's result, once it has finished.
     end: Option<Result<(), Lost>>,
 }
 
 impl Lines {
-    /// Has what `pump` reads carried.
     pub(crate) fn new(pump: Pump) -> Self {
         Self { pump: Box::new(pump), end: None }
     }
 
-    /// Carries lines, and returns if that shows that the lease is lost. Says so once.
+    /// Drives the pump, and returns only if an append shows that the lease is lost. Returns at most once.
     pub(crate) async fn lost(&mut self) -> Lost {
         if self.end.is_none() {
             let end = self.pump.run().await;
@@ -251,7 +250,7 @@ impl Lines {
         std::future::pending().await
     }
 
-    /// Carries lines until `work` is done.
+    /// Drives the pump until `work` completes.
     pub(crate) async fn during<T>(&mut self, work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
         tokio::select! {
@@ -261,7 +260,7 @@ impl Lines {
         work.await
     }
 
-    /// Carries the rest of the lines and then `last`, unless the lease is lost first.
+    /// Appends the remaining lines and then `last`, unless the lease is lost first.
     pub(crate) async fn flush(
         mut self,
         last: Option<Line>,
@@ -275,8 +274,8 @@ impl Lines {
     }
 }
 
-/// When the job's process gets SIGTERM. A deadline of no length is how a submission says that it
-/// wants none, whatever its action has for others.
+/// Returns the time until the job gets SIGTERM. A zero deadline means none, and overrides the action's
+/// default.
 pub(crate) fn deadline(job: &Job) -> Option<Duration> {
     job.spec.deadline.as_ref().map(span).filter(|deadline| !deadline.is_zero())
 }
@@ -298,7 +297,7 @@ pub(crate) fn could_not_start(reason: String) -> Exit {
     Exit { cause: ExitCause::CouldNotStart(reason), code: 0, signal: None }
 }
 
-/// Waits for an instant; for ever if there is none.
+/// Sleeps until `instant`, or forever for `None`.
 pub(crate) async fn sleep_until(instant: Option<Instant>) {
     match instant {
         Some(instant) => tokio::time::sleep_until(instant).await,

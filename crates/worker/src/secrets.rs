@@ -1,5 +1,5 @@
-//! Secrets of this machine, by the names under which actions ask for them: `{secret:NAME}` in a variable or
-//! an argument. They are read when a job starts, and nobody but its process is told.
+//! The host's secrets, which actions reference as `{secret:NAME}` in a variable or an argument. They are read
+//! when a job starts, and passed only to its process.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -7,15 +7,15 @@ use std::{fmt, fs};
 
 use crate::webhook::Webhooks;
 
-/// What begins a placeholder.
+/// The start of a placeholder.
 const BEGIN: &str = "{secret:";
 
-/// Where this worker has its secrets.
+/// The sources of this worker's secrets.
 #[derive(Clone, Default)]
 pub(crate) struct Secrets {
-    /// `secret_files`, which sign webhooks as well.
+    /// The secrets from `secret_files`, which also sign webhooks.
     pub(crate) files: Arc<Webhooks>,
-    /// A directory with a file for each, as systemd and Kubernetes give it.
+    /// A directory with one file per secret, as systemd and Kubernetes provide.
     pub(crate) directory: Option<PathBuf>,
 }
 
@@ -26,7 +26,7 @@ impl fmt::Debug for Secrets {
 }
 
 impl Secrets {
-    /// The secret of this name, or why there is none. Reads a file.
+    /// Looks up a secret. May read a file.
     pub(crate) fn get(&self, name: &str) -> Result<String, String> {
         let missing = |why: &str| format!("the secret \"{name}\" {why}");
         let text = |bytes: Vec<u8>| {
@@ -48,13 +48,13 @@ impl Secrets {
             missing(&format!("cannot be read from {}: {error}", file.display()))
         })?;
         let read = text(bytes)?;
-        // Most editors, and `echo`, end a file with a line.
+        // Most editors, and `echo`, add a final newline.
         let line = read.strip_suffix('\n').unwrap_or(&read);
         Ok(line.strip_suffix('\r').unwrap_or(line).to_owned())
     }
 }
 
-/// Puts secrets in the places of their names. Any other brace is what it is.
+/// Replaces secret placeholders with their values. Other braces are left alone.
 pub(crate) fn fill(
     text: &str,
     secret: &dyn Fn(&str) -> Result<String, String>,

@@ -1,7 +1,7 @@
-//! Runs that are no processes: what stands for them where whole replicas are simulated.
+//! Simulated runs, which replace processes when whole replicas are simulated.
 //!
-//! Everything but the process and its guardian is the worker's own: the lease, orders, deadlines,
-//! and the way of the output to the log, which begins in a pipe here, too.
+//! Only the process and its guardian are replaced. The lease, orders, deadlines and output path, including
+//! its pipe, are the real ones.
 
 use std::fmt::Debug;
 use std::io::{self, PipeWriter, Write as _};
@@ -21,12 +21,12 @@ use crate::pump::{Channel, Lost, Pump};
 use crate::run::{self, Context, Lines, could_not_start, sleep_until};
 use crate::stop::{Due, Stop};
 
-/// A run, until it ends by itself with this exit code. It ends at once when this is dropped.
+/// A simulated process, which resolves to its exit code. Dropping it kills it.
 type Running = Pin<Box<dyn Future<Output = i32> + Send>>;
 
-/// Makes runs.
+/// A factory of simulated runs.
 pub trait Runner: Debug + Send + Sync {
-    /// Begins this run.
+    /// Starts a run.
     fn run(&self, job: &Job, attempt: &Attempt, output: RunOutput) -> Running;
 
     /// Returns whether the machine is overloaded, so that all runs wait for a CPU.
@@ -35,12 +35,12 @@ pub trait Runner: Debug + Send + Sync {
     }
 }
 
-/// What a run writes to.
+/// The standard output of a simulated run.
 #[derive(Debug)]
 pub struct RunOutput(PipeWriter);
 
 impl RunOutput {
-    /// Writes a line, which has to fit the pipe: nobody reads while this waits.
+    /// Writes a line. It must fit into the pipe, because the reader cannot run while this blocks.
     pub fn line(&mut self, text: &str) -> io::Result<()> {
         writeln!(self.0, "{text}")
     }
@@ -56,8 +56,8 @@ impl Told for Link {
     }
 }
 
-/// Has `runner` run `job` under `attempt`, its lease. Returns when it has ended and its output is in
-/// the log; nothing if the lease was lost.
+/// Runs an attempt of `job` with `runner`. Returns when it has ended and its output is in the log, or `None`
+/// if the lease was lost.
 pub(crate) async fn command(
     context: Context,
     (job, attempt): (Arc<Job>, Attempt),
@@ -98,16 +98,16 @@ fn pipes() -> io::Result<(Pipes, RunOutput)> {
     Ok((Pipes { out: out.into(), err: None }, RunOutput(writer)))
 }
 
-/// What a guardian knows.
+/// A simulated guardian.
 struct Guarded<'a> {
     context: &'a Context,
     told: mpsc::UnboundedReceiver<Order>,
-    /// The end of the lease.
+    /// The lease deadline.
     killed_at: Instant,
 }
 
 impl Guarded<'_> {
-    /// Lets it run until it ends, is told to, or its lease is over; how it ended, if that is ours.
+    /// Drives the run until it exits or is stopped. Returns `None` if the lease is lost.
     async fn supervise(
         mut self,
         mut running: Running,

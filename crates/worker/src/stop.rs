@@ -1,4 +1,4 @@
-//! Which signal a run is due, given the time and what has happened. Pure: it sends nothing.
+//! Decides which signal a run is due. It does no I/O.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use crate::handover::format;
 
-/// Why a worker ends a run.
+/// The reason why a worker stops a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reason {
     Canceled,
@@ -15,18 +15,18 @@ pub(crate) enum Reason {
     Shutdown,
 }
 
-/// What is to be done to a run now.
+/// The action that is due for a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Due {
     /// Send SIGTERM.
     Terminate,
     /// Send SIGKILL.
     Kill,
-    /// Nothing until then; `None` is for ever.
+    /// Wait until this time, or forever for `None`.
     Nothing(Option<Instant>),
 }
 
-/// The end of one run: SIGTERM at its deadline or when it is asked for, SIGKILL a while later.
+/// The stop sequence of one run: SIGTERM at its deadline or on request, and SIGKILL after the stop timeout.
 #[derive(Debug)]
 pub(crate) struct Stop {
     deadline: Option<Instant>,
@@ -37,20 +37,20 @@ pub(crate) struct Stop {
 #[derive(Debug)]
 struct Ending {
     reason: Reason,
-    /// `None` is later than any instant that the clock can say.
+    /// `None` if the time overflows the clock.
     kill_at: Option<Instant>,
     is_terminated: bool,
     is_killed: bool,
 }
 
 impl Stop {
-    /// A run that has started `now`.
+    /// Creates the state for a run that starts `now`.
     pub(crate) fn new(now: Instant, deadline: Option<Duration>, stop_timeout: Duration) -> Self {
         let deadline = deadline.and_then(|after| now.checked_add(after));
         Self { deadline, kill_after: stop_timeout, ending: None }
     }
 
-    /// The run is to end. What was the first to end it stays the reason.
+    /// Requests a stop. The first reason wins.
     pub(crate) fn ask(&mut self, now: Instant, reason: Reason) {
         self.observe_deadline(now);
         if self.ending.is_none() {
@@ -58,14 +58,14 @@ impl Stop {
         }
     }
 
-    /// The run is to be over by `limit`, whatever its stop timeout says.
+    /// Brings SIGKILL forward to `limit`, if the stop timeout would end later.
     pub(crate) fn limit(&mut self, limit: Instant) {
         if let Some(ending) = &mut self.ending {
             ending.kill_at = Some(ending.kill_at.map_or(limit, |kill_at| kill_at.min(limit)));
         }
     }
 
-    /// What is due now. Each signal is said once.
+    /// Returns the action that is due now. Each signal is returned once.
     pub(crate) fn due(&mut self, now: Instant) -> Due {
         self.observe_deadline(now);
         let Some(ending) = &mut self.ending else { return Due::Nothing(self.deadline) };
@@ -83,7 +83,7 @@ impl Stop {
         Due::Nothing(ending.kill_at)
     }
 
-    /// What made a run end that is over now: its own doing, unless it was sent a signal before.
+    /// Returns the cause for a run that exits now. It is the job's own unless SIGTERM was sent.
     pub(crate) fn cause(&self) -> ExitCause {
         match &self.ending {
             Some(ending) if ending.is_terminated => match ending.reason {

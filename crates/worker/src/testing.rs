@@ -1,4 +1,4 @@
-//! What the tests of several modules need.
+//! Helpers shared by unit tests.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use crate::guardian::wire::{self, Order};
 use crate::process::Link;
 
-/// A cluster of one replica, number 42, which lives in the directory.
+/// Starts a cluster of one replica, with ID 42, in a temporary directory.
 pub(crate) async fn replica() -> (TempDir, Replica) {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let id = WorkerId::new(42).expect("42 is small");
@@ -40,7 +40,7 @@ pub(crate) async fn replica() -> (TempDir, Replica) {
     (dir, replica)
 }
 
-/// A job that worker 42 runs under lease 12.
+/// Returns a job that worker 42 runs under lease 12.
 pub(crate) fn job(action: &str, parameters: &[(&str, &str)]) -> Arc<Job> {
     let pairs = parameters.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
     let id = JobId::from_bytes([7; 16]);
@@ -77,13 +77,13 @@ pub(crate) fn job(action: &str, parameters: &[(&str, &str)]) -> Arc<Job> {
     })
 }
 
-/// A link, and the guardian's end of it.
+/// Returns a link and the guardian's end of it.
 pub(crate) fn link() -> (Arc<Link>, OwnedFd) {
     let (ours, guardian) = wire::pair().expect("sockets");
     (Arc::new(Link::new(ours).expect("a link")), guardian)
 }
 
-/// What a guardian has been told so far.
+/// Reads the orders that a guardian has been sent.
 pub(crate) fn heard(guardian: &OwnedFd) -> Vec<Order> {
     let packets = std::iter::from_fn(|| wire::take(guardian, false).ok().flatten());
     packets.map(|packet| Order::decode(&packet).expect("an order")).collect()

@@ -1,8 +1,7 @@
-//! The built-in action `webhook`: a job is one POST, made by the worker itself.
+//! The built-in action `webhook`, where each job is one POST from the worker itself.
 //!
-//! It succeeds if the answer is a 2xx. Redirects are not followed, and no proxy is asked: the
-//! address that was checked is the one that is connected to. A job's deadline, its cancellation and
-//! the loss of its lease end it in the middle.
+//! The job succeeds on a 2xx response. Redirects and proxies are not used, so the worker connects only to the
+//! address that it has checked. A deadline, a cancellation or a lost lease aborts the request.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -41,25 +40,25 @@ pub use target::Allowed;
 
 pub(crate) use request::{Delivery, RequestIds, Url};
 
-/// What an operator says of webhooks.
+/// The webhook settings of a worker.
 #[derive(Debug, Default)]
 pub struct Webhooks {
-    /// The places inside that they may reach.
+    /// The internal destinations that webhooks may reach.
     pub allow: Vec<Allowed>,
-    /// What signs them, by the name that jobs know.
+    /// The signing keys, by the names that jobs use.
     pub secrets: BTreeMap<String, Secret>,
-    /// The certificates of authorities that are believed beside those of the system, in PEM.
+    /// A PEM file with CA certificates to trust in addition to the system's.
     pub ca: Option<PathBuf>,
-    /// Made of these when the first is sent.
+    /// The TLS connector, created on first use.
     connector: OnceLock<Result<Outgoing, String>>,
 }
 
-/// What signs a request. It is not shown.
+/// A signing key. `Debug` does not show it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(Vec<u8>);
 
 impl Secret {
-    /// The secret that is these bytes.
+    /// Wraps the bytes of a key.
     pub fn new(bytes: Vec<u8>) -> Self {
         Self(bytes)
     }
@@ -76,7 +75,7 @@ impl fmt::Debug for Secret {
 }
 
 impl Webhooks {
-    /// Webhooks to these places, signed by these secrets.
+    /// Creates the settings.
     pub fn new(
         allow: Vec<Allowed>,
         secrets: BTreeMap<String, Secret>,
@@ -91,7 +90,7 @@ impl Webhooks {
     }
 }
 
-/// What the worker tells the cluster of the action.
+/// Returns the offer of the `webhook` action.
 pub(crate) fn offer() -> ActionOffer {
     let declared = [
         ("url", true, "Where the payload is sent, by https:// or http://."),
@@ -117,7 +116,7 @@ pub(crate) fn offer() -> ActionOffer {
     }
 }
 
-/// Makes the request of `job` under `attempt`; nothing if the lease was lost.
+/// Sends the request of `job`. Returns `None` if the lease was lost.
 pub(crate) async fn deliver(
     context: Context,
     (job, attempt): (Arc<Job>, Attempt),
@@ -140,18 +139,18 @@ pub(crate) async fn deliver(
     answered.unwrap_or_else(Answer::failure).record(channel, job.line_count, &mut orders).await
 }
 
-/// What came back.
+/// The outcome of a delivery attempt.
 pub(crate) struct Answer {
     pub(crate) is_success: bool,
     /// Whether a notifier's server has refused the message permanently, so that a retry is pointless.
     pub(crate) is_refused: bool,
-    /// How long it asks to wait before the next attempt, if it is no success.
+    /// The delay before a retry that a failed response asks for.
     pub(crate) wait: Option<Duration>,
     pub(crate) lines: Vec<Line>,
 }
 
 impl Answer {
-    /// Nothing came back, for this reason.
+    /// Returns the outcome of an attempt that got no response.
     pub(crate) fn failure(why: String) -> Self {
         Self {
             is_success: false,
@@ -161,7 +160,8 @@ impl Answer {
         }
     }
 
-    /// Makes it the output of a run from line `first` on, and its end; nothing if the lease was lost.
+    /// Appends the lines to the run's output from line `first`, and returns the exit. Returns `None` if the
+    /// lease was lost.
     pub(crate) async fn record(
         self,
         channel: Channel,
@@ -170,7 +170,7 @@ impl Answer {
     ) -> Option<Exit> {
         let wait_ms = self.wait.map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
         let cause = wait_ms.map_or(ExitCause::Own, |ms| ExitCause::AskedToWait(Span::from_ms(ms)));
-        // The request has been made: nothing but the loss of the lease keeps that from being told.
+        // The request was sent, so record it even if the job is canceled.
         orders::unless_lost(append_lines(channel, first, self.lines), orders).await.ok()?.ok()?;
         let code = if self.is_refused { SENDER_EXIT_REFUSED } else { i32::from(!self.is_success) };
         Some(Exit { cause, code, signal: None })
@@ -186,7 +186,7 @@ async fn post(delivery: Delivery, webhooks: Arc<Webhooks>) -> Result<Answer, Str
     Ok(Answer { is_refused: false, ..answer })
 }
 
-/// Makes the request, however long that takes.
+/// Sends the request, without a timeout.
 pub(crate) async fn exchange(
     delivery: Delivery,
     webhooks: Arc<Webhooks>,
@@ -194,7 +194,7 @@ pub(crate) async fn exchange(
     let addresses = reachable(&delivery.host, delivery.port, &webhooks.allow).await?;
     let stream = connect::first_to_answer(addresses).await?;
     let stream = if delivery.is_encrypted {
-        // Reading the authorities of the system takes the disk.
+        // Loading the system's CA certificates reads the disk.
         let loading = tokio::task::spawn_blocking(move || webhooks.connector()).await;
         let connector = loading.map_err(|error| error.to_string())??;
         let secured = connector.connect(stream, &delivery.host).await;
@@ -212,7 +212,7 @@ pub(crate) async fn exchange(
         let answer = answer.map_err(|error| format!("no answer: {error}"))?;
         let status = answer.status();
         let wait = if status.is_success() { None } else { retry_after::of(answer.headers()) };
-        // What is beyond the bound is not read; the status has said what there is to say.
+        // An oversized body is skipped. The status decides the outcome.
         let body = Limited::new(answer.into_body(), WEBHOOK_ANSWER_BYTES_MAX).collect().await;
         let mut lines =
             vec![Line { stream: Stream::Note, text: format!("POST {}: {status}", delivery.shown) }];
@@ -236,7 +236,7 @@ pub(crate) async fn exchange(
     tokio::pin!(talk);
     tokio::select! {
         answer = &mut talk => answer,
-        // The other side may hang up right after its answer, which is here then, or will not come.
+        // The server may close right after responding, so finish reading what has arrived.
         _ = connection => talk.await,
     }
 }
@@ -246,7 +246,7 @@ pub(crate) fn is_permanent(status: u16) -> bool {
     (400..500).contains(&status) && ![408, 429].contains(&status)
 }
 
-/// The addresses of a host that may be connected to: at least one.
+/// Resolves a host, and returns its allowed addresses. Fails if there are none.
 pub(crate) async fn reachable(
     host: &str,
     port: u16,

@@ -1,4 +1,4 @@
-//! The handle on a worker.
+//! The public handle of a worker.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,9 +21,9 @@ use crate::notify::DirectSender;
 use crate::orphans::Notes;
 use crate::run::Context;
 
-/// A worker, at work from its start on.
+/// A running worker.
 ///
-/// Dropping it without [`Worker::shutdown`] kills what it runs and tells the cluster nothing.
+/// Dropping it without [`Worker::shutdown`] kills its runs and does not notify the cluster.
 #[derive(Debug)]
 pub struct Worker {
     agent: JoinHandle<()>,
@@ -34,12 +34,12 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Begins to work: ends what a former life of this worker left running, registers, and claims.
-    /// Returns before any of that is done. Must be called within a runtime.
+    /// Starts a worker. In the background it kills leftover processes, registers, and claims jobs. Must be
+    /// called within a runtime.
     ///
     /// # Errors
-    /// [`Error::Config`] if the configuration cannot be worked by, [`Error::Io`] if the operating
-    /// system refuses a directory or a timer.
+    /// [`Error::Config`] if the configuration is invalid, or [`Error::Io`] if a directory or timer cannot be
+    /// created.
     pub fn start(link: Link, config: Config) -> Result<Self, Error> {
         config.check()?;
         let notes = Notes::open(&config.data_dir)?;
@@ -120,18 +120,17 @@ impl Worker {
         DirectSender(self.config.subscribe())
     }
 
-    /// What changes its configuration while it works.
+    /// Returns a handle for reloading the configuration.
     pub fn reloader(&self) -> Reloader {
         Reloader(self.config.clone())
     }
 
-    /// Claims nothing any more, ends what runs (SIGTERM, then SIGKILL after the job's own stop
-    /// timeout, at the latest at the drain limit), reports it and says goodbye. Returns when that
-    /// is done, or a few seconds after the last run has ended if the cluster does not answer, or
-    /// after the drain limit if the operating system cannot end a process.
+    /// Stops claiming, stops all runs, reports them and leaves the cluster. Runs get SIGTERM, and SIGKILL
+    /// after their stop timeout or at the drain limit. If the cluster does not respond or a process cannot be
+    /// killed, this gives up after a few more seconds.
     pub async fn shutdown(mut self) {
         if let Some(shutdown) = self.shutdown.take() {
-            // An agent that has ended by itself does not listen any more.
+            // This fails if the agent has already exited.
             shutdown.send(()).ok();
         }
         if let Err(error) = (&mut self.agent).await {
@@ -139,8 +138,8 @@ impl Worker {
         }
     }
 
-    /// Returns when the worker has ended by itself, with why: [`Error::Stopped`] or
-    /// [`Error::Crashed`]. What it ran has been killed by then.
+    /// Waits until the worker fails, with [`Error::Stopped`] or [`Error::Crashed`]. Its runs have been killed
+    /// by then.
     pub async fn failed(&self) -> Error {
         let mut failure = self.failure.clone();
         let failed = failure.wait_for(Option::is_some).await.ok().and_then(|error| error.clone());
@@ -148,17 +147,16 @@ impl Worker {
     }
 }
 
-/// Changes the configuration of a worker while it works.
+/// A handle for reloading a running worker's configuration.
 #[derive(Debug, Clone)]
 pub struct Reloader(watch::Sender<Config>);
 
 impl Reloader {
-    /// Has the worker go on by `config`: it offers those actions and that capacity under the same
-    /// lease, and starts by it what it starts from now on. What runs keeps what it began with. The
-    /// directory, the length of the lease and the authority are those that it was started with.
+    /// Applies `config` under the current lease. New runs use it, and existing runs keep the old one. The
+    /// data directory, guardian executable, lease TTL and CA do not change.
     ///
     /// # Errors
-    /// [`Error::Config`] if it cannot work by that; nothing has changed then.
+    /// [`Error::Config`] if the configuration is invalid. Nothing changes then.
     pub fn reload(&self, config: Config) -> Result<(), Error> {
         config.check()?;
         self.0.send_modify(|current| {
@@ -172,7 +170,7 @@ impl Reloader {
     }
 }
 
-/// Says which limits of actions this machine keeps in another way than they are meant.
+/// Warns about action limits that this host cannot enforce as intended.
 pub(crate) fn warn_of_limits(config: &Config, cgroups: &Cgroups) {
     for (name, Action { confinement, .. }) in &config.actions {
         let lacking = cgroups.lacking(confinement);

@@ -1,4 +1,4 @@
-//! The worker of a real replica: what it runs, how it ends it, and what it tells the cluster.
+//! Tests of a worker with a real replica and real processes.
 
 #[path = "agent/declared.rs"]
 mod declared;

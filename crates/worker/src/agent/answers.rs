@@ -1,4 +1,4 @@
-//! What the agent proposes, and what it does with the answers.
+//! Sends the agent's proposals and handles their results.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::limits::{PAUSE_MAX, PAUSE_MIN, RENEWAL_TRIES_PER_LEASE};
 use super::Agent;
 use super::life::Life;
 
-/// What was asked for.
+/// The kind of a proposal.
 #[derive(Debug)]
 pub(super) enum Ask {
     Register,
@@ -26,16 +26,16 @@ pub(super) enum Ask {
     Leave,
 }
 
-/// What came of it.
+/// The result of a proposal.
 pub(super) struct Answer {
-    /// The life in which it was asked.
+    /// The epoch in which it was proposed.
     epoch: Option<Epoch>,
     ask: Ask,
     result: Result<Result<Reply, Refusal>, Error>,
 }
 
 impl Agent {
-    /// Proposes `command`, unless a test wants that this fails at the place where it is asked for.
+    /// Proposes `command` in the background, unless the caller's failpoint has injected an error.
     pub(super) fn propose(&mut self, place: Result<(), Injected>, ask: Ask, command: Command) {
         let (cluster, epoch) = (Arc::clone(self.cluster()), self.life.epoch());
         let is_unfit = self.is_unfit_for(&ask);
@@ -53,8 +53,9 @@ impl Agent {
         });
     }
 
-    /// A replica whose disk hangs can still follow the log from memory, but no run starts or ends without the
-    /// disk. So the worker takes no more jobs, and after the length of a lease leaves its own to others.
+    /// Returns whether to withhold a proposal because the replica's disk hangs. The replica can still follow
+    /// the log from memory, but runs need the disk to start and finish. So the worker stops claiming, and
+    /// after one lease TTL it stops renewing, which releases its jobs.
     fn is_unfit_for(&self, ask: &Ask) -> bool {
         self.cluster().host().and_then(Host::disk_hangs_for).is_some_and(|hangs| match ask {
             Ask::Register | Ask::Claim => true,
@@ -65,7 +66,7 @@ impl Agent {
 
     pub(super) fn hear_answer(&mut self, answer: Answer) {
         if answer.epoch != self.life.epoch() || self.life == Life::Settling {
-            // What a former life asked for means nothing to this one.
+            // The result belongs to an earlier epoch.
             return;
         }
         match answer.ask {
@@ -114,14 +115,14 @@ impl Agent {
                     self.reconnected(sent, *last_lease);
                 }
             }
-            // What it has got is in the news.
+            // The claimed jobs arrive as updates.
             Ask::Claim => {}
             Ask::Finish(runs) => {
                 self.inventory.forget(&runs);
                 self.disconnects.forget(&runs);
                 if let Reply::Finished(answers) = reply {
                     for refusal in answers.iter().filter_map(|answer| answer.as_ref().err()) {
-                        // Said twice, because the first answer was lost; or no longer ours to say.
+                        // Either a duplicate after a lost response, or the lease has expired.
                         tracing::debug!(%refusal, "a result is not wanted");
                     }
                 }
@@ -159,8 +160,8 @@ impl Agent {
         }
     }
 
-    /// It may or may not have been carried out. Everything that a worker asks for can be asked for
-    /// again: what a claim gave, its replica tells.
+    /// Handles a proposal with an unknown outcome. All of the worker's commands are safe to retry, and
+    /// claimed jobs arrive as updates either way.
     fn failed(&mut self, ask: Ask, error: &Error) {
         if !matches!(error, Error::Unavailable(_)) {
             self.hear_stop(error.clone());
@@ -170,7 +171,7 @@ impl Agent {
         let now = Instant::now();
         match ask {
             Ask::Renew { .. } | Ask::Reconnect { .. } => {
-                // The lease does not wait: nothing else makes this one pause.
+                // Renewals ignore the backoff, because the lease keeps running out.
                 let next = now + self.config.ttl / RENEWAL_TRIES_PER_LEASE;
                 self.renewal.at = self.renewal.at.min(next);
                 return;

@@ -1,12 +1,12 @@
-//! The actions that are declared for the whole cluster: looked at whenever they change, judged by the rule
-//! of this machine's operator, and then run like the worker's own.
+//! Tracks the actions that are declared for the whole cluster. On each change the worker fetches them and
+//! checks them against the operator's policy. Accepted ones run like local actions.
 //!
-//! The cluster gives this worker a job of such an action only once it has said that it has looked at it. By
-//! then the definition is here, so that no job runs an older one.
+//! The cluster assigns a job of such an action only after the worker has reported that it has seen the
+//! declaration, so no job runs an outdated definition.
 //!
-//! The senders of notifiers are among them. They are judged again and again, since secrets come and go without a
-//! word: a worker that lacks one leaves the messages to those that have it. The same goes for actions that need
-//! a secret or a user.
+//! Notifier senders are declared in the same way. They are rechecked periodically, because secret files can
+//! change without notice, and a worker that lacks a secret leaves the messages to other workers. The same
+//! goes for actions that need a secret or a user.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,50 +27,50 @@ use crate::notify::Outbox;
 
 use super::Agent;
 
-/// Names that one warning has: enough to see what it is about.
+/// The most action names in one warning.
 const NAMES_MAX: usize = 8;
 
-/// What this worker knows of the declared actions.
+/// This worker's view of the declared actions.
 #[derive(Debug, Default)]
 pub(super) struct Declared {
-    /// It knows all of them up to this number.
+    /// The catalog number up to which all declarations are known.
     looked: u64,
-    /// Those that it runs.
+    /// The actions that passed the operator's policy.
     accepted: BTreeMap<String, Arc<Action>>,
-    /// Those whose `where` leaves it out.
+    /// The actions whose `where` excludes this worker.
     for_others: BTreeSet<String>,
     warning: Option<String>,
-    /// Those that it does not, with the reason.
+    /// The refused actions, with the reasons.
     refused: BTreeMap<String, String>,
     /// Accepted actions that this worker cannot run, with the reason. They stay accepted, because a job may
     /// have been claimed just before a secret was removed.
     unable: BTreeMap<String, String>,
-    /// Accepted actions for which that can change at any time.
+    /// Accepted actions whose secrets or users can appear or vanish at any time.
     rechecked: BTreeSet<String>,
-    /// The senders that it can read, refused or not: each message asks for itself whether it may be sent.
+    /// All senders that parse, even refused ones: the policy is checked again for each message.
     senders: BTreeMap<String, Arc<Sender>>,
-    /// When these are to be judged again.
+    /// When the next periodic recheck is due.
     look_at: Option<Instant>,
-    /// They may have changed since it last looked.
+    /// Whether the declarations may have changed since the last refresh.
     may_be_news: bool,
-    /// At most one look: it reads texts and asks the disk.
+    /// At most one refresh, which parses definitions and reads the disk.
     looks: JoinSet<Option<Looked>>,
 }
 
-/// What a look came to.
+/// The result of a refresh.
 #[derive(Debug)]
 pub(super) struct Looked {
     number: u64,
-    /// All that there are, if the cluster was asked.
+    /// The full catalog, if it was fetched.
     all: Option<Vec<CatalogEntry>>,
     judged: Vec<(String, Result<Action, String>)>,
     /// Whether this worker can run the actions that were accepted or checked again.
     verdicts: Vec<(String, Verdict)>,
-    /// All senders that can be read, and whether this worker sends for each.
+    /// All senders that parse, and whether this worker sends for each.
     senders: Vec<(String, Arc<Sender>, Result<(), String>)>,
 }
 
-/// The parts of the configuration by which definitions are judged.
+/// The parts of the configuration that definitions are checked against.
 struct Rules {
     accepts: Accepts,
     containers: Containers,
@@ -79,60 +79,60 @@ struct Rules {
 }
 
 impl Declared {
-    /// It has not looked yet.
+    /// Creates a view that needs its first refresh.
     pub(super) fn unseen() -> Self {
         Self { may_be_news: true, ..Self::default() }
     }
 
-    /// They may have changed.
+    /// Records that the declarations may have changed.
     pub(super) fn note(&mut self) {
         self.may_be_news = true;
     }
 
-    /// Whether it has looked at all that it has heard of.
+    /// Returns whether no refresh is due or in progress.
     pub(super) fn is_known(&self) -> bool {
         !self.may_be_news && self.looks.is_empty()
     }
 
-    /// The action, if this worker runs it.
+    /// Returns the action, if it is accepted.
     pub(super) fn get(&self, name: &str) -> Option<&Arc<Action>> {
         self.accepted.get(name)
     }
 
-    /// The sender that is the action of this name.
+    /// Returns the sender with this action name.
     pub(super) fn sender(&self, name: &str) -> Option<&Arc<Sender>> {
         self.senders.get(name)
     }
 
-    /// Those that it runs, unless their `where` leaves it out.
+    /// Returns the accepted actions that this worker can run and whose `where` includes it.
     pub(super) fn for_this_worker(&self) -> impl Iterator<Item = (&String, &Arc<Action>)> {
         let runs =
             |name: &String| !self.for_others.contains(name) && !self.unable.contains_key(name);
         self.accepted.iter().filter(move |(name, _)| runs(name))
     }
 
-    /// That some of them are hidden by the worker's own.
+    /// Returns the warning that local actions shadow declared ones.
     pub(super) fn warning(&self) -> Option<&String> {
         self.warning.as_ref()
     }
 
-    /// When it looks again though nothing is declared.
+    /// Returns when the next periodic recheck is due.
     pub(super) fn look_due(&self) -> Option<Instant> {
         self.look_at.filter(|_| self.looks.is_empty())
     }
 
-    /// Forgets how it has judged, because the rule is another one. What it ran until now.
+    /// Discards all decisions, for example after a policy change. Returns the actions that were accepted.
     pub(super) fn begin_anew(&mut self) -> BTreeMap<String, Arc<Action>> {
         let senders = std::mem::take(&mut self.senders);
         std::mem::replace(self, Self { senders, ..Self::unseen() }).accepted
     }
 
-    /// The next look that has ended.
+    /// Returns the refresh tasks.
     pub(super) fn looks(&mut self) -> &mut JoinSet<Option<Looked>> {
         &mut self.looks
     }
 
-    /// What the cluster is told; nothing as long as it has not looked, or if there is too much to tell.
+    /// Returns the offer for the cluster, or `None` before the first refresh or if the refusals do not fit.
     pub(super) fn offer(&self) -> Option<DeclaredOffer> {
         if self.looked == 0 {
             return None;
@@ -187,7 +187,7 @@ impl Declared {
         has_changed
     }
 
-    /// Returns whether there is something new to tell the cluster.
+    /// Applies a refresh. Returns whether the offer has changed.
     fn take(&mut self, looked: Looked) -> bool {
         let mut is_news = self.looked != looked.number;
         self.looked = looked.number;
@@ -232,7 +232,7 @@ impl Declared {
         is_news
     }
 
-    /// Lets go of those of which there will be no job any more.
+    /// Forgets the actions that are no longer in the catalog.
     fn forget_removed(&mut self, all: &[CatalogEntry]) {
         let is_there = |name: &String| all.binary_search_by(|one| one.name.cmp(name)).is_ok();
         let others = all.iter().filter(|one| one.is_for_others);
@@ -246,7 +246,7 @@ impl Declared {
 }
 
 impl Agent {
-    /// Looks at what is declared, if that may have changed.
+    /// Starts a refresh if the declarations may have changed or a recheck is due.
     pub(super) fn look(&mut self, now: Instant) {
         let is_due = self.declared.look_at.is_some_and(|at| at <= now);
         if !(self.declared.may_be_news || is_due) || !self.declared.looks.is_empty() {
@@ -277,7 +277,7 @@ impl Agent {
         });
     }
 
-    /// The cluster is to hear what it has seen.
+    /// Applies a finished refresh, and schedules a new offer if anything has changed.
     pub(super) fn hear_look(&mut self, looked: Option<Looked>) {
         let Some(mut looked) = looked else { return self.declared.note() };
         if looked.number != self.declared.looked {
@@ -310,8 +310,8 @@ impl Agent {
     }
 }
 
-/// All pages, under the number of the first: later ones can only be newer. `None`, after a pause, if the cluster
-/// does not answer.
+/// Fetches all pages of the catalog. It gets the number of the first page, since later pages can only be
+/// newer. Returns `None`, after a pause, if the cluster does not respond.
 async fn fetch(cluster: &Cluster, known: u64) -> Option<Catalog> {
     let mut all = Catalog { number: u64::MAX, actions: Vec::new(), has_more: true };
     while all.has_more {
@@ -327,7 +327,7 @@ async fn fetch(cluster: &Cluster, known: u64) -> Option<Catalog> {
 }
 
 impl Looked {
-    /// Judges those that come with a definition, and once more the `senders` that are known.
+    /// Checks the entries that come with a definition, and rechecks the known `senders`.
     fn at(
         number: u64,
         all: Option<Vec<CatalogEntry>>,
@@ -370,7 +370,7 @@ impl Looked {
     }
 }
 
-/// A later version has declared it, with a key that this one does not know.
+/// Describes a definition that does not parse, because a newer version declared it with an unknown key.
 fn unreadable(problems: &[Problem]) -> String {
     let problems: Vec<_> = problems.iter().map(ToString::to_string).collect();
     format!("this version cannot read it: {}", problems.join("; "))
@@ -385,7 +385,7 @@ fn judge(rules: &Rules, name: &str, definition: &str) -> Result<Action, String> 
     Ok(action)
 }
 
-/// That some declared actions are others here.
+/// Returns a warning if local actions shadow declared ones.
 fn warning(hidden: &[String], whose: &str) -> Option<String> {
     let names: Vec<_> = hidden.iter().take(NAMES_MAX).map(|name| format!("\"{name}\"")).collect();
     let others = match hidden.len().saturating_sub(NAMES_MAX) {

@@ -1,5 +1,7 @@
-//! Stopping: nothing new is claimed, what runs is ended, and the cluster is told. Draining, which is
-//! less: the worker stays, and what runs may have as long as it takes.
+//! Graceful shutdown and draining.
+//!
+//! At shutdown the worker stops claiming, stops its runs and leaves the cluster. A draining worker stays
+//! registered, and its runs may finish unless the drain has a deadline.
 
 use stint_core::Command;
 use stint_failpoint::failpoint;
@@ -12,13 +14,13 @@ use super::Agent;
 use super::answers::Ask;
 use super::life::Life;
 
-/// A worker that is being stopped.
+/// A shutdown in progress.
 #[derive(Debug)]
 pub(super) struct Farewell {
-    /// By then the last run has been killed and has handed in its lines, or is given up.
+    /// The deadline for the last run to be killed and flush its output. It is abandoned after that.
     runs_end_by: Instant,
-    /// From the end of the last run on there is so long to say goodbye. A run that nothing can end,
-    /// one whose process waits for a dead disk, holds this up no longer than until it was given up.
+    /// The deadline for leaving the cluster. It is set when the last run ends or is abandoned, so a process
+    /// that is stuck on a dead disk cannot block the shutdown.
     give_up_at: Option<Instant>,
     has_left: bool,
 }
@@ -30,7 +32,7 @@ impl Farewell {
 }
 
 impl Agent {
-    /// Stops what runs, if a drain has taken as long as it may.
+    /// Stops the remaining runs once the drain deadline has passed.
     pub(super) fn end_drain(&mut self, now: Instant) {
         if self.drained_at.is_none_or(|at| at > now) {
             return;
@@ -57,7 +59,7 @@ impl Agent {
         });
     }
 
-    /// Says goodbye once nothing runs and everything has been said.
+    /// Leaves the cluster once all runs have finished and are reported.
     pub(super) fn leave(&mut self, now: Instant) {
         let is_idle = self.inventory.is_idle();
         let is_quiet = !self.in_flight.is_life && self.paused_until.is_none();
@@ -79,12 +81,13 @@ impl Agent {
                 let place = failpoint!("worker::farewell::leave");
                 self.propose(place, Ask::Leave, Command::Leave { worker: self.me, epoch });
             }
-            // What a former life left is ended first, though it was not this one's doing.
+            // Leftovers of an earlier epoch must be killed first.
             Life::Settling | Life::Arrived(_) | Life::Living(_) | Life::Disconnected(_) => {}
         }
     }
 
-    /// Nothing of it runs any more, so its jobs need not wait for the end of its lease.
+    /// Leaves the cluster after a revocation. All runs are dead, so their jobs need not wait for the lease to
+    /// expire.
     pub(super) async fn leave_if_revoked(&mut self) {
         let is_revoked = self.stopped == Some(Error::Revoked) && self.life == Life::Absent;
         if let Some(epoch) = self.last_epoch.filter(|_| is_revoked) {
@@ -93,7 +96,7 @@ impl Agent {
         }
     }
 
-    /// The cluster knows that the worker is gone.
+    /// Handles the cluster's confirmation that the worker has left.
     pub(super) fn left(&mut self) {
         self.context.lease.end();
         if let Some(farewell) = &mut self.farewell {

@@ -1,4 +1,5 @@
-//! The lives of a worker: ended with the lease, begun by registering, kept by renewing.
+//! The worker's epochs. An epoch starts with a registration, is kept alive by renewals, and ends with the
+//! lease.
 
 use std::io;
 use std::time::Duration;
@@ -17,16 +18,16 @@ use crate::limits::{
 use super::answers::Ask;
 use super::{Agent, InFlight, Search, Searched};
 
-/// Where a worker is in its life.
+/// The worker's registration state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Life {
-    /// Something of a former life may still run. Until it is gone there is no new one.
+    /// Processes of an earlier epoch may still run. The worker registers only after they are gone.
     Settling,
-    /// Nothing runs, and the cluster does not know yet that the worker is here.
+    /// Nothing runs, and the worker is not registered yet.
     Absent,
-    /// Registered; the cluster does not know yet that nothing of a former life runs.
+    /// Registered, but it has not yet confirmed that the processes of earlier epochs are gone.
     Arrived(Epoch),
-    /// It may claim.
+    /// Confirmed, and allowed to claim jobs.
     Living(Epoch),
     /// Its lease has lapsed, but runs with a `disconnect_timeout` continue.
     Disconnected(Epoch),
@@ -41,21 +42,21 @@ impl Life {
     }
 }
 
-/// One registration, however often it is proposed.
+/// One registration, shared by all of its retries.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Arrival {
     incarnation: Incarnation,
-    /// When it was proposed first. Only the first that is committed begins a lease, so this is
-    /// what the lease is counted from.
+    /// When it was first proposed. Any retry may be the one that commits and starts the lease, so the lease
+    /// is counted from this earliest time.
     sent: Boottime,
 }
 
-/// The worker's own view of its lease.
+/// The state of lease renewal.
 #[derive(Debug)]
 pub(super) struct Renewal {
-    /// When the next is due.
+    /// When the next renewal is due.
     pub(super) at: Instant,
-    /// Whether the lease of this life has begun.
+    /// Whether the lease of this epoch has begun.
     has_begun: bool,
     /// Since when its registration is refused because the previous epoch still has a lease.
     in_use_since: Option<Instant>,
@@ -68,7 +69,7 @@ impl Renewal {
 }
 
 impl Agent {
-    /// Registers, confirms and renews as it is due.
+    /// Registers, confirms or renews, whichever is due.
     pub(super) fn live(&mut self, now: Instant) {
         match self.life {
             Life::Settling => {}
@@ -81,8 +82,8 @@ impl Agent {
         }
     }
 
-    /// The cluster gives this worker no job any more, or may have given its jobs to others.
-    /// Everything it runs is killed; when that is gone, it registers anew.
+    /// Ends the epoch, because the cluster may have reassigned its jobs. All runs are killed, and the worker
+    /// registers again once they are gone.
     pub(super) fn end_life(&mut self, why: &str) {
         if let Some(epoch) = self.life.epoch() {
             self.last_epoch = Some(epoch);
@@ -99,7 +100,7 @@ impl Agent {
         self.in_flight = InFlight::default();
         self.life = Life::Settling;
         self.arrival = None;
-        // A cluster that has lost its latest entries in a disaster gives leases and declarations lower numbers again.
+        // After disaster recovery, a cluster that has lost entries reuses lease IDs and catalog numbers.
         self.last_lease = LeaseId::default();
         if self.cluster().host().is_none() {
             self.declared.begin_anew();
@@ -110,8 +111,8 @@ impl Agent {
         self.search_at = Instant::now();
     }
 
-    /// Ends this life if its lease is over. That a former life's lease ran out may be heard late,
-    /// and means nothing to a life with a lease of its own or with none yet.
+    /// Ends the epoch or disconnects if the lease has expired. A late expiry event from an earlier epoch has
+    /// no effect, since only the current lease is checked.
     pub(super) fn check_lease(&mut self) {
         if !self.renewal.has_begun || self.context.lease.is_valid() {
             return;
@@ -174,14 +175,14 @@ impl Agent {
         self.paused_until = now.checked_add(if is_expected { PAUSE_MAX } else { REFUSED_PAUSE });
     }
 
-    /// The registration is in the log.
+    /// Handles a committed registration.
     pub(super) fn arrived(&mut self, epoch: Epoch) {
         tracing::info!(worker = %self.me, %epoch, "the worker is registered");
         self.life = Life::Arrived(epoch);
         self.renewal.in_use_since = None;
         self.declared.note();
         if self.declared.offer().is_some() {
-            // A registration says nothing of them.
+            // A registration does not include the declared actions.
             self.untold.add();
         }
         self.renewal.has_begun = false;
@@ -189,14 +190,14 @@ impl Agent {
             self.renewed(arrival.sent);
         }
         if !self.renewal.has_begun {
-            // It took so long that the lease is over by this worker's own count. Nothing has run
-            // under it, so that it can simply be renewed.
+            // The registration took so long that the lease has already expired by the worker's clock. Nothing
+            // has run under it, so it is safe to renew it.
             self.renewal.at = Instant::now();
         }
     }
 
-    /// Not before the cluster knows which declared actions it runs: a tick of `everywhere` would pass it over
-    /// without a word.
+    /// Confirms the registration once the cluster knows which declared actions this worker runs. Before that,
+    /// an `everywhere` tick would silently skip the worker.
     fn confirm(&mut self, epoch: Epoch) {
         let has_offered = self.declared.is_known() && self.untold.is_empty();
         if has_offered && !self.in_flight.is_life && self.paused_until.is_none() {
@@ -223,13 +224,13 @@ impl Agent {
         }
     }
 
-    /// Returns when the lease ends after a renewal that was sent then.
+    /// Returns when the lease ends after a renewal that was sent at `sent`.
     pub(super) fn lease_end(&self, sent: Boottime) -> Boottime {
         let margin = self.config.ttl / LEASE_MARGIN_PART;
         sent.plus(self.config.ttl.saturating_sub(margin))
     }
 
-    /// A renewal that was sent then is in the log.
+    /// Handles a committed renewal that was sent at `sent`.
     pub(super) fn renewed(&mut self, sent: Boottime) {
         let until = self.lease_end(sent);
         if self.renewal.has_begun {
@@ -240,8 +241,8 @@ impl Agent {
         }
     }
 
-    /// Machines that were answered together ask together next time, and their replica wakes once for all of them.
-    /// That makes no renewal later.
+    /// Aligns the renewals of remote workers: those answered together renew together next time, so their
+    /// replica wakes only once. This never delays a renewal.
     pub(super) fn fall_into_step(&mut self) {
         if self.cluster().host().is_none() {
             let pause = self.renewal_pause().saturating_sub(renewal_wait(self.config.ttl));
@@ -258,7 +259,7 @@ impl Agent {
         self.config.ttl / RENEWALS_PER_LEASE
     }
 
-    /// Searches for processes that are to be ended.
+    /// Starts a search for leftover processes, if one is due.
     pub(super) fn search(&mut self, now: Instant) {
         if self.search_due().is_none_or(|at| at > now) {
             return;
@@ -270,7 +271,7 @@ impl Agent {
             Search::Escaped(self.ended_marks.clone())
         };
         if self.context.runner.is_some() {
-            // Nothing of it is a process.
+            // Simulated runs have no processes.
             self.searches.spawn(async { Searched { search, found: Ok(0), took: Duration::ZERO } });
             return;
         }
@@ -322,7 +323,7 @@ impl Agent {
         self.search_at = Instant::now() + pause;
     }
 
-    /// Says so at first, and rarely after that: a process in a dead disk stays for as long as the disk.
+    /// Logs leftover processes, with a rate limit: one that is stuck on a dead disk can stay indefinitely.
     fn tell_of_leftovers(&mut self, count: usize, search: &Search) {
         let is_news = self.search_told_at.is_none_or(|at| at.elapsed() >= LEFTOVER_LOG_INTERVAL);
         if is_news {

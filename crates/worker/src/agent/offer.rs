@@ -1,4 +1,4 @@
-//! Another configuration while it works: what it offers from now on.
+//! Applies configuration reloads, and sends the worker's current offer to the cluster.
 
 use stint_core::{Command, Offer};
 
@@ -8,22 +8,22 @@ use super::answers::Ask;
 use super::life::Life;
 use super::{Agent, shared};
 
-/// What the cluster has not heard yet of what the worker offers.
+/// Tracks whether the cluster has the worker's latest offer.
 #[derive(Debug, Default)]
 pub(super) struct Untold {
-    /// How often it was configured anew. An offer that reaches the log after a later one is void.
+    /// The number of changes so far. The cluster ignores an offer that commits after a newer one.
     pub(super) number: u64,
     state: State,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum State {
-    /// It has heard all of it.
+    /// The cluster has the latest offer.
     #[default]
     Told,
     Untold,
     UnderWay,
-    /// Something is under way, and there is more.
+    /// An offer is in flight, and it is already outdated.
     UnderWayAndMore,
 }
 
@@ -40,7 +40,7 @@ impl Untold {
         self.state == State::Told
     }
 
-    /// Whether something is to be told now; it is under way then.
+    /// Returns whether an offer must be sent now, and if so marks it as in flight.
     fn take(&mut self) -> bool {
         let is_due = self.state == State::Untold;
         if is_due {
@@ -49,7 +49,7 @@ impl Untold {
         is_due
     }
 
-    /// What was under way has arrived, or has not.
+    /// Records the outcome of the offer in flight.
     pub(super) fn answered(&mut self, has_arrived: bool) {
         self.state = match self.state {
             State::UnderWay if has_arrived => State::Told,
@@ -58,14 +58,14 @@ impl Untold {
         };
     }
 
-    /// The next registration tells all of it.
+    /// Drops the pending offer, because the next registration includes it.
     pub(super) fn forget(&mut self) {
         self.state = State::Told;
     }
 }
 
 impl Agent {
-    /// Goes on by the configuration that it was given last. What runs keeps what it began with.
+    /// Switches to the latest configuration. Existing runs keep the one that they started with.
     pub(super) fn reconfigure(&mut self) {
         let config = self.configs.borrow_and_update().clone();
         warn_of_limits(&config, &self.context.notes.cgroups);
@@ -80,8 +80,8 @@ impl Agent {
         self.context.cool();
     }
 
-    /// Tells the cluster what it offers, under the life that it has: another registration would
-    /// begin a new one, and end what runs.
+    /// Sends a changed offer within the current epoch. Registering again would start a new epoch and kill all
+    /// runs.
     pub(super) fn offer(&mut self) {
         let (Life::Arrived(epoch) | Life::Living(epoch)) = self.life else { return };
         let may_offer = self.paused_until.is_none() && self.upgrade.knows_its_actions();

@@ -1,7 +1,7 @@
-//! What a worker says of itself: its labels, and what its operator should know.
+//! The profile that a worker reports: its labels and its warnings for the operator.
 //!
-//! A program that is missing is a warning and no refusal: it may be installed before the next job, and a job that
-//! fails tells more people than one that waits.
+//! A missing program causes a warning, not a refusal. It may be installed before the next job, and a failed
+//! job is noticed sooner than a waiting one.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,20 +22,20 @@ use crate::limits::INSPECTION_PAUSE;
 
 use super::Agent;
 
-/// What the worker has found out about its machine.
+/// Facts that the worker has detected about its host.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
-    /// The labels that every worker has by itself.
+    /// The automatic labels.
     labels: Labels,
     place: u64,
     clock: Option<String>,
     inspected: Inspected,
     inspect_at: Option<Instant>,
-    /// At most one: it asks the disk and the container engine.
+    /// At most one inspection, which reads the disk and queries the container engine.
     pub(super) inspections: JoinSet<Inspected>,
 }
 
-/// What changes without a word to the worker.
+/// Facts that can change without notice, and are therefore polled.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Inspected {
     engine: Option<String>,
@@ -58,7 +58,7 @@ impl Findings {
         }
     }
 
-    /// Something may have changed.
+    /// Schedules an inspection now.
     pub(super) fn doubt(&mut self) {
         self.inspect_at = self.inspect_at.map(|_| Instant::now());
     }
@@ -128,7 +128,7 @@ impl Agent {
     }
 }
 
-/// Thousands of actions have a few programs: the disk is asked once for each.
+/// Returns warnings for actions that cannot start. Many actions share a program, so disk checks are cached.
 fn cannot_start(actions: &BTreeMap<String, Arc<Action>>, abilities: &mut Abilities) -> Vec<String> {
     let mut known = BTreeMap::new();
     let warnings = actions.iter().filter_map(|(name, action)| {
@@ -160,8 +160,8 @@ fn runs_as_root(actions: &BTreeMap<String, Arc<Action>>) -> Option<String> {
     ))
 }
 
-/// The same for all processes that use one directory under one kernel: only those can end what another has left
-/// running. Never 0, which replicas' workers have.
+/// Returns a hash of the boot ID and the data directory. Only worker processes that share both can kill each
+/// other's leftovers. Never 0, which is the value for a replica's worker.
 fn place(data_dir: &Path) -> u64 {
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
     let directory = fs::metadata(data_dir).map(|found| (found.dev(), found.ino())).ok();

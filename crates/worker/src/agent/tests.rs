@@ -1,4 +1,4 @@
-//! What an agent makes of what it hears, one thing at a time.
+//! Tests of the agent's handling of single events.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::testing::{heard, link, replica};
 const MARK: Mark = Mark { lease: LeaseId(7), job: JobId::from_bytes([7; 16]) };
 const LONG: Duration = Duration::from_mins(10);
 
-/// An agent that lives in epoch 1, and is told of nothing but by the test.
+/// An agent in epoch 1 that receives events only from the test.
 struct Bench {
     _dir: TempDir,
     agent: Agent,
@@ -43,7 +43,7 @@ async fn bench() -> Bench {
     Bench { _dir: dir, agent, _shutdown: shutdown }
 }
 
-/// Has the agent run this, which says how it ended.
+/// Adds `run` to the agent as a running job.
 fn run(
     agent: &mut Agent,
     run: impl Future<Output = Option<Exit>> + Send + 'static,
@@ -63,7 +63,7 @@ async fn hear_run_end(agent: &mut Agent) {
 async fn what_ended_with_its_lease_is_not_reported() {
     let Bench { agent, .. } = &mut bench().await;
     agent.renewed(Boottime::now());
-    // The lease runs out: its guardian kills the run, and the agent has not heard of that yet.
+    // The lease expires and the guardian kills the run before the agent notices.
     agent.context.lease.end();
     let killed = Exit { cause: ExitCause::Own, code: 137, signal: Some(9) };
     run(agent, async { Some(killed) });
@@ -78,7 +78,7 @@ async fn a_result_under_a_valid_lease_is_reported() {
     agent.renewed(Boottime::now());
     let exit = Exit { cause: ExitCause::Own, code: 3, signal: None };
     let expected = exit.clone();
-    // Something of it is left, as its note says.
+    // A run record means that processes may be left.
     agent.context.notes.begin(MARK).unwrap();
     run(agent, async { Some(exit) });
     hear_run_end(agent).await;
@@ -104,7 +104,7 @@ async fn a_lease_is_counted_from_before_its_renewal_was_sent() {
     agent.config.ttl = Duration::from_secs(1);
     let sent = Boottime::now();
     agent.renewed(sent);
-    // The margin of a tenth is not the worker's to use.
+    // The worker must not use the last tenth of the lease, which is the safety margin.
     while Boottime::now() < sent.plus(Duration::from_millis(900)) {
         tokio::task::yield_now().await;
     }
@@ -136,7 +136,7 @@ async fn an_agent_that_crashes_kills_what_it_runs() {
     let Bench { mut agent, .. } = bench().await;
     agent.renewed(Boottime::now());
     let (link, guardian) = link();
-    // As long as somebody has the lease, it is not dropped with the agent.
+    // This reference keeps the lease from being dropped with the agent.
     let lease = Arc::clone(&agent.context.lease);
     let _guarded = lease.guard(MARK, &link, std::time::Duration::ZERO).unwrap();
     drop(agent);

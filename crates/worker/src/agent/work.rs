@@ -1,4 +1,4 @@
-//! Claiming jobs, starting what was claimed, reporting what has ended.
+//! Claims jobs, starts their runs and reports their results.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use super::answers::Ask;
 use super::life::Life;
 
 impl Agent {
-    /// Claims what it has been offered, or says what it has room for.
+    /// Claims the offered jobs, or tells the dispatcher which kind of work the worker can take.
     pub(super) fn claim(&mut self, now: Instant) {
         let offered = self.offered.take();
         let Life::Living(epoch) = self.life else { return };
@@ -47,7 +47,7 @@ impl Agent {
         }
     }
 
-    /// Says how runs ended.
+    /// Reports the next batch of finished runs.
     pub(super) fn report(&mut self) {
         let (Life::Arrived(epoch) | Life::Living(epoch)) = self.life else { return };
         if self.in_flight.is_finish || self.paused_until.is_some() {
@@ -79,7 +79,7 @@ impl Agent {
         }
     }
 
-    /// News were missed: these are all the leases that it has.
+    /// Resynchronizes after missed updates. Runs whose lease is not in `given` are killed.
     fn reconcile(&mut self, epoch: Epoch, given: &BTreeSet<LeaseId>) {
         (self.wanted, self.offered) = (None, None);
         self.declared.note();
@@ -91,17 +91,17 @@ impl Agent {
         }
     }
 
-    /// A run has ended.
+    /// Handles the end of a run's task.
     pub(super) fn hear_end(&mut self, task: Id, result: Result<Option<Exit>, JoinError>) {
-        // A run that the guardian has killed may be heard of before that its lease ran out: the
-        // signal that ended it is not its own result.
+        // A run that its guardian killed at lease expiry may end before the expiry event arrives. That signal
+        // must not be reported as the job's result.
         self.check_lease();
         let Some(ended) = self.inventory.end(task) else { return };
         let left = self.context.take_result(ended.mark.lease);
         self.load.admission.ended(ended.mark.lease, Instant::now());
         self.context.roots.remove(ended.mark.lease);
         if self.life == Life::Settling {
-            // All that is left of its runs is searched for when the last one has ended.
+            // One search covers all leftovers once the last run has ended.
             return;
         }
         if ended.has_process && self.context.notes.has(ended.mark.lease) {
@@ -123,7 +123,7 @@ impl Agent {
         }
     }
 
-    /// The cluster has given this worker a job, unless that is known already.
+    /// Starts a claimed job. Duplicates and claims of other epochs are ignored.
     fn take(&mut self, job: &Arc<Job>, is_notification: bool) {
         let Some(attempt) = job.run() else { return };
         let is_ours = attempt.worker == self.me && Some(attempt.epoch) == self.life.epoch();
@@ -211,7 +211,7 @@ impl Agent {
     }
 
     fn hear_of_itself(&mut self, standing: WorkerState) {
-        // An older epoch is old news, told again after some were missed.
+        // An update about an older epoch is a replay after a resync.
         let Some(epoch) = self.life.epoch().filter(|epoch| standing.epoch >= *epoch) else {
             return;
         };

@@ -1,4 +1,4 @@
-//! The cgroup of one run: a directory in each of some hierarchies.
+//! The cgroup of one run, which has a directory in each hierarchy that the worker uses.
 
 use std::fs;
 use std::io;
@@ -6,14 +6,14 @@ use std::path::PathBuf;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// The cgroup of one run, and what its guardian does with it.
+/// The description of a run's cgroup, from which its guardian creates it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Group {
-    /// Where its guardian is.
+    /// The cgroups of the guardian.
     pub(crate) homes: Vec<PathBuf>,
-    /// Where its processes are.
+    /// The cgroups of the run's processes.
     pub(crate) members: Vec<Member>,
-    /// What its files are to say.
+    /// The control files to write, with their values.
     pub(crate) settings: Vec<(PathBuf, String)>,
 }
 
@@ -21,7 +21,7 @@ pub(crate) struct Group {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Member {
     pub(crate) dir: PathBuf,
-    /// It is of version 2.
+    /// Whether the hierarchy is cgroup v2.
     pub(crate) is_unified: bool,
 }
 
@@ -40,7 +40,7 @@ impl Group {
         if member.is_unified {
             set("memory.max", &bytes);
             set("memory.swap.max", "0");
-            // A run of which one process is gone is no run: all of it goes.
+            // A run that has lost a process is broken, so kill all of it.
             set("memory.oom.group", "1");
         } else {
             set("memory.limit_in_bytes", &bytes);
@@ -54,10 +54,10 @@ impl Group {
         self.add(member);
     }
 
-    /// Makes it, and moves this process to where guardians are.
+    /// Creates the cgroup, and moves this process to the guardians' cgroup.
     pub(crate) fn create(&self) -> io::Result<()> {
         for home in &self.homes {
-            // Somebody may have tidied up.
+            // It may have been removed while empty.
             fs::create_dir_all(home)?;
             fs::write(home.join("cgroup.procs"), "0")?;
         }
@@ -65,7 +65,7 @@ impl Group {
             fs::create_dir_all(&member.dir)?;
         }
         for (file, value) in &self.settings {
-            // A kernel that does not count swap has no limit for it.
+            // A kernel without swap accounting has no file for the swap limit.
             if file.exists() {
                 fs::write(file, value)?;
             }
@@ -73,15 +73,15 @@ impl Group {
         Ok(())
     }
 
-    /// Moves this process into it.
+    /// Moves this process into the run's cgroup.
     pub(crate) fn join(&self) -> io::Result<()> {
         self.members.iter().try_for_each(|member| fs::write(member.dir.join("cgroup.procs"), "0"))
     }
 
-    /// Kills all that is in it, as far as its hierarchies can.
+    /// Kills all processes in the cgroup, as far as its hierarchies support that.
     pub(crate) fn kill(&self) {
         let unified = self.members.iter().find(|member| member.is_unified);
-        // That some of these files are not there is what other kernels are like.
+        // Not every kernel has all of these files.
         let is_killed =
             unified.is_some_and(|member| fs::write(member.dir.join("cgroup.kill"), "1").is_ok());
         for member in &self.members {
@@ -92,14 +92,14 @@ impl Group {
             };
             let (file, frozen, thawed) = freezing;
             if !is_killed && file.exists() {
-                // What is frozen does not fork while the others are killed.
+                // Freeze first, so that no process forks while the others are killed.
                 fs::write(&file, frozen).ok();
                 for pid in member.pids() {
                     kill_process(pid, Signal::KILL).ok();
                 }
             }
             if !(is_killed && member.is_unified) {
-                // In version 1 what is frozen does not die.
+                // In cgroup v1 a frozen process dies only after it is thawed.
                 fs::write(&file, thawed).ok();
             }
         }
@@ -114,12 +114,12 @@ impl Group {
         })
     }
 
-    /// How many processes are in it.
+    /// Counts the processes in the cgroup.
     pub(crate) fn processes(&self) -> usize {
         self.members.iter().map(|member| member.pids().len()).max().unwrap_or_default()
     }
 
-    /// Removes it, and says whether it is no more.
+    /// Removes the cgroup, and returns whether it is gone.
     pub(crate) fn remove(&self) -> bool {
         let is_removed =
             |member: &Member| fs::remove_dir(&member.dir).is_ok() || !member.dir.exists();

@@ -1,4 +1,4 @@
-//! How much memory the cgroups of this process leave it.
+//! Reads the memory limits of this process's cgroups.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,8 +7,8 @@ use super::mounts::Mounts;
 
 const LIMIT_FILES: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];
 
-/// The least that any cgroup allows in which this process is, jobs and all others in it included; `None`
-/// where none of them limits it, or it cannot be told.
+/// Returns the lowest memory limit of the cgroups that contain this process. Jobs and other processes in them
+/// share that limit. Returns `None` if there is no limit or it cannot be read.
 pub fn memory_limit() -> Option<u64> {
     let mounts = Mounts::read().ok()?;
     let all = [mounts.unified(), mounts.controller("memory")];
@@ -57,7 +57,7 @@ fn space_of(dir: &Path, machine_bytes: u64) -> Option<Space> {
     Some(Space { total_bytes, free_bytes: total_bytes.saturating_sub(used.saturating_sub(cache)) })
 }
 
-/// Of a cgroup and those around it. Further up there are other files, or none.
+/// Returns the lowest limit of a cgroup and its ancestors. Directories above the mount have no such files.
 fn least(own: &Path) -> Option<u64> {
     let all = own.ancestors().flat_map(|dir| LIMIT_FILES.map(|file| dir.join(file)));
     all.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()

@@ -1,12 +1,12 @@
-//! Where the kernel shows cgroups, and in which of them this process is.
+//! Finds the cgroup mounts, and this process's cgroup in each of them.
 
 use std::fs;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
-/// Begins the name of every worker's directory.
+/// The name prefix of every worker's directory.
 pub(super) const PREFIX: &str = "stint-";
-/// What a worker moves itself to, in its directory.
+/// The subdirectory that a worker moves itself to.
 pub(super) const REPLICA: &str = "replica";
 
 /// The hierarchies that are mounted.
@@ -26,12 +26,12 @@ impl Mounts {
         })
     }
 
-    /// The cgroup that this process was started in, of version 2.
+    /// Returns the v2 cgroup that this process was started in.
     pub(super) fn unified(&self) -> Option<PathBuf> {
         self.find("", |kind, _| kind == "cgroup2")
     }
 
-    /// The same of version 1, in the hierarchy of this controller.
+    /// Returns the v1 cgroup that this process was started in, for this controller.
     pub(super) fn controller(&self, name: &str) -> Option<PathBuf> {
         self.find(name, |kind, options| {
             kind == "cgroup" && options.split(',').any(|option| option == name)
@@ -58,7 +58,7 @@ impl Mounts {
     }
 }
 
-/// A worker may have moved this process already.
+/// Strips `stint-*/replica` from the path, in case a worker has already moved this process.
 fn started_in(path: &Path) -> &Path {
     let is_moved = path.file_name().is_some_and(|name| name == REPLICA);
     let dir = path.parent().filter(|_| is_moved);

@@ -1,5 +1,5 @@
-//! What a worker's operator allows containers. Whoever may mount any path is root on the machine, so nothing
-//! is allowed that is not listed.
+//! The operator's policy for containers. Mounting an arbitrary path amounts to root on the host, so anything
+//! that is not listed is denied.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,17 +11,17 @@ use crate::feasible::service;
 use crate::guardian::engine;
 use crate::limits::{KEEP_IMAGES_DEFAULT, TIDY_PAUSE};
 
-/// What a worker's operator says of containers.
+/// The container settings of a worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Containers {
     /// The socket of Docker or Podman. Without it no container runs.
     pub socket: Option<PathBuf>,
-    /// What may be mounted: paths, and volumes of the engine by name. A path with `:ro` at the end, and all
-    /// below it, only for reading.
+    /// The host paths and named volumes that may be mounted. The suffix `:ro` makes a path and everything
+    /// below it read-only.
     pub volumes: Vec<String>,
-    /// The networks that a container may be in.
+    /// The networks that a container may join.
     pub networks: Vec<String>,
-    /// An image that the worker has pulled is removed when no job has used it for so long.
+    /// How long an unused image that the worker has pulled is kept.
     pub keep_images: Duration,
     /// Whether a container may run only if the kernel kills it with its guardian. `None` requires that of a
     /// worker that has the privilege for it.
@@ -41,10 +41,10 @@ impl Default for Containers {
 }
 
 impl Containers {
-    /// Which engine answers at the socket: `docker` or `podman`. Waits for it.
+    /// Detects the engine behind the socket: `docker` or `podman`. Blocks.
     pub fn engine(&self) -> Option<String> {
         let socket = self.socket.as_ref()?;
-        // Podman takes seconds to say its version.
+        // Ping instead of asking for the version, which takes Podman seconds.
         let is_podman = || matches!(engine::ask(socket, "GET /libpod/_ping"), Ok((200, _)));
         let why = match engine::ask(socket, "GET /_ping") {
             Ok((200, _)) if is_podman() => return Some("podman".to_owned()),
@@ -56,10 +56,10 @@ impl Containers {
         None
     }
 
-    /// Whether a worker can work by this.
+    /// Validates the settings.
     ///
     /// # Errors
-    /// The key that is wrong, and why.
+    /// The invalid key, and the reason.
     pub fn check(&self) -> Result<(), String> {
         if let Some(socket) = self.socket.as_ref().filter(|socket| !socket.is_absolute()) {
             return Err(format!(
@@ -84,7 +84,8 @@ impl Containers {
         Ok(())
     }
 
-    /// Whether a declared action is offered: jobs are not to fail here that others can run.
+    /// Checks that the worker can run a declared action, so that it does not fail jobs that other workers
+    /// could run.
     pub(crate) fn offers(&self, action: &Action) -> Result<(), String> {
         action.container.as_ref().map_or(Ok(()), |_| self.socket().map(drop))
     }
@@ -115,7 +116,8 @@ impl Containers {
         self.socket.clone().ok_or_else(|| off.to_owned())
     }
 
-    /// The engine's socket and the volumes, links followed, if this container is allowed. Asks the disk.
+    /// Checks a container against the policy, and returns the engine's socket and the resolved volumes. Reads
+    /// the disk.
     pub(crate) fn admit(&self, container: &Container) -> Result<(PathBuf, Vec<Volume>), String> {
         let socket = self.socket()?;
         if let Some(name) = container.network.as_ref().filter(|name| !self.networks.contains(name))
@@ -145,7 +147,8 @@ impl Containers {
         if !volume.is_read_only && around.iter().all(|(_, is_read_only)| *is_read_only) {
             return refused("may only be read on this worker: mount it with \":ro\"");
         }
-        // The engine looks the path up again, and by then another container may have made it a link.
+        // The engine resolves the path again, and by then another container may have replaced it with a
+        // symlink.
         if let Some((root, _)) = around.iter().find(|(root, only)| !only && *root != source) {
             return refused(&format!(
                 "is inside {}, where another container could replace it by a link: mount that as a \
@@ -162,12 +165,12 @@ fn can_fence() -> bool {
     service::is_capable(CapabilitySet::SYS_PTRACE)
 }
 
-/// What is allowed, and whether only for reading.
+/// Splits an allowlist entry into its source and whether it is read-only.
 fn parts(allowed: &str) -> (&str, bool) {
     allowed.strip_suffix(":ro").map_or((allowed, false), |source| (source, true))
 }
 
-/// A path without links, or a name as it is.
+/// Resolves symlinks in a path. A volume name is returned unchanged.
 fn resolve(source: &str) -> std::io::Result<PathBuf> {
     let path = Path::new(source);
     if path.is_absolute() { path.canonicalize() } else { Ok(path.to_owned()) }

@@ -1,5 +1,5 @@
-//! Requests to a container engine, each on a connection of its own. They name no version of the API: what is
-//! asked here is the same in all, and no version is taken by both old and new engines.
+//! Requests to a container engine, with one connection each. Paths have no API version: these endpoints are
+//! the same in all versions, and old and new engines have no version in common.
 
 use std::path::PathBuf;
 
@@ -14,11 +14,11 @@ use tokio::task::JoinSet;
 
 use crate::limits::{ENGINE_ANSWER_BYTES_MAX, ENGINE_ANSWER_MAX};
 
-/// The engine at a socket.
+/// A client for the engine at a socket path.
 #[derive(Debug, Clone)]
 pub(crate) struct Api(pub(super) PathBuf);
 
-/// Why an engine has not done it.
+/// A failed request to the engine.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
     #[error(
@@ -31,14 +31,14 @@ pub(super) enum Error {
     Refused(StatusCode, String),
 }
 
-/// The body of an answer.
+/// A response body.
 pub(super) struct Answer {
     body: Incoming,
     _connection: JoinSet<hyper::Result<()>>,
 }
 
 impl Api {
-    /// Asks, and gives the whole answer.
+    /// Sends a request and returns the whole response, with a timeout.
     pub(super) async fn call(&self, request: Builder, body: String) -> Result<Value, Error> {
         in_time(async { self.open(request, body).await?.json().await }).await
     }
@@ -47,7 +47,7 @@ impl Api {
         self.call(Request::get(path), String::new()).await
     }
 
-    /// Asks, and waits for as long as it takes until the answer begins.
+    /// Sends a request and waits for the response head, without a timeout.
     pub(super) async fn open(&self, request: Builder, body: String) -> Result<Answer, Error> {
         let request = request.header("host", "engine").header("content-type", "application/json");
         let request = request.body(Full::new(Bytes::from(body))).map_err(broken)?;
@@ -71,7 +71,7 @@ impl Api {
 }
 
 impl Answer {
-    /// Adds its next bytes, and says whether there were any.
+    /// Appends the next chunk to `bytes`. Returns false at the end of the body.
     pub(super) async fn read(&mut self, bytes: &mut Vec<u8>) -> Result<bool, Error> {
         if bytes.len() > ENGINE_ANSWER_BYTES_MAX {
             return Err(broken(format!("an answer has more than {ENGINE_ANSWER_BYTES_MAX} bytes")));
@@ -81,7 +81,7 @@ impl Answer {
         Ok(true)
     }
 
-    /// All of it; null if it is no JSON.
+    /// Reads the whole body. Returns null if it is not JSON.
     pub(super) async fn json(mut self) -> Result<Value, Error> {
         let mut bytes = Vec::new();
         while self.read(&mut bytes).await? {}

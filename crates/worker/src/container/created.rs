@@ -1,4 +1,4 @@
-//! What is asked of the engine about one container.
+//! Engine requests for one container.
 
 use std::os::fd::OwnedFd;
 
@@ -13,7 +13,7 @@ use super::plan::Plan;
 use crate::handover::format;
 use crate::proc::{self, Stat};
 
-/// A container that the engine has.
+/// A container that exists in the engine.
 #[derive(Debug, Clone)]
 pub(super) struct Created {
     api: Api,
@@ -33,7 +33,7 @@ impl Created {
         let request = Request::post(format!("/containers/create?name={name}"));
         let answer = plan.api.call(request, plan.body.to_string()).await;
         let answer = answer.map_err(|error| format!("cannot create its container: {error}"))?;
-        // Such as a limit that the kernel cannot set.
+        // For example, a limit that the kernel does not support.
         for warning in answer.get("Warnings").and_then(Value::as_array).into_iter().flatten() {
             progress
                 .say(&format!("the engine warns: {}", warning.as_str().unwrap_or_default()))
@@ -42,7 +42,7 @@ impl Created {
         Ok(Self { api: plan.api.clone(), path: format!("/containers/{name}") })
     }
 
-    /// Listens to it before it starts. Its output and its errors are for these pipes.
+    /// Attaches before the container starts. Its stdout and stderr go to `ends`.
     pub(super) async fn attach(&self, ends: [OwnedFd; 2]) -> Result<Attached, String> {
         let attaching = async {
             let attached = Attached::open(&self.api.0, &self.path, ends).await;
@@ -59,7 +59,7 @@ impl Created {
         Self { api: Api(saved.engine.clone()), path: saved.path.clone() }
     }
 
-    /// Starts it, and gives its first process, if this worker sees that.
+    /// Starts the container, and returns its first process if this worker can see it.
     pub(super) async fn start(&self) -> Result<Option<Stat>, String> {
         in_time(self.post("start"))
             .await
@@ -71,7 +71,7 @@ impl Created {
         if self.terminate_podman_group().await.is_some() {
             return;
         }
-        // It may have ended, and is killed in any case.
+        // It may have exited already, and it is killed later in any case.
         in_time(self.post("kill?signal=SIGTERM")).await.ok();
     }
 
@@ -118,7 +118,8 @@ impl Created {
     }
 }
 
-/// The number is one of the engine's PID namespace, and may mean another process in ours.
+/// Finds the container's first process. The engine may be in another PID namespace, so its PID is verified by
+/// cgroup.
 fn first_process(container: &Value) -> Option<Stat> {
     let pid = number(container, "/State/Pid").filter(|pid: &i32| *pid > 1)?;
     let found = proc::stat(Pid::from_raw(pid)?)?;

@@ -1,4 +1,4 @@
-//! Having the image of a run: looked for, pulled, and told of in the job's output.
+//! Finds or pulls a run's image, and reports the progress in the job's output.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::output::lines_of;
 use crate::pump::{Channel, append_lines};
 use crate::run::Run;
 
-/// What is said of a run before it has output of its own.
+/// Writes notes to a job's output before its container starts.
 pub(super) struct Progress {
     pub(super) channel: Channel,
     pub(super) line_count: u64,
@@ -28,14 +28,14 @@ impl Progress {
             lines_of(format!("{text}\n").as_bytes(), OutputLimits::default().line_bytes_max);
         let lines =
             lines.into_iter().take(1).map(|line| Line { stream: Stream::Note, ..line }).collect();
-        // A run hears by its orders that its lease is lost.
+        // A lost lease can be ignored here: the run learns of it from its orders.
         if let Ok(Some(count)) = append_lines(self.channel.clone(), self.line_count, lines).await {
             self.line_count = count;
         }
     }
 }
 
-/// Returns when the engine has the image.
+/// Ensures that the engine has the image, following the pull policy.
 pub(super) async fn provide(
     run: &Arc<Run>,
     wanted: &Container,
@@ -65,7 +65,7 @@ pub(super) async fn provide(
     Ok(())
 }
 
-/// The id of the image, if the engine has it.
+/// Returns the image's ID, if the engine has it.
 async fn find(api: &Api, image: &str) -> Result<Option<String>, String> {
     match api.get(format!("/images/{image}/json")).await {
         Ok(found) => Ok(text(&found, "/Id").map(str::to_owned)),
@@ -102,7 +102,7 @@ async fn pull(plan: &Plan, image: &str, progress: &mut Progress) -> Result<(), E
     Ok(())
 }
 
-/// Of each layer how many bytes have come, and whether all.
+/// The downloaded bytes of each layer, and whether it is complete.
 #[derive(Default)]
 struct Layers(BTreeMap<String, (u64, bool)>);
 
@@ -124,7 +124,7 @@ impl Layers {
     }
 }
 
-/// What to do about what engines and registries say.
+/// Returns a hint for a common error of engines and registries.
 fn advice(why: &str) -> &'static str {
     let says = |words: &[&str]| words.iter().any(|word| why.contains(word));
     if says(&["no space left"]) {

@@ -1,4 +1,4 @@
-//! What exactly a job's container is created with.
+//! Builds the request that creates a job's container.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
@@ -11,24 +11,24 @@ use crate::invocation::Invocation;
 use crate::result::{self, Slot};
 use crate::run::Run;
 
-/// Where a container finds the file for its result.
+/// The path of the result file inside a container.
 const RESULT: &str = "/run/stint/result";
 
-/// Where it finds the authority by which it knows the replicas.
+/// The path of the cluster's CA certificate inside a container.
 const CA: &str = "/run/stint/ca.pem";
 
-/// One container to be created, with nothing left to look up.
+/// A fully resolved container specification.
 pub(super) struct Plan {
     pub(super) api: Api,
     pub(super) named: Named,
     pub(super) body: Value,
-    /// For the registry, as the engine takes them.
+    /// The registry credentials, encoded for the engine.
     pub(super) credentials: Option<String>,
     pub(super) slot: Slot,
 }
 
 impl Plan {
-    /// Asks the disk.
+    /// Resolves the container of a run. Reads the disk.
     pub(super) fn new(run: &Run, wanted: &Container) -> Result<Self, String> {
         let Run { context, job, attempt, action, .. } = run;
         let (socket, mut volumes) = context.containers.admit(wanted)?;
@@ -40,7 +40,7 @@ impl Plan {
             is_read_only: false,
         });
         environment.insert(result::VARIABLE.to_owned(), RESULT.to_owned());
-        // Only the worker's own file: an action can name any.
+        // Mount only the worker's own CA file. An action could set the variable to any host path.
         if let Some(ca) = context.ca.as_ref().and_then(|ca| ca.canonicalize().ok())
             && !action.environment.contains_key("STINT_CA")
             && let Some(told) = environment.get_mut("STINT_CA")
@@ -86,7 +86,8 @@ impl Plan {
     }
 }
 
-/// Whose a container is. Workers of two clusters may have one id and one engine.
+/// Returns the owner label. It includes the worker's key, since workers of two clusters can share an ID and
+/// an engine.
 pub(super) fn owner(run: &Run) -> String {
     format!("{}-{}", run.attempt.worker, run.context.notes.key)
 }
@@ -105,7 +106,7 @@ fn host_config(wanted: &Container, volumes: &[Volume], confinement: &Confinement
         seconds.map(|seconds| limit("cpu", seconds, seconds + 1)),
     ];
     json!({
-        // A program that is process 1 does not end of SIGTERM.
+        // As PID 1, the job's program would ignore SIGTERM by default.
         "Init": true,
         "NetworkMode": wanted.network.as_deref().unwrap_or("none"),
         "Mounts": volumes.iter().map(mount).collect::<Vec<_>>(),
@@ -114,7 +115,7 @@ fn host_config(wanted: &Container, volumes: &[Volume], confinement: &Confinement
         "PidsLimit": confinement.pids,
         "Ulimits": limits.into_iter().flatten().collect::<Vec<_>>(),
         "OomScoreAdj": 1000,
-        // Or an image could bring a program by which `user` becomes root.
+        // Otherwise a setuid program in the image could make `user` root.
         "SecurityOpt": ["no-new-privileges"],
         // The cluster keeps the output, within the limits of the action.
         "LogConfig": { "Type": "none" },

@@ -1,5 +1,5 @@
-//! Removing what is old: images that this worker has pulled and no job uses, and containers of its own that
-//! an engine could not remove in time. What others have put there is left alone.
+//! Garbage collection of unused images that this worker has pulled, and of its containers that the engine
+//! failed to remove in time. Other images and containers are never touched.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,12 +17,12 @@ use crate::limits::TIDY_PAUSE;
 use crate::result::Slot;
 use crate::run::Run;
 
-/// What tidies up after the containers of one worker.
+/// The garbage collector of one worker.
 #[derive(Debug)]
 pub(crate) struct Tidy {
-    /// A file for each image that was pulled, named by its id and written whenever it is used.
+    /// Has one file per pulled image, named after its ID and rewritten at each use.
     dir: PathBuf,
-    /// When it began last, and what does it.
+    /// The start time and the task of the last collection.
     last: Mutex<Option<(Instant, JoinSet<()>)>>,
 }
 
@@ -31,7 +31,7 @@ impl Tidy {
         Self { dir: data_dir.join("images"), last: Mutex::default() }
     }
 
-    /// A job uses this image; `is_new` if it was pulled for that. Writes a file.
+    /// Records the use of an image in a file. `is_new` means that it was just pulled.
     pub(super) fn note_use(&self, id: &str, is_new: bool) {
         let name = id.trim_start_matches("sha256:");
         let file = self.dir.join(name);
@@ -43,7 +43,7 @@ impl Tidy {
         }
     }
 
-    /// Tidies up beside this run, unless that was done a short while ago.
+    /// Starts a collection in the background, unless one ran recently.
     pub(super) fn begin(&self, run: &Arc<Run>, api: &Api) {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         if last.as_ref().is_some_and(|(at, _)| at.elapsed() < TIDY_PAUSE) {
@@ -77,7 +77,7 @@ async fn containers(run: &Arc<Run>, api: &Api) -> Result<(), Error> {
     for container in found.as_array().into_iter().flatten() {
         let lease = text(container, "/Labels/stint.lease").and_then(|lease| lease.parse().ok());
         let Some((id, lease)) = text(container, "/Id").zip(lease.map(LeaseId)) else { continue };
-        // A run has that from before its container is created until it is over.
+        // The result file exists from before a container is created until its run has finished.
         if !run.blocking(move |run| Slot::exists(&run.context.notes.dir, lease)).await {
             remove(api, format!("/containers/{id}?force=1&v=1")).await?;
         }
@@ -88,7 +88,7 @@ async fn containers(run: &Arc<Run>, api: &Api) -> Result<(), Error> {
 async fn images(run: &Arc<Run>, api: &Api) -> Result<(), Error> {
     let old = run.blocking(|run| run.context.tidy.unused_for(run.context.containers.keep_images));
     for id in old.await.unwrap_or_default() {
-        // Without force the engine keeps one that a container has, or that was given a second name.
+        // Without `force`, the engine keeps an image that is in use or has a second tag.
         if remove(api, format!("/images/{id}")).await? {
             tracing::info!(id, "removed an image that no job uses");
             run.blocking(move |run| fs::remove_file(run.context.tidy.dir.join(id)).ok()).await;
@@ -97,7 +97,7 @@ async fn images(run: &Arc<Run>, api: &Api) -> Result<(), Error> {
     Ok(())
 }
 
-/// Says whether it is gone.
+/// Deletes a container or image, and returns whether it is gone.
 async fn remove(api: &Api, path: String) -> Result<bool, Error> {
     match api.call(Request::delete(path), String::new()).await {
         Ok(_) => Ok(true),
@@ -106,7 +106,7 @@ async fn remove(api: &Api, path: String) -> Result<bool, Error> {
     }
 }
 
-/// Engines take a part of an id as well, which could be that of any image.
+/// Checks for a full image ID. Engines also accept a prefix, which could match any image.
 fn is_id(name: &str) -> bool {
     name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }

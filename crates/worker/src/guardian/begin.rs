@@ -1,4 +1,4 @@
-//! How a run begins: what its guardian is told, and what that prepares.
+//! The start of a run: the guardian receives its launch specification and prepares itself.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -16,21 +16,21 @@ use super::{arm, memory, pids};
 use crate::clock::Boottime;
 use crate::limits::LAUNCH_MAX;
 
-/// What has to be there before anything runs.
+/// The resources that a guardian needs before it starts a run.
 pub(super) struct Prepared {
     pub(super) fuse: Fuse,
-    /// Where the run has mounts of its own: the way back.
+    /// The mount namespace to return to, if the run gets its own.
     pub(super) mounts: Option<pids::Mounts>,
-    /// Fires when the lease is over.
+    /// Fires when the lease expires.
     pub(super) timer: OwnedFd,
-    /// A child has ended. Requests to end are heard here too, and not obeyed: whoever stops a whole
-    /// service must not set its jobs free.
+    /// Receives SIGCHLD. Termination signals arrive here too and are ignored: stopping a whole service must
+    /// not leave its jobs unguarded.
     pub(super) signals: SignalFd,
 }
 
-/// What the worker wants to have run, and until when it may; nothing if it wants nothing, or nothing
-/// any more. The standard files of this process become those of the run. A guardian that has had a run
-/// has a `fuse` that burns meanwhile.
+/// Receives the next launch and its lease deadline, or `None` if the worker withdraws. The run's standard
+/// streams replace those of this process. A reused guardian passes its kill timer, which must be renewed
+/// while it waits.
 pub(super) fn hear(
     control: &OwnedFd,
     mut fuse: Option<&mut Fuse>,
@@ -60,8 +60,8 @@ pub(super) fn hear(
     Ok(Some((launch, until)))
 }
 
-/// Does for nothing what a guardian does for a run, and says what of it this machine does not allow:
-/// that is how a worker finds out (`program`).
+/// Goes through the preparations without a run, and reports what this host does not permit. The worker uses
+/// this as a probe (`program`).
 pub(super) fn try_out(control: &OwnedFd, is_small: bool) -> ExitCode {
     if let Err(reason) = pids::enter(Boottime::now().plus(LAUNCH_MAX), 1) {
         wire::put(control, &Report::Failed(reason).encode(), false).ok();
@@ -70,11 +70,12 @@ pub(super) fn try_out(control: &OwnedFd, is_small: bool) -> ExitCode {
     if is_kept { ExitCode::SUCCESS } else { ExitCode::from(memory::NOT_KEPT) }
 }
 
-/// Prepares a run. Nothing in a process that has made another one the guardian, and has seen it end.
+/// Prepares a run. With a PID namespace this forks: the child is the guardian, and the parent returns `None`
+/// after the child has exited.
 pub(super) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Prepared>, String> {
     let cannot = |what: &str, error: io::Error| format!("{what}: {error}");
-    // Nobody's terminal sends it signals. The session of a namespace is its first process's to begin:
-    // each costs a turn of the scheduler.
+    // Detach from terminal signals. With a namespace only its first process starts a session, because each
+    // `setsid` costs a turn of the scheduler.
     if launch.has_own_pids {
         rustix::process::setpgid(None, None).ok();
     } else {
@@ -104,24 +105,24 @@ pub(super) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Prepare
 }
 
 impl Prepared {
-    /// The lease lasts until then.
+    /// Moves the lease deadline to `until`.
     pub(super) fn renew(&mut self, until: Boottime) {
         arm(&self.timer, until).ok();
         self.fuse.renew(until);
     }
 
-    /// Leaves the mounts of a run that is gone, and says whether there can be another.
+    /// Leaves the mount namespace of a finished run, and returns whether the guardian can be reused.
     pub(super) fn leave(&self) -> bool {
         !self.fuse.is_outside() || self.mounts.as_ref().is_some_and(pids::Mounts::restore)
     }
 
-    /// Hears of the next run, and prepares what no two runs share.
+    /// Receives the next run, and prepares what runs cannot share: the cgroup and the mounts.
     pub(super) fn next(&mut self, control: &OwnedFd) -> Result<Option<(Launch, Boottime)>, String> {
         let Some((mut launch, until)) = hear(control, Some(&mut self.fuse))? else {
             return Ok(None);
         };
         self.renew(until);
-        // This process is there already.
+        // This process is already in the guardians' cgroup.
         launch.cgroup.homes.clear();
         launch
             .cgroup

@@ -1,10 +1,10 @@
-//! Guarding a container, which is the engine's child and would outlive worker and lease.
+//! Guards a container, which is the engine's child and would otherwise outlive the worker and its lease.
 //!
-//! It exists before its guardian does and is started after that, so that removing it is right at any moment.
-//! An engine may be slow or dead just then. So where it may, the guardian holds the container's first
-//! process, whose end is that of all the others, and kills it itself. It also becomes the tracer of that
-//! process: only so the kernel kills the child of another when we die. That process is the engine's small
-//! init; the job's own are not traced.
+//! The container is created before its guardian and started after it, so removing it is correct at any
+//! moment. But the engine may be slow or down. So where permitted, the guardian holds a pidfd of the
+//! container's first process and kills it directly, which kills all the others. It also traces that process,
+//! the only way to have the kernel kill another process's child when the guardian dies. Only the engine's
+//! small init is traced, not the job's processes.
 
 use std::io::ErrorKind;
 use std::os::fd::OwnedFd;
@@ -21,7 +21,7 @@ use crate::clock::Boottime;
 use crate::limits::ENGINE_PAUSE;
 use crate::proc;
 
-/// Returns when the container is gone, or at least dead.
+/// Guards the container, and returns when it is removed or at least dead.
 pub(super) fn guard(
     control: &OwnedFd,
     container: &Named,
@@ -50,11 +50,11 @@ pub(super) fn guard(
                 wait(control, &prepared);
                 pass_on(WaitPidFlag::WNOHANG);
             }
-            // The order to kill, or the end of the worker.
+            // The worker has ordered the kill, or has died.
             Ok(_) | Err(_) => break false,
         }
     };
-    // First, so that the worker does not take what the engine tells it for the job's own end.
+    // Report before killing, so that the worker does not mistake the engine's exit status for the job's own.
     let how = Ended::Signal(Signal::KILL.as_raw());
     report(Report::Ended(End { how, is_by_order: !is_lapsed, is_lapsed }));
     let is_dead = held.is_some_and(|held| {
@@ -73,7 +73,7 @@ pub(super) fn guard(
     report(Report::Gone);
 }
 
-/// That very process, unless it has ended.
+/// Opens a pidfd, if the process with this PID and start time still exists.
 fn hold(pid: Pid, started: u64) -> Option<OwnedFd> {
     let held = pidfd_open(pid, PidfdFlags::empty()).ok()?;
     proc::stat(pid).filter(|found| found.started == started)?;
@@ -90,7 +90,7 @@ fn trace(pid: Pid, started: u64) -> Result<(), String> {
     }
 }
 
-/// Lets the traced process have its signals, and its parent hear of its end.
+/// Forwards signals to the traced process, and lets its parent see its exit.
 fn pass_on(flags: WaitPidFlag) {
     loop {
         match waitpid(None, Some(flags | WaitPidFlag::__WALL)) {

@@ -1,5 +1,5 @@
-//! The little that a guardian asks of a container engine, without a runtime or a library: in HTTP/1.0 an
-//! answer is what comes until the connection ends.
+//! A minimal blocking client for the container engine. It uses HTTP/1.0, where a response ends with the
+//! connection, so the guardian needs no runtime or HTTP library.
 
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
@@ -10,17 +10,17 @@ use crate::limits::{ENGINE_LOOK_BYTES_MAX, ENGINE_LOOK_MAX};
 /// The container of one run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Named {
-    /// Where its engine listens.
+    /// The engine's socket.
     pub(crate) socket: PathBuf,
-    /// Made of job and lease, so that nothing has to be looked up.
+    /// Derived from the job and lease IDs, so that no lookup is needed.
     pub(crate) name: String,
 }
 
 impl Named {
-    /// Kills and removes it. After that nobody can start it, not even a worker that wakes up late.
+    /// Kills and removes the container. After that, not even a worker that wakes up late can start it.
     pub(crate) fn remove(&self) -> io::Result<()> {
         let Self { socket, name } = self;
-        // Podman gives what it removes time to end.
+        // Kill first, because Podman's removal has a grace period.
         ask(socket, &format!("POST /containers/{name}/kill"))?;
         match ask(socket, &format!("DELETE /containers/{name}?force=1&v=1"))? {
             (200..300 | 404, _) => Ok(()),
@@ -29,7 +29,7 @@ impl Named {
     }
 }
 
-/// Sends a method and a path, and gives status and body of the answer.
+/// Sends a request, given as method and path, and returns the response's status and body.
 pub(crate) fn ask(socket: &Path, request: &str) -> io::Result<(u16, String)> {
     let mut stream = UnixStream::connect(socket)?;
     stream.set_read_timeout(Some(ENGINE_LOOK_MAX))?;

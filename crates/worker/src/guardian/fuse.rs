@@ -1,9 +1,9 @@
-//! What sees to the end of a lease when a guardian cannot: a timer of the kernel.
+//! A kernel timer that enforces the lease deadline when the guardian cannot.
 //!
-//! A guardian can be stopped while its job runs on, and its worker with it. Then nobody looks at the
-//! clock but the kernel. Where a run dies with its guardian (`pids`), the kernel has an order to kill
-//! that a moment after it should have acted. Elsewhere it wakes the guardian, which then does its work:
-//! if it were killed, what its run has forked would live on.
+//! A guardian and its worker can both be stopped while the job keeps running, and then only the kernel
+//! watches the clock. If the run dies with its guardian (`pids`), the timer sends SIGKILL shortly after the
+//! deadline. Otherwise it sends SIGCONT, so that the guardian wakes and kills the run: killing that guardian
+//! would leave the run's descendants alive.
 
 use std::os::fd::OwnedFd;
 use std::time::Duration;
@@ -16,22 +16,22 @@ use super::wire::{self, Order};
 use crate::clock::Boottime;
 use crate::limits::FUSE_DELAY;
 
-/// The fuse of one run. It burns down unless it is renewed.
+/// The kill timer of one run. It fires unless it is renewed.
 pub(super) enum Fuse {
-    /// A signal to this process, so long after the end of the lease.
+    /// A timer that signals this process, with this delay after the lease deadline.
     Ours(Timer, Duration),
-    /// It kills the process outside of our PID namespace, and us with it: the first process of a
-    /// namespace cannot be killed from within.
+    /// A socket to the parent outside the PID namespace, which holds the timer. The guardian dies with that
+    /// parent. PID 1 cannot be killed from inside its namespace.
     Outside(OwnedFd),
 }
 
 impl Fuse {
-    /// One that kills this process.
+    /// Creates a timer that kills this process.
     pub(super) fn killing(until: Boottime) -> Result<Self, String> {
         Self::new(Signal::SIGKILL, FUSE_DELAY, until)
     }
 
-    /// One that wakes this process if it is stopped.
+    /// Creates a timer that wakes this process if it is stopped.
     pub(super) fn waking(until: Boottime) -> Result<Self, String> {
         Self::new(Signal::SIGCONT, Duration::ZERO, until)
     }
@@ -47,21 +47,21 @@ impl Fuse {
         Ok(fuse)
     }
 
-    /// The lease lasts until then.
+    /// Moves the lease deadline to `until`.
     pub(super) fn renew(&mut self, until: Boottime) {
         match self {
             Self::Ours(timer, delay) => {
                 let at = Expiration::OneShot(until.plus(*delay).since_start().into());
                 timer.set(at, TimerSetTimeFlags::TFD_TIMER_ABSTIME).ok();
             }
-            // If that process does not hear it, it is stopped, and its fuse is to burn down.
+            // If the parent does not read this, it is stopped, and its timer should fire.
             Self::Outside(link) => {
                 wire::put(link, &Order::Renew(until).encode(), false).ok();
             }
         }
     }
 
-    /// Whether the run has a PID namespace of its own.
+    /// Returns whether the timer is in the parent, which means that the run has a PID namespace.
     pub(super) fn is_outside(&self) -> bool {
         matches!(self, Self::Outside(_))
     }

@@ -1,8 +1,8 @@
-//! Killing what has left the process group of its run, however it did.
+//! Finds and kills a run's descendants, even those that have left its process group.
 //!
-//! A guardian is the subreaper of its run: whose parent has ended becomes its child. So all that
-//! descends from the run descends from the guardian, whatever session, group, environment or
-//! cgroup it has given itself; and once the guardian has no child, nothing of the run is left.
+//! The guardian is the run's subreaper, so orphans become its children. Every process of the run therefore
+//! descends from the guardian, whatever its session, group, environment or cgroup. Once the guardian has no
+//! children, the run is gone.
 
 use std::path::Path;
 use std::{fs, io};
@@ -12,10 +12,10 @@ use rustix::process::{Pid, Signal, getpid};
 use crate::limits::{HUNT_PASSES_MAX, LEFT_NAMED_MAX};
 use crate::proc::{self, Stat};
 
-/// Kills all that descends from this process.
+/// Kills all descendants of this process.
 ///
-/// They are stopped first, until a look finds none that runs: whoever is stopped forks no more,
-/// and does not make room for others to fork as one would that is killed.
+/// They are stopped first, until a pass finds none running. A stopped process cannot fork, and unlike a
+/// killed one it frees no PID for others to fork with.
 pub(super) fn kill_descendants() -> io::Result<()> {
     let me = getpid();
     for _ in 0..HUNT_PASSES_MAX {
@@ -30,7 +30,7 @@ pub(super) fn kill_descendants() -> io::Result<()> {
     Ok(())
 }
 
-/// What descends from this process, each as its name and number; of many not all.
+/// Lists the first few descendants by name and PID.
 pub(super) fn names() -> String {
     let rest = living(getpid()).unwrap_or_default();
     let shown = rest.iter().take(LEFT_NAMED_MAX).filter_map(|process| {
@@ -44,8 +44,8 @@ pub(super) fn names() -> String {
     names.join(", ")
 }
 
-/// Whether a warm process has left no others. It is the one that has this socket open, and what has started
-/// it, such as a shell, may wait for it.
+/// Returns whether a warm process has left no other processes. The warm process is the one that has the
+/// socket open. Its ancestors, such as a waiting shell, do not count.
 pub(super) fn is_alone(socket_inode: u64) -> bool {
     let all = living(getpid()).unwrap_or_default();
     let mut last = all.iter().filter(|one| all.iter().all(|other| other.parent != one.number()));
@@ -58,7 +58,7 @@ pub(super) fn is_alone(socket_inode: u64) -> bool {
     }
 }
 
-/// Sends a signal to all that descends from this process.
+/// Sends a signal to all descendants of this process.
 pub(super) fn signal_descendants(signal: Signal) {
     for process in living(getpid()).unwrap_or_default() {
         proc::signal(&process, signal);

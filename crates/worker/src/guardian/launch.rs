@@ -1,4 +1,4 @@
-//! What a guardian is told to start: everything about one process, as bytes.
+//! The specification of the process that a guardian starts, and its encoding.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -19,33 +19,33 @@ use crate::proc;
 /// Threads that the worker may start while a run shares its user's `RLIMIT_NPROC`, without using up the run's.
 const WORKER_THREADS_RESERVE: u64 = 64;
 
-/// One process to be started, with nothing left to look up.
+/// A fully resolved process specification.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Launch {
-    /// When the lease ends, if it is not renewed; over already until a guardian is put under one.
+    /// The lease deadline. It is in the past until the guardian is put under a lease.
     pub(crate) until: Boottime,
     pub(crate) name: String,
     pub(crate) program: PathBuf,
     pub(crate) arguments: Vec<String>,
     pub(crate) environment: BTreeMap<String, String>,
     pub(crate) working_dir: PathBuf,
-    /// Whom it becomes; `None` stays who the worker is.
+    /// The account to switch to. `None` keeps the worker's user.
     pub(crate) account: Option<Account>,
     pub(crate) limits: Limits,
     pub(crate) cgroup: Group,
-    /// It gets a PID namespace.
+    /// Whether the run gets a PID namespace.
     pub(crate) has_own_pids: bool,
-    /// The numbers of processes in it go on from this one.
+    /// PIDs in the namespace continue from this one.
     pub(crate) last_pid: u32,
-    /// Nothing is started: this is guarded, which an engine starts.
+    /// If set, the guardian starts no process and guards this container.
     pub(crate) container: Option<Named>,
 }
 
-/// What a process limits itself to before it becomes the job's program.
+/// The limits that the forked child sets before it executes the job's program.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Limits {
     pub(crate) umask: Option<u64>,
-    /// From 0, the first to be run, to 39, the last: the nice value and 20.
+    /// The nice value plus 20, from 0 (highest priority) to 39.
     pub(crate) nice: Option<u64>,
     pub(crate) address_space: Option<u64>,
     pub(crate) processes: Option<u64>,
@@ -54,7 +54,7 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
-    /// What the process has to see to itself, because no cgroup does.
+    /// Returns the limits of `confinement` that no cgroup enforces.
     fn new(confinement: &Confinement, lacking: Lacking) -> Self {
         let Confinement { umask, nice, memory_bytes, pids, cpu_time, open_files, .. } =
             *confinement;
@@ -63,7 +63,7 @@ impl Limits {
             nice: nice.map(|nice| u64::try_from(nice.clamp(-20, 19) + 20).unwrap_or_default()),
             address_space: memory_bytes.filter(|_| lacking.memory),
             processes: pids.filter(|_| lacking.pids),
-            // The kernel counts whole seconds here.
+            // `RLIMIT_CPU` is in whole seconds.
             cpu_seconds: cpu_time
                 .map(|time| time.as_millis().div_ceil(1_000))
                 .map(|seconds| u64::try_from(seconds).unwrap_or(u64::MAX).max(1)),
@@ -81,7 +81,7 @@ fn threads_beside_run(account: Option<&Account>) -> u64 {
 }
 
 impl Launch {
-    /// What is to be started for a run by such a guardian, or why it cannot be.
+    /// Builds the launch of a run. Fails if it requires a PID namespace that guardians cannot create.
     pub(crate) fn new(
         invocation: Invocation,
         lease: LeaseId,
@@ -116,7 +116,7 @@ impl Launch {
         })
     }
 
-    /// What the guardian of a container is told.
+    /// Builds the launch for the guardian of a container.
     pub(crate) fn of_container(container: Named, cgroups: &Cgroups) -> Self {
         Self {
             until: Boottime::now(),
@@ -187,7 +187,7 @@ impl Launch {
         to.0
     }
 
-    /// `None` if that is not what [`Launch::encode`] gives.
+    /// Returns `None` unless `bytes` came from [`Launch::encode`].
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let from = &mut Reader(bytes);
         let launch = Self {
@@ -252,7 +252,7 @@ impl Writer {
         self.bytes(path.as_os_str().as_bytes());
     }
 
-    /// Anything that has some of something; an option has one or none.
+    /// Writes a sequence. An option is a sequence of zero or one items.
     fn list<T>(&mut self, items: impl IntoIterator<Item = T>, mut put: impl FnMut(&mut Self, T)) {
         for item in items {
             self.0.push(1);

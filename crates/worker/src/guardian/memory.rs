@@ -1,20 +1,18 @@
-//! Staying in memory.
+//! Locks the guardian in memory.
 //!
-//! A guardian does nothing for hours, and then has to kill at once: in code that it may never have
-//! run, of files that the kernel has long dropped, on a machine whose disk hangs. A page that is not
-//! there would be waited for until the disk is back.
+//! A guardian can be idle for hours and must then kill immediately, using code that it has never run and that
+//! the kernel may have evicted. If the disk hangs, a page fault would block until it recovers.
 
 use rustix::mm::{MlockAllFlags, mlockall};
 
-/// How a guardian ends that has had nothing to do, and was not allowed to stay in memory.
+/// The exit code of a probe that could not lock its memory.
 pub(super) const NOT_KEPT: u8 = 75;
 
-/// Reads all that this process is made of, and keeps it in memory, as well as what it has written so
-/// far; says whether that is allowed (`RLIMIT_MEMLOCK`).
+/// Loads and locks all current mappings of this process. Returns whether `RLIMIT_MEMLOCK` allowed that.
 ///
-/// Not what it will allocate: beyond the limit that would fail, and a guardian must not. That is memory
-/// of its own, which only swapping takes away. Neither its first process nor the job's program inherits
-/// it; that first process is of the same file, which is in memory then.
+/// Future allocations are not locked, because they would fail beyond the limit. They are anonymous memory,
+/// which only swapping evicts. The forked child and the job's program do not inherit the lock, but the child
+/// maps the same file, which stays resident.
 pub(super) fn keep() -> bool {
     mlockall(MlockAllFlags::CURRENT).is_ok()
 }

@@ -1,13 +1,12 @@
-//! A PID namespace for a run: when its first process ends, the kernel kills all the others.
+//! Gives a run a PID namespace. When its first process exits, the kernel kills all the others.
 //!
-//! That first process is the guardian. Another one stays outside, as its parent: it holds the
-//! `fuse`, and the kernel kills the guardian when it ends. So the death of either is that of the run,
-//! whatever the run has forked, and nobody has to be left to see to it. In the namespace `/proc` shows
-//! the run alone; all other mounts are those of the machine, and what a job mounts is there for others
-//! where the machine shares its mounts.
+//! That first process is the guardian. Its parent stays outside and holds the kill timer, and the kernel
+//! kills the guardian when the parent dies. So the death of either one kills the whole run, without help from
+//! any surviving process. Inside, `/proc` shows only the run. All other mounts are the host's, and a job's
+//! mounts propagate wherever the host's mounts are shared.
 //!
-//! A replica that is not root makes no user namespace to get one: in it the files of others look like
-//! nobody's, which `ssh` refuses, and `sudo` does nothing.
+//! A worker that is not root does not create a user namespace to get a PID namespace. Other users' files
+//! would appear to belong to `nobody`, which `ssh` rejects, and `sudo` would not work.
 
 use std::ffi::CStr;
 use std::fs::{self, File};
@@ -26,8 +25,8 @@ use super::fuse::Fuse;
 use super::wire::{self, Order};
 use crate::clock::Boottime;
 
-/// Goes on in a new namespace, as its first process, and gives the fuse there. In the process outside
-/// it returns when the namespace is no more, with nothing.
+/// Forks into a new PID namespace. Returns the kill timer in the child, which is PID 1. In the parent,
+/// returns `None` after the namespace is gone.
 pub(super) fn enter(until: Boottime, number: u32) -> Result<Option<Fuse>, String> {
     let (outside, inside) = wire::pair().map_err(|error| format!("make sockets: {error}"))?;
     let fuse = Fuse::killing(until)?;
@@ -39,13 +38,13 @@ pub(super) fn enter(until: Boottime, number: u32) -> Result<Option<Fuse>, String
             Ok(None)
         }
         Fork::Child => {
-            // Timers are not inherited: there is none to be deleted here.
+            // A fork does not inherit timers, so there is none to delete.
             std::mem::forget(fuse);
             drop(outside);
             set_parent_process_death_signal(Some(Signal::KILL))
                 .map_err(|error| format!("die with its parent: {error}"))?;
             if matches!(wire::take(&inside, false), Ok(None)) {
-                // It has died before that.
+                // The parent died before the death signal was set.
                 return Ok(None);
             }
             setsid().ok();
@@ -55,9 +54,9 @@ pub(super) fn enter(until: Boottime, number: u32) -> Result<Option<Fuse>, String
     }
 }
 
-/// Renews the fuse as the guardian says, until that has ended.
+/// Applies the guardian's renewals to the kill timer until the guardian exits.
 fn hold(mut fuse: Fuse, guardian: &OwnedFd, first: i32) {
-    // The run's output is its own: nobody should wait for this process to close it.
+    // Close the run's pipes, so that their reader does not wait for this process.
     super::let_go_of_files().ok();
     while let Ok(Some(packet)) = wire::take(guardian, true) {
         if let Some(Order::Renew(until)) = Order::decode(&packet) {
@@ -67,29 +66,28 @@ fn hold(mut fuse: Fuse, guardian: &OwnedFd, first: i32) {
     waitpid(Pid::from_raw(first), WaitOptions::empty()).ok();
 }
 
-/// Has `/proc` show the processes of this namespace, and numbers them from there on.
+/// Mounts a `/proc` for this namespace, and makes PIDs continue from `number`.
 ///
-/// Where numbers begin anew in each run, a file with the number of a process that is long dead would
-/// mean one of the next run that finds it.
+/// If PIDs restarted in each run, a stale PID file would match a process of the next run.
 pub(super) fn show(number: u32) -> Result<(), String> {
     unshare(CloneFlags::CLONE_NEWNS).map_err(|error| lacking("mount namespace", error))?;
-    // What is mounted there is for nobody else to see.
+    // Keep the new mount from propagating to the host.
     mount_change("/proc", MountPropagationFlags::PRIVATE)
         .and_then(|()| {
             let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
             mount("proc", "/proc", "proc", flags, None::<&CStr>)
         })
         .map_err(|error| format!("mount /proc: {}", io::Error::from(error)))?;
-    // A kernel without this file begins at 2.
+    // Without this file, PIDs start at 2.
     fs::write("/proc/sys/kernel/ns_last_pid", number.to_string()).ok();
     Ok(())
 }
 
-/// The mounts of the machine. A guardian returns to them after a run, so that the next one sees what the
-/// machine has then, and nothing that this one has mounted.
+/// The host's mount namespace. The guardian returns to it after a run, so that the next run sees the host's
+/// current mounts and none of the previous run's.
 pub(super) struct Mounts {
     namespace: File,
-    /// Not that of the namespace, where the worker was started by `chroot`.
+    /// The worker's root directory, which differs from the namespace's under `chroot`.
     root: File,
 }
 
@@ -98,7 +96,7 @@ impl Mounts {
         Some(Self { namespace: File::open("/proc/self/ns/mnt").ok()?, root: File::open("/").ok()? })
     }
 
-    /// Returns to them, and says whether that is allowed.
+    /// Returns to the saved namespace and root. Returns false if that is not permitted.
     pub(super) fn restore(&self) -> bool {
         setns(&self.namespace, CloneFlags::CLONE_NEWNS).is_ok()
             && fchdir(&self.root).and_then(|()| chroot(".")).is_ok()
@@ -109,9 +107,9 @@ fn lacking(what: &str, error: nix::Error) -> String {
     format!("make a {what}: {}", io::Error::from(error))
 }
 
-/// Kills every process of this namespace but its first, in one step in which none can fork.
+/// Kills all other processes in this namespace atomically, so that none can fork in between.
 pub(super) fn kill_all() {
-    // To any other process "all" would be all of the machine.
+    // Outside the namespace, `kill(-1)` would hit every process on the host.
     if std::process::id() == 1 {
         kill(nix::unistd::Pid::from_raw(-1), Sent::SIGKILL).ok();
     }

@@ -1,9 +1,8 @@
-//! What file guardians are started from.
+//! Finds and probes the guardian executable.
 //!
-//! Any program that calls [`role`](super::role) first can be one. The replica's own program would
-//! do, but is large: the pages of it that a guardian touches, with those around them that the
-//! kernel maps at once, are several megabytes for each run, and its dynamic loader takes the longer.
-//! So there is a small program that can do nothing else, installed beside the large one.
+//! Any program that calls [`role`](super::role) first can be a guardian. The main executable works, but it is
+//! large: the pages that a guardian touches, plus the kernel's fault-around, take several megabytes per run,
+//! and it loads slowly. So a small dedicated executable is installed next to it.
 
 use std::fs::File;
 use std::io;
@@ -20,22 +19,21 @@ use super::memory::NOT_KEPT;
 use super::wire::{self, Report};
 use crate::limits::LAUNCH_MAX;
 
-/// What the small program's name ends in; before it is that of the large one.
+/// The small executable is named like the main one, plus this suffix.
 const SUFFIX: &str = "-guardian";
 
-/// What this program is, though its file be replaced.
+/// The running executable, even if its file has been replaced.
 const THIS: &str = "/proc/self/exe";
 
-/// What worker and guardian say to each other, in one number that changes with the sources that
-/// say it: two builds of the same form understand each other.
+/// A hash of the sources that define the guardian protocol. Builds with the same hash are compatible.
 const FORM: u64 = hash(include_bytes!("wire.rs"), hash(include_bytes!("launch.rs"), SEED));
 
-/// What the kernel calls its first PID namespace, on every machine.
+/// The initial PID namespace, which has the same inode on every host.
 const PIDS_OF_THE_MACHINE: &str = "pid:[4026531836]";
 
 const SEED: u64 = 0xcbf2_9ce4_8422_2325;
 
-/// FNV-1a, which is as good as any against accidents.
+/// Computes FNV-1a, which is enough to detect accidental mismatches.
 const fn hash(text: &[u8], mut hash: u64) -> u64 {
     let mut rest = text;
     while let [byte, tail @ ..] = rest {
@@ -47,23 +45,23 @@ const fn hash(text: &[u8], mut hash: u64) -> u64 {
     hash
 }
 
-/// How worker and guardian name their form.
+/// Returns the protocol hash as the worker passes it to a guardian.
 pub(super) fn form() -> String {
     format!("{FORM:016x}")
 }
 
-/// The file of guardians.
+/// The guardian executable.
 #[derive(Debug)]
 pub(crate) struct Program {
     path: PathBuf,
-    /// Keeps the file that was looked at, whatever an upgrade puts in its place.
+    /// Keeps the probed file open, in case an upgrade replaces it.
     _held: Option<File>,
-    /// What a guardian cannot do that would make a PID namespace.
+    /// The step at which guardians fail to create a PID namespace.
     lacking: Option<String>,
 }
 
 impl Program {
-    /// The small program beside this one, or this one if there is none that is of the same build.
+    /// Returns the small executable next to this one, or this one if that is missing or incompatible.
     pub(crate) fn find() -> Self {
         let beside = std::env::current_exe().ok().map(|own| {
             let mut path = own.into_os_string();
@@ -93,12 +91,12 @@ impl Program {
         program
     }
 
-    /// What keeps runs from having a PID namespace of their own.
+    /// Returns the step at which creating a PID namespace fails, if any.
     pub(crate) fn lacks_pids(&self) -> Option<&str> {
         self.lacking.as_deref()
     }
 
-    /// This file, if it is a guardian's and of our form.
+    /// Opens the file, if it is a compatible guardian.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         let held = File::open(path)?;
         let path = format!("/proc/self/fd/{}", held.as_raw_fd()).into();
@@ -113,15 +111,15 @@ impl Program {
         Ok(program)
     }
 
-    /// Starts it, and leaves before it was told anything: a guardian that understands us then tries
-    /// what it would do for a run. Takes note of what it cannot, and says whether it can stay in memory.
+    /// Starts a guardian without a run, which makes it probe the host. Records whether it can create a PID
+    /// namespace, and returns whether it can lock its memory.
     fn check(&mut self) -> io::Result<bool> {
         let (ours, theirs) = wire::pair()?;
         set_socket_timeout(&ours, Timeout::Recv, Some(LAUNCH_MAX))?;
         let mut command = self.command();
         command.stdin(Stdio::from(theirs)).stdout(Stdio::null()).stderr(Stdio::null());
         let mut child = command.spawn()?;
-        // The command has a copy of the other end.
+        // The command holds a copy of the guardian's end.
         drop(command);
         rustix::net::shutdown(&ours, rustix::net::Shutdown::Write)?;
         let said = match wire::take(&ours, true) {
@@ -151,21 +149,22 @@ impl Program {
         Ok(is_kept)
     }
 
-    /// Starts a guardian, whose standard input is its worker's to give.
+    /// Returns the command that starts a guardian. The caller sets its standard input to the control socket.
     pub(crate) fn command(&self) -> Command {
         let mut command = Command::new(&self.path);
         command.arg0(GUARDIAN).arg(form()).env_clear().current_dir("/");
-        // All that it has stays in memory: so nothing in advance. Another C library passes this over.
+        // All of its memory is locked, so keep glibc from growing the heap in advance. Other C libraries
+        // ignore this.
         command.env("GLIBC_TUNABLES", "glibc.malloc.top_pad=4096");
         command
     }
 }
 
-/// Whether somebody ends what is left when this process does: systemd, or the kernel where a container
-/// ends with it.
+/// Returns whether leftovers are killed when this process dies: by systemd, or by the kernel if a container
+/// exits with it.
 fn is_supervised() -> bool {
     let number = std::process::id().to_string();
-    // Who was started by systemd itself, and not by something that was, has its number there.
+    // This variable holds our own PID only if systemd started this process directly.
     let is_service = std::env::var("SYSTEMD_EXEC_PID").is_ok_and(|pid| pid == number);
     // The first process of a container, or the only child of its small init.
     let is_main = number == "1" || getppid().is_none_or(Pid::is_init);
@@ -190,7 +189,7 @@ mod tests {
     fn a_program_that_is_no_guardian_of_this_build_is_not_used() {
         for (path, why) in [
             ("/nonexistent", "No such file"),
-            // It fails, whatever it is told.
+            // It always fails.
             ("/bin/false", "another build"),
         ] {
             let error = Program::open(Path::new(path)).unwrap_err().to_string();
@@ -201,7 +200,7 @@ mod tests {
     #[test]
     fn the_form_follows_the_sources() {
         assert_ne!(hash(b"a", SEED), hash(b"b", SEED));
-        // From the reference of FNV-1a: the hash of "foobar".
+        // The reference test vector of FNV-1a.
         assert_eq!(hash(b"foobar", SEED), 0x8594_4171_f739_67e8);
         assert_eq!(form().len(), 16);
     }

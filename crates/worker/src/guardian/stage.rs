@@ -1,5 +1,4 @@
-//! The last stage before a job's program: the process makes itself what the job may be, and
-//! becomes it.
+//! The guardian's forked child, which applies the job's confinement and then executes its program.
 
 use std::fs;
 use std::io;
@@ -20,33 +19,33 @@ use super::launch::{Launch, Limits};
 use super::wire::{self, Report};
 use crate::account::Account;
 
-/// After the first SIGXCPU a process has so long to end by itself.
+/// The CPU seconds between the first SIGXCPU and SIGKILL.
 const CPU_GRACE_SECONDS: u64 = 1;
 
-/// When memory is short the kernel ends first whoever has most of this: a run before any replica.
+/// The highest `oom_score_adj`, so that the kernel kills a run before any replica.
 const OOM_SCORE: &str = "1000";
 
-/// Starts the process that becomes the job's program, in a group of its own. It says why it has not by
-/// what this returns; that this closes without a word says that it has.
+/// Forks the job's process into its own process group. The returned socket delivers the reason if the start
+/// fails, and closes without a message once `exec` succeeds.
 pub(super) fn spawn(launch: &Launch) -> io::Result<(OwnedFd, Pid)> {
     let (ours, theirs) = wire::pair()?;
     let guardian = getpid();
     let Fork::Parent(number) = fork()? else {
         drop(ours);
         let reason = become_it(launch, guardian);
-        // If nobody listens any more, nobody wants to know.
+        // If the guardian is gone, the reason is not needed.
         wire::put(&theirs, &Report::Failed(reason).encode(), true).ok();
         std::process::exit(1);
     };
     let pid = Pid::from_raw(number).ok_or(io::ErrorKind::InvalidData)?;
-    // It does so too. Whoever comes first, from here on it can be killed by its group.
+    // The child does this too. Whichever runs first, the group can be killed from here on.
     setpgid(Some(pid), Some(pid)).ok();
-    // The run's output is its own: nobody should wait for its guardian to close it.
+    // Close the run's pipes, so that their reader does not wait for the guardian.
     super::let_go_of_files()?;
     Ok((ours, pid))
 }
 
-/// Returns only if it cannot, with why.
+/// Executes the job's program. Returns only on failure, with the reason.
 fn become_it(launch: &Launch, guardian: Pid) -> String {
     let name = &launch.name;
     match prepare(launch, guardian) {
@@ -61,13 +60,13 @@ fn prepare(launch: &Launch, guardian: Pid) -> Result<Command, String> {
     let mut command = Command::new(&launch.program);
     command.arg0(&launch.name).args(&launch.arguments).env_clear().envs(&launch.environment);
     launch.cgroup.join().map_err(|error| format!("cannot join its cgroup: {error}"))?;
-    // Anybody may raise it, and who cannot has no `/proc`.
+    // Raising the score needs no privilege, so this fails only without `/proc`.
     fs::write("/proc/self/oom_score_adj", OOM_SCORE).ok();
     limit(launch.limits)?;
     if let Some(account) = &launch.account {
         change_to(account).map_err(|error| format!("cannot become {}: {error}", account.label))?;
     }
-    // Who becomes another user loses this, so it comes after that.
+    // Switching users clears the death signal, so set it afterwards.
     set_parent_process_death_signal(Some(Signal::KILL))
         .map_err(|error| format!("cannot end with its guardian: {}", words(error)))?;
     if getppid() != Some(guardian) {
@@ -79,12 +78,12 @@ fn prepare(launch: &Launch, guardian: Pid) -> Result<Command, String> {
         let why = if is_there { error.to_string() } else { "there is no such directory".into() };
         format!("cannot start in {}: {why}", dir.display())
     })?;
-    // What its guardian ignores is not the job's to ignore.
+    // The job must not inherit the guardian's blocked signals.
     SigSet::empty()
         .thread_set_mask()
         .map_err(|error| format!("cannot let it have signals: {error}"))?;
     if let Some(bytes) = launch.limits.address_space {
-        // Last of all: from here on this process itself may run out.
+        // Set this last, because this process's own allocations may fail from here on.
         bound(Resource::As, bytes, bytes)?;
     }
     Ok(command)
@@ -118,7 +117,7 @@ fn bound(resource: Resource, soft: u64, hard: u64) -> Result<(), String> {
         .map_err(|error| format!("cannot have the limit {resource:?} of {soft}: {}", words(error)))
 }
 
-/// The program gets what holds for the thread that becomes it.
+/// Switches the user and groups of this thread, which `exec` passes on to the program.
 fn change_to(account: &Account) -> io::Result<()> {
     let groups: Vec<_> = account.groups.iter().map(|group| Gid::from_raw(*group)).collect();
     set_thread_groups(&groups)?;

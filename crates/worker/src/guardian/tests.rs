@@ -1,4 +1,4 @@
-//! What a guardian does before it starts a run.
+//! Tests of a guardian's checks before it starts a run.
 
 use super::*;
 use fuse::Fuse;
@@ -7,7 +7,7 @@ use nix::sys::signal::SigSet;
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use rustix::time::{TimerfdClockId, TimerfdFlags, timerfd_create};
 
-/// One that has prepared a run, its worker, and who holds its fuse.
+/// Returns a prepared guardian, the worker's socket, and the socket of the parent that holds the kill timer.
 fn guardian(until: Boottime) -> (Run, OwnedFd, OwnedFd) {
     let (control, worker) = wire::pair().unwrap();
     let (inside, outside) = wire::pair().unwrap();

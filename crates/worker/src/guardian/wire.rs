@@ -1,6 +1,6 @@
-//! What a worker and the guardian of a run say to each other: packets between two sockets.
+//! The protocol between a worker and a guardian: packets over a socket pair.
 //!
-//! Both are of the same build (`program`), so that packets need no version.
+//! Both are from the same build (`program`), so packets have no version.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -17,41 +17,41 @@ use rustix::process::Pid;
 use crate::clock::Boottime;
 use crate::limits::PACKET_BYTES_MAX;
 
-/// What a worker tells a guardian.
+/// A message from the worker to a guardian.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Order {
-    /// The next part of what is to be started.
+    /// The next chunk of the encoded launch.
     Launch(Vec<u8>),
-    /// That was all of it. The run's standard output and error come with it, and its input if it has one.
+    /// The launch is complete. The packet carries the run's stdout, stderr and optional stdin.
     Start,
-    /// The lease lasts until then.
+    /// The new lease deadline.
     Renew(Boottime),
     /// Send SIGTERM.
     Terminate,
     /// Send SIGKILL to everything.
     Kill,
-    /// A warm process has done its job: stop it, unless it has left others.
+    /// Stop a warm process that has finished its job, unless it has left other processes.
     Pause,
-    /// It has the next one.
+    /// Continue a warm process for its next job.
     Resume,
-    /// This is the first process of the container, and when it started.
+    /// The PID and start time of the container's first process.
     Hold(Pid, u64),
 }
 
-/// What a guardian tells its worker.
+/// A message from a guardian to the worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Report {
-    /// The process has become the job's program. Its number, if it is one of the machine's.
+    /// The job's program has started. Has its PID, unless it is in its own namespace.
     Started(Option<Pid>),
-    /// It has not, and why.
+    /// The program could not start, for this reason.
     Failed(String),
-    /// It has ended. What it has left goes on until the worker has it killed.
+    /// The first process has exited. Its descendants run until the worker orders the kill.
     Ended(End),
-    /// These processes were left when the worker had the rest killed.
+    /// The processes that were still running when the worker ordered the kill.
     Left(String),
-    /// Nothing of it is left, and the guardian ends.
+    /// All processes of the run are gone, and the guardian exits.
     Gone,
-    /// Nothing of it is left, and the guardian would take another run.
+    /// All processes of the run are gone, and the guardian can be reused.
     Spare,
     /// Whether a warm process was stopped to wait for its next job.
     Paused(bool),
@@ -61,16 +61,16 @@ pub(crate) enum Report {
     Unfenced(String),
 }
 
-/// Room for the three standard files.
+/// Ancillary buffer space for the three standard streams.
 const FILES_BYTES: usize = rustix::cmsg_space!(ScmRights(3));
 
 /// The end of a run's first process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct End {
     pub(crate) how: Ended,
-    /// It had been sent a signal by order of the worker before.
+    /// Whether it had been signaled on the worker's order.
     pub(crate) is_by_order: bool,
-    /// The guardian has killed it because the lease was over.
+    /// Whether the guardian killed it because the lease expired.
     pub(crate) is_lapsed: bool,
 }
 
@@ -81,36 +81,36 @@ pub(crate) enum Ended {
     Signal(i32),
 }
 
-/// Two sockets that are connected to each other, and that no other process inherits.
+/// Creates a connected, close-on-exec socket pair.
 pub(crate) fn pair() -> io::Result<(OwnedFd, OwnedFd)> {
     Ok(socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?)
 }
 
-/// Sends one packet, whole or not at all; waits for room if `waits`.
+/// Sends one packet atomically. Blocks on a full socket only if `waits`.
 pub(crate) fn put(socket: impl AsFd, packet: &[u8], waits: bool) -> io::Result<()> {
     let wait = if waits { SendFlags::empty() } else { SendFlags::DONTWAIT };
     retry_on_intr(|| send(&socket, packet, SendFlags::NOSIGNAL | wait))?;
     Ok(())
 }
 
-/// Receives one packet, or nothing if the other end is closed; waits for one if `waits`.
+/// Receives one packet, or `None` if the peer has closed. Blocks only if `waits`.
 pub(crate) fn take(socket: impl AsFd, waits: bool) -> io::Result<Option<Vec<u8>>> {
     take_with_files(socket, waits, &mut Vec::new())
 }
 
-/// The same, and adds the files that come with it.
+/// Receives one packet, and appends its descriptors to `files`.
 pub(super) fn take_with_files(
     socket: impl AsFd,
     waits: bool,
     files: &mut Vec<OwnedFd>,
 ) -> io::Result<Option<Vec<u8>>> {
     let wait = if waits { RecvFlags::empty() } else { RecvFlags::DONTWAIT };
-    // Its length first: after a fork each page of a buffer for the largest would be copied.
+    // Peek at the length first. After a fork, each page of a maximum-size buffer would be copied.
     let look = wait | RecvFlags::PEEK | RecvFlags::TRUNC;
     let receive = || retry_on_intr(|| recv(&socket, &mut [0_u8; 1], look));
     let received = match receive() {
-        // The other end has closed with something unread. The kernel says so once, and before it gives
-        // out what had been sent from there.
+        // The peer closed with unread data. The kernel reports that once, before it delivers the peer's
+        // remaining packets.
         Err(rustix::io::Errno::CONNRESET) => receive(),
         other => other,
     };
@@ -134,7 +134,7 @@ pub(super) fn take_with_files(
     Ok(Some(packet))
 }
 
-/// Sends all of what is to be started, and that it be started with these files.
+/// Sends an encoded launch, and then `Start` with the run's standard streams.
 pub(crate) fn launch(socket: impl AsFd, launch: &[u8], files: &[OwnedFd]) -> io::Result<()> {
     for part in launch.chunks(PACKET_BYTES_MAX - 1) {
         put(&socket, &Order::Launch(part.to_vec()).encode(), true)?;
@@ -292,7 +292,7 @@ mod tests {
             assert_eq!(Report::decode(&packet), Some(report));
         }
         drop(one);
-        // The child of another test holds a copy from its fork to its exec.
+        // Block, because another test's child may hold a copy between its fork and exec.
         assert_eq!(take(&other, true).unwrap(), None);
     }
 

@@ -1,7 +1,7 @@
-//! A message in the shape that a service wants.
+//! Formats a message for each supported service.
 //!
-//! What a job has printed goes only where the service reads no markup: into text elements of Slack's rich text,
-//! text runs of an adaptive card, details of an event, and the plain body of ntfy.
+//! Job output goes only into fields that the service does not parse as markup: Slack rich text elements,
+//! adaptive card text runs, event details, and the plain body of ntfy.
 
 use serde_json::{Value, json};
 use stint_core::{Occasion, Subject};
@@ -120,8 +120,8 @@ fn teams(message: &Message) -> Value {
     })
 }
 
-/// The incident of a subject is open while that is failing: a message that was held back or retried goes by
-/// how things stand, or it would open what nothing closes.
+/// Builds a `PagerDuty` event from the subject's current state. Otherwise a delayed or retried message could
+/// open an incident that nothing resolves.
 fn pagerduty(message: &Message, routing_key: &str) -> Value {
     let is_of_health = message.is_of_failure() || message.is_of_success();
     let key = dedup_key(message, is_of_health);
@@ -151,7 +151,8 @@ pub(super) fn resolves(message: &Message) -> bool {
     (message.is_of_failure() || message.is_of_success()) && !message.what.is_failing
 }
 
-/// What no recovery resolves has an incident of its own, which cannot swallow a failure. Names have no blanks.
+/// Returns the incident key. Events that no recovery resolves get their own key, so that they cannot hide a
+/// failure. Names have no spaces, so keys are unambiguous.
 fn dedup_key(message: &Message, is_of_health: bool) -> String {
     let subject = match &message.what.subject {
         _ if message.what.occasion == Occasion::Test => message.id.to_string(),

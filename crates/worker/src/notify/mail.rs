@@ -1,7 +1,7 @@
-//! A message by mail: plain text, over one connection of its own.
+//! Sends a message as plain-text mail, over its own SMTP connection.
 //!
-//! The dialogue is led here and not by lettre's transport: the address that was checked is the one that is
-//! connected to, and one receiver who is refused does not keep the message from the others.
+//! This module drives the SMTP session instead of using lettre's transport, so that it connects to exactly
+//! the address that was checked, and one rejected recipient does not block the others.
 
 use std::path::{Path, PathBuf};
 
@@ -55,13 +55,13 @@ pub(super) async fn send(
         Err(failure) => return failed(failure),
     };
     let sent = session.send(&letter(mail, message), can_wait).await;
-    // The message is taken or not, whatever becomes of the goodbye.
+    // The result of `QUIT` does not affect the delivery.
     tokio::time::timeout(MAIL_QUIT_MAX, session.connection.abort()).await.ok();
     let (reply, refused) = match sent {
         Ok(sent) => sent,
         Err(failure) => return failed(failure),
     };
-    // Who tries a notifier wants to hear of each wrong address.
+    // A test message fails on any rejected recipient, so that wrong addresses are noticed.
     let is_success = refused.is_empty() || message.what.occasion != Occasion::Test;
     let mut lines = Vec::new();
     for Failure { why, .. } in refused {
@@ -80,7 +80,7 @@ struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    /// Connects, and encrypts as it is declared.
+    /// Connects with the configured TLS mode.
     async fn open(mail: &'a Mail, permit: &'a Permit) -> Result<Self, Failure> {
         let said = |error: Error| permit.redact(&error.to_string(), &[]);
         let addresses = reachable(&mail.host, mail.port, &permit.reach.allow).await?;
@@ -105,7 +105,7 @@ impl<'a> Session<'a> {
         Ok(Self { connection, mail, permit })
     }
 
-    /// Hands the letter over. Returns the last reply, and why receivers were refused.
+    /// Sends the mail. Returns the final reply, and the failures of rejected recipients.
     async fn send(
         &mut self,
         letter: &[u8],
@@ -166,7 +166,7 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// The words of a reply that has one of these codes.
+    /// Returns the redacted reply, or an error unless it has one of `codes`.
     fn expect(
         &self,
         what: &str,
@@ -188,7 +188,7 @@ impl<'a> Session<'a> {
     }
 }
 
-/// The mail with its headers.
+/// Builds the mail, including its headers.
 pub(super) fn letter(mail: &Mail, message: &Message) -> Vec<u8> {
     let named = |one: &Mailbox| Named::new_address(one.name.clone(), one.address.clone());
     let title = message.title();
@@ -198,17 +198,17 @@ pub(super) fn letter(mail: &Mail, message: &Message) -> Vec<u8> {
         .from(named(&mail.from))
         .to(Named::new_list(mail.to.iter().map(named).collect()))
         .subject(format!("[stint] {title}"))
-        // Nobody's absence is reported back (RFC 3834).
+        // Suppresses out-of-office replies (RFC 3834).
         .header("Auto-Submitted", Raw::new("auto-generated"))
         .text_body(format!("{title}\n\n{}\n", message.text(MESSAGE_BYTES_MAX)))
         .write_to_vec()
         .expect("memory takes whatever is written")
 }
 
-/// The certificates in a file.
+/// Loads CA certificates from a file.
 pub(super) fn authorities(file: &Path) -> Result<Certificate, String> {
     let wrong = |why: String| format!("the file {} of `ca`: {why}", file.display());
-    // Reading a pipe would never end.
+    // Reading a pipe could block forever.
     if !file.is_file() {
         return Err(wrong("this worker has no such file".to_owned()));
     }
@@ -225,7 +225,7 @@ async fn tls(host: String, ca: Option<PathBuf>) -> Result<TlsParameters, String>
         }
         tls.build_rustls().map_err(|error| error.to_string())
     };
-    // Reading the authorities of the system takes the disk.
+    // Loading the system's CA certificates reads the disk.
     tokio::task::spawn_blocking(load).await.map_err(|error| error.to_string())?
 }
 

@@ -1,4 +1,4 @@
-//! What a notification says, whichever way it goes.
+//! The content of a notification, independent of its destination.
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use stint_core::{CronKey, JobId, Notification, Occasion, Parameters, Subject};
@@ -7,16 +7,16 @@ use stint_declare::Field;
 use super::plain;
 use crate::limits::{MESSAGE_BYTES_MAX, MESSAGE_LINE_BYTES_MAX, MESSAGE_LINES_MAX};
 
-/// A notification with what the worker adds.
+/// A notification with the details that the worker adds.
 #[derive(Debug, Clone)]
 pub(super) struct Message {
     /// The same for all attempts and retries.
     pub(super) id: JobId,
-    /// Its `output` has the last lines; that and its `detail` are plain text.
+    /// Its `output` has the job's last lines. Both `output` and `detail` are sanitized.
     pub(super) what: Notification,
-    /// Where the page shows it.
+    /// The link to the web page.
     pub(super) link: Option<String>,
-    /// The cluster's id, from the sixth level on.
+    /// The cluster's ID, from feature level 6 on.
     pub(super) cluster: Option<String>,
 }
 
@@ -33,12 +33,12 @@ impl Message {
         Self { id, what: Notification { detail, output, ..what }, link, cluster: None }
     }
 
-    /// Leaves out the first lines of the output until it has at most so many bytes.
+    /// Drops the first lines of the output until it fits into `bytes_max`.
     pub(super) fn keep_output(&mut self, bytes_max: usize) {
         self.what.output = plain::tail(&self.what.output, bytes_max);
     }
 
-    /// One line. It has nothing that a job has printed or a client has chosen.
+    /// Returns a one-line title. It contains no job output or client input.
     pub(super) fn title(&self) -> String {
         let Notification { notifier, occasion, subject, exit_code, folded, .. } = &self.what;
         let name = match subject {
@@ -79,7 +79,7 @@ impl Message {
         plain::line(&format!("{title}{on}{count}{since}"))
     }
 
-    /// A line like `Action: backup` for each thing that is known.
+    /// Returns a line such as `Action: backup` for each known detail.
     pub(super) fn facts(&self) -> Vec<String> {
         let Notification { occasion, subject, detail, folded, is_failing, .. } = &self.what;
         let said_if = |is_said: bool, text: &str| if is_said { text } else { "" }.to_owned();
@@ -104,7 +104,7 @@ impl Message {
         known.map(|(name, value)| format!("{name}: {}", plain::line(&value))).collect()
     }
 
-    /// All but the title in at most so many bytes. The output is marked, so that it cannot pass for a fact.
+    /// Returns the body, cut to `bytes_max`. Output lines get a prefix, so that they cannot pose as details.
     pub(super) fn text(&self, bytes_max: usize) -> String {
         let mut lines = self.facts();
         lines.extend(self.link.iter().map(|link| format!("Page: {link}")));
@@ -117,7 +117,7 @@ impl Message {
         plain::cut(&text, bytes_max)
     }
 
-    /// One part of it; empty if it has none.
+    /// Returns one field, or an empty string if it does not apply.
     pub(super) fn field(&self, field: Field) -> String {
         let what = &self.what;
         let (schedule, check) = match &what.subject {
@@ -148,7 +148,7 @@ impl Message {
         }
     }
 
-    /// Completes the parameters of a job that tells it.
+    /// Adds the output, link and retry command to the parameters of a notifier's job.
     pub(super) fn add_to(&self, parameters: &mut Parameters) {
         let added = [("output", Field::Output), ("link", Field::Link), ("retry", Field::Retry)];
         for (name, field) in added {
@@ -156,7 +156,7 @@ impl Message {
         }
     }
 
-    /// Whether it tells of something that a success ends.
+    /// Returns whether the message reports a problem that a later success resolves.
     pub(super) fn is_of_failure(&self) -> bool {
         matches!(self.what.occasion, Occasion::Failure | Occasion::Missing)
     }

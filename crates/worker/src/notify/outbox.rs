@@ -1,9 +1,9 @@
-//! Whether this worker sends for a notifier, and with what.
+//! Decides whether this worker sends for a notifier, and which addresses and secrets it may use.
 //!
-//! Administrators of the cluster declare notifiers. Where they may run any command, a notifier gives them nothing
-//! new, and reaches any address: most mail servers are inside. Where the operator restricts them, it reaches what
-//! a webhook does. Where they cannot choose programs, they cannot send the machine's secrets away either, and a
-//! notifier may only if the operator says so.
+//! Cluster administrators declare notifiers, so a notifier must not give them more than the operator's policy
+//! does. If they may run any command, a notifier may reach any address, since most mail servers are internal.
+//! If they are restricted, it reaches only what webhooks may. If they cannot choose programs, they cannot
+//! leak the host's secrets, so a notifier gets secrets only if the operator opts in.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -18,7 +18,7 @@ use crate::limits::{REPLY_BYTES_MAX, SECRET_WORD_BYTES_MIN};
 use crate::secrets::{self, Secrets};
 use crate::webhook::{Allowed, Webhooks};
 
-/// What the operator of this worker says of notifiers.
+/// The worker's policy for notifiers.
 #[derive(Debug, Clone)]
 pub(crate) struct Outbox {
     accepts: Accepts,
@@ -27,9 +27,9 @@ pub(crate) struct Outbox {
     pub(super) page_url: Option<String>,
 }
 
-/// What one message may use.
+/// The addresses and secrets that one message may use.
 pub(super) struct Permit {
-    /// The addresses that it may reach, and the authority that it trusts.
+    /// The allowed addresses and the trusted CA.
     pub(super) reach: Arc<Webhooks>,
     secrets: BTreeMap<String, String>,
 }
@@ -44,17 +44,17 @@ impl Outbox {
         }
     }
 
-    /// Whether it sends at all.
+    /// Returns whether this worker sends notifications at all.
     pub(crate) fn is_open(&self) -> bool {
         self.notifiers.unwrap_or(self.accepts != Accepts::Nothing)
     }
 
-    /// Whether it sends for this one, or why not. Reads files.
+    /// Checks whether this worker can send for `sender`. Reads files.
     pub(crate) fn judge(&self, sender: &Sender) -> Result<(), String> {
         self.permit(sender).map(drop)
     }
 
-    /// What it sends with for this one, or why it does not. Reads files.
+    /// Returns the permit for `sender`, or why it is refused. Reads files.
     pub(super) fn permit(&self, sender: &Sender) -> Result<Permit, String> {
         if !self.is_open() {
             return Err(
@@ -106,13 +106,13 @@ impl Permit {
         self.secrets.get(name).cloned().ok_or_else(|| format!("the secret \"{name}\" is missing"))
     }
 
-    /// A text with its secrets.
+    /// Replaces the secret placeholders in `text`.
     pub(super) fn fill(&self, text: &str) -> Result<String, String> {
         secrets::fill(text, &|name| self.secret(name))
     }
 
-    /// What a server has said, as one line for the job's output. Servers repeat what they were sent, in parts
-    /// and escaped in their own ways, so each word of a secret, and of what is `private`, is taken out.
+    /// Turns a server's reply into one safe line of output. Servers echo requests in parts and with their own
+    /// escaping, so each word of a secret or of `private` is masked.
     pub(super) fn redact(&self, reply: &str, private: &[&str]) -> String {
         let whole = self.secrets.values().map(String::as_str);
         let words = whole.clone().chain(private.iter().copied());

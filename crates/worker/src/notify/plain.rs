@@ -1,11 +1,11 @@
-//! What a job has printed, as text that does nothing but be read.
+//! Sanitizes and truncates job output for notifications.
 
 const ESCAPE: char = '\u{1b}';
 
-/// Stands for what is left out.
+/// Marks omitted text.
 const MORE: &str = "…";
 
-/// One line, without colours, control characters, and marks that turn the direction of writing.
+/// Returns the text as one line, without color codes, control characters or bidirectional overrides.
 pub(super) fn line(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
     let mut chars = text.chars().peekable();
@@ -25,7 +25,7 @@ pub(super) fn line(text: &str) -> String {
     plain
 }
 
-/// At most so many bytes of a text. The middle goes: the cause of an error often stands at its end.
+/// Truncates to `bytes_max` by removing the middle, since the cause of an error is often at the end.
 pub(super) fn cut(text: &str, bytes_max: usize) -> String {
     if text.len() <= bytes_max {
         return text.to_owned();
@@ -36,7 +36,7 @@ pub(super) fn cut(text: &str, bytes_max: usize) -> String {
     [start, MORE, end].concat()
 }
 
-/// The last lines of a text that fit into so many bytes; a part of the last if none does.
+/// Returns the last lines that fit into `bytes_max`, or a truncated last line if none does.
 pub(super) fn tail(text: &str, bytes_max: usize) -> String {
     let mut rest = text;
     while let Some((_, later)) = rest.split_once('\n').filter(|_| rest.len() > bytes_max) {
@@ -45,8 +45,8 @@ pub(super) fn tail(text: &str, bytes_max: usize) -> String {
     cut(rest, bytes_max)
 }
 
-/// A text for a chat whose markup is not known. A space without width breaks up what begins a mention, a tag
-/// or the target of a link. One backtick would end a piece of code, so it becomes an apostrophe.
+/// Defuses text for a chat with unknown markup. A zero-width space breaks up mentions, tags and link targets.
+/// Backticks, which could close a code span, become apostrophes.
 pub(super) fn inert(text: &str) -> String {
     let mut inert = String::with_capacity(text.len());
     for c in text.chars() {

@@ -1,4 +1,4 @@
-//! A message to a webhook. Whoever knows the URL of a chat can write there, so the output never has it.
+//! Posts a notification to a webhook. A chat's URL is a credential, so it never appears in the output.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::webhook::{Answer, Delivery, RequestIds, Url, exchange, is_permanent};
 /// Teams connectors answer 200 even if they have dropped the message. The body then has this, and the real status.
 const TEAMS_ERROR: &str = "Microsoft Teams endpoint returned HTTP error ";
 
-/// Whether its secrets are fit for the places where they stand.
+/// Checks that the URL and the headers are valid with their secrets filled in.
 pub(super) fn check(webhook: &Webhook, permit: &Permit) -> Result<(), String> {
     place(webhook, permit)?;
     headers(webhook, permit).map(drop)
@@ -71,7 +71,7 @@ async fn post(
     Ok(answer)
 }
 
-/// The two parts of a URL as it is declared, with the names of its secrets.
+/// Splits a declared URL, with its secret placeholders, into origin and path.
 fn origin_and_path(url: &str) -> (&str, &str) {
     let slashes = if url.starts_with("http") { 2 } else { 0 };
     url.split_at(url.match_indices(['/', '?', '#']).nth(slashes).map_or(url.len(), |(at, _)| at))

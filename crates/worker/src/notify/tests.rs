@@ -1,4 +1,4 @@
-//! What messages look like, and who may send them. Nothing here opens a socket.
+//! Tests of message formats and of the sending policy. None opens a socket.
 
 use serde_json::Value;
 use stint_core::{CronKey, JobId, Occasion, Subject, Timestamp};

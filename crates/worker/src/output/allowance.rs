@@ -1,4 +1,4 @@
-//! How much output a run may still have.
+//! Enforces a run's output limits.
 
 use stint_core::{Line, Stream};
 use stint_declare::OutputLimits;
@@ -13,11 +13,11 @@ pub(super) struct Allowance {
     is_exhausted: bool,
 }
 
-/// What becomes of a line.
+/// The decision about one line.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Admission {
     Granted,
-    /// It is the first that is too much: it is dropped, and this is said in its place.
+    /// The first line over the limit, which this note replaces.
     Exhausted(Line),
     Dropped,
 }
@@ -32,7 +32,7 @@ impl Allowance {
         }
     }
 
-    /// Nothing at all, and nothing is said about it.
+    /// Returns an allowance that silently drops everything.
     pub(super) fn none() -> Self {
         let limits = OutputLimits { line_bytes_max: 0, lines_max: 0, bytes_max: 0 };
         Self { limits, lines_left: 0, bytes_left: 0, is_exhausted: true }
@@ -64,7 +64,7 @@ impl Allowance {
         Self { limits, lines_left, bytes_left, is_exhausted }
     }
 
-    /// Whether nothing will be granted any more.
+    /// Returns whether all further lines are dropped.
     pub(super) fn is_exhausted(&self) -> bool {
         self.is_exhausted
     }

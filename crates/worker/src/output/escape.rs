@@ -1,16 +1,15 @@
-//! Bytes as text, without loss: what is not UTF-8 is escaped, and everything else stays readable.
+//! Converts bytes to text without loss, escaping only what is not UTF-8.
 //!
-//! A byte that is not part of UTF-8 is written `\xNN`, its value in two lower-case hexadecimal
-//! digits, which are never below `80`. A piece of a line that goes on in the next line of its
-//! stream ends in `\x..`. A backslash is written `\x5c` where it would otherwise begin one of these
-//! three, and stays as it is everywhere else: paths and regular expressions keep their looks. To
-//! get the bytes back, replace what has one of the three forms, from left to right.
+//! An invalid byte becomes `\xNN`, in lowercase hexadecimal and never below `80`. A piece that continues in
+//! the stream's next line ends in `\x..`. A backslash becomes `\x5c` only where it would start one of these
+//! three forms, so paths and regular expressions stay readable. To decode, replace the three forms from left
+//! to right.
 
-/// The end of a piece that goes on in the next line.
+/// The suffix of a piece that continues in the next line.
 pub(super) const GOES_ON: &str = r"\x..";
 
-/// As much of the line `bytes` as fits in `bytes_max` bytes of text, and how many of its bytes that
-/// are. If it is not all, the text ends in [`GOES_ON`].
+/// Escapes as much of a line as fits into `bytes_max`. Returns the text and the number of bytes consumed. If
+/// some are left, the text ends in [`GOES_ON`].
 pub(super) fn escape(bytes: &[u8], bytes_max: usize) -> (String, usize) {
     if bytes.len() <= bytes_max
         && !bytes.contains(&b'\\')
@@ -20,7 +19,7 @@ pub(super) fn escape(bytes: &[u8], bytes_max: usize) -> (String, usize) {
     }
     let cut_max = bytes_max.saturating_sub(GOES_ON.len());
     let mut text = String::with_capacity(bytes.len().min(bytes_max));
-    // Where the text can be cut so that the mark still fits, and the bytes up to there.
+    // The last cut that leaves space for the suffix, as text length and bytes consumed.
     let mut cut = (0, 0);
     let mut rest = bytes;
     while let Some(unit) = Unit::first_of(rest) {
@@ -39,7 +38,7 @@ pub(super) fn escape(bytes: &[u8], bytes_max: usize) -> (String, usize) {
     (text, bytes.len())
 }
 
-/// What is written as a whole or not at all.
+/// A character or escape, which is never split.
 enum Unit<'a> {
     Text(&'a str),
     Escaped(u8),
@@ -77,7 +76,7 @@ impl<'a> Unit<'a> {
     }
 }
 
-/// Whether these bytes, which begin with a backslash, have the form of an escape.
+/// Returns whether these bytes, which start with a backslash, look like an escape.
 fn reads_as_escape(bytes: &[u8]) -> bool {
     match bytes.get(1..4) {
         Some(b"x5c" | b"x..") => true,
@@ -92,7 +91,7 @@ fn reads_as_escape(bytes: &[u8]) -> bool {
 mod tests {
     use super::*;
 
-    /// The bytes that the text stands for, and whether the line goes on.
+    /// Returns the decoded bytes, and whether the line continues.
     fn unescape(text: &str) -> (Vec<u8>, bool) {
         let (text, goes_on) = match text.strip_suffix(GOES_ON) {
             Some(text) => (text, true),

@@ -1,18 +1,18 @@
-//! A stream of bytes becomes lines.
+//! Splits a byte stream into lines.
 
 use stint_core::{Line, Stream};
 
 use super::escape::{GOES_ON, escape};
 use crate::handover::format;
 
-/// Splits what one stream carries at its line feeds; too long a line becomes several.
+/// Splits one stream at line feeds. An overlong line becomes several pieces.
 #[derive(Debug)]
 pub(super) struct Splitter {
     stream: Stream,
     line_bytes_max: usize,
-    /// What has come since the last line feed, less its pieces.
+    /// The bytes since the last line feed that have not been emitted.
     rest: Vec<u8>,
-    /// How many pieces the line already has that were not ended by their length.
+    /// How many pieces of the current line were flushed by the timer.
     pieces: u32,
 }
 
@@ -40,20 +40,20 @@ impl Splitter {
             self.complete(lines);
         }
         self.rest.extend_from_slice(rest.filter(|part| !part.ends_with(b"\n")).unwrap_or_default());
-        // Text is never shorter than its bytes, so more than the bound is more than one piece, and
-        // a character that is not all here yet is not in the first.
+        // Escaping never shortens text, so more bytes than the limit need several pieces, and an incomplete
+        // last character cannot be in the first.
         while self.rest.len() > self.line_bytes_max {
             let piece = self.take();
             lines.push(piece);
         }
     }
 
-    /// Of a line that goes on, in how many pieces it has come so far; nothing if none has begun.
+    /// Returns how many pieces of the unterminated line were flushed, or `None` if there is nothing to flush.
     pub(super) fn unended(&self) -> Option<u32> {
         (self.rest.len() > torn(&self.rest)).then_some(self.pieces)
     }
 
-    /// What has come of a line that goes on, as a piece of it.
+    /// Flushes the unterminated line as a piece.
     pub(super) fn piece(&mut self) -> Option<Line> {
         self.unended()?;
         self.pieces = self.pieces.saturating_add(1);
@@ -67,7 +67,7 @@ impl Splitter {
         Some(Line { stream: self.stream, text })
     }
 
-    /// The line that no line feed ended.
+    /// Returns the last line, if it had no line feed.
     pub(super) fn finish(mut self) -> Vec<Line> {
         let mut lines = Vec::new();
         if !self.rest.is_empty() {
@@ -93,14 +93,14 @@ impl Splitter {
     }
 }
 
-/// How many bytes at the end are the beginning of a character whose rest is still to come.
+/// Returns the length of an incomplete UTF-8 character at the end of `bytes`.
 fn torn(bytes: &[u8]) -> usize {
     for (count, byte) in (1..=3).zip(bytes.iter().rev()) {
         let length = match byte {
             0xc2..=0xdf => 2,
             0xe0..=0xef => 3,
             0xf0..=0xf4 => 4,
-            // It belongs to one that began before.
+            // A continuation byte.
             0x80..=0xbf => continue,
             _ => 1,
         };
@@ -143,7 +143,7 @@ mod tests {
         assert_eq!(split(&[b"0123456789\n"], 10), ["0123456789"]);
         assert_eq!(split(&[b"0123456789a\nb"], 10), [r"012345\x..", "6789a", "b"]);
         assert_eq!(split(&[&[b'x'; 8], &[b'x'; 8]], 10), [r"xxxxxx\x..", "xxxxxxxxxx"]);
-        // A character is not torn apart, even if it comes in two reads.
+        // A character is never split, even if it arrives in two reads.
         assert_eq!(
             split(&["aaaaa☃".as_bytes(), b"bbb\xe2", b"\x98\x83\n"], 10),
             [r"aaaaa\x..", "☃bbb☃"]

@@ -1,4 +1,4 @@
-//! Output: lines, their batches, and what is cut or escaped.
+//! Tests of reading, batching and limiting output.
 
 use std::process::Stdio;
 
@@ -21,7 +21,7 @@ fn start(script: &str, limits: OutputLimits) -> (Child, Output) {
     (child, output)
 }
 
-/// All lines, taken one batch at a time.
+/// Reads all lines, checking the size of each batch.
 async fn drain(output: &mut Output) -> Vec<Line> {
     let mut lines = Vec::new();
     while !output.is_over() {

@@ -1,4 +1,4 @@
-//! What the runs of one worker share.
+//! The state that all runs of a worker share.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,17 +22,17 @@ use crate::orphans::Notes;
 use crate::secrets::Secrets;
 use crate::simulated::Runner;
 
-/// What every run of one worker needs. What is configured is as it was when the run began.
+/// Shared state, plus a snapshot of the configuration from when the run started.
 #[derive(Clone)]
 pub(crate) struct Context {
     pub(crate) cluster: Cluster,
     pub(crate) lease: Arc<Lease>,
     pub(crate) notes: Arc<Notes>,
-    /// What guardians are.
+    /// The guardian executable.
     pub(crate) program: Arc<Program>,
-    /// By what processes that may submit jobs know the replicas.
+    /// The CA certificate for jobs that may submit children.
     pub(crate) ca: Option<Arc<Path>>,
-    /// What runs in the place of processes, where replicas are simulated.
+    /// Replaces processes in simulations.
     pub(crate) runner: Option<Arc<dyn Runner>>,
     pub(crate) secrets: Secrets,
     /// The rule that the run must pass, if its action is declared and this worker restricts those.
@@ -42,11 +42,11 @@ pub(crate) struct Context {
     /// Where admission control finds the processes of each run.
     pub(crate) roots: Arc<Roots>,
     pub(crate) parking: Parking,
-    /// Where large results are kept.
+    /// The directory for large results.
     pub(super) results_dir: Option<Arc<Path>>,
-    /// Guardians that wait for another run.
+    /// Idle guardians.
     pub(super) spare: Arc<Pool<Guardian>>,
-    /// Processes that wait for another job.
+    /// Idle warm processes.
     pub(super) warm: Arc<Pool<(Guardian, Warm)>>,
     results: Arc<Mutex<BTreeMap<LeaseId, JobResult>>>,
 }
@@ -79,7 +79,7 @@ impl Context {
         }
     }
 
-    /// The same for a run that begins under this configuration.
+    /// Returns the context for a run that starts under `config`.
     pub(crate) fn configured(&self, config: &Config, rule: Option<Rule>) -> Self {
         Self {
             secrets: config.secrets(),
@@ -94,12 +94,12 @@ impl Context {
         self.results.lock().unwrap_or_else(PoisonError::into_inner).insert(lease, result);
     }
 
-    /// The result of a run that has ended; to be asked after each.
+    /// Removes and returns a finished run's result. Call it after every run.
     pub(crate) fn take_result(&self, lease: LeaseId) -> Option<Arc<JobResult>> {
         self.results.lock().unwrap_or_else(PoisonError::into_inner).remove(&lease).map(Arc::new)
     }
 
-    /// Ends the processes that wait for a job. Those that have one end with it.
+    /// Kills idle guardians and warm processes. Busy ones are not reused after their job.
     pub(crate) fn cool(&self) {
         self.spare.clear();
         self.warm.clear();

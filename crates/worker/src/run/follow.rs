@@ -19,7 +19,7 @@ use crate::stop::Stop;
 /// The reason of a job that the kernel has killed.
 const OUT_OF_MEMORY: &str = "out of memory: the kernel killed it at the action's `memory` limit, or because the worker ran short";
 
-/// A process that has its job.
+/// A process that is running a job.
 pub(super) struct Followed<'a> {
     pub(super) context: &'a Context,
     pub(super) running: Running,
@@ -60,7 +60,7 @@ impl Followed<'_> {
         let is_out_of_memory = guardian.process.take_out_of_memory();
         match finished.rest {
             None => stays = warm.map(|warm| (guardian, warm)),
-            // An order that is still on its way must not meet another run.
+            // Reuse only an undisturbed guardian: an order still in flight must not hit the next run.
             Some(Rest::Spare) if finished.is_undisturbed => {
                 notes.end(mark.lease);
                 context.spare.put(spare_round, guardian);
@@ -71,7 +71,7 @@ impl Followed<'_> {
         }
         let left =
             left.map(|names| format!("killed what the job had left behind when it ended: {names}"));
-        // What was killed because the lease was over is nobody's result.
+        // A kill at lease expiry is not the job's result.
         if !finished.is_ours || finished.is_lapsed {
             return None;
         }
@@ -84,7 +84,7 @@ impl Followed<'_> {
         let cause = cause.or_else(|| blame_sandbox(&mut exit));
         let ended = (exit, left.into_iter().chain(cause).reduce(|a, b| format!("{a}; {b}")));
         let exit = conclude(context, job_mark, ended, (slot, lines), orders).await;
-        // Only now its pipes are empty.
+        // Pool the warm process only now that its pipes are empty.
         match stays {
             Some(stays) if exit.is_some() => {
                 notes.keep(mark.lease);
@@ -107,7 +107,7 @@ impl Followed<'_> {
         let is_missed = warm.is_some_and(Warm::has_missed_its_job);
         let watched = Watched::of(self.context, &self.running.guardian);
         if !(warm.is_some_and(Warm::takes_another) && watched.pause().await) {
-            // One that does not stay learns so by the end of its input.
+            // Closing its input tells a warm process to exit.
             self.warm = None;
             let waits = self.background != Background::Kill && is_undisturbed && !is_lapsed;
             let (is_ours, rest) = match finished.finish {

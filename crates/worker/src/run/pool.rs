@@ -1,4 +1,4 @@
-//! Processes that wait for another run: not too many, and not for too long.
+//! A pool of idle processes, limited in size and idle time.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -7,29 +7,29 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// What waits to be used again.
+/// Idle items that can be reused.
 pub(super) struct Pool<T> {
     count_max: usize,
     idle_max: Duration,
-    /// Ends one, without waiting for that.
+    /// Disposes of an item without blocking.
     end: fn(T),
     state: Mutex<State<T>>,
 }
 
-/// The time from one clearing of a pool to the next.
+/// A generation of a pool. Clearing the pool starts the next one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Round(u64);
 
 impl Round {
-    /// A round that is never current, for processes that must not be reused.
+    /// A generation that is never current, for processes that must not be reused.
     pub(super) const PAST: Self = Self(u64::MAX);
 }
 
 struct State<T> {
     round: Round,
-    /// Each with when it is ended, the earliest first.
+    /// The items with their expiry times, earliest first.
     waiting: VecDeque<(Instant, T)>,
-    /// Ends them, while there are any.
+    /// The task that expires items. It runs while there are any.
     timer: Option<JoinSet<()>>,
 }
 
@@ -43,7 +43,7 @@ impl<T: Send + 'static> Pool<T> {
         self.lock().round
     }
 
-    /// Keeps what was started or taken in this round, unless that is over.
+    /// Adds an item, or disposes of it if the pool was cleared after it was started or taken.
     pub(super) fn put(self: &Arc<Self>, round: Round, one: T) {
         let mut state = self.lock();
         if round != state.round {
@@ -60,14 +60,14 @@ impl<T: Send + 'static> Pool<T> {
         }
     }
 
-    /// The latest that fits, so that those grow old that are not needed.
+    /// Takes the newest matching item, so that surplus ones expire.
     pub(super) fn take(&self, fits: impl Fn(&T) -> bool) -> Option<T> {
         let waiting = &mut self.lock().waiting;
         let place = waiting.iter().rposition(|(_, one)| fits(one))?;
         waiting.remove(place).map(|(_, one)| one)
     }
 
-    /// Ends all, and begins the next round.
+    /// Disposes of all items and starts the next generation.
     pub(super) fn clear(&self) {
         let mut state = self.lock();
         state.round.0 += 1;
@@ -80,7 +80,7 @@ impl<T: Send + 'static> Pool<T> {
         }
     }
 
-    /// Ends those whose time is over, and says when that of the next is.
+    /// Disposes of expired items, and returns the next expiry time.
     fn end_old(&self) -> Option<Instant> {
         let (mut state, now) = (self.lock(), Instant::now());
         let old = state.waiting.partition_point(|(until, _)| *until <= now);

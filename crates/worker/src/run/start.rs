@@ -1,4 +1,4 @@
-//! How a run gets its guardian and its process. All of it may wait for a disk.
+//! Starts a run's guardian and process. Everything here may block on the disk.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -23,10 +23,10 @@ const NORMAL_PRIORITY_RUNS_MAX: usize = 32;
 /// The lowest CPU priority.
 const NICE_MAX: i32 = 19;
 
-/// A guardian that hears of the worker's lease.
+/// A guardian that receives the worker's lease renewals.
 pub(crate) struct Guardian {
     pub(crate) process: Process,
-    /// Under which its processes are noted: for a warm process that of its first job.
+    /// The run ID of its record. For a warm process, that of its first job.
     pub(super) mark: Mark,
     pub(super) has_own_pids: bool,
     /// The timeout that its kill time includes. A guardian never moves that time back, so it can be reused
@@ -35,7 +35,7 @@ pub(crate) struct Guardian {
     pub(super) _guarded: Guarded,
 }
 
-/// A process that has its job.
+/// A process that has received its job.
 pub(super) struct Started {
     pub(super) guardian: Guardian,
     pub(super) pipes: Pipes,
@@ -43,10 +43,10 @@ pub(super) struct Started {
     pub(super) slot: Slot,
 }
 
-/// Why nothing runs.
+/// The reason why a run did not start.
 pub(crate) enum NotStarted {
     Failed(String),
-    /// The lease is over.
+    /// The lease has expired.
     TooLate,
 }
 
@@ -96,7 +96,7 @@ pub(super) fn process(run: &Run) -> Result<Started, NotStarted> {
     Ok(Started { guardian, pipes, warm, slot })
 }
 
-/// Notes the run, and hands it to a guardian with its standard files.
+/// Records the run, and hands it to a guardian with its standard streams.
 pub(crate) fn guard(
     run: &Run,
     mut launch: Launch,
@@ -117,14 +117,14 @@ pub(crate) fn guard(
         .map_err(io::Error::from)
         .and_then(|()| spare_or_new(&run.context, &launch, disconnect_timeout))
         .map_err(|error| failed("its guardian cannot be started", error))?;
-    // Whatever the guardian starts, the next life of this worker can find by this.
+    // After a crash, this lets the worker find whatever the guardian has started.
     notes
         .guarded(mark, process.guardian())
         .map_err(|error| failed("its worker cannot note its guardian", error))?;
     let (guarded, until) =
         lease.guard(mark, process.link(), disconnect_timeout).ok_or(NotStarted::TooLate)?;
     launch.until = until;
-    // One that has not heard all starts nothing.
+    // A guardian starts nothing after an incomplete launch.
     failpoint!("worker::run::launch")
         .map_err(io::Error::from)
         .and_then(|()| process.launch(&launch, files))

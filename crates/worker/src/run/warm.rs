@@ -1,8 +1,8 @@
-//! A process that does one job after another, because it takes long to start.
+//! Warm processes, which run one job after another to save their startup time.
 //!
-//! It is started for its first job as any other, so that a program which knows nothing of this just ends. Its
-//! standard input is a socket: there it writes the exit code of a job, and reads the variables of the next.
-//! Its guardian, note and cgroup stay those of the first job, and what ends any run ends it.
+//! The first job starts normally, so a program that does not know the protocol just exits. Standard input is
+//! a socket, where the process writes each job's exit code and reads the next job's variables. It keeps the
+//! guardian, run record and cgroup of its first job, and is fenced like any other run.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -24,10 +24,10 @@ use crate::limits::WARM_ANSWER_BYTES_MAX;
 use crate::orphans::Notes;
 use crate::process::{Pipes, Told as _};
 
-/// Tells a process that it may stay.
+/// The variable that tells a process that it may be reused.
 pub(super) const VARIABLE: &str = "STINT_REUSE";
 
-/// What a worker has of a warm process, beside its guardian.
+/// The worker's connection to a warm process.
 pub(super) struct Warm {
     /// `None` after an upgrade: the process finishes its job and gets no other.
     reuse: Option<Reuse>,
@@ -42,7 +42,7 @@ pub(super) struct Warm {
 struct Reuse {
     action_name: String,
     action: Arc<Action>,
-    /// Of its last job.
+    /// The invocation of its last job.
     invocation: Invocation,
     /// Each job reads from copies of these.
     pipes: Pipes,
@@ -54,13 +54,13 @@ struct Reuse {
 enum Turn {
     Working,
     Answered,
-    /// It has closed the socket: its own end will be that of the job.
+    /// It has closed the socket, so its exit status is the job's.
     Silent,
-    /// The same, and the job was still in it.
+    /// It has closed the socket without reading the job.
     Deaf,
 }
 
-/// Gives the job to a process that waits for one of its action.
+/// Gives the job to an idle warm process of its action, if one matches.
 pub(super) fn resume(run: &Run, invocation: &Invocation) -> Option<(Guardian, Warm, Pipes)> {
     loop {
         let fits = |reuse: &Reuse| reuse.action_name == run.job.spec.action;
@@ -83,14 +83,14 @@ pub(super) fn resume(run: &Run, invocation: &Invocation) -> Option<(Guardian, Wa
     }
 }
 
-/// Kills one that waits. Nobody waits for that: its note stays until it is gone, and a new life of the
-/// worker begins only when there are no notes.
+/// Kills an idle warm process in the background. That is safe because its record stays until it is gone, and
+/// a new epoch starts only when no records are left.
 pub(super) fn end((guardian, warm): (Guardian, Warm)) {
     guardian.process.kill();
     tokio::spawn(clear(guardian.process, Rest::Ending, warm.notes, guardian.mark));
 }
 
-/// What does not depend on the job, though it may on a secret that has changed.
+/// Returns the invocation without per-job variables. It still changes when a secret does.
 fn lasting(invocation: &Invocation) -> Invocation {
     let mut lasting = invocation.clone();
     lasting.environment.retain(|name, _| !is_of_job(name));
@@ -117,7 +117,7 @@ impl Reuse {
 }
 
 impl Warm {
-    /// For a process that is about to start, and its standard input.
+    /// Creates the connection for a new process, and returns its standard input too.
     pub(super) fn new(
         run: &Run,
         invocation: &Invocation,
@@ -170,8 +170,8 @@ impl Warm {
         Ok(Self { reuse: None, notes: Arc::clone(&context.notes), socket, unsent, heard, turn })
     }
 
-    /// The exit code of its job, or what it says in its place. Waits for ever if it says nothing, or if the
-    /// process is no warm one. Nothing is lost if this is dropped.
+    /// Waits for the job's exit code, or an error for an invalid reply. Waits forever if there is no reply or
+    /// no warm process. Cancel safe.
     pub(super) async fn answer(warm: Option<&mut Self>) -> Result<u8, String> {
         if let Some(warm) = warm.filter(|warm| warm.turn == Turn::Working) {
             warm.turn = warm.exchange().await.unwrap_or(Turn::Deaf);
@@ -202,7 +202,7 @@ impl Warm {
         })
     }
 
-    /// Whether it has done its job, and may do one more.
+    /// Returns whether it has finished its job and may run another.
     pub(super) fn takes_another(&self) -> bool {
         let has_jobs_left = |reuse: &Reuse| reuse.jobs < reuse.action.reuse;
         self.turn == Turn::Answered
@@ -210,8 +210,8 @@ impl Warm {
             && self.reuse.as_ref().is_some_and(has_jobs_left)
     }
 
-    /// Whether it has ended without reading its job, so that its exit code says nothing of that. The kernel
-    /// tells of a socket that was closed with something in it.
+    /// Returns whether it exited without reading its job, so that its exit code is not the job's. The kernel
+    /// reports an error when a socket is closed with unread data.
     pub(super) fn has_missed_its_job(&self) -> bool {
         self.turn == Turn::Deaf
             || !self.unsent.is_empty()

@@ -1,4 +1,4 @@
-//! A run that goes on: what it is sent, and what its guardian says of it.
+//! Supervises an active run: sends its signals and handles its guardian's reports.
 
 use std::sync::Arc;
 
@@ -20,19 +20,19 @@ use crate::process::{self, Process, Told as _};
 use crate::pump::Lost;
 use crate::stop::{Due, Stop};
 
-/// What is left of a run whose first process has ended.
+/// The state of a run's other processes after the first has exited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rest {
     Gone,
-    /// Nothing, and its guardian would take another run.
+    /// They are gone, and the guardian can be reused.
     Spare,
-    /// Its guardian is killing it.
+    /// The guardian is killing them.
     Ending,
-    /// Its guardian does not say.
+    /// The guardian has not reported.
     Unknown,
 }
 
-/// A run that goes on.
+/// The supervisor of an active run.
 pub(super) struct Watched<'a> {
     process: &'a Process,
     notes: &'a Notes,
@@ -46,8 +46,8 @@ impl<'a> Watched<'a> {
         Self { process: &guardian.process, notes, parking, mark: guardian.mark }
     }
 
-    /// Sends the process what it is due until it has ended. Says whether its lease is still ours,
-    /// and how it ended. Returns a ticket instead if the run is asked to park.
+    /// Sends signals as they become due, until the first process exits. Returns whether the lease is still
+    /// held, and the outcome. Returns a ticket instead if the run is asked to park.
     pub(super) async fn supervise(
         &self,
         mut warm: Option<&mut Warm>,
@@ -56,7 +56,7 @@ impl<'a> Watched<'a> {
         lines: &mut Lines,
     ) -> Result<(bool, Finish), Ticket> {
         let mut is_ours = true;
-        // By then its guardian should have obeyed.
+        // The deadline for the guardian to carry out a kill.
         let mut dead_by = None;
         loop {
             let until = match stop.due(Instant::now()) {
@@ -100,9 +100,9 @@ impl<'a> Watched<'a> {
         }
     }
 
-    /// The first process has ended. What it has left may still have to write what it was given: it is killed
-    /// when nothing was heard of it for a moment, or when the run is to end anyway. Says whether its lease
-    /// is still ours. Most runs have left nothing, and are gone at once.
+    /// Lets the remaining processes flush their output after the first has exited. They are killed once they
+    /// are briefly silent or the run must stop. Returns whether the lease is still held. Most runs leave none
+    /// and return at once.
     pub(super) async fn wait_for_rest(
         &self,
         pulse: &Pulse,
@@ -189,7 +189,7 @@ impl<'a> Watched<'a> {
         (waited.is_ok(), Rest::Ending)
     }
 
-    /// Has a warm process stopped until its next job, and says whether it is.
+    /// Pauses a warm process until its next job, and returns whether that succeeded.
     pub(super) async fn pause(&self) -> bool {
         self.process.link().tell(&Order::Pause);
         let answer = async {
@@ -206,7 +206,7 @@ impl<'a> Watched<'a> {
         tokio::time::timeout(GONE_MAX, answer).await.unwrap_or(false)
     }
 
-    /// How the job of a warm process finished, by its own word.
+    /// Converts a warm process's reply to an outcome.
     fn answered(&self, answer: Result<u8, String>, stop: &Stop) -> Finish {
         match answer {
             Ok(code) => {
@@ -225,13 +225,13 @@ impl<'a> Watched<'a> {
         dead_by.get_or_insert_with(|| Instant::now() + OBEY_MAX);
     }
 
-    /// How the run finished, if it has.
+    /// Handles a report, and returns the outcome if it ends the run.
     fn finish(&self, heard: Option<Report>) -> Option<Finish> {
         match heard {
             Some(Report::Started(pid)) => {
                 let noted = pid.map_or(Ok(()), |pid| self.notes.started(self.mark, pid));
                 if let Err(error) = noted {
-                    // Its guardian and its mark still tell whose it is.
+                    // The process can still be found by its guardian and its run ID.
                     tracing::warn!(job = %self.mark.job, %error, "cannot note which process runs");
                 }
                 None
@@ -246,8 +246,8 @@ impl<'a> Watched<'a> {
     }
 }
 
-/// Returns when nothing of the run is left, or only what the kernel holds up. Names the processes that were
-/// killed though the first one had ended.
+/// Waits until the run's processes are gone or stuck in the kernel. Returns the names of those that outlived
+/// the first one and were killed.
 pub(super) async fn clear(
     process: Process,
     rest: Rest,
@@ -265,7 +265,7 @@ pub(super) async fn clear(
         notes.end(mark.lease);
     } else {
         let ending = move || process::end_by_force(&notes, mark);
-        // It panics for no reason that is not a bug, and is looked for again in any case.
+        // It fails only on a bug, and the agent searches again in any case.
         tokio::task::spawn_blocking(ending).await.ok();
         drop(process);
     }

@@ -1,4 +1,4 @@
-//! What a job asks for: read from its parameters, and signed.
+//! Builds and signs a webhook request from a job's parameters.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -17,16 +17,16 @@ use crate::limits::{
 };
 use crate::mask::Mask;
 
-/// Where a request goes, and what it is.
+/// A request and its destination.
 #[derive(Debug)]
 pub(crate) struct Delivery {
-    /// In lower case, without the brackets of an address of version 6.
+    /// In lowercase, and without the brackets of an IPv6 address.
     pub(crate) host: String,
     pub(super) port: u16,
     pub(super) is_encrypted: bool,
     pub(super) timeout: Duration,
     pub(super) request: Request<Full<Bytes>>,
-    /// The URL without what follows the path, which may be a secret.
+    /// The URL without its query, which may contain a secret.
     pub(crate) shown: String,
     /// Masks the signing key, which the receiver has too and may repeat in an error.
     pub(super) mask: Mask,
@@ -49,7 +49,7 @@ impl RequestIds {
 }
 
 impl Delivery {
-    /// What the job asks for, or why that is nothing that can be sent.
+    /// Builds the request from the job's parameters.
     pub(super) fn of(job: &Job, run: &Attempt, webhooks: &Webhooks) -> Result<Self, String> {
         let none = Parameters::new();
         let parameters = job.spec.parameters.as_ref().unwrap_or(&none);
@@ -75,18 +75,18 @@ impl Delivery {
         Ok(Self { timeout: timeout(given("timeout"))?, ..delivery })
     }
 
-    /// A request of this run, with the headers that the worker adds to each.
+    /// Builds a request, adding the worker's standard headers.
     pub(crate) fn new(
         Url { uri, host, port, is_encrypted }: Url,
         (mut headers, payload): (HeaderMap, String),
         secret: Option<&[u8]>,
         ids: RequestIds,
     ) -> Result<Self, String> {
-        // Many receivers want it of a POST without a body, too, where it would be left out.
+        // Many receivers require this even for an empty body, where it would be omitted.
         headers.insert(CONTENT_LENGTH, payload.len().into());
         headers.insert("stint-job-id", value("url", &ids.job.to_string())?);
         headers.insert("stint-attempt", ids.attempt.into());
-        // The same for each attempt and each retry: a receiver can drop what it has already.
+        // The same for all attempts and retries, so that a receiver can deduplicate.
         headers.insert("idempotency-key", value("url", &ids.first.to_string())?);
         let stint = HeaderValue::from_static(concat!("stint/", env!("CARGO_PKG_VERSION")));
         headers.entry(USER_AGENT).or_insert(stint);
@@ -118,7 +118,7 @@ impl Delivery {
     }
 }
 
-/// The parts of a URL that a webhook can go to.
+/// A validated webhook URL.
 pub(crate) struct Url {
     uri: Uri,
     host: String,
@@ -127,7 +127,7 @@ pub(crate) struct Url {
 }
 
 impl Url {
-    /// Reads a URL, or says what is wrong with it without repeating it.
+    /// Parses a URL. The error does not include it, because it may contain a secret.
     pub(crate) fn of(url: &str) -> Result<Self, String> {
         if url.len() > WEBHOOK_URL_BYTES_MAX {
             return Err(format!("has more than {WEBHOOK_URL_BYTES_MAX} bytes"));
@@ -169,7 +169,7 @@ fn timeout(text: Option<&str>) -> Result<Duration, String> {
     Ok(timeout)
 }
 
-/// Lines of `Name: value`. What the connection and the worker need for themselves cannot be set.
+/// Parses `Name: value` lines. Headers that the connection or the worker needs are rejected.
 fn custom_headers(text: &str) -> Result<HeaderMap, String> {
     let mut headers = HeaderMap::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
@@ -195,9 +195,8 @@ fn custom_headers(text: &str) -> Result<HeaderMap, String> {
     Ok(headers)
 }
 
-/// `t=` the time in seconds since the Unix epoch, `v1=` the HMAC-SHA256 of that time, a full stop
-/// and the body, in hexadecimal digits: a receiver that checks the time as well cannot be told old
-/// news as new.
+/// Returns `t=<Unix seconds>,v1=<hex HMAC-SHA256 of "<seconds>.<body>">`. The timestamp lets a receiver
+/// reject replays.
 fn signature(secret: &[u8], body: &[u8]) -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     format!("t={now},v1={}", mac(secret, now, body))

@@ -1,4 +1,4 @@
-//! When an answer wants to be asked again.
+//! Parses the `Retry-After` header.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,18 +7,18 @@ use http::header::{DATE, HeaderName, RETRY_AFTER};
 
 use crate::limits::WEBHOOK_RETRY_AFTER_MAX;
 
-/// The wait that the answer asks for: a number of seconds, or a date, which is understood by the
-/// clock of whoever has answered if the answer tells it. Nothing if it says nothing, or nonsense.
+/// Returns the requested delay, or `None` if the header is missing or invalid. A date is compared with the
+/// response's `Date` header, if there is one.
 pub(super) fn of(headers: &HeaderMap) -> Option<Duration> {
     let text = |name: HeaderName| headers.get(name)?.to_str().ok();
     let asked = text(RETRY_AFTER)?.trim();
     let wait = if asked.bytes().all(|byte| byte.is_ascii_digit()) && !asked.is_empty() {
-        // More digits than a number holds are a long wait all the same.
+        // A number that overflows is still a long delay.
         Duration::from_secs(asked.parse().unwrap_or(u64::MAX))
     } else {
         let until = httpdate::parse_http_date(asked).ok()?;
         let now = text(DATE).and_then(|date| httpdate::parse_http_date(date).ok());
-        // What has passed is no wait.
+        // A date in the past means no delay.
         until.duration_since(now.unwrap_or_else(SystemTime::now)).unwrap_or_default()
     };
     Some(wait.min(WEBHOOK_RETRY_AFTER_MAX))
@@ -57,7 +57,7 @@ mod tests {
         ] {
             assert_eq!(wait(asked, now), expected, "{asked:?}");
         }
-        // Without a date of its own, by our clock.
+        // Without a `Date` header, the local clock is used.
         assert_eq!(wait("Fri, 31 Dec 1999 23:59:59 GMT", None), Some(0));
         let soon = httpdate::fmt_http_date(SystemTime::now() + Duration::from_secs(100));
         assert!((90..=100).contains(&wait(&soon, None).unwrap()));

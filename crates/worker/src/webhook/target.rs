@@ -1,19 +1,18 @@
-//! Where a webhook may go: to the world, and to nothing inside that an operator has not named.
+//! Restricts webhooks to public addresses and the internal ones that the operator allows.
 //!
-//! A client of the cluster chooses the address, so that without this it could have a replica speak
-//! to whatever the replica reaches: its own loopback, its neighbours, the metadata service of a
-//! cloud. What is checked is the address that is connected to, after the name was resolved, so
-//! that a name that resolves differently the next time gains nothing.
+//! Clients choose the URL, so without this check they could reach the worker's loopback, its private network
+//! or a cloud metadata service. The check applies to the resolved address that is then connected to, which
+//! defeats DNS rebinding.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 
-/// A place inside that webhooks may reach.
+/// An internal destination that webhooks may reach.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Allowed {
-    /// All addresses that begin with so many bits of this one.
+    /// A network address and its prefix length.
     Network(IpAddr, u8),
-    /// This host, by the name that a URL has, at this port.
+    /// A host name as written in URLs, and a port.
     Host(String, u16),
 }
 
@@ -74,12 +73,12 @@ fn width(address: IpAddr) -> u8 {
     if address.is_ipv4() { 32 } else { 128 }
 }
 
-/// Whether a webhook to `host`, in lower case, may connect to `address`.
+/// Returns whether a webhook to `host`, in lowercase, may connect to `address`.
 pub(super) fn may_reach(allowed: &[Allowed], host: &str, address: SocketAddr) -> bool {
     is_public(address.ip()) || allowed.iter().any(|one| one.has(host, address))
 }
 
-/// An address of version 4 is the same in the clothes of version 6.
+/// Converts an IPv4-mapped IPv6 address to IPv4.
 fn plain(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V6(v6) => v6.to_ipv4_mapped().map_or(address, IpAddr::V4),
@@ -87,8 +86,8 @@ fn plain(address: IpAddr) -> IpAddr {
     }
 }
 
-/// Whether an address is one of the world's, by the registries of special-purpose addresses of the
-/// IANA (RFC 6890 and its successors).
+/// Returns whether an address is public, according to the IANA special-purpose registries (RFC 6890 and its
+/// updates).
 fn is_public(address: IpAddr) -> bool {
     match plain(address) {
         IpAddr::V4(v4) => is_public_v4(v4),
@@ -110,17 +109,17 @@ fn is_public_v4(address: Ipv4Addr) -> bool {
 
 fn is_public_v6(address: Ipv6Addr) -> bool {
     let bits = address.to_bits();
-    // The address of version 4 that ends so many bits before the end.
+    // Extracts the IPv4 address that is followed by `after` bits.
     let inner =
         |after: u32| Ipv4Addr::from_bits(u32::try_from((bits >> after) & 0xffff_ffff).unwrap_or(0));
     let [first, second, ..] = address.segments();
     match (first, second) {
-        // Translated to version 4 on the way (RFC 6052, RFC 3056): what is inside counts.
+        // NAT64 and 6to4 (RFC 6052, RFC 3056): the embedded IPv4 address decides.
         (0x64, 0xff9b) => (bits >> 32) & ((1 << 64) - 1) == 0 && is_public_v4(inner(0)),
         (0x2002, _) => is_public_v4(inner(80)),
-        // Protocol assignments, Teredo among them, and documentation.
+        // Protocol assignments, including Teredo, and documentation ranges.
         (0x2001, 0..=0x1ff | 0xdb8) | (0x3fff, 0..=0xfff) => false,
-        // The world's; all else is local, multicast or nobody's.
+        // Global unicast. Everything else is local, multicast or unassigned.
         (0x2000..=0x3fff, _) => true,
         _ => false,
     }

@@ -8,7 +8,7 @@ use stint_worker::{Accepts, Action, CommandLine, Config, Worker};
 
 use crate::harness::{Bench, Site, eventually, id, over, shell, spec, stop, submit, texts};
 
-/// Declares that jobs of this name say this, whoever leads, and whatever was declared meanwhile.
+/// Declares an action that prints this text. Retries after leader changes and concurrent declarations.
 async fn declare(replica: &Replica, name: &str, says: &str) {
     let action = says_in(says);
     let is_known = || async { replica.with_state(|s| s.level() >= Level::THIRD).then_some(()) };
@@ -78,7 +78,7 @@ async fn an_action_of_the_replicas_own_file_wins_and_the_status_says_so() {
     let warning = eventually("a warning", warned).await;
     assert!(warning.contains("its own ones run"), "{warning}");
 
-    // Without it the declared one runs, under the same life of the worker.
+    // Without the local action, the declared one runs in the same epoch.
     worker.reloader().reload(accepting(&bench.site)).expect("a configuration");
     let runs_declared =
         || async { (said(&bench.replica, "report").await.1 == ["declared"]).then_some(()) };
@@ -107,7 +107,7 @@ async fn of_three_workers_only_those_that_accept_run_it_also_when_others_lead() 
         let other = &replicas[(round + 1) % 3];
         declare(&replicas[round % 3], "report", &text).await;
         let next = id(u64::try_from(round % 3).expect("few") + 1);
-        // Nobody has to follow the wish; the next declaration finds whoever leads.
+        // The transfer may fail. The next declaration finds the leader either way.
         drop(other.transfer_leader(&Origin::default(), next).await);
         let (job, said) = said(other, "report").await;
         assert_eq!(said, [text]);

@@ -1,4 +1,4 @@
-//! Jobs that are ended.
+//! Tests of stopping and killing jobs.
 
 use std::time::{Duration, Instant};
 
@@ -73,7 +73,7 @@ async fn a_job_is_over_though_somebody_holds_its_output_open() {
     let worker = bench.work(bench.site.config(&[("talk", &script)]));
     let job = submit(&bench.replica, spec("talk"), 0).await;
     let pid = pid_in(&file).await.as_raw_nonzero();
-    // Not of the run, so that nobody ends it.
+    // This process is not part of the run, so it is not killed.
     let held = std::fs::OpenOptions::new().write(true).open(format!("/proc/{pid}/fd/1"));
     let held = held.expect("its standard output");
     std::fs::write(&go, "").expect("a file");
@@ -184,7 +184,7 @@ async fn a_worker_that_stops_ends_its_jobs_and_says_so() {
     let status = bench.replica.with_state(|state| state.worker(id(1)).map(|worker| worker.status));
     assert_eq!(status, Some(WorkerStatus::Shutdown));
 
-    // The next worker goes on with it: the same job, another attempt, and more lines.
+    // The next worker reclaims the job, and the new attempt appends to its output.
     let worker = bench.work(bench.site.config(&[("wait", "echo again")]));
     let found = over(&bench.replica, job).await;
     assert_eq!((found.status, found.attempt_count), (Status::Done, 2));
@@ -203,7 +203,7 @@ async fn a_worker_that_stops_waits_no_longer_than_its_drain_limit() {
     let spec = JobSpec { stop_timeout: timeout("10m"), ..spec("stubborn") };
     let job = submit(&bench.replica, spec, 0).await;
     let pid = pid_in(&file).await;
-    // Its stop timeout is far longer than the patience of this.
+    // The job's stop timeout is far longer than the timeout of `stop`.
     stop(worker).await;
     assert!(!runs(pid));
     let found = bench.replica.job(job).await.expect("a cluster").expect("the job");
@@ -221,7 +221,7 @@ async fn a_worker_that_is_dropped_leaves_no_process() {
     gone(pid).await;
 }
 
-/// In which cgroups a process is, by what `/proc` says.
+/// Returns the contents of `/proc/PID/cgroup`.
 fn cgroups(pid: &str) -> String {
     std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default()
 }
@@ -229,7 +229,7 @@ fn cgroups(pid: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_has_a_cgroup_of_its_own_and_its_guardian_another() {
     if !rustix::process::geteuid().is_root() || !cgroups("self").contains("0::") {
-        // There may be none for us; that runs end without one, the other tests show.
+        // Cgroups may be unavailable. Other tests cover runs without them.
         return;
     }
     let bench = Bench::new().await;

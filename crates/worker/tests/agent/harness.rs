@@ -1,4 +1,4 @@
-//! Replicas in a temporary directory, and what tests ask of them.
+//! Test harness: replicas in temporary directories, and helpers for jobs and processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -18,7 +18,7 @@ use stint_storage::{Identity, Store};
 use stint_worker::{Action, CommandLine, Config, Worker};
 use tempfile::TempDir;
 
-/// Long enough for the slowest machine; a test that works waits for a small part of it.
+/// Long enough for the slowest machine. A passing test waits only a fraction of it.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 const CLUSTER: [u8; 16] = [5; 16];
@@ -27,7 +27,7 @@ pub(crate) fn id(number: u64) -> WorkerId {
     WorkerId::new(number).expect("a small number")
 }
 
-/// A place for one replica: its directory and its address stay when it is stopped.
+/// The directory and address of one replica, which survive its restarts.
 pub(crate) struct Site {
     pub(crate) dir: TempDir,
     id: WorkerId,
@@ -36,7 +36,7 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    /// Places for replicas of one cluster, and the listeners that hold their addresses.
+    /// Creates the nodes of one cluster, with listeners that reserve their addresses.
     pub(crate) fn of_cluster(count: u64) -> Vec<(Self, TcpListener)> {
         let listeners: Vec<_> = (1..=count).map(|number| (id(number), listen())).collect();
         let founders: BTreeMap<_, _> = listeners
@@ -59,7 +59,7 @@ impl Site {
     pub(crate) async fn start(&self, peer_listener: TcpListener) -> Replica {
         let store_dir = self.dir.path().join("store");
         let identity = Identity { replica: self.id.get(), cluster: CLUSTER };
-        // A replica that has stopped may still be letting go of it.
+        // A stopped replica may still hold the lock.
         let store = eventually("the store is free", || async {
             let store_dir = store_dir.clone();
             let opening = tokio::task::spawn_blocking(move || Store::open(&store_dir, identity));
@@ -95,8 +95,8 @@ impl Site {
         self.dir.path().join("worker")
     }
 
-    /// A configuration whose actions are shell scripts. Its lease is longer than a slow machine
-    /// stalls: a test that wants one to run out asks for a short one.
+    /// Returns a configuration with these shell scripts as actions. Its lease outlasts the stalls of a slow
+    /// machine, so tests of expiry set a shorter one.
     pub(crate) fn config(&self, scripts: &[(&str, &str)]) -> Config {
         let mut config = Config::new(self.worker_dir());
         config.program = Some(env!("CARGO_BIN_EXE_stint-guardian-under-test").into());
@@ -121,7 +121,7 @@ impl Bench {
         Self { site, replica }
     }
 
-    /// A replica, and a worker that offers these scripts as actions.
+    /// Starts a replica, and a worker with these scripts as actions.
     pub(crate) async fn with(scripts: &[(&str, &str)]) -> (Self, Worker) {
         let bench = Self::new().await;
         let worker = bench.work(bench.site.config(scripts));
@@ -134,8 +134,7 @@ impl Bench {
     }
 }
 
-/// A shell that is among the processes of the machine: tests look for it by the number that it says
-/// it has.
+/// Returns a shell action without a PID namespace, so that tests can find it by the PID that it prints.
 pub(crate) fn shell(script: &str) -> Action {
     let elements = ["sh", "-c", &script.replace('{', "{{").replace('}', "}}")];
     let command = CommandLine::parse(&elements.map(str::to_owned)).expect("a command");
@@ -149,28 +148,28 @@ pub(crate) fn action(elements: &[&str]) -> Action {
     Action::new(CommandLine::parse(&elements).expect("a command"))
 }
 
-/// Stops the worker, which must not take for ever.
+/// Shuts the worker down, with a timeout.
 pub(crate) async fn stop(worker: Worker) {
     tokio::time::timeout(2 * PATIENCE, worker.shutdown()).await.expect("the worker does not stop");
 }
 
-/// A script that says its number in a file, and then does the rest.
+/// Returns a script that writes its PID to `file` and then runs `rest`.
 pub(crate) fn in_file(file: &Path, rest: &str) -> String {
     format!("echo $$ > {0}.new; mv {0}.new {0}; {rest}", file.display())
 }
 
-/// The next of a replica's events, by their entries.
+/// Waits for a replica's next events, grouped by log entry.
 pub(crate) async fn next(events: &mut Events) -> Vec<EntryEvents> {
     let next = tokio::time::timeout(PATIENCE, events.next()).await.expect("nothing happens");
     next.expect("none missed")
 }
 
-/// A job as a client would submit it.
+/// Returns a job specification with default settings.
 pub(crate) fn spec(action: &str) -> JobSpec {
     JobSpec::of(action)
 }
 
-/// The same with parameters.
+/// Returns a job specification with parameters.
 pub(crate) fn spec_with(action: &str, pairs: &[(&str, &str)]) -> JobSpec {
     let parameters = pairs.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
     JobSpec { parameters: Some(parameters.collect()), ..spec(action) }
@@ -199,7 +198,7 @@ pub(crate) async fn submit(replica: &Replica, spec: JobSpec, retries: u32) -> Jo
     id
 }
 
-/// The job once it is over.
+/// Waits until the job has finished.
 pub(crate) async fn over(replica: &Replica, id: JobId) -> Arc<Job> {
     job_when(replica, id, |job| matches!(job.status, Status::Done | Status::Error | Status::Cancel))
         .await
@@ -212,7 +211,7 @@ pub(crate) async fn job_when(
 ) -> Arc<Job> {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        // Between two leaders nobody knows.
+        // The read fails during an election.
         let job = replica.job(id).await.map(|job| job.expect("the job"));
         if let Ok(job) = &job
             && is_so(job)
@@ -224,13 +223,13 @@ pub(crate) async fn job_when(
     }
 }
 
-/// How the job's last attempt ended.
+/// Returns how the job's last attempt ended.
 pub(crate) fn end(job: &Job) -> AttemptEnd {
     let attempt = job.attempts.last().expect("an attempt");
     attempt.end.clone().expect("it has ended").1
 }
 
-/// All lines of a job. Their numbers have no gap.
+/// Returns all lines of a job, checking that their numbers have no gap.
 pub(crate) async fn lines(replica: &Replica, job: &Job) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
     let count = usize::try_from(job.line_count).expect("few lines");
@@ -246,14 +245,13 @@ pub(crate) async fn lines(replica: &Replica, job: &Job) -> Vec<Line> {
     lines
 }
 
-/// What the job wrote to its standard output, and what was noted. (On the other stream a shell
-/// tells of children that a signal has ended.)
+/// Returns the job's stdout and notes. Stderr is left out, because shells report killed children there.
 pub(crate) async fn texts(replica: &Replica, job: &Job) -> Vec<String> {
     let lines = lines(replica, job).await.into_iter();
     lines.filter(|line| line.stream != Stream::Err).map(|line| line.text).collect()
 }
 
-/// Waits for a file with a number in it, and gives the number.
+/// Waits until the file contains a PID, and returns it.
 pub(crate) async fn pid_in(file: &Path) -> Pid {
     let read = || async {
         let text = std::fs::read_to_string(file).ok()?;
@@ -262,7 +260,7 @@ pub(crate) async fn pid_in(file: &Path) -> Pid {
     eventually(&format!("a number in {}", file.display()), read).await
 }
 
-/// Whether the process runs; one that only waits to be looked at does not.
+/// Returns whether the process exists and is not a zombie.
 pub(crate) fn runs(pid: Pid) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_nonzero()));
     let is_zombie = stat
@@ -275,9 +273,8 @@ pub(crate) async fn gone(pid: Pid) {
     eventually(&what, || async { (!runs(pid)).then_some(()) }).await;
 }
 
-/// For how long somebody on this machine has waited for a processor or for a disk since it runs: a
-/// span of time less what this grew by meanwhile is what it would have taken at most on a machine of
-/// one's own. Nothing where the kernel does not count it.
+/// Returns the host's total CPU and I/O stall time since boot, or zero without PSI. Subtracting its growth
+/// from a measured time discounts the load of other processes.
 pub(crate) fn stalls() -> Duration {
     let waited = |resource: &str| -> Option<u64> {
         let text = std::fs::read_to_string(format!("/proc/pressure/{resource}")).ok()?;
@@ -286,7 +283,7 @@ pub(crate) fn stalls() -> Duration {
     Duration::from_micros(["cpu", "io"].into_iter().filter_map(waited).sum())
 }
 
-/// The files of the worker's notes.
+/// Lists the worker's run records.
 pub(crate) fn notes(site: &Site) -> BTreeSet<String> {
     let dir = std::fs::read_dir(site.worker_dir().join("runs"));
     let entries = dir.into_iter().flatten().flatten();

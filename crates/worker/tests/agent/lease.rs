@@ -1,4 +1,4 @@
-//! Leases that are lost, and workers that come back.
+//! Tests of lost leases and of recovery.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -65,7 +65,7 @@ async fn a_worker_whose_epoch_is_over_kills_its_jobs_and_begins_another() {
         let worker = state.workers().next().expect("the worker");
         (worker.id, worker.epoch, worker.renewal)
     });
-    // What the leader proposes when it has seen no renewal. The worker may renew meanwhile.
+    // Expire the lease as the leader would. Retry, because the worker may renew meanwhile.
     for renewal in renewal.. {
         let expire = stint_core::Command::Expire { worker: id, epoch, renewal };
         if bench.replica.propose(expire).await.expect("a cluster").is_ok() {
@@ -81,8 +81,8 @@ async fn a_worker_whose_epoch_is_over_kills_its_jobs_and_begins_another() {
     stop(worker).await;
 }
 
-/// Starts what a former life's run `lease` would be, which leaves its group by a double fork and
-/// says its number in `escaped`, and makes its note.
+/// Fakes a leftover run of an earlier epoch, with its record. One process escapes the group and writes its
+/// PID to `escaped`.
 fn leave_over(bench: &Bench, lease: u64, escaped: &Path) -> Child {
     let notes = bench.site.worker_dir().join("runs");
     std::fs::create_dir_all(&notes).expect("the directory of the notes");
@@ -92,14 +92,14 @@ fn leave_over(bench: &Bench, lease: u64, escaped: &Path) -> Child {
         in_file(escaped, "exec sleep 600")
     );
     let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").expect("a boot id");
-    // The worker was killed before it could note which process it had started.
+    // The worker was killed before it recorded the PID.
     let note = format!("job {job}\nboot {boot}");
     std::fs::write(notes.join(lease.to_string()), note).expect("a note");
     std::process::Command::new("sh")
         .args(["-c", &script])
         .env("STINT_LEASE", lease.to_string())
         .env("STINT_JOB_ID", job.to_string())
-        // Should it survive, then whoever reads the output of this test does not wait for it.
+        // If it survives, it must not hold the test's output open.
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .process_group(0)
@@ -146,7 +146,7 @@ async fn a_worker_ends_with_its_replica() {
 async fn a_worker_that_nobody_answers_still_stops() {
     let mut sites = Site::of_cluster(2).into_iter();
     let (site, listener) = sites.next().expect("one");
-    // The other founder never starts: there is no leader.
+    // The other member never starts, so there is no leader.
     let replica = site.start(listener).await;
     let worker = stint_worker::Worker::start(
         stint_dispatch::Dispatcher::start(replica.clone()).link(),
@@ -157,8 +157,8 @@ async fn a_worker_that_nobody_answers_still_stops() {
     eventually("the replica stops too", || async { replica.shutdown().await.ok() }).await;
 }
 
-/// What a process has mapped of a file or of its own memory and can read: whether it is kept in
-/// memory, and how much of it is there.
+/// Returns a process's readable mappings: the header line, whether it is locked, and its total and resident
+/// size.
 fn mappings(pid: &str) -> Vec<(String, bool, (u64, u64))> {
     let text = std::fs::read_to_string(format!("/proc/{pid}/smaps")).expect("its mappings");
     let mut found: Vec<(String, bool, (u64, u64))> = Vec::new();
@@ -195,7 +195,7 @@ async fn a_guardian_waits_for_no_disk_as_all_of_it_stays_in_memory_and_its_job_i
     assert!(locked.ends_with(" 0 kB"), "the job's program has {locked}");
     let mappings = mappings(guardian);
     assert!(mappings.iter().any(|(line, ..)| line.contains("guardian")), "{mappings:#?}");
-    // What it has allocated since is its own memory, and in no file.
+    // Later allocations are anonymous memory and are not locked.
     let heap = mappings.iter().position(|(line, ..)| line.contains("[heap]")).expect("a heap");
     for (n, (line, is_kept, (size, there))) in mappings.into_iter().enumerate() {
         if n > heap && line.contains("[heap]") {

@@ -1,4 +1,4 @@
-//! Workers at the far end of a stream: what they may do, and what they cost the log.
+//! Tests of remote workers: their permissions, and the log entries that they cost.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::harness::{Bench, PATIENCE, eventually, id, job_when, over, spec, subm
 
 const INVITATION: &str = "come in";
 
-/// A replica without a worker that machines can join.
+/// A replica that remote workers can join. It has no worker of its own.
 struct Yard {
     bench: Bench,
     route: Route,
@@ -75,7 +75,7 @@ impl Yard {
         Worker::start(self.link(number).await, config).expect("a worker")
     }
 
-    /// One that offers `noop` in epoch 1, and does nothing by itself.
+    /// Registers a passive worker that offers `noop` in epoch 1.
     async fn puppet(&self, number: u64) -> Link {
         let (link, worker) = (self.link(number).await, id(number));
         let registration = Registration {
@@ -107,7 +107,7 @@ fn heard(link: &mut Link) -> Vec<Update> {
     std::iter::from_fn(|| link.updates.try_recv().ok()).collect()
 }
 
-/// As a worker does: on a new stream it has lost its place in the line.
+/// Asks for jobs until some are offered. Like a real worker, it asks again on a new stream.
 async fn ask_until_offered(link: &mut Link) {
     link.cluster.want(Want::Jobs);
     loop {
@@ -208,7 +208,7 @@ async fn jobs_are_offered_to_machines_in_turn_and_a_frozen_one_holds_up_none() {
         ran.insert(over(replica, submit(replica, spec("noop"), 0).await).await.worker);
     }
     assert!(ran.len() > 5, "{ran:?}");
-    // 30 on a quiet machine, and 320 if all claimed.
+    // About 30 on an idle host, and 320 if every worker claimed.
     assert!(yard.entries() - before < 160, "{} entries", yard.entries() - before);
 }
 

@@ -6,7 +6,7 @@ use crate::harness::{
     Bench, end, eventually, job_when, notes, over, shell, spec, stop, submit, texts,
 };
 
-/// The processes that are noted of the only run: its guardian.
+/// Reads the guardian's PID from the only run record.
 fn guardian(bench: &Bench) -> Option<String> {
     let lease = notes(&bench.site).pop_first()?;
     let note = std::fs::read_to_string(bench.site.worker_dir().join("runs").join(lease)).ok()?;
@@ -47,7 +47,7 @@ async fn a_run_whose_guardian_was_killed_is_over_with_all_that_it_forked() {
     let bench = Bench::new().await;
     let mut config = bench.site.config(&[]);
     let pipe = bench.site.dir.path().join("pipe");
-    // Whoever reads the pipe waits until nothing of the run has it open.
+    // The reader sees the end of the pipe only when all processes of the run are dead.
     let script = format!(
         "mkfifo {0}; exec 9>{0}; (env -i setsid sleep 600 &); echo ready; sleep 600",
         pipe.display()
@@ -80,7 +80,7 @@ async fn runs_that_follow_each_other_under_one_guardian_share_no_mounts_and_no_o
     }
     let bench = Bench::new().await;
     let mut config = bench.site.config(&[]);
-    // Below `/proc`, which is the run's own even where the machine shares its mounts.
+    // Mount below `/proc`, which is private to the run even if the host's mounts are shared.
     let mut action = shell(
         "echo $STINT_JOB_ID $(grep -c ^of-a-run /proc/mounts); mount -t tmpfs of-a-run /proc/fs && \
          echo $(readlink /proc/self/ns/pid) $(cut -d ' ' -f 22 /proc/1/stat)",
@@ -110,8 +110,7 @@ fn has_no_children() -> bool {
     waitid(WaitId::All, Options::EXITED | Options::NOHANG | Options::NOWAIT).is_err()
 }
 
-/// What the processor has done for children of this process that have ended, and for theirs, in ticks of
-/// the kernel.
+/// Returns the CPU time of this process's reaped descendants, in clock ticks.
 fn ticks_of_children() -> u64 {
     let stat = std::fs::read_to_string("/proc/self/stat").expect("/proc");
     let (_, fields) = stat.rsplit_once(')').expect("a name");
@@ -139,7 +138,7 @@ async fn a_namespace_costs_less_than_half_a_run() {
                 let job = submit(&bench.replica, spec(action), 0).await;
                 over(&bench.replica, job).await;
             }
-            // A guardian waits for another run, and counts when it has ended.
+            // An idle guardian's CPU time counts only after it has exited.
             eventually("no guardian", || async { has_no_children().then_some(()) }).await;
             *ticks += ticks_of_children() - before;
         }

@@ -1,4 +1,4 @@
-//! Jobs that run to their own end.
+//! Tests of jobs that run to completion.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ async fn a_job_runs_and_its_output_is_kept_line_by_line() {
     let job = over(&bench.replica, job).await;
     assert_eq!(job.status, Status::Done);
     assert_eq!(end(&job), AttemptEnd::Exited(0));
-    // Two pipes have no order between them, but each has one of its own.
+    // Order is kept within each stream, but not between them.
     let lines = lines(&bench.replica, &job).await;
     let of = |stream| -> Vec<_> {
         let lines = lines.iter().filter(|line| line.stream == stream);
@@ -56,7 +56,7 @@ async fn a_process_is_told_its_run_and_its_parameters_and_nothing_else() {
     ] {
         assert!(texts.contains(&expected), "{expected} is not in {texts:?}");
     }
-    // The shell adds PWD and the like; of the worker's own variables it has heard nothing.
+    // The shell adds variables such as PWD, but none of the worker's are inherited.
     assert!(!texts.iter().any(|text| text.starts_with("CARGO")), "{texts:?}");
     stop(worker).await;
 }
@@ -150,7 +150,7 @@ async fn jobs_share_the_capacity_of_their_worker() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_more_run_at_once_than_the_worker_allows() {
     let bench = Bench::new().await;
-    // A third one at once finds no place.
+    // A third concurrent job finds no free slot, and fails.
     let script = format!(
         "cd {}; for place in a b; do mkdir $place && sleep 0.2 && rmdir $place && exit 0; done; \
          exit 9",
@@ -200,7 +200,7 @@ async fn too_much_output_ends_in_a_note() {
 async fn an_idle_worker_is_woken_by_a_job() {
     let bench = Bench::new().await;
     let mut config = bench.site.config(&[]);
-    // With this lease nothing else wakes it for three minutes: no renewal is due.
+    // With this TTL, no renewal wakes the worker for three minutes.
     config.ttl = Duration::from_mins(10);
     let worker = bench.work(config);
     for _ in 0..20 {

@@ -1,4 +1,4 @@
-//! Hostile jobs: whatever a job does to its processes, nothing of it outlives it.
+//! Tests that no process of a hostile job outlives it.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,19 +12,19 @@ use crate::harness::{
     Bench, end, eventually, job_when, over, shell, spec, stalls, stop, submit, texts, timeout,
 };
 
-/// How a run of the zoo is brought to its end.
+/// How a hostile job ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Ends {
-    /// By itself, with this code.
+    /// It exits with this code.
     With(i32),
-    /// It goes on until it is canceled.
+    /// It runs until it is canceled.
     Canceled,
-    /// Not by anything that its worker sees.
+    /// The worker cannot observe its exit.
     Unseen,
 }
 
-/// Each says "ready" when it has done its worst, and has `$ZOO` in the environment or the command
-/// line of all its processes.
+/// Each script prints "ready" after its setup. All of its processes have `$ZOO` in their environment or
+/// command line.
 const ZOO: &[(&str, Ends, &str)] = &[
     (
         "it forks twice, so that its last process is nobody's child",
@@ -107,7 +107,7 @@ fn marked(mark: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// An action whose processes carry the mark.
+/// Returns an action whose processes have `mark` in their environment.
 fn animal(script: &str, mark: &str) -> Action {
     let mut action = shell(script);
     action.environment.insert("ZOO".to_owned(), mark.to_owned());
@@ -145,7 +145,7 @@ async fn visit(private_pids: Option<bool>) {
     let stop_timeout = timeout(STOP_TIMEOUT).expect("a duration").span();
     let stop_timeout = Duration::from_millis(stop_timeout.as_ms());
     for (name, ends, _) in ZOO {
-        // From within its namespace nobody kills a guardian.
+        // A guardian cannot be killed from inside its namespace.
         let is_out_of_reach = *ends == Ends::Unseen && private_pids == Some(true);
         let ends = if is_out_of_reach { &Ends::Canceled } else { ends };
         let job = submit(&bench.replica, spec(name), 0).await;
@@ -175,7 +175,7 @@ async fn visit(private_pids: Option<bool>) {
         let texts = texts(&bench.replica, &job).await;
         let (said, told) = texts.split_at(1);
         assert_eq!(said, ["ready"], "{name}");
-        // All of those that end by themselves leave something, and whoever reads their output learns of it.
+        // Each job that exits on its own leaves processes, and its output must say so.
         let is_told = told.iter().all(|line| line.starts_with("killed what the job had left"));
         let is_due = matches!(ends, Ends::With(_));
         assert!(is_told && (told.len() == 1 || !is_due && told.is_empty()), "{name}: {told:?}");
@@ -267,7 +267,7 @@ async fn a_process_is_confined_as_its_action_says() {
     let texts = texts(&bench.replica, &job).await;
     assert_eq!(texts, expected, "{job:?}");
     assert!(plain.iter().any(|line| line == "1000"), "a replica may be ended before it: {plain:?}");
-    // Of the signals that its guardian blocks it knows nothing.
+    // The job does not inherit the guardian's blocked signals.
     let blocked = plain.iter().find(|line| line.starts_with("SigBlk")).map(String::as_str);
     assert_eq!(blocked, Some("SigBlk:\t0000000000000000"));
     assert_eq!(plain.last().map(String::as_str), Some("/dev/null"));
@@ -321,7 +321,7 @@ async fn a_run_that_takes_too_much_memory_is_ended() {
     let spec = JobSpec { deadline: timeout("20s"), ..spec("hungry") };
     let job = submit(&bench.replica, spec, 0).await;
     let job = over(&bench.replica, job).await;
-    // By the kernel, or by its own complaint where only its address space can be limited.
+    // The kernel kills it, or its allocation fails if only its address space can be limited.
     let end = end(&job);
     assert!(matches!(end, AttemptEnd::Signaled(9) | AttemptEnd::Exited(1)), "{end:?}");
     assert!(texts(&bench.replica, &job).await.is_empty());
