@@ -8,7 +8,7 @@ use super::{apply, cluster, give_secret, run, text};
 use crate::harness::cluster::path;
 use crate::harness::wait_for;
 
-/// Replays the events as PagerDuty does, on incidents that are open before them.
+/// Replays the events as the service does, on one incident that is open before them.
 fn open_incidents(pager: &Receiver, before: &str) -> BTreeSet<String> {
     let mut open = BTreeSet::from([before.to_owned()]);
     for request in pager.requests(0) {

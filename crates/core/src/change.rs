@@ -57,6 +57,7 @@ impl State {
         Outcome { reply, events }
     }
 
+    #[expect(clippy::too_many_lines, reason = "one arm for each command")]
     fn execute(&mut self, command: Command, out: &mut Events) -> Answer {
         match command {
             Command::Tick => Ok(Reply::Ok),

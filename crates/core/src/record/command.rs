@@ -126,7 +126,7 @@ pub enum Command {
     PutActionConfig(ActionConfig),
     /// Deletes the config of an action.
     DeleteActionConfig { action: String },
-    /// Atomically updates the declared actions, crons, action configs, calendars and rules.
+    /// Updates the declared actions, crons, action configs, calendars and rules, all or none.
     Declare(Box<Declare>),
     /// Reports the start or outcome of a check's external job.
     Report {
