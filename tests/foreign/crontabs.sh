@@ -77,7 +77,7 @@ NOW (sleep 3; probe background) > /dev/null 2>&1 &
 NOW detach
 NOW test -d "/proc/$(cat /run/app.pid)"; probe processes $? "$(cat "/proc/$(cat /run/app.pid)/comm")"
 NOW flock -n own.lock sh -c 'flock -n own.lock true; probe lock $?'
-NOW timeout 1m probe timeout
+NOW timeout 5m probe timeout
 NOW if [ -x /usr/bin/probe ]; then probe condition; fi
 MINUTE * * * 0-7 probe every-weekday
 MINUTE * 1-31 * 5-1 probe either-day

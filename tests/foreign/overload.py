@@ -1,0 +1,157 @@
+"""Measures bursts of jobs on `stint dev` with default settings, against the same commands run without stint.
+
+    overload.py STINT [SCENARIO...]
+
+Needs an idle machine, and the `stint` package in this interpreter. It fails unless every burst reaches 80 % of the
+plain rate with no lost lease, no election and no read of a second or more.
+"""
+
+import json
+import os
+import shlex
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+SECONDS = 30
+JOBS = 2000
+RATE_MIN = 0.8
+READ_SECONDS_MAX = 1.0
+PORT = 11000 + os.getpid() % 1500 * 6
+CORES = len(os.sched_getaffinity(0))
+FUNCTIONS = "import stint\n@stint.job()\ndef function() -> int:\n    return 1\n"
+
+
+@dataclass
+class Scenario:
+    """A command, and how many copies of it the machine can run at once."""
+
+    shell: str
+    parallel: int
+    is_remote: bool = False
+
+
+def scenarios() -> dict[str, Scenario]:
+    python = shlex.quote(sys.executable)
+    spin = f"exec {python} -Sc 'import time\nwhile time.process_time() < 0.3: pass'"
+    available = next(line for line in Path("/proc/meminfo").read_text().splitlines() if "MemAvailable" in line)
+    gibibytes = int(available.split()[1]) >> 20
+    return {
+        "cpu": Scenario(spin, CORES),
+        "remote": Scenario(spin, CORES, is_remote=True),
+        "disk": Scenario("f=$(mktemp -p .); dd if=/dev/zero of=$f bs=1M count=200 conv=fsync status=none; rm $f", 2),
+        "memory": Scenario(f"exec {python} -Sc 'import time\nb = b\"x\" * 2**30\ntime.sleep(8)'", gibibytes * 9 // 10),
+        "python": Scenario(f"exec {python} -m stint run functions:function", CORES),
+    }
+
+
+def plain_rate(scenario: Scenario, work: Path) -> float:
+    """Returns the commands completed per second without stint."""
+    end = time.monotonic() + SECONDS
+    environment = {**os.environ, "STINT_RESULT": str(work / "result")}
+
+    def loop(_: int) -> int:
+        done = 0
+        while time.monotonic() < end:
+            subprocess.run(scenario.shell, shell=True, check=True, cwd=work, env=environment, stdin=subprocess.DEVNULL)
+            done += time.monotonic() < end
+        return done
+
+    with ThreadPoolExecutor(scenario.parallel) as pool:
+        return sum(pool.map(loop, range(scenario.parallel))) / SECONDS
+
+
+def call(path: str, body: object = None) -> Any:
+    data = None if body is None else json.dumps(body).encode()
+    url = f"http://127.0.0.1:{PORT}/api/v0{path}"
+    with urllib.request.urlopen(
+        urllib.request.Request(url, data, {"content-type": "application/json"}), timeout=30
+    ) as r:
+        return json.load(r)
+
+
+@contextmanager
+def running(command: list[str], log: Path) -> Iterator[None]:
+    with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=output) as process:
+        try:
+            yield
+        finally:
+            process.terminate()
+
+
+def wait_for_workers(count: int) -> None:
+    for _ in range(300):
+        try:
+            if sum(worker["status"] == "running" for worker in call("/workers")["workers"]) == count:
+                return
+        except OSError:
+            pass
+        time.sleep(0.1)
+    sys.exit(f"{count} workers did not start within 30 s")
+
+
+def measure(stint: str, name: str, scenario: Scenario, work: Path) -> bool:
+    """Runs one burst, prints its figures, and returns whether it met the target."""
+    (work / "functions.py").write_text(FUNCTIONS)
+    actions = work / "actions.toml"
+    actions.write_text(
+        f"[actions.burst]\nshell = {json.dumps(scenario.shell)}\nworking_dir = {json.dumps(str(work))}\n"
+    )
+    plain = plain_rate(scenario, work)
+    with ExitStack() as stack:
+        dev = [stint, "dev", f"--data-dir={work}/data", f"--client-port={PORT}", f"--peer-port={PORT + 3}"]
+        stack.enter_context(running(dev if scenario.is_remote else [*dev, f"--actions={actions}"], work / "dev.log"))
+        wait_for_workers(3)
+        if scenario.is_remote:
+            invite = [stint, f"--address=127.0.0.1:{PORT}", "--output=json", "worker", "invite"]
+            invitation = json.loads(subprocess.check_output(invite))["invitation"]
+            worker = [stint, "worker", "run", f"--config={actions}", f"--data-dir={work}/worker"]
+            stack.enter_context(running([*worker, f"--invitation={invitation}"], work / "worker.log"))
+            wait_for_workers(4)
+        term = call("/meta/cluster_status")["term"]
+        end = time.monotonic() + SECONDS
+        call("/jobs/batch", {"jobs": [{"action": "burst"}] * JOBS})
+        slowest = 0.0
+        while (began := time.monotonic()) < end:
+            call("/jobs?status=waiting&limit=1")
+            slowest = max(slowest, time.monotonic() - began)
+            time.sleep(0.5)
+        done, failed = (
+            call("/jobs/bulk", {"operation": "delete", "dryRun": True, "filter": {"status": status}})["matched"]
+            for status in ("done", "error")
+        )
+        elections = call("/meta/cluster_status")["term"] - term
+        lost = sum(worker["epoch"] != 1 or worker["status"] != "running" for worker in call("/workers")["workers"])
+    ratio = done / SECONDS / plain
+    print(
+        f"{name}: {done} done in {SECONDS} s, {plain * SECONDS:.0f} without stint ({ratio:.0%}); {failed} failed, "
+        f"{lost} lost leases, {elections} elections, slowest read {slowest:.2f} s",
+        flush=True,
+    )
+    return ratio >= RATE_MIN and slowest < READ_SECONDS_MAX and failed == lost == elections == 0
+
+
+def main() -> int:
+    known = scenarios()
+    if len(sys.argv) < 2 or not set(sys.argv[2:]) <= set(known):
+        sys.exit(f"{__doc__}\nScenarios: {', '.join(known)}")
+    missed = []
+    for name in sys.argv[2:] or known:
+        with tempfile.TemporaryDirectory() as work:
+            if not measure(sys.argv[1], name, known[name], Path(work)):
+                missed.append(name)
+    if missed:
+        print(f"missed the target: {', '.join(missed)}")
+    return 1 if missed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
