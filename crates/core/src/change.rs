@@ -58,74 +58,77 @@ impl State {
     }
 
     #[expect(clippy::too_many_lines, reason = "one arm for each command")]
-    fn execute(&mut self, command: Command, out: &mut Events) -> Answer {
+    #[expect(clippy::too_many_lines, reason = "one arm per command")]
+    fn execute(&mut self, command: Command, events: &mut Events) -> Answer {
         match command {
             Command::Tick => Ok(Reply::Ok),
-            Command::Submit(job) => submit::submit(self, out, job),
-            Command::SubmitAll(jobs) => batch::submit_all(self, out, jobs),
-            Command::Cancel { job } => cancel::cancel(self, out, job),
-            Command::Delete { job } => Ok(cancel::delete(self, out, job)),
-            Command::Bulk(bulk) => bulk::apply(self, out, *bulk),
+            Command::Submit(job) => submit::submit(self, events, job),
+            Command::SubmitAll(jobs) => batch::submit_all(self, events, jobs),
+            Command::Cancel { job } => cancel::cancel(self, events, job),
+            Command::Delete { job } => Ok(cancel::delete(self, events, job)),
+            Command::Bulk(bulk) => bulk::apply(self, events, *bulk),
             Command::PauseQueue { action, by, reason } => {
-                pause::pause(self, out, action, by, reason)
+                pause::pause(self, events, action, by, reason)
             }
-            Command::ResumeQueue { action } => Ok(pause::resume(self, out, action)),
+            Command::ResumeQueue { action } => Ok(pause::resume(self, events, action)),
             Command::SetCapacity { worker, capacity } => {
-                lease::set_capacity(self, out, worker, capacity)
+                lease::set_capacity(self, events, worker, capacity)
             }
-            Command::Drain { worker, limit } => lease::drain(self, out, worker, limit),
-            Command::Resume { worker } => lease::resume(self, out, worker),
-            Command::Register(registration) => lease::register(self, out, registration),
-            Command::Offer(new) => offer::offer(self, out, *new),
+            Command::Drain { worker, limit } => lease::drain(self, events, worker, limit),
+            Command::Resume { worker } => lease::resume(self, events, worker),
+            Command::Register(registration) => lease::register(self, events, registration),
+            Command::Offer(new) => offer::offer(self, events, *new),
             Command::ReportSaturation { worker, epoch, report } => {
-                saturation::report(self, out, worker, epoch, report)
+                saturation::report(self, events, worker, epoch, report)
             }
-            Command::Confirm { worker, epoch } => lease::confirm(self, out, worker, epoch),
+            Command::Confirm { worker, epoch } => lease::confirm(self, events, worker, epoch),
             Command::Heartbeat { worker, epoch } => lease::heartbeat(self, worker, epoch),
             Command::Renew(workers) => lease::renew(self, workers),
-            Command::Claim { worker, epoch, max } => claim::claim(self, out, worker, epoch, max),
+            Command::Claim { worker, epoch, max } => claim::claim(self, events, worker, epoch, max),
             Command::AppendLines { worker, epoch, job, lease, first, lines } => {
-                lines::append(self, out, (worker, epoch), (job, lease), first, lines)
+                lines::append(self, events, (worker, epoch), (job, lease), first, lines)
             }
             Command::GiveToken { worker, epoch, job, lease, hash } => {
                 family::give_token(self, worker, epoch, job, lease, hash)
             }
             Command::Finish { worker, epoch, runs } => {
-                finish::finish(self, out, worker, epoch, runs)
+                finish::finish(self, events, worker, epoch, runs)
             }
-            Command::Leave { worker, epoch } => lease::leave(self, out, worker, epoch),
+            Command::Leave { worker, epoch } => lease::leave(self, events, worker, epoch),
             Command::Expire { worker, epoch, renewal } => {
-                lease::expire(self, out, worker, epoch, renewal)
+                lease::expire(self, events, worker, epoch, renewal)
             }
-            Command::Disconnect(command) => disconnect::apply(self, out, command),
-            Command::PutCron(new) => cron::put(self, out, *new),
+            Command::Disconnect(command) => disconnect::apply(self, events, command),
+            Command::PutCron(new) => cron::put(self, events, *new),
             Command::DeleteCron { cron, undecided } => {
-                cron::delete(self, out, &cron, undecided.as_deref())
+                cron::delete(self, events, &cron, undecided.as_deref())
             }
-            Command::Fire(firings) => cron::fire(self, out, firings),
-            Command::PauseCron { cron } => cron::pause(self, out, &cron, true),
-            Command::ResumeCron { cron } => cron::pause(self, out, &cron, false),
+            Command::Fire(firings) => cron::fire(self, events, firings),
+            Command::PauseCron { cron } => cron::pause(self, events, &cron, true),
+            Command::ResumeCron { cron } => cron::pause(self, events, &cron, false),
             Command::RunCron { cron, job, id_sequence } => {
-                cron::run(self, out, &cron, job, id_sequence)
+                cron::run(self, events, &cron, job, id_sequence)
             }
-            Command::PutActionConfig(config) => action_config::put(self, out, config),
-            Command::DeleteActionConfig { action } => action_config::delete(self, out, &action),
-            Command::Declare(new) => declare::declare(self, out, *new),
-            Command::Report { check, report, run } => check::report(self, out, &check, report, run),
-            Command::ReportConditions(all) => conditions::report(self, out, all),
+            Command::PutActionConfig(config) => action_config::put(self, events, config),
+            Command::DeleteActionConfig { action } => action_config::delete(self, events, &action),
+            Command::Declare(new) => declare::declare(self, events, *new),
+            Command::Report { check, report, run } => {
+                check::report(self, events, &check, report, run)
+            }
+            Command::ReportConditions(all) => conditions::report(self, events, all),
             Command::SetCheckSecret { check, hash } => check::set_secret(self, &check, hash),
             Command::TestNotifier { notifier, job, id_sequence } => {
-                notify::test(self, out, &notifier, job, id_sequence)
+                notify::test(self, events, &notifier, job, id_sequence)
             }
-            Command::PutSettings(change) => settings::put(self, out, change),
-            Command::Compact(step) => compaction::compact(self, out, *step),
-            Command::Close { hash } => Ok(token::close(self, out, hash)),
-            Command::ResetAdmin { hash } => token::reset_admin(self, out, hash),
-            Command::Refound => Ok(refound::refound(self, out)),
-            Command::CreateToken(new) => token::create(self, out, *new),
-            Command::RevokeToken { id } => token::revoke(self, out, id),
-            Command::Members(change) => members::apply(self, out, *change),
-            Command::RemoteWorkers(change) => remote_workers::apply(self, out, *change),
+            Command::PutSettings(change) => settings::put(self, events, change),
+            Command::Compact(step) => compaction::compact(self, events, *step),
+            Command::Close { hash } => Ok(token::close(self, events, hash)),
+            Command::ResetAdmin { hash } => token::reset_admin(self, events, hash),
+            Command::Refound => Ok(refound::refound(self, events)),
+            Command::CreateToken(new) => token::create(self, events, *new),
+            Command::RevokeToken { id } => token::revoke(self, events, id),
+            Command::Members(change) => members::apply(self, events, *change),
+            Command::RemoteWorkers(change) => remote_workers::apply(self, events, *change),
             Command::RaiseLevel { to } => level::raise(self, to),
             #[cfg(feature = "next-level")]
             Command::Notch => Ok(level::notch(self)),
