@@ -11,20 +11,21 @@ fn text_of(bytes: &[u8], words: &[&str]) -> String {
     bytes.iter().map(word).collect()
 }
 
-/// Imports a text. It must be refused with a reason, or become a file that `stint apply` can read.
+/// Imports a text. It must be refused with a reason, or become a file that is valid or has a warning that it is not.
 fn check(tool: Tool, text: &str) {
     let source = Source { text: text.to_owned(), ..Source::default() };
     match import(tool, &[source], &Options::default()) {
         Ok(imported) => {
             let file = stint_declare::read(&[stint_declare::Source::of_text("", &imported.text)]);
-            assert!(file.is_ok(), "{file:?}\n{text:?}\n{}", imported.text);
+            let is_warned = imported.warnings.iter().any(|one| one.text.contains("will refuse"));
+            assert_eq!(file.is_err(), is_warned, "{file:?}\n{text:?}\n{}", imported.text);
         }
         Err(error) => assert!(!error.to_string().is_empty()),
     }
 }
 
 #[test]
-fn a_crontab_is_refused_or_becomes_a_valid_file() {
+fn a_crontab_is_refused_or_imported() {
     const WORDS: &[&str] = &[
         "\n0 3 * * * ",
         "\n*/7 1-5,9 * jan MON ",
@@ -46,6 +47,7 @@ fn a_crontab_is_refused_or_becomes_a_valid_file() {
         "\\%",
         "é",
     ];
+    check(Tool::Crontab, "@daily /bin/job \0");
     bolero::check!().for_each(|bytes| {
         let text = text_of(bytes, WORDS);
         check(Tool::Crontab, &String::from_utf8_lossy(bytes));
@@ -55,7 +57,7 @@ fn a_crontab_is_refused_or_becomes_a_valid_file() {
 }
 
 #[test]
-fn a_systemd_unit_is_refused_or_becomes_a_valid_file() {
+fn a_systemd_unit_is_refused_or_imported() {
     const WORDS: &[&str] = &[
         "\n[Timer]",
         "\n[Service]",

@@ -106,7 +106,21 @@ fn finish(tool: Tool, mut plan: plan::Plan, options: &Options) -> Result<Importe
     plan.actions_mut().for_each(literal::protect);
     plan.parts.splice(0..0, options.skipped.iter().cloned().map(plan::Item::Remark));
     let set = names::set_name(tool, plan.scope.as_deref(), options);
-    Ok(write::imported(&plan, &set, options))
+    let mut imported = write::imported(&plan, &set, options);
+    warn_if_invalid(&mut imported);
+    Ok(imported)
+}
+
+/// Warns if `stint apply` would refuse the file, such as for a relative directory in the input. The file is still
+/// written, because the user can correct that line.
+fn warn_if_invalid(imported: &mut Imported) {
+    let file = stint_declare::read(&[stint_declare::Source::of_text("", &imported.text)]);
+    let Some(first) = file.err().into_iter().flatten().next() else { return };
+    let (line, why) = (first.line, first.message.replace(char::is_control, " "));
+    let text = format!("`stint apply` will refuse this file until line {line} is corrected: {why}");
+    // At the end, so that the line number stays right.
+    imported.text.extend(["\n# ", &text, "\n"]);
+    imported.warnings.insert(0, Warning { actions: Vec::new(), text });
 }
 
 #[cfg(test)]
