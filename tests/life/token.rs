@@ -118,8 +118,8 @@ fn a_runs_token_learns_nothing_about_foreign_jobs() {
     // These take all capacity. Their idempotency keys give them ids with unrelated prefixes.
     let foreign = ["a", "b", "c"].map(|key| {
         let job = json!({"action": "sleep", "uniqueKey": key, "capacityMap": {"scan": 1},
-            "parameters": {"seconds": "600", "card": "private"}});
-        let batch = json!({"jobs": [job], "idempotencyKey": key}).to_string();
+            "parameters": {"seconds": "600", "card": "private"}, "idempotencyKey": key});
+        let batch = json!({"jobs": [job]}).to_string();
         let answer = cluster.post(0, "/api/v0/jobs/batch", &batch).expect("an answer").json();
         let id = answer["jobs"][0]["id"].as_str().expect("an id").to_owned();
         cluster.wait_for_status(0, &id, "running");
