@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Creates the files that a new cluster needs: its id, the first administrator's token, two certificate
-# authorities, and two certificates for each replica. See docs/security.md. Existing certificates are kept
+# authorities, and two certificates for each replica. See docs/operations/security.md. Existing certificates are kept
 # and listed with their names and expiry dates. To renew one, delete it and run the same command again.
 #
 #   deploy/certificates.sh DIRECTORY ID=NAME[,NAME...] ID=NAME[,NAME...] ...

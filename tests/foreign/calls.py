@@ -23,7 +23,7 @@ FILES = [
     attention_pb2, settings_pb2, tokens_pb2, watch_pb2, workers_pb2,
 ]
 
-# More than one client may follow at a time (docs/api.md, Limits), in rounds.
+# More than one client may follow at a time (docs/reference/api.md, Limits), in rounds.
 FOLLOWS = 1_100
 AT_ONCE = 100
 

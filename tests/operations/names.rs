@@ -33,12 +33,12 @@ fn names_on_page(page: &str) -> (BTreeSet<String>, BTreeSet<String>) {
 fn alerts_dashboard_and_documentation_name_metrics_that_exist() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     let (families, queryable) = names_on_page(&text(&cluster, 0));
-    let documentation = read("docs/operations.md");
+    let documentation = read("docs/operations/monitoring.md");
     let documented = names_in(&documentation);
     for (file, at_least) in [
         ("deploy/prometheus/alerts.yml", 10),
         ("deploy/grafana/stint.json", 20),
-        ("docs/operations.md", families.len()),
+        ("docs/operations/monitoring.md", families.len()),
     ] {
         let named = names_in(&read(file));
         let unknown: Vec<_> = named.difference(&queryable).collect();
@@ -46,7 +46,7 @@ fn alerts_dashboard_and_documentation_name_metrics_that_exist() {
         assert!(named.len() >= at_least, "{file} names only {named:?}");
     }
     let silent: Vec<_> = families.difference(&documented).collect();
-    assert!(silent.is_empty(), "docs/operations.md says nothing of {silent:?}");
+    assert!(silent.is_empty(), "docs/operations/monitoring.md says nothing of {silent:?}");
 }
 
 #[test]

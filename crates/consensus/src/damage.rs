@@ -18,6 +18,6 @@ pub fn describe(error: &Error, replica: WorkerId) -> String {
         "{error}. Replica {replica} may have lost votes or acknowledged entries. No entry was changed, \
          and the other replicas keep running. Replace it: run `stint cluster remove {replica}` and \
          `stint cluster invite`, then `stint cluster join` with a new id and an empty data directory, \
-         never `stint init`. If a majority of replicas is lost, see docs/backup.md"
+         never `stint init`. If a majority of replicas is lost, see docs/operations/backup.md"
     )
 }

@@ -24,7 +24,7 @@ struct Args {
     #[arg(long, value_name = "FILE", default_value = "target/release/stint")]
     stint: PathBuf,
     /// Where the figures go: figures.json and the plots.
-    #[arg(long, value_name = "DIR", default_value = "docs/benchmarks")]
+    #[arg(long, value_name = "DIR", default_value = "docs/reference/benchmarks")]
     out: PathBuf,
     /// Where the data of both goes, on one file system, until the end.
     #[arg(long, value_name = "DIR", default_value = "target")]

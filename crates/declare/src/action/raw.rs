@@ -15,7 +15,7 @@ use super::Choice;
 use crate::container::Container;
 use crate::text::{Length, Size, Time, Umask};
 
-/// An `[actions.NAME]` table before validation. `docs/actions.md` describes each key.
+/// An `[actions.NAME]` table before validation. `docs/reference/jobs-file.md` lists the keys.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Raw {

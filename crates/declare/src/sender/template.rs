@@ -35,7 +35,7 @@ pub enum Encoding {
     Text,
 }
 
-/// A notification field that a placeholder refers to. `docs/notifications.md` describes each.
+/// A notification field that a placeholder refers to. See `docs/guides/notifications.md`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Field {
     Id,

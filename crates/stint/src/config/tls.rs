@@ -78,8 +78,8 @@ pub(super) fn tls(
         }
         let message = format!(
             "{key}: {ip} is reachable from other machines, and traffic would be in plain text; \
-             set {keys} under [tls] (see docs/security.md), listen on 127.0.0.1, or, on a \
-             private network, set insecure_plain_text = true under [replica]"
+             set {keys} under [tls] (see docs/operations/security.md), listen on 127.0.0.1, \
+             or, on a private network, set insecure_plain_text = true under [replica]"
         );
         Err(source.error_at(&address.span(), &message))
     };

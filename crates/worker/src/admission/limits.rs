@@ -1,4 +1,4 @@
-//! The constants of admission control, each with its reason. `docs/load.md` quotes them.
+//! The constants of admission control, each with its reason. `docs/operations/load.md` quotes them.
 
 use std::time::Duration;
 
