@@ -178,7 +178,7 @@ fn an_action_can_be_checked_without_a_cluster() {
     for (args, complaint) in [
         (&["scan", "-p", "image=-rf"][..], "the parameter \"image\" does not match"),
         (&["scan"], "the parameter \"image\" is missing"),
-        (&["scna"], "no action \"scna\"; it has plain, scan"),
+        (&["scna"], "no action \"scna\"; available actions: plain, scan"),
     ] {
         let run = check(args);
         assert!(run.code == Some(2) && run.err.contains(complaint), "{args:?}: {run:?}");

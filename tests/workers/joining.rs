@@ -85,7 +85,7 @@ fn a_bad_invitation_or_id_is_told_on_the_machine_and_in_the_list() {
     }
     second.args.clear();
     second.write("data/identity.json", "{");
-    second.is_refused(&cluster, "identity.json: it is damaged");
+    second.is_refused(&cluster, "identity.json: the file is damaged");
 }
 
 #[test]

@@ -112,7 +112,7 @@ fn allowed_origins_must_be_exact() {
     let many = format!("[{}]", r#""https://a.example","#.repeat(65));
     for (origins, expected) in [
         (r#"["*"]"#, "list each origin"),
-        (r#"["https://a.example/"]"#, "without a slash at the end"),
+        (r#"["https://a.example/"]"#, "without a trailing slash"),
         (r#"["https://A.example"]"#, "lower case"),
         (many.as_str(), "at most 64"),
     ] {
