@@ -1,4 +1,4 @@
-//! A closed cluster: who gets in, on which replica, and for how long.
+//! Authentication and authorization on a cluster that requires tokens.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ fn admin(cluster: &Cluster) -> &str {
     cluster.admin.as_deref().expect("a first token")
 }
 
-/// The status and, of a "no", its code, that replica `i` answers to whoever has this token.
+/// Sends a request with this token to replica `i`, and returns the status and the error code, if any.
 fn status(cluster: &Cluster, i: usize, method: &str, path: &str, token: &str) -> (u16, String) {
     let bearer = format!("Bearer {token}");
     let authorization = Some(bearer.as_str()).filter(|_| !token.is_empty());
@@ -28,7 +28,7 @@ fn status(cluster: &Cluster, i: usize, method: &str, path: &str, token: &str) ->
     (answer.status, code)
 }
 
-/// Gives a user a token by the command line at replica `i`, and gives its id and its secret.
+/// Creates a token with the CLI on replica `i`, and returns its ID and secret.
 fn give(cluster: &Cluster, i: usize, user: &str, role: &str) -> (String, String) {
     let address = &cluster.replicas[i].address;
     let token = admin(cluster);
@@ -52,7 +52,7 @@ fn give(cluster: &Cluster, i: usize, user: &str, role: &str) -> (String, String)
     (text(&created["token"]["id"]), text(&created["secret"]))
 }
 
-/// The files below the directory that have this text in them.
+/// Returns the files under `dir` that contain `text`.
 fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
     let grep = Command::new("grep").args(["-rlF", "-e", text]).arg(dir).output().expect("grep");
     assert!(grep.stderr.is_empty(), "{grep:?}");
@@ -60,7 +60,7 @@ fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_closed_cluster_lets_in_whoever_has_a_token_on_every_replica_until_it_is_revoked() {
+fn token_works_on_every_replica_until_revoked() {
     let mut cluster = closed(3);
     let refused = (401, "NOT_AUTHENTICATED".to_owned());
     for i in 0..3 {
@@ -70,7 +70,7 @@ fn a_closed_cluster_lets_in_whoever_has_a_token_on_every_replica_until_it_is_rev
         assert_eq!(probe.status, 200, "a probe needs no token");
     }
 
-    // A token is good on other replicas as soon as whoever asked for it has it.
+    // A token works on every replica as soon as its creation returns.
     let (id, ann) = give(&cluster, 0, "ann-of-the-night-shift", "operator");
     for i in [1, 2, 0] {
         assert_eq!(status(&cluster, i, "POST", "/api/v0/jobs", &ann).0, 202, "at replica {i}");
@@ -81,7 +81,7 @@ fn a_closed_cluster_lets_in_whoever_has_a_token_on_every_replica_until_it_is_rev
     for i in 0..3 {
         cluster.stop(i);
         assert_eq!(files_with(&cluster.replicas[i].data_dir, &ann), Vec::<PathBuf>::new());
-        // Such a look finds what is there.
+        // Control: the same search finds text that is stored.
         assert_ne!(
             files_with(&cluster.replicas[i].data_dir, "ann-of-the-night-shift"),
             Vec::<PathBuf>::new()
@@ -105,12 +105,12 @@ fn a_closed_cluster_lets_in_whoever_has_a_token_on_every_replica_until_it_is_rev
     }
     for i in 0..3 {
         let log = cluster.log(i);
-        assert!(!log.contains(&ann) && !log.contains(admin(&cluster)), "a token in a log");
+        assert!(!log.contains(&ann) && !log.contains(admin(&cluster)), "a token was logged");
     }
 }
 
 #[test]
-fn the_command_line_takes_a_token_from_a_file_or_an_argument() {
+fn cli_takes_a_token_from_a_file_or_an_argument() {
     let cluster = closed(1);
     let address = cluster.addresses();
     let file = cluster.dir().join("token");
@@ -124,7 +124,10 @@ fn the_command_line_takes_a_token_from_a_file_or_an_argument() {
 
     let nobody = run(&[]);
     assert_eq!(nobody.code, Some(1), "{nobody:?}");
-    assert!(nobody.err.contains("STINT_TOKEN"), "it says how a token is given: {nobody:?}");
+    assert!(
+        nobody.err.contains("STINT_TOKEN"),
+        "the error should explain how to pass a token: {nobody:?}"
+    );
     assert_eq!(run(&["--token-file", "nowhere"]).code, Some(2));
     let (id, _) = give(&cluster, 0, "ann", "viewer");
     let revoke = |id: &str| {
@@ -135,7 +138,7 @@ fn the_command_line_takes_a_token_from_a_file_or_an_argument() {
 }
 
 #[test]
-fn a_first_token_is_written_once_and_for_its_owner_alone() {
+fn initial_token_file_is_private_and_not_overwritten() {
     use std::os::unix::fs::PermissionsExt as _;
 
     let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
@@ -157,9 +160,9 @@ fn a_first_token_is_written_once_and_for_its_owner_alone() {
     assert_eq!(fs::read_to_string(&file).expect("a token"), token);
 }
 
-/// As `sha256sum FILE` makes it, with the line end that the file of a token has.
+/// `sha256sum FILE` includes the file's trailing newline in the hash.
 #[test]
-fn the_hash_of_the_file_of_a_token_lets_the_token_in() {
+fn hash_of_a_token_file_is_accepted() {
     let options = Options { replicas: 1, is_closed: true, ..Options::default() };
     let mut cluster = Cluster::prepare(&options);
     let file = cluster.dir().join("admin.token");
@@ -174,7 +177,7 @@ fn the_hash_of_the_file_of_a_token_lets_the_token_in() {
 }
 
 #[test]
-fn every_replica_knows_who_changed_what_and_still_does_after_a_restart() {
+fn audit_log_is_replicated_and_survives_a_restart() {
     let mut cluster = closed(3);
     let (id, ann) = give(&cluster, 0, "ann", "operator");
     assert_eq!(status(&cluster, 1, "POST", "/api/v0/jobs", &ann).0, 202);
@@ -210,7 +213,7 @@ fn every_replica_knows_who_changed_what_and_still_does_after_a_restart() {
         assert_eq!(run.code, Some(0), "{run:?}");
         serde_json::from_str::<Value>(&run.out).expect("JSON")["records"].clone()
     };
-    assert_eq!(printed(&["--since", "1h"]), before, "the names are those of the API");
+    assert_eq!(printed(&["--since", "1h"]), before, "the CLI uses the API's field names");
     assert_eq!(printed(&["--limit", "1", "--start", "1"]), serde_json::json!([before[1]]));
     assert_eq!(printed(&["--user", "ann"]), serde_json::json!([before[1]]));
     let since = before[1]["at"].as_str().expect("a time");
@@ -223,7 +226,7 @@ fn every_replica_knows_who_changed_what_and_still_does_after_a_restart() {
 }
 
 #[test]
-fn a_cluster_whose_administrators_have_lost_their_secrets_gets_a_new_one_from_any_machine() {
+fn reset_admin_recovers_from_lost_admin_tokens() {
     let mut cluster = closed(3);
     let lost = admin(&cluster).to_owned();
     let refused = (401, "NOT_AUTHENTICATED".to_owned());
@@ -237,13 +240,17 @@ fn a_cluster_whose_administrators_have_lost_their_secrets_gets_a_new_one_from_an
     let hash = fs::read(&beside).expect("a hash");
     assert!(drawn.err.contains("restart replica 000000000003"), "{drawn:?}");
     let found = fs::read_to_string(&file).expect("a token").trim().to_owned();
-    assert_eq!(status(&cluster, 2, "GET", "/api/v0/tokens", &found), refused, "it has not started");
-    assert_eq!(reset().code, Some(1), "the file of a token is not written over");
+    assert_eq!(
+        status(&cluster, 2, "GET", "/api/v0/tokens", &found),
+        refused,
+        "the replica has not restarted yet"
+    );
+    assert_eq!(reset().code, Some(1), "an existing token file is not overwritten");
 
     cluster.stop(2);
     cluster.spawn(2);
     for i in 0..3 {
-        wait_for("the new token to be good", || {
+        wait_for("the new token to be accepted", || {
             let seen = status(&cluster, i, "GET", "/api/v0/tokens", &found);
             if seen.0 == 200 { Ok(()) } else { Err(seen) }
         });
@@ -257,12 +264,12 @@ fn a_cluster_whose_administrators_have_lost_their_secrets_gets_a_new_one_from_an
     assert_eq!(tokens["tokens"].as_array().map(Vec::len), Some(2), "{tokens}");
     let first = tokens["tokens"][0]["id"].as_str().expect("an id");
     let revoked = cluster.delete(1, &format!("/api/v0/tokens/{first}")).expect("an answer");
-    assert_eq!(revoked.status, 204, "the last lasting one is not the lost one any more");
+    assert_eq!(revoked.status, 204, "the lost token is no longer the last permanent admin token");
     assert_eq!(status(&cluster, 1, "GET", "/api/v0/tokens", &lost), refused);
 
-    // It comes once: after it has been revoked another start does not bring it back, though the replica
-    // was killed before it could take the hash away.
-    assert!(!beside.exists(), "the hash is taken away");
+    // The reset applies only once. A restart does not bring back the revoked token, even if the replica was
+    // killed before it could delete the hash.
+    assert!(!beside.exists(), "the hash file should be deleted");
     let (_, other) = give(&cluster, 0, "ann", "admin");
     cluster.admin = Some(other);
     let found_id = tokens["tokens"][1]["id"].as_str().expect("an id");
@@ -272,15 +279,15 @@ fn a_cluster_whose_administrators_have_lost_their_secrets_gets_a_new_one_from_an
     fs::write(&beside, &hash).expect("a hash");
     cluster.spawn(2);
     cluster.wait_until_whole();
-    wait_for("the hash to be taken away", || {
+    wait_for("the hash file to be deleted", || {
         if beside.exists() { Err(cluster.log_tail(2)) } else { Ok(()) }
     });
     assert_eq!(status(&cluster, 2, "GET", "/api/v0/tokens", &found), refused);
-    assert!(!cluster.log(2).contains(&found), "a token in a log");
+    assert!(!cluster.log(2).contains(&found), "a token was logged");
 }
 
 #[test]
-fn a_token_is_drawn_only_beside_the_data_that_the_configuration_means() {
+fn reset_admin_requires_the_replicas_own_data() {
     let cluster = Cluster::prepare(&Options { replicas: 2, ..Options::default() });
     let replica = &cluster.replicas[0];
     let config = replica.config.to_str().expect("a path");
@@ -293,7 +300,7 @@ fn a_token_is_drawn_only_beside_the_data_that_the_configuration_means() {
     let other = reset();
     assert_eq!(other.code, Some(1), "{other:?}");
     assert!(other.err.contains("the data of replica 000000000002"), "{other:?}");
-    assert_eq!((missing.out, other.out), (String::new(), String::new()), "no token is drawn");
+    assert_eq!((missing.out, other.out), (String::new(), String::new()), "no token is generated");
     let call = stint(&["token", "reset-admin", "--config", config, "--token", "x"]);
     assert_eq!(call.code, Some(2), "{call:?}");
 }

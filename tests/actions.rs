@@ -1,4 +1,4 @@
-//! Actions: what they declare, what their runs are and leave, what a job has that says less, and SIGHUP.
+//! Actions: their declarations, defaults, runs and results, and reloading them with SIGHUP.
 
 use crate::harness::{Cluster, wait_for};
 
@@ -12,7 +12,7 @@ mod secrets;
 mod warm;
 mod webhook;
 
-/// Waits until the cluster has all that this version brings: it is founded as one of the first.
+/// Waits until the cluster reaches the newest feature level. A new cluster starts at the lowest.
 pub(crate) fn wait_for_newest_level(cluster: &Cluster) {
     wait_for("the newest feature level", || {
         let status = cluster.get(0, "/api/v0/meta/cluster_status")?.json();

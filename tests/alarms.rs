@@ -1,4 +1,5 @@
-//! What fails, is late, slow or missing is told once and shown until it is well, whoever leads.
+//! Failing, late, slow and missing jobs notify once and stay visible until they recover, across leader
+//! changes.
 
 mod checks;
 
@@ -10,7 +11,7 @@ use crate::actions::wait_for_newest_level;
 use crate::harness::program::{Run, stint};
 use crate::harness::{Cluster, Options, wait_for};
 
-/// Each notification is a job of `noop`, whose parameters say what it tells.
+/// Sends each notification as a `noop` job, whose parameters hold its content.
 const TOLD: &str = r#"
 [defaults]
 notify = { failure = "pager", recovery = "pager" }
@@ -62,14 +63,14 @@ fn run(cluster: &Cluster, args: &[&str]) -> Run {
     stint(&[&all, args].concat())
 }
 
-/// What a command prints that has to succeed.
+/// Runs a command that must succeed, and returns its stdout.
 fn done(cluster: &Cluster, line: &str) -> String {
     let run = run(cluster, &line.split(' ').collect::<Vec<_>>());
     assert_eq!(run.code, Some(0), "{line}: {run:?}");
     run.out
 }
 
-/// These fields of each, as sorted lines.
+/// Summarizes each value by these fields, and returns the sorted lines.
 fn brief<'a>(all: impl Iterator<Item = &'a Value>, fields: &[&str]) -> Vec<String> {
     let line = |one: &Value| {
         let words = fields.iter().filter_map(|field| one[field].as_str());
@@ -80,7 +81,8 @@ fn brief<'a>(all: impl Iterator<Item = &'a Value>, fields: &[&str]) -> Vec<Strin
     lines
 }
 
-/// Waits until just this needs somebody, beside warnings, which may be of the machine.
+/// Waits until exactly these items need attention. Warnings are ignored, because they may be about the test
+/// machine.
 fn needs(cluster: &Cluster, i: usize, expected: &[&str]) -> Vec<Value> {
     wait_for(&format!("{expected:?}"), || {
         let found = cluster.get(i, "/api/v0/attention")?.json();
@@ -91,13 +93,13 @@ fn needs(cluster: &Cluster, i: usize, expected: &[&str]) -> Vec<Value> {
     })
 }
 
-/// The parameters of all notifications, the latest first.
+/// Returns the parameters of all notifications, newest first.
 fn told(cluster: &Cluster, i: usize) -> Vec<Value> {
     let jobs = wait_for("the notifications", || cluster.list(i, "action=noop"));
     jobs.iter().map(|job| job["parameters"].clone()).collect()
 }
 
-/// Has one job get to this status, and gives what a second one then waits for.
+/// Brings one job to `status`, submits a second one, and returns why the second one waits.
 fn second_waits(cluster: &Cluster, first: &str, status: &str, second: &str) -> Value {
     let submit = |action: &str| {
         let job = json!({"action": action, "parameters": {"customer": "acme"}});
@@ -108,8 +110,8 @@ fn second_waits(cluster: &Cluster, first: &str, status: &str, second: &str) -> V
 }
 
 #[test]
-fn alarms_outlive_their_crons_and_the_leader_and_status_says_how_to_go_on() {
-    // No worker is to die here, so that each job has one run.
+fn alarms_survive_cron_deletion_and_failover() {
+    // Use a long lease, so that no worker is declared dead and each job runs only once.
     let (worker, lease_ttl) = ("declared_actions = true", "5m");
     let mut cluster = Cluster::start(&Options { worker, lease_ttl, ..Options::default() });
     let leader = cluster.leader();

@@ -1,8 +1,7 @@
-//! HTTP and gRPC are two protocols of one API: what can be asked by one can be asked by the other, in
-//! the same words, and gets the same answer.
+//! Checks that HTTP and gRPC expose the same API: the same operations, field names and responses.
 //!
-//! What there is to ask comes from `docs.json` and from reflection. An operation that is new fails
-//! here until `examples.rs` says how it is asked.
+//! The operations come from `docs.json` and from reflection. A new operation fails these tests until
+//! `examples.rs` has examples for it.
 
 mod ask;
 mod examples;
@@ -18,7 +17,7 @@ use crate::harness::reflection::Methods;
 use crate::harness::{Cluster, Options};
 use ask::Answer;
 
-/// A closed cluster, so that tokens are among what there is to ask.
+/// Starts a cluster that requires tokens, so that the token operations are covered too.
 fn house() -> (Cluster, Document, Methods) {
     let options = Options {
         replicas: 1,
@@ -36,7 +35,7 @@ fn house() -> (Cluster, Document, Methods) {
 }
 
 #[test]
-fn every_operation_answers_alike_by_both_protocols() {
+fn both_protocols_return_the_same_responses() {
     let (cluster, document, methods) = house();
     let described: BTreeSet<_> = document.operations.iter().map(|one| one.name.clone()).collect();
     let there: BTreeSet<_> = methods.by_name.keys().cloned().collect();
@@ -44,7 +43,7 @@ fn every_operation_answers_alike_by_both_protocols() {
     let mut wrong = Vec::new();
     for operation in &document.operations {
         let method = &methods.by_name[&operation.name];
-        // No two of them are the same; `disaster` restores from one of each protocol.
+        // No two backups are identical. The `disaster` tests restore one from each protocol.
         if operation.name == "Backup" {
             continue;
         }
@@ -62,20 +61,21 @@ fn every_operation_answers_alike_by_both_protocols() {
             }
         }
     }
-    assert!(wrong.is_empty(), "{} of them:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(wrong.is_empty(), "{} failures:\n{}", wrong.len(), wrong.join("\n"));
 }
 
-/// The latest record of the audit log.
+/// Returns the latest audit record.
 fn latest(cluster: &Cluster) -> Value {
     let answer = cluster.get(0, "/api/v0/audit?limit=1").expect("an answer").json();
     answer["records"][0].clone()
 }
 
-/// How it is asked for a change, where it is also asked for what a change would be.
+/// Returns the examples of an operation, adjusted so that they really change something. Some are dry runs by
+/// default.
 fn of_change(operation: &str, cluster: &Cluster) -> Vec<examples::Example> {
     let mut examples = examples::of(operation, cluster);
     if operation == "PutCron" {
-        // To put what is there already changes nothing.
+        // Putting an identical cron again would change nothing.
         examples.truncate(1);
         let body = examples[0].by_grpc.body.as_mut().expect("a cron");
         body["schedule"] = json!("@monthly");
@@ -99,12 +99,12 @@ fn of_change(operation: &str, cluster: &Cluster) -> Vec<examples::Example> {
     examples
 }
 
-/// What one replica alone refuses; `members` and `placement` look for the records of these.
+/// Operations that a single replica rejects. The `members` and `placement` tests check their audit records.
 const OF_SEVERAL: &[&str] =
     &["RemoveReplica", "TransferLeader", "RevokeWorker", "ConfirmWorkerOff"];
 
 #[test]
-fn every_change_by_either_protocol_is_in_the_audit_log() {
+fn both_protocols_audit_every_change() {
     let (cluster, document, methods) = house();
     let mut missing = Vec::new();
     let changes = document.operations.iter().filter(|one| one.method != "GET");
@@ -130,7 +130,7 @@ fn every_change_by_either_protocol_is_in_the_audit_log() {
 }
 
 #[test]
-fn every_operation_has_the_same_fields_by_both_protocols() {
+fn both_protocols_have_the_same_fields() {
     let (_cluster, document, methods) = house();
     let mut wrong = Vec::new();
     for operation in &document.operations {

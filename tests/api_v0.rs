@@ -1,4 +1,4 @@
-//! The v0 API as old scripts speak it: the worked example of its page on troubleshooting, and a job for later.
+//! The v0 API as existing scripts use it: the example from its troubleshooting page, and a scheduled job.
 
 use std::fs;
 use std::time::{Duration, SystemTime};
@@ -9,10 +9,11 @@ use serde_json::json;
 use crate::harness::records::time;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// One worker with one `scan` and one `scanCheck`; each job runs until the test lets it end.
+/// Starts a cluster in which one worker has one `scan` and one `scanCheck`. Each job runs until the test
+/// creates its gate file.
 fn cluster() -> (Cluster, std::path::PathBuf) {
     let gates = tempfile::tempdir().expect("a temporary directory").keep();
-    // One worker has the capacities, as on the page; the others are there for the log.
+    // As in the example, only one worker has capacity. The other replicas only replicate.
     let actions = format!(
         "[actions.gated]\ncommand = [\"sh\", \"-c\", \"until [ -e {}/$1 ]; do sleep 0.02; done\", \"--\", \"{{param:GATE}}\"]\n",
         gates.display()
@@ -46,7 +47,7 @@ fn submit(cluster: &Cluster, capacity: &str, gate: &str) -> String {
 }
 
 #[test]
-fn jobs_0_and_2_run_and_1_waits_until_0_has_ended() {
+fn job_waits_until_its_capacity_is_free() {
     let (cluster, gates) = cluster();
     let worker = cluster.replicas[0].id.clone();
     let jobs = [
@@ -80,7 +81,7 @@ fn jobs_0_and_2_run_and_1_waits_until_0_has_ended() {
 }
 
 #[test]
-fn a_waiting_job_that_fits_nowhere_says_so_and_blocks_nobody() {
+fn unplaceable_job_says_why_and_blocks_no_other() {
     let (cluster, gates) = cluster();
     let stuck = submit(&cluster, "gpu", "never");
     let next = submit(&cluster, "scan", "next");
@@ -94,7 +95,7 @@ fn a_waiting_job_that_fits_nowhere_says_so_and_blocks_nobody() {
     let job = cluster.wait_for_status(0, &stuck, "done");
     assert_eq!(job["workerID"], cluster.replicas[2].id.as_str(), "{job}");
     fs::write(gates.join("next"), "").expect("a gate opens");
-    wait_for("the other to end", || {
+    wait_for("the other job to finish", || {
         let job = cluster.job(1, &next);
         if job["status"] == "done" { Ok(()) } else { Err(job) }
     });
@@ -102,7 +103,7 @@ fn a_waiting_job_that_fits_nowhere_says_so_and_blocks_nobody() {
 }
 
 #[test]
-fn a_job_for_later_is_not_claimed_before_its_time() {
+fn scheduled_job_does_not_start_early() {
     let cluster = Cluster::start(&Options::default());
     let then = DateTime::<Utc>::from(SystemTime::now() + Duration::from_secs(2));
     let then = then.to_rfc3339_opts(SecondsFormat::Millis, true);

@@ -1,4 +1,4 @@
-//! Many jobs at once: all or none, and none twice.
+//! Batch submissions are atomic and idempotent.
 
 use std::fs;
 
@@ -16,7 +16,7 @@ command = ["/bin/true"]
 parameters.N = { pattern = "[0-9]+" }
 "#;
 
-/// With the queue of `scan` paused, so that its jobs can be counted.
+/// Starts a cluster with the `scan` queue paused, so that its jobs can be counted.
 fn cluster(replicas: usize) -> Cluster {
     let cluster = Cluster::start(&Options { replicas, actions: ACTIONS, ..Options::default() });
     wait_for_newest_level(&cluster);
@@ -33,13 +33,13 @@ fn scans(cluster: &Cluster, i: usize) -> Value {
 }
 
 #[test]
-fn a_batch_is_accepted_whole_or_not_at_all_and_its_keys_are_those_of_single_jobs() {
+fn batch_is_atomic_and_shares_keys_with_single_jobs() {
     let mut cluster = cluster(1);
     let single =
         ["job", "submit", "noop", "--idempotency-key", "old", "--address", &cluster.addresses()];
     let over = stint(&single).out.trim().to_owned();
     cluster.wait_for_status(0, &over, "done");
-    // From here on its record is on the disk only.
+    // After the restart, the job's record is only on disk.
     cluster.stop(0);
     cluster.spawn(0);
     cluster.wait_until_whole();
@@ -73,7 +73,7 @@ fn a_batch_is_accepted_whole_or_not_at_all_and_its_keys_are_those_of_single_jobs
 }
 
 #[test]
-fn one_key_for_a_batch_names_the_same_jobs_after_the_leader_has_died() {
+fn batch_key_returns_the_same_jobs_after_failover() {
     let mut cluster = cluster(3);
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let client = Client::builder()
@@ -95,11 +95,11 @@ fn one_key_for_a_batch_names_the_same_jobs_after_the_leader_has_died() {
 }
 
 #[test]
-fn a_file_that_stopped_halfway_is_corrected_and_submitted_again_with_no_job_twice() {
+fn resubmitting_a_corrected_file_creates_no_duplicates() {
     let cluster = cluster(1);
     let file = cluster.dir().join("jobs.jsonl");
     let submit = |first: &str, last: &str| {
-        // Each of them is there twice, and meant twice.
+        // Each line appears twice on purpose, and must create two jobs.
         let lines =
             (0..10_000).map(|n| json!({"parameters": {"N": (n / 2).to_string()}}).to_string());
         let lines = lines.collect::<Vec<_>>().join("\r\n");

@@ -1,5 +1,5 @@
-//! `stint bench` on a real cluster: each load is a load, its figures are whole, and a saved run is
-//! what the next one is compared with.
+//! Runs `stint bench` on a real cluster: every workload does real work, reports complete figures and can be
+//! compared with a saved run.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::harness::program::{Run, stint};
 use crate::harness::{Cluster, Options, wait_for};
 
-/// A job of `lines` takes longer than it is measured.
+/// A `lines` job runs for longer than the measurement.
 const ACTIONS: &str = "[actions.process]\ncommand = [\"true\"]\n\
     [actions.lines]\nshell = \"sleep 1; seq 200\"\n";
 
@@ -23,7 +23,7 @@ fn bench(cluster: &Cluster, args: &[&str]) -> Run {
     stint(&args)
 }
 
-/// The figures of a run that was saved on standard output.
+/// Runs a benchmark with `--json -` and returns its figures.
 fn figures(cluster: &Cluster, args: &[&str]) -> Value {
     let args: Vec<_> = args.iter().chain(&["--json", "-"]).copied().collect();
     let run = bench(cluster, &args);
@@ -38,7 +38,7 @@ fn number(figures: &Value, name: &str) -> f64 {
 }
 
 #[test]
-fn each_load_says_what_was_done_and_what_it_cost() {
+fn every_workload_reports_throughput_and_cost() {
     let cluster = cluster();
     let small = ["--clients", "4", "--connections", "3", "--seconds", "1"];
     for (load, own, counts) in [
@@ -67,10 +67,10 @@ fn each_load_says_what_was_done_and_what_it_cost() {
         let each: f64 = (1..=3).map(|n| number(&figures, &format!("cpuOf{n:012x}Ms"))).sum();
         assert!((each - number(&figures, "cpuOfReplicasMs")).abs() < 0.001, "{figures}");
     }
-    assert_eq!(jobs_left(&cluster), 0, "each removes its jobs");
+    assert_eq!(jobs_left(&cluster), 0, "each workload removes its jobs");
 }
 
-/// How many jobs there are, but for those that the cluster makes itself.
+/// Counts the jobs, excluding those that the cluster creates itself.
 fn jobs_left(cluster: &Cluster) -> usize {
     let all = cluster.get(0, "/api/v0/jobs?limit=0").expect("an answer").json();
     let all = all["jobs"].as_array().expect("a list").clone();
@@ -80,7 +80,7 @@ fn jobs_left(cluster: &Cluster) -> usize {
 }
 
 #[test]
-fn crons_are_measured_and_removed_and_none_is_replaced() {
+fn cron_workload_cleans_up_and_replaces_no_cron() {
     let cluster = cluster();
     let crons = ["crons", "--actions", "noop,process", "--seconds", "3"];
     let measured = figures(&cluster, &crons);
@@ -110,7 +110,7 @@ fn idle_replicas_and_single_jobs_are_measured() {
 }
 
 #[test]
-fn batches_and_workers_are_measured_and_leave_nothing_behind() {
+fn batch_and_worker_workloads_clean_up() {
     let cluster = cluster();
     cluster.invite_workers(&[]);
     cluster.submit(0, r#"{"action":"noop","scheduledAt":"2100-01-01T00:00:00Z"}"#);
@@ -118,7 +118,8 @@ fn batches_and_workers_are_measured_and_leave_nothing_behind() {
     assert_eq!((&batch["batches"], &batch["accepted"]), (&3.0.into(), &250.0.into()), "{batch}");
 
     let kill = cluster.pid(2).to_string();
-    // Each picks its replica by its random id: that none of 36 picks this one happens once in two million runs.
+    // Each worker picks its replica by its random ID. The chance that none of 36 picks this one is one in two
+    // million.
     let small = ["workers", "--count", "36", "--clients", "2", "--seconds", "1", "--kill", &kill];
     let workers = figures(&cluster, &small);
     for name in ["memoryBytes", "runningP50Ms", "doneInAllPerSecond", "moved", "moveMs"] {
@@ -126,15 +127,15 @@ fn batches_and_workers_are_measured_and_leave_nothing_behind() {
     }
     assert!(number(&workers, "cpuOfReplicasIdleMs") >= 0.0, "{workers}");
     assert_eq!(workers["runsEnded"], 0.0, "{workers}");
-    assert_eq!(jobs_left(&cluster), 1, "only the job of somebody else");
-    wait_for("its workers to be gone", || {
+    assert_eq!(jobs_left(&cluster), 1, "only the unrelated job remains");
+    wait_for("the benchmark's workers to be removed", || {
         let listed = cluster.get(0, "/api/v0/workers")?.body;
         if listed.contains("bench-") { Err(listed) } else { Ok(()) }
     });
 }
 
 #[test]
-fn a_run_is_compared_with_a_saved_one_and_fails_if_it_is_worse() {
+fn comparison_fails_on_a_regression() {
     let cluster = cluster();
     let dir = tempfile::tempdir().expect("a directory");
     let path = |name: &str| dir.path().join(name).to_str().expect("a text").to_owned();
@@ -166,7 +167,7 @@ fn a_run_is_compared_with_a_saved_one_and_fails_if_it_is_worse() {
     }
 }
 
-/// The same run with a figure so many times larger.
+/// Copies a saved run, multiplying one figure.
 fn multiply(from: &Path, to: &Path, name: &str, times: f64) {
     let text = fs::read_to_string(from).expect("a saved run");
     let mut saved: Value = serde_json::from_str(&text).expect("JSON");

@@ -19,7 +19,7 @@ command = ["sh", "-c", "for i in $(seq 0 $1); do echo word $i; sleep 0.02; done"
 "#;
 
 #[test]
-fn a_job_by_the_command_line_from_submit_to_delete() {
+fn job_lifecycle_from_submit_to_delete() {
     let mut cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     let addresses = cluster.addresses();
     let run = |args: &[&str]| stint(&[&["--address", addresses.as_str()], args].concat());
@@ -37,7 +37,7 @@ fn a_job_by_the_command_line_from_submit_to_delete() {
     let tail = run(&["job", "logs", &id, "--offset", "4", "--limit", "1"]);
     assert_eq!(tail.out, "word 4\n", "{tail:?}");
 
-    // With one replica dead, each call still finds one that answers.
+    // With one replica down, each call still finds one that responds.
     let dead = cluster.leader();
     cluster.kill(dead);
     let got = run(&["--output", "json", "job", "get", &id]);
@@ -65,13 +65,13 @@ fn a_job_by_the_command_line_from_submit_to_delete() {
 }
 
 #[test]
-fn following_a_log_prints_each_line_once_though_its_replica_dies() {
+fn followed_log_has_each_line_once_across_failover() {
     let mut cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     let id = cluster.submit(0, r#"{"action":"say","parameters":{"N":"250"}}"#);
     let worker = cluster.wait_for_status(0, &id, "running")["workerID"].clone();
     let victim = cluster.replicas.iter().position(|replica| worker != replica.id.as_str());
     let victim = victim.expect("a replica that does not run it");
-    // It leads when it dies, so that the others have to elect one.
+    // Make it the leader, so that its death forces an election.
     let (id_of_victim, addresses) = (&cluster.replicas[victim].id, cluster.addresses());
     let run = stint(&["cluster", "transfer-leader", id_of_victim, "--address", &addresses]);
     assert_eq!(run.code, Some(0), "{run:?}");
@@ -98,7 +98,7 @@ fn following_a_log_prints_each_line_once_though_its_replica_dies() {
 }
 
 #[test]
-fn crons_action_configs_and_settings_by_the_command_line() {
+fn crons_action_configs_and_settings() {
     let cluster = Cluster::start(&Options { replicas: 1, actions: ACTIONS, ..Options::default() });
     let addresses = cluster.addresses();
     let run = |args: &[&str]| {
@@ -115,7 +115,7 @@ fn crons_action_configs_and_settings_by_the_command_line() {
     assert!(cron["nextRun"].as_str().is_some_and(|at| at.ends_with("T18:00:00Z")), "{cron}");
     assert_eq!(json(&["cron", "get", "say"]), cron);
     assert_eq!(json(&["cron", "list"])["crons"][0], cron);
-    // The same objects as over HTTP.
+    // HTTP returns the same objects.
     assert_eq!(cluster.get(0, "/api/v0/crons/say").expect("an answer").json(), cron);
     let table = run(&["cron", "list"]);
     assert!(table.contains("say") && table.contains("0 0 3 * * *"), "{table}");
@@ -155,7 +155,7 @@ fn crons_action_configs_and_settings_by_the_command_line() {
 }
 
 #[test]
-fn questions_change_nothing_and_ids_are_known_in_any_spelling() {
+fn queries_change_nothing_and_accept_any_id_spelling() {
     let cluster = Cluster::start(&Options {
         replicas: 1,
         capacity: "{ scan = 2 }",
@@ -175,8 +175,11 @@ fn questions_change_nothing_and_ids_are_known_in_any_spelling() {
     let list = run(&["job", "list", "--limit", "2"]);
     assert!(list.err.contains("2 of 3 jobs"), "{list:?}");
     let newest = list.out.lines().nth(1).and_then(|line| line.split(' ').next());
-    assert!(newest.is_some_and(|id| ids.iter().any(|one| one == id)), "whole ids: {list:?}");
-    assert_eq!(run(&["job", "list"]).err, "", "all of them are there");
+    assert!(
+        newest.is_some_and(|id| ids.iter().any(|one| one == id)),
+        "expected a full ID: {list:?}"
+    );
+    assert_eq!(run(&["job", "list"]).err, "", "no truncation notice for a complete list");
 
     let id = &ids[0];
     for spelling in [id.replace('-', ""), id.to_uppercase()] {
@@ -188,13 +191,17 @@ fn questions_change_nothing_and_ids_are_known_in_any_spelling() {
 
     let shown = run(&["worker", "capacity", &worker]).out;
     assert!(shown.lines().any(|line| line.starts_with("scan  2")), "{shown}");
-    assert_eq!(run(&["worker", "capacity", &worker]).out, shown, "it was a question");
+    assert_eq!(
+        run(&["worker", "capacity", &worker]).out,
+        shown,
+        "showing the capacity must not change it"
+    );
     run(&["worker", "capacity", &worker, "--none"]);
     assert!(run(&["worker", "capacity", &worker]).out.contains("no capacity"));
 }
 
 #[test]
-fn shells_and_man_know_the_words() {
+fn completions_and_man_pages_are_generated() {
     assert!(stint(&["completion", "bash"]).out.contains("transfer-leader"));
     assert!(stint(&["man"]).out.contains(".TH stint 1"));
     let dir = tempfile::tempdir().expect("a directory");
@@ -205,7 +212,7 @@ fn shells_and_man_know_the_words() {
 }
 
 #[test]
-fn bench_outage_kills_the_leader_and_sees_the_next_job_accepted() {
+fn bench_outage_measures_a_leader_kill() {
     let mut cluster = Cluster::start(&Options::default());
     let leader = cluster.leader();
     let pid = cluster.pid(leader).to_string();
@@ -216,11 +223,11 @@ fn bench_outage_kills_the_leader_and_sees_the_next_job_accepted() {
     let figures: Value = serde_json::from_str(&run.out).expect("figures");
     assert!(figures["outageMs"].as_f64().is_some_and(|ms| ms > 0.0), "{figures}");
     cluster.kill(leader);
-    assert_ne!(cluster.leader(), leader, "the dead replica leads");
+    assert_ne!(cluster.leader(), leader, "the dead replica is still the leader");
 }
 
 #[test]
-fn watch_prints_what_happens_from_an_index_on_and_ends_with_its_reader() {
+fn watch_replays_events_and_exits_on_a_closed_pipe() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     let id = cluster.submit(0, r#"{"action":"noop"}"#);
     cluster.wait_for_status(0, &id, "done");
@@ -236,7 +243,7 @@ fn watch_prints_what_happens_from_an_index_on_and_ends_with_its_reader() {
         let line = lines.find(|line| line.contains(ended)).expect("the end of the job");
         assert!(line.contains(&id), "{line}");
         drop(lines);
-        // The next event has no reader, and that ends it.
+        // Writing the next event to the closed pipe ends the command.
         cluster.submit(0, r#"{"action":"noop"}"#);
         let code = watch.wait().expect("it ends").code();
         assert_eq!(code, Some(0), "{format}");
@@ -244,7 +251,7 @@ fn watch_prints_what_happens_from_an_index_on_and_ends_with_its_reader() {
 }
 
 #[test]
-fn dev_is_a_cluster_in_one_command_and_leaves_nothing_behind() {
+fn dev_starts_a_cluster_that_exits_with_it() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let data = dir.path().join("data");
     let base = 20_000 + std::process::id() % 10_000;
@@ -258,7 +265,7 @@ fn dev_is_a_cluster_in_one_command_and_leaves_nothing_behind() {
         .spawn()
         .expect("stint dev starts");
     let addresses: Vec<_> = (0..3).map(|i| format!("127.0.0.1:{}", base + i)).collect();
-    let id = wait_for("the cluster to take a job", || {
+    let id = wait_for("the cluster to accept a job", || {
         let answer = crate::harness::http::post(
             &addresses[2],
             "/api/v0/jobs",
@@ -280,15 +287,15 @@ fn dev_is_a_cluster_in_one_command_and_leaves_nothing_behind() {
         }) {
             found.send(()).ok();
         }
-        // It goes on to say things, and must not fail of that.
+        // Keep reading, so that its later output does not hit a closed pipe.
         lines.for_each(drop);
     });
     is_open.recv_timeout(PATIENCE).expect("that the cluster is open is said");
 
-    // Killed without a chance to clean up: its replicas still end.
+    // Its replicas exit even if it is killed without a chance to clean up.
     dev.kill().expect("a signal can be sent");
     dev.wait().expect("a killed process ends");
-    wait_for("all replicas to end", || {
+    wait_for("all replicas to exit", || {
         let alive: Vec<_> = addresses
             .iter()
             .filter(|address| crate::harness::http::get(address, "/healthz").is_ok())

@@ -1,4 +1,5 @@
-//! Replicas as one cluster: bootstrap, forwarding, restart, hand-over, configuration, both protocols.
+//! Cluster basics: bootstrap, forwarding, restart, leadership transfer, configuration, both protocols and
+//! TLS.
 
 mod configuration;
 mod founding;

@@ -1,5 +1,5 @@
-//! Containers as jobs, on a real engine: the one that `DOCKER_HOST` names (`foreign/engine`). They need root,
-//! and Debian's `docker.io`, `docker-registry` and `busybox-static`.
+//! Runs jobs in containers on the real engine that `DOCKER_HOST` names (see `foreign/engine`). Needs root and
+//! Debian's `docker.io`, `docker-registry` and `busybox-static`.
 
 use std::path::Path;
 use std::process::Command;
@@ -12,7 +12,7 @@ mod outage;
 mod pulled;
 mod runs;
 
-/// Makes the image `$1` of busybox, and of `flock` with its libraries.
+/// Builds the image `$1` from busybox and `flock` with its libraries.
 const IMPORT: &str = r#"
 root=$(mktemp -d); trap 'rm -r "$root"' EXIT; chmod 755 "$root"; cd "$root"
 cp --parents /bin/busybox /usr/bin/flock $(ldd /usr/bin/flock | grep -o '/[^ ]*') .
@@ -20,7 +20,7 @@ for name in $(bin/busybox --list); do [ -e "bin/$name" ] || ln -s busybox "bin/$
 tar c . | docker import -c 'ENV PATH=/usr/bin:/bin' -c 'ENTRYPOINT ["echo"]' -c 'CMD ["of the image"]' - "$1"
 "#;
 
-/// An engine, and an image in it that is this test's own.
+/// A container engine and an image that only this test uses.
 struct Engine {
     socket: String,
     image: &'static str,
@@ -39,14 +39,14 @@ impl Engine {
         engine
     }
 
-    /// What a script prints for which `docker` means this engine, and `$1` its image.
+    /// Runs a script against this engine, with the image as `$1`, and returns its stdout.
     fn shell(&self, script: &str) -> String {
         let host = format!("unix://{}", self.socket);
         printed(Command::new("sh").args(["-ec", script, "-", self.image]).env("DOCKER_HOST", host))
     }
 
-    /// A cluster whose workers use it, may mount `dir`, and have their secrets there. `$IMAGE` and `$DIR` in
-    /// the actions are filled in.
+    /// Starts a cluster whose workers use this engine, may mount `dir` and read their secrets from it.
+    /// Substitutes `$IMAGE` and `$DIR` in the actions.
     fn cluster(&self, dir: &Path, options: &Options) -> Cluster {
         let (socket, dir) = (&self.socket, dir.to_str().expect("a path"));
         let worker = format!(
@@ -63,13 +63,13 @@ impl Engine {
         cluster
     }
 
-    /// The containers of its image, whether they run or not.
+    /// Lists the containers of this image, including stopped ones.
     fn containers(&self) -> String {
         self.shell(r#"docker ps --all --filter "ancestor=$1" --format '{{.Names}} {{.Status}}'"#)
     }
 
     fn wait_until_empty(&self) {
-        wait_for("no container", || {
+        wait_for("all containers to be removed", || {
             let left = self.containers();
             if left.is_empty() { Ok(()) } else { Err(left) }
         });

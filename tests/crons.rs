@@ -1,7 +1,7 @@
-//! Each tick of a cron is exactly one job, or has its reason: in the spirit of Jepsen's Chronos
-//! test, but stricter. Fifty crons run on real replicas while those are killed, stopped, cut off
-//! and lied to about the time. Then an independent oracle says which ticks there were, and each of
-//! them has to be one job that has left its trace in a file, or one record of why it is none.
+//! Checks that every cron tick creates exactly one job or has a recorded reason for being skipped, like
+//! Jepsen's Chronos test but stricter. Fifty crons run on real replicas that are killed, paused, partitioned
+//! and given wrong clocks. An independent library then computes the due ticks, and each must match either one
+//! job that left a trace file or one skip record.
 
 mod clocks;
 mod command;
@@ -17,17 +17,17 @@ use crate::harness::cluster::{Cluster, Options};
 use crate::harness::load::{Clients, Load, longest_gap};
 use crate::harness::{number, wait_for};
 
-/// How long the troubles go on, unless the environment says otherwise: each of them comes once.
+/// Default duration of the fault phase, long enough for each fault to occur once.
 const SECONDS: u64 = 60;
 
 #[test]
-#[ignore = "takes minutes, root, libfaketime and iproute2; .ci/run has them"]
-fn every_tick_is_one_job_or_is_explained_whatever_happens() {
+#[ignore = "takes minutes; needs root, libfaketime and iproute2; run by .ci/run"]
+fn each_tick_is_accounted_for_under_all_faults() {
     check(Duration::from_secs(number("STINT_CRONS_SECONDS", SECONDS)), true);
 }
 
 #[test]
-fn every_tick_is_one_job_or_is_explained_when_leaders_die() {
+fn each_tick_is_accounted_for_when_leaders_are_killed() {
     check(Duration::from_secs(20), false);
 }
 
@@ -42,12 +42,13 @@ fn check(time: Duration, with_all_troubles: bool) {
     });
     let witness = witness::Witness::watch(&cluster.addresses());
     let mut put: Vec<_> = crons.iter().map(|cron| cron.put(&cluster)).collect();
-    // As a client whose answer was lost: the same put again changes nothing, though the cron has ticked.
+    // Repeat a put, as a client does after a lost response. It changes nothing, although the cron has already
+    // ticked.
     wait_for("a tick", || {
         witness.told().iter().any(|told| told.action == put[0].action).then_some(()).ok_or(())
     });
     put[0] = crons[0].put(&cluster);
-    // What a leader's death costs is measured beside the check.
+    // Measure the downtime caused by leader kills at the same time.
     let addresses = cluster.endpoints();
     let (began, mut load) = (
         Instant::now(),
@@ -60,12 +61,12 @@ fn check(time: Duration, with_all_troubles: bool) {
         let late = Duration::from_millis(verdict.late_ms.last().copied().unwrap_or(0));
         assert!(
             late <= longest + Duration::from_secs(1),
-            "a tick was decided {late:?} late, and nothing was accepted for {longest:?} at most"
+            "a tick was decided {late:?} late, but the longest downtime was {longest:?}"
         );
     }
     if with_all_troubles {
         let has_seen = |what| (0..3).any(|i| cluster.log(i).contains(what));
-        assert!(has_seen("differs from cluster time"), "no clock was ever wrong");
-        assert!(has_seen("a peer cannot be reached"), "nobody was ever cut off");
+        assert!(has_seen("differs from cluster time"), "no clock skew was detected");
+        assert!(has_seen("a peer cannot be reached"), "no partition was detected");
     }
 }

@@ -1,4 +1,4 @@
-//! One file for the whole cluster: applied, run, changed, applied again, pruned.
+//! `stint apply` with one file for the whole cluster: applying, running, changing and pruning.
 
 use std::fs;
 use std::path::Path;
@@ -33,7 +33,7 @@ schedule = "@every 1s"
 parameters = { NAME = "ann" }
 "#;
 
-/// Three replicas, of which the last runs nothing but what its own file says.
+/// Starts three replicas. The last one does not run declared actions.
 fn cluster() -> Cluster {
     let worker = "declared_actions = true";
     let mut cluster = Cluster::prepare(&Options { worker, ..Options::default() });
@@ -46,7 +46,7 @@ fn cluster() -> Cluster {
     cluster
 }
 
-/// `stint apply`, with this in its file.
+/// Runs `stint apply` on this text.
 fn apply(cluster: &Cluster, text: &str, options: &[&str]) -> Run {
     let file = cluster.dir().join("jobs.toml");
     fs::write(&file, text).expect("a file");
@@ -54,9 +54,9 @@ fn apply(cluster: &Cluster, text: &str, options: &[&str]) -> Run {
     stint(&[&["--address", &addresses, "apply", path(&file)], options].concat())
 }
 
-/// Waits for a job of the action whose output is this, and gives it.
+/// Waits for a `greet` job with this output, and returns it.
 fn greeted(cluster: &Cluster, words: &str) -> Value {
-    wait_for(&format!("a job that says {words}"), || {
+    wait_for(&format!("a job that prints {words}"), || {
         let jobs = cluster.list(0, "action=greet&status=done")?;
         let found = jobs.iter().find(|job| {
             let id = job["id"].as_str().expect("an id");
@@ -76,7 +76,7 @@ fn a_file_is_applied_runs_is_changed_and_pruned() {
         assert!(planned.out.lines().any(|said| said == line), "{line}: {planned:?}");
     }
     let exported = || stint(&["export", "--address", &cluster.addresses()]).out;
-    assert!(!exported().contains('['), "nothing was done");
+    assert!(!exported().contains('['), "a dry run must change nothing");
 
     let applied = apply(&cluster, &both, &[]);
     assert_eq!((applied.code, applied.out), (Some(0), planned.out), "{}", applied.err);
@@ -93,7 +93,7 @@ fn a_file_is_applied_runs_is_changed_and_pruned() {
     let changed = apply(&cluster, &GREET.replace("hello", "good day"), &["--yes"]);
     assert_eq!(changed.code, Some(0), "{changed:?}");
     assert!(changed.out.starts_with("~ action greet\n    - shell = "), "{changed:?}");
-    // What is submitted from now on is new, on whichever worker it runs.
+    // Jobs submitted from now on use the new definition on every worker.
     for i in 0..8 {
         let job = cluster.submit(i % 3, r#"{"action":"greet"}"#);
         cluster.wait_for_status(0, &job, "done");
@@ -109,14 +109,14 @@ fn a_file_is_applied_runs_is_changed_and_pruned() {
     let refused = cluster.post(1, "/api/v0/jobs", r#"{"action":"greet"}"#).expect("an answer");
     assert_eq!(refused.error_code(), "NO_SUCH_ACTION");
 
-    // Its operator does not let it.
+    // The last replica does not allow declared actions.
     let other = json!(cluster.replicas[2].id);
     let jobs = cluster.list(0, "action=greet").expect("a list");
     assert!(jobs.iter().all(|job| job["workerID"] != other), "{jobs:#?}");
 }
 
 #[test]
-fn what_is_wrong_in_files_is_told_by_their_names_before_anything_changes() {
+fn errors_name_their_file_and_change_nothing() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     wait_for_newest_level(&cluster);
     let dir = cluster.dir().join("jobs");
@@ -139,7 +139,7 @@ fn what_is_wrong_in_files_is_told_by_their_names_before_anything_changes() {
     assert!(warnings.contains("Enable declared_actions on a worker"), "{warnings}");
 }
 
-/// Each second, but on the days of a calendar, and on those alone.
+/// Two every-second schedules: one skips the days of a calendar, and the other runs only on them.
 const CLOSED: &str = r#"
 [calendars.closed]
 file = "closed.ics"
@@ -154,11 +154,11 @@ only = ["closed"]
 "#;
 
 #[test]
-fn a_tick_on_a_day_of_a_calendar_makes_no_job_and_says_why() {
+fn calendar_days_skip_ticks_with_a_reason() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     wait_for_newest_level(&cluster);
     let day = |days: i64| (Utc::now() + TimeDelta::days(days)).format("%Y%m%d");
-    // Wherever the test is in its day, it is one of these.
+    // Span several days, so that the test works at any time of day.
     let save = |first: i64, end: i64| {
         let event = format!(
             "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VEVENT\r\nSUMMARY:Closed\r\n\
@@ -184,7 +184,7 @@ fn a_tick_on_a_day_of_a_calendar_makes_no_job_and_says_why() {
     let open = wait("open", &|cron| cron["skipped"]["calendar"].as_u64() >= Some(2));
     assert_eq!((&open["fired"], &open["except"]), (&json!(0), &json!(["closed"])));
     let next: DateTime<Utc> = open["nextRun"].as_str().expect("a time").parse().expect("one");
-    assert!(next > Utc::now() + TimeDelta::hours(23), "{next} is on a day that is left out");
+    assert!(next > Utc::now() + TimeDelta::hours(23), "{next} is on an excluded day");
     let closed = wait("closed", &|cron| cron["fired"].as_u64() >= Some(2));
     assert_eq!(closed["skipped"], json!({}));
 
@@ -193,7 +193,7 @@ fn a_tick_on_a_day_of_a_calendar_makes_no_job_and_says_why() {
     let foretold = get("/api/v0/schedules/next?action=noop&name=open&n=1").expect("an answer");
     assert_eq!(foretold["ticks"], json!([open["nextRun"]]));
 
-    // What is exported says it all, and a calendar that changes changes its crons.
+    // The export is complete, and changing a calendar affects its crons.
     let exported = stint(&["export", "--address", &addresses]).out;
     let again = apply(&cluster, &exported, &["--dry-run", "--prune"]);
     assert_eq!((again.code, again.out.as_str()), (Some(0), ""), "{exported}{again:?}");
@@ -202,7 +202,7 @@ fn a_tick_on_a_day_of_a_calendar_makes_no_job_and_says_why() {
     assert!(changed.out.starts_with("~ calendar closed\n"), "{changed:?}");
     wait("open", &|cron| cron["fired"].as_u64() >= Some(1));
     let closed = wait("closed", &|cron| cron["skipped"]["calendar"].as_u64() >= Some(1));
-    assert_eq!(closed["nextRun"], Value::Null, "there is no such day to come");
+    assert_eq!(closed["nextRun"], Value::Null, "the calendar has no future day");
 
     let refused = apply(
         &cluster,
@@ -214,7 +214,7 @@ fn a_tick_on_a_day_of_a_calendar_makes_no_job_and_says_why() {
 }
 
 #[test]
-fn a_large_file_is_applied_and_its_mistakes_are_told_like_those_of_a_small_one() {
+fn large_file_applies_and_reports_errors_normally() {
     let cluster = cluster();
     let padding = format!("# {}\n", "x".repeat(1 << 20));
     let wrong = format!("{GREET}retries = -1\n");

@@ -1,5 +1,4 @@
-//! What is left after the worst: backups, clusters that are made of them, and replicas that are left
-//! of a cluster.
+//! Disaster recovery: taking backups, restoring them and repairing a cluster from a surviving replica.
 
 mod backup;
 mod damaged;
@@ -12,7 +11,7 @@ use std::path::Path;
 
 use crate::harness::{Cluster, Options};
 
-/// A closed cluster whose jobs print, run and wait.
+/// Options for a cluster that requires tokens, with an action that prints and one that runs for a long time.
 fn options() -> Options {
     Options {
         is_closed: true,
@@ -28,7 +27,7 @@ fn text(path: &Path) -> &str {
     path.to_str().expect("a path that is text")
 }
 
-/// Asks the cluster for a backup, by the command line.
+/// Takes a backup with the CLI.
 fn back_up(cluster: &Cluster, file: &Path) {
     let addresses = cluster.addresses();
     let mut args = vec!["--address", &addresses, "backup", text(file)];

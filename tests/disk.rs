@@ -1,7 +1,6 @@
-//! What a bad disk does to a cluster: to its own replica what it must, to the others nothing. Each
-//! replica says in words what is wrong, and what is to be done.
+//! A bad disk affects only its own replica, which reports what is wrong and what to do.
 //!
-//! On real file systems, which takes root and loop devices.
+//! These tests use real file systems, and need root and loop devices.
 
 mod broken;
 mod full;
@@ -14,21 +13,21 @@ use serde_json::Value;
 use crate::harness::disk::{Disk, move_to};
 use crate::harness::{Cluster, Options, wait_for};
 
-/// Three replicas of which some are on disks of their own. The cluster ends before its disks.
+/// Three replicas, some on their own disks. The field order drops the cluster before its disks.
 struct House {
     cluster: Cluster,
     disks: Vec<Disk>,
 }
 
 impl Drop for House {
-    /// A replica that waits for its disk cannot be killed.
+    /// Thaws the disks, because a process that waits for a frozen disk cannot be killed.
     fn drop(&mut self) {
         self.disks.iter_mut().for_each(Disk::thaw);
     }
 }
 
 impl House {
-    /// The first `count` replicas get a disk each.
+    /// Starts a cluster whose first `count` replicas each have their own disk.
     fn start(count: usize) -> Self {
         Self::with_leases(count, "2s")
     }
@@ -82,7 +81,7 @@ impl House {
         });
     }
 
-    /// A job that a client submits and that is run, whoever the client asks first.
+    /// Submits a job through this replica and waits until it is done.
     fn works(&self, through: usize) {
         let id = wait_for("a job to be accepted", || {
             let answer = self.cluster.post(through, "/api/v0/jobs", r#"{"action":"say"}"#)?;
@@ -98,7 +97,7 @@ impl House {
         Ok(self.cluster.get(i, "/api/v0/meta/cluster_status")?.json())
     }
 
-    /// Waits until the replica warns of something in these words.
+    /// Waits until the replica's warnings contain `words`.
     fn warns(&self, i: usize, words: &str) {
         wait_for(&format!("replica {i} to warn: {words}"), || {
             let status = self.status(i)?;
@@ -110,7 +109,7 @@ impl House {
         });
     }
 
-    /// Waits until the replica has ended by itself, which is a failure, and gives what it said last.
+    /// Waits until the replica exits with code 1, and returns the end of its log.
     fn ends(&mut self, i: usize) -> String {
         let code = self.cluster.wait_until_ended(i);
         assert_eq!(code, Some(1), "{}", self.cluster.log_tail(i));

@@ -1,4 +1,4 @@
-//! What stint promises when things die.
+//! Guarantees that hold when replicas die.
 
 mod followers;
 mod leader_killed;
@@ -24,7 +24,7 @@ fn watch(addresses: &[String], from: u64) -> Watch {
     client(addresses).watch(range)
 }
 
-/// The events up to the end of so many jobs.
+/// Collects events until `count` jobs have ended.
 async fn until_ended(watch: &mut Watch, count: usize) -> Vec<v0::WatchResponse> {
     let mut seen: Vec<v0::WatchResponse> = Vec::new();
     let mut ended = 0;

@@ -1,7 +1,6 @@
-//! Each place where something may go wrong does: there the replica stops for a while, fails, and
-//! crashes, and what was accepted is kept and carried out.
+//! Makes a replica pause, fail and crash at every failpoint, and checks that accepted jobs are kept and run.
 //!
-//! `tests/upgrade/build` makes the program that has the places. `places.rs` is the list of them.
+//! `tests/upgrade/build` builds the program with failpoints. `places.rs` lists them.
 
 mod drive;
 mod load;
@@ -20,14 +19,14 @@ use crate::harness::{Cluster, Options};
 use drive::Drive;
 use places::{OF_JOIN, OF_LEVEL, OF_RESTORE, PLACES, Part, Place};
 
-/// The program that fails where it is told to. Its absence is a failure, and not a reason to test less.
+/// Returns the program with failpoints. If it is missing, the test fails instead of being skipped.
 fn failing() -> PathBuf {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/next-level/stint");
     assert!(path.is_file(), "{}: run tests/upgrade/build first", path.display());
     path.canonicalize().expect("a path")
 }
 
-/// The names of all places in the code of our crates, each as often as it is there.
+/// Returns the name of every failpoint in the source code, once per occurrence.
 fn names_in_code() -> Vec<String> {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates");
     let mut names = Vec::new();
@@ -47,21 +46,25 @@ fn names_in_code() -> Vec<String> {
     names
 }
 
-/// The names of the list.
+/// Returns the names of all listed failpoints.
 fn names_in_list() -> Vec<&'static str> {
     let names = PLACES.iter().map(|place| place.name);
     names.chain(OF_RESTORE.iter().copied()).chain(OF_LEVEL).chain([OF_JOIN]).collect()
 }
 
 #[test]
-fn the_list_has_every_place_of_the_code_once_and_there_are_enough() {
+fn list_matches_the_failpoints_in_the_code() {
     let in_code = names_in_code();
     let in_list = names_in_list();
     let code: BTreeSet<&str> = in_code.iter().map(String::as_str).collect();
     let list: BTreeSet<&str> = in_list.iter().copied().collect();
     assert_eq!(code, list);
-    assert_eq!((in_code.len(), in_list.len()), (code.len(), list.len()), "a name is there twice");
-    assert!(list.len() >= 45, "only {} places", list.len());
+    assert_eq!(
+        (in_code.len(), in_list.len()),
+        (code.len(), list.len()),
+        "duplicate failpoint name"
+    );
+    assert!(list.len() >= 45, "only {} failpoints", list.len());
     for name in list {
         let owner = name.split("::").next().unwrap_or_default();
         let is_crate = ["storage", "consensus", "worker", "gateway", "stint"].contains(&owner);
@@ -69,8 +72,8 @@ fn the_list_has_every_place_of_the_code_once_and_there_are_enough() {
     }
 }
 
-/// What a program has of the names of all places, and that of the variable which names them. Behind the
-/// name of its crate it is that of a function, which only looks like one.
+/// Returns the failpoint names, and the name of their environment variable, that occur in an executable.
+/// Matches prefixed with `stint_` are function symbols that only look like failpoints.
 fn names_in(program: &Path) -> BTreeSet<String> {
     let names = format!("(stint_)?({}|STINT_FAILPOINTS_FILE)", names_in_list().join("|"));
     let grep =
@@ -78,25 +81,25 @@ fn names_in(program: &Path) -> BTreeSet<String> {
     let grep = grep.expect("grep");
     assert!(grep.stderr.is_empty(), "{grep:?}");
     let found = String::from_utf8_lossy(&grep.stdout);
-    assert!(!found.is_empty(), "{} has not even functions of those names", program.display());
+    assert!(!found.is_empty(), "the search found no symbols at all in {}", program.display());
     found.lines().filter(|name| !name.starts_with("stint_")).map(str::to_owned).collect()
 }
 
 #[test]
-fn a_normal_build_has_no_place_and_knows_of_none() {
+fn normal_build_has_no_failpoints() {
     assert_eq!(names_in(Path::new(STINT)), BTreeSet::new());
 }
 
 #[test]
 #[ignore = "needs the program that tests/upgrade/build makes"]
-fn the_build_with_failpoints_has_all_places() {
+fn failpoint_build_has_all_failpoints() {
     let found = names_in(&failing());
     for name in names_in_list() {
         assert!(found.contains(name), "{name} is not in the program with failpoints");
     }
 }
 
-/// What the replicas can run, beside what is built in.
+/// Actions in addition to the built-in ones.
 const ACTIONS: &str = "\
     [actions.say]\ncommand = [\"sh\", \"-c\", \"echo one; echo two\"]\n\
     [actions.tick]\ncommand = [\"true\"]\n";
@@ -105,7 +108,7 @@ fn options() -> Options {
     Options { actions: ACTIONS, lease_ttl: "2s", ..Options::default() }
 }
 
-/// Reaches every place of this part, on one cluster under load, with all that can happen there.
+/// Triggers every action at every failpoint of this group, on one cluster under load.
 fn reach_all(part: Part) {
     let mut drive = Drive::start(options());
     let load = load::start(&drive.cluster);
@@ -117,50 +120,50 @@ fn reach_all(part: Part) {
 }
 
 fn of(part: Part) -> impl Iterator<Item = &'static Place> {
-    // For looks at one place; what CI runs has no such variable.
+    // For debugging a single failpoint. CI does not set this variable.
     let only = std::env::var("STINT_FAILPOINT").unwrap_or_default();
     PLACES.iter().filter(move |place| place.part == part && place.name.contains(&only))
 }
 
 #[test]
 #[ignore = "needs the program that tests/upgrade/build makes"]
-fn what_fails_at_the_log_loses_nothing() {
+fn storage_log_failures_lose_nothing() {
     reach_all(Part::Log);
 }
 
 #[test]
 #[ignore = "needs the program that tests/upgrade/build makes"]
-fn what_fails_at_the_state_and_the_output_loses_nothing() {
+fn storage_state_and_output_failures_lose_nothing() {
     reach_all(Part::State);
 }
 
 #[test]
 #[ignore = "needs the program that tests/upgrade/build makes"]
-fn what_fails_between_replicas_loses_nothing() {
+fn consensus_failures_lose_nothing() {
     reach_all(Part::Consensus);
 }
 
 #[test]
 #[ignore = "needs the program that tests/upgrade/build makes"]
-fn what_fails_at_a_worker_or_at_the_gateway_loses_nothing() {
+fn worker_and_gateway_failures_lose_nothing() {
     reach_all(Part::Edge);
 }
 
 #[test]
 #[ignore = "needs the program that tests/upgrade/build makes"]
-fn what_fails_while_a_snapshot_is_on_its_way_loses_nothing() {
+fn snapshot_failures_lose_nothing() {
     reach_all(Part::Snapshot);
 }
 
 #[test]
 #[ignore = "needs the program that tests/upgrade/build makes"]
-fn what_fails_while_members_come_and_go_loses_nothing() {
+fn membership_change_failures_lose_nothing() {
     reach_all(Part::Members);
 }
 
 #[test]
 #[ignore = "needs the program that tests/upgrade/build makes"]
-fn a_restoration_or_a_join_that_fails_has_made_nothing_that_could_be_taken_for_whole() {
+fn failed_restore_or_join_leaves_no_partial_replica() {
     let mut cluster = Cluster::start(&options());
     for _ in 0..5 {
         let id = cluster.submit(0, r#"{"action":"say"}"#);
@@ -181,7 +184,7 @@ fn a_restoration_or_a_join_that_fails_has_made_nothing_that_could_be_taken_for_w
 
 #[test]
 #[ignore = "needs the program that tests/upgrade/build makes"]
-fn what_fails_while_history_is_compacted_stops_nobody() {
+fn compaction_failures_stop_no_replica() {
     let mut drive = Drive::start(options());
     for place in of(Part::Sweep) {
         drive.reach(place);
@@ -191,6 +194,6 @@ fn what_fails_while_history_is_compacted_stops_nobody() {
 
 #[test]
 #[ignore = "needs the program that tests/upgrade/build makes"]
-fn what_fails_while_the_level_rises_is_done_again() {
+fn failed_feature_level_rise_is_retried() {
     Drive::prepare(options()).rise(OF_LEVEL);
 }

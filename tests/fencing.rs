@@ -1,5 +1,5 @@
-//! Runs are fenced: whatever befalls a worker, its jobs' processes are gone before anybody else
-//! starts those jobs.
+//! Runs are fenced: whatever happens to a worker, its jobs' processes are gone before another worker starts
+//! those jobs.
 
 pub(crate) mod beats;
 pub(crate) mod faults;

@@ -1,8 +1,8 @@
-//! Figures of what is promised or documented, measured on real replicas and printed. Small as a test;
-//! with the environment as large as the documentation tells, on the release build: see `README.md`.
+//! Measures and prints the performance figures that the docs state, on real replicas. The default sizes are
+//! small; environment variables select the documented sizes (see `README.md`).
 //!
-//! What is asserted is what may never be otherwise; how fast it is depends on the machine, and only
-//! a release build is held to what is promised of that.
+//! Correctness is always asserted. Speed depends on the machine, so its targets are enforced only in release
+//! builds.
 
 mod back;
 mod crons;
@@ -18,17 +18,17 @@ use serde_json::Value;
 use crate::harness::program::stint;
 use crate::harness::{Cluster, number};
 
-/// A size: what the environment says, or what is quick.
+/// Returns the size from `STINT_FIGURES_<name>`, or a small default.
 fn size(name: &str, usual: usize) -> usize {
     number(&format!("STINT_FIGURES_{name}"), usual)
 }
 
-#[expect(clippy::print_stderr, reason = "figures are for whoever measures")]
+#[expect(clippy::print_stderr, reason = "prints the measurements")]
 fn print(text: &str) {
     eprintln!("{text}");
 }
 
-/// The figures of a measurement by the program's own words.
+/// Runs `stint bench` and returns its figures.
 fn bench(cluster: &Cluster, what: &[&str]) -> Value {
     let addresses = cluster.addresses();
     let end = ["--output", "json", "--address", &addresses];
@@ -38,7 +38,7 @@ fn bench(cluster: &Cluster, what: &[&str]) -> Value {
     serde_json::from_str(&run.out).unwrap_or_else(|error| panic!("{error}: {run:?}"))
 }
 
-/// Has so many jobs done, and says how many there are.
+/// Runs at least `count` jobs to completion, and returns the actual number.
 fn fill(cluster: &Cluster, count: usize) -> usize {
     let seconds = if count > 100_000 { "30" } else { "2" };
     let mut done = 0;
@@ -49,26 +49,26 @@ fn fill(cluster: &Cluster, count: usize) -> usize {
     done
 }
 
-/// Whether this is a build whose figures count.
+/// Returns whether this build must meet the performance targets.
 pub(crate) fn is_held() -> bool {
     !cfg!(debug_assertions)
 }
 
-/// The CPU time that all replicas have taken, in milliseconds.
+/// Returns the total CPU time of all replicas in milliseconds.
 fn cpu_ms(cluster: &Cluster) -> u64 {
     let ticks_a_second = rustix::param::clock_ticks_per_second();
     let of = |i: usize| {
         let path = format!("/proc/{}/stat", cluster.pid(i));
         let stat = fs::read_to_string(path).expect("the replica runs");
         let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
-        // The manual counts from 1, and the first after the name is the third.
+        // proc(5) numbers the fields from 1, and the first field after the name is number 3.
         let times = fields.skip(14 - 3).take(2).map(|time| time.parse::<u64>().expect("a number"));
         times.sum::<u64>() * 1_000 / ticks_a_second
     };
     (0..cluster.replicas.len()).map(of).sum()
 }
 
-/// The value at this share of all, which are in order.
+/// Returns a percentile of sorted values.
 fn at(sorted: &[u64], percent: usize) -> u64 {
     let last = sorted.len().saturating_sub(1);
     sorted.get((sorted.len() * percent / 100).min(last)).copied().unwrap_or(0)

@@ -1,4 +1,4 @@
-//! Real clusters of real processes, each on loopback addresses of its own.
+//! Runs clusters of real processes, each on its own loopback addresses.
 
 mod batch;
 pub(crate) mod certificates;

@@ -1,5 +1,4 @@
-//! The worst clients: whatever they send, they get the contract's answer, and the replica neither
-//! panics nor grows.
+//! Misbehaving clients get the documented error, and the replica neither panics nor leaks memory.
 
 mod calls;
 mod credentials;
@@ -15,22 +14,22 @@ use crate::harness::reflection::Methods;
 use crate::harness::{Cluster, Options};
 use requests::Case;
 
-/// So many bad requests are made at least while the memory is watched, after each has been made once.
+/// Minimum number of bad requests sent while memory is measured, after one warm-up round.
 const REQUESTS: usize = 4096;
 
-/// And so often bad frames are sent.
+/// Number of rounds of bad frames.
 const ROUNDS: usize = 4;
 
-/// How much memory a replica may take more after these rounds than before them: what an allocator keeps
-/// is below that, and four kilobytes that are lost with each request are above it.
+/// Allowed memory growth over these rounds. Allocator slack stays below it, but a leak of 4 KiB per request
+/// exceeds it.
 const GROWTH_KIB_MAX: u64 = 16 * 1024;
 
-/// As many kinds of bad requests there must be; fewer say that a generator has run dry.
+/// Minimum number of cases. Fewer means that a generator is broken.
 const CASES_MIN: usize = 300;
 
 #[test]
-#[expect(clippy::print_stdout, reason = "how many there are is worth knowing")]
-fn every_bad_request_gets_the_answer_of_the_contract_by_both_protocols() {
+#[expect(clippy::print_stdout, reason = "reports the number of cases")]
+fn bad_requests_get_the_documented_error() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     let address = &cluster.replicas[0].address;
     let cases = requests::all(&Document::of(address));
@@ -38,7 +37,7 @@ fn every_bad_request_gets_the_answer_of_the_contract_by_both_protocols() {
     let mut wrong: Vec<String> = cases.iter().filter_map(|case| ask(address, case)).collect();
     let calls = calls::all(&methods);
     wrong.extend(calls::check(address, &calls));
-    assert!(wrong.is_empty(), "{} of them:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(wrong.is_empty(), "{} failures:\n{}", wrong.len(), wrong.join("\n"));
     let count = cases.len() + calls.len();
     assert!(count >= CASES_MIN, "{count} cases are too few");
     println!("{count} cases");
@@ -53,8 +52,8 @@ fn every_bad_request_gets_the_answer_of_the_contract_by_both_protocols() {
 }
 
 #[test]
-#[expect(clippy::print_stdout, reason = "how many there are is worth knowing")]
-fn wrong_and_weak_credentials_allow_no_operation_by_either_protocol() {
+#[expect(clippy::print_stdout, reason = "reports the number of cases")]
+fn bad_credentials_allow_no_operation() {
     let options = Options { replicas: 1, is_closed: true, ..Options::default() };
     let cluster = Cluster::start(&options);
     let address = &cluster.replicas[0].address;
@@ -62,17 +61,17 @@ fn wrong_and_weak_credentials_allow_no_operation_by_either_protocol() {
     let paths = Methods::of(address, cluster.admin.as_deref()).paths_by_name();
     let everybody = credentials::all(&cluster);
     let wrong = credentials::check(address, &operations, &paths, &everybody);
-    assert!(wrong.is_empty(), "{} of them:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(wrong.is_empty(), "{} failures:\n{}", wrong.len(), wrong.join("\n"));
     let count = 2 * operations.len() * everybody.len();
     assert!(count >= 2 * CASES_MIN, "{count} cases are too few");
     println!("{count} cases");
     let log = cluster.log(0);
     assert!(!log.contains("panicked"), "{}", cluster.log_tail(0));
-    assert!(!everybody.iter().any(|somebody| somebody.is_named_in(&log)), "a token in the log");
+    assert!(!everybody.iter().any(|somebody| somebody.is_named_in(&log)), "a token was logged");
 }
 
 #[test]
-fn slow_senders_half_closed_streams_and_rapid_resets_do_not_stop_others() {
+fn misbehaving_connections_do_not_block_other_clients() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     let address = &cluster.replicas[0].address;
     let held = frames::slow_senders(address);
@@ -94,8 +93,8 @@ fn slow_senders_half_closed_streams_and_rapid_resets_do_not_stop_others() {
     still_serves(&cluster);
 }
 
-/// Does it again and again, and looks at the memory of the replica.
-#[expect(clippy::print_stdout, reason = "by how much it grew is worth knowing")]
+/// Repeats `round` and asserts that the replica's memory stays bounded.
+#[expect(clippy::print_stdout, reason = "reports the memory growth")]
 fn does_not_grow(cluster: &Cluster, rounds: usize, round: impl Fn()) {
     let before = resident_kib(cluster.pid(0));
     for _ in 0..rounds {
@@ -104,10 +103,10 @@ fn does_not_grow(cluster: &Cluster, rounds: usize, round: impl Fn()) {
     let after = resident_kib(cluster.pid(0));
     let grown = after.saturating_sub(before);
     println!("{before} KiB before {rounds} rounds, {after} KiB after them");
-    assert!(grown < GROWTH_KIB_MAX, "it grew by {grown} KiB, from {before} KiB");
+    assert!(grown < GROWTH_KIB_MAX, "memory grew by {grown} KiB, from {before} KiB");
 }
 
-/// What is wrong with the answer, if something is.
+/// Sends the request and describes what is wrong with the response, if anything.
 fn ask(address: &str, case: &Case) -> Option<String> {
     let answer = match wire::exchange(address, &case.bytes) {
         Ok(answer) => answer,

@@ -1,4 +1,4 @@
-//! The life of a job beyond its run: children, drains, capacity that changes, and every way to end.
+//! The job lifecycle: child jobs, drains, capacity changes and all the ways in which a job can end.
 
 mod capacity;
 mod children;
@@ -16,7 +16,7 @@ use crate::harness::program::{Run, stint};
 use crate::harness::records::{is_over, lines};
 use crate::harness::{Cluster, wait_for};
 
-/// A worker as replica `i` answers.
+/// Fetches a worker from replica `i`.
 fn worker(cluster: &Cluster, i: usize, id: &str) -> Value {
     let answer = cluster.get(i, "/api/v0/workers").expect("an answer");
     let json = answer.json();
@@ -24,21 +24,21 @@ fn worker(cluster: &Cluster, i: usize, id: &str) -> Value {
     workers.iter().find(|worker| worker["id"] == id).expect("the worker").clone()
 }
 
-/// How the attempts of a job ended, in order.
+/// Returns how each attempt of a job ended, in order.
 fn ends(job: &Value) -> Vec<&str> {
     let attempts = job["attempts"].as_array().expect("attempts");
     attempts.iter().map(|attempt| attempt["end"].as_str().expect("an end")).collect()
 }
 
-/// The command line, at any replica of the cluster.
+/// Runs the CLI against the cluster.
 fn command_line(cluster: &Cluster, args: &[&str]) -> Run {
     let addresses = cluster.addresses();
     stint(&[&["--address", addresses.as_str()], args].concat())
 }
 
-/// The job, as replica `i` shows it once nothing will change it any more.
+/// Waits until replica `i` reports the job as finished, and returns it.
 fn over(cluster: &Cluster, i: usize, id: &str) -> Value {
-    wait_for("the job to be over", || {
+    wait_for("the job to finish", || {
         let job = cluster.job(i, id);
         if is_over(&job) { Ok(job) } else { Err(job) }
     })

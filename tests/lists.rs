@@ -1,4 +1,4 @@
-//! Lists by what jobs have, and what is done to all that a list would show.
+//! Filtered job lists, bulk operations and queues.
 
 mod bulk;
 mod filters;

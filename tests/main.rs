@@ -1,11 +1,11 @@
-//! What stint promises, proven on real processes, sockets, signals and disks.
+//! End-to-end tests of stint on real processes, sockets, signals and disks.
 //!
-//! `README.md` beside this file says how to run them, and which need root.
+//! `README.md` in this directory explains how to run them, and which ones need root.
 
 #![allow(
     clippy::indexing_slicing,
     clippy::string_slice,
-    reason = "a place that is not there fails the test, as it should"
+    reason = "an index out of bounds should fail the test"
 )]
 
 mod access;

@@ -1,4 +1,4 @@
-//! Who is a member of a cluster changes while it works.
+//! Membership changes in a running cluster.
 
 mod invitations;
 mod replaced;

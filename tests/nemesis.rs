@@ -1,8 +1,8 @@
-//! Each fault against each target, on real processes with machines, clocks and disks of their own, with
-//! encryption and tokens, under a load of all kinds: and then the history that clients have seen, and
-//! the one that was committed, are looked at by the checkers of `tests/promises`.
+//! Injects each fault into each target under a mixed load, then checks the clients' history and the committed
+//! log with the checkers of `tests/promises`. The replicas are real processes with their own hosts, clocks
+//! and disks, and use TLS and tokens. A cell is one combination of fault and target.
 //!
-//! Takes root, network namespaces, `iptables`, cgroups, libfaketime, loop devices, `perl`.
+//! Needs root, network namespaces, `iptables`, cgroups, libfaketime, loop devices and `perl`.
 
 mod cell;
 mod inflict;
@@ -23,15 +23,15 @@ use crate::harness::number;
 use self::cell::Stage;
 use self::matrix::{Cell, FAULTS, SUBSET, TARGETS, name_of, named, senseless};
 
-/// Clusters side by side.
+/// Number of clusters that run in parallel.
 const STAGES: usize = 2;
 
-/// What became of the cells, in the order in which they were played.
+/// The result of each cell, in order of completion.
 type Results = Mutex<Vec<(Cell, Result<String, String>)>>;
 
 #[test]
-#[ignore = "takes minutes, root, namespaces, cgroups, libfaketime, loop devices"]
-fn every_promise_holds_whatever_befalls_whom() {
+#[ignore = "takes minutes; needs root, namespaces, cgroups, libfaketime and loop devices"]
+fn invariants_hold_under_every_fault() {
     let cells = wanted();
     let seed = number("STINT_NEMESIS_SEED", u64::from(std::process::id()) * 1_000);
     let queue = Mutex::new(cells.iter().copied().enumerate());
@@ -45,10 +45,10 @@ fn every_promise_holds_whatever_befalls_whom() {
     say(&table(&results));
     let failed: Vec<_> = results.iter().filter(|(_, result)| result.is_err()).collect();
     assert!(failed.is_empty(), "{} of {} cells failed", failed.len(), results.len());
-    assert_eq!(results.len(), cells.len(), "not all cells were played");
+    assert_eq!(results.len(), cells.len(), "some cells did not run");
 }
 
-/// All cells that make sense, a list of names, or those of each commit.
+/// Returns the cells that `STINT_NEMESIS` selects: `all`, a list of names, or by default the subset for CI.
 fn wanted() -> Vec<Cell> {
     let all = || FAULTS.into_iter().flat_map(|fault| TARGETS.map(|target| (fault, target)));
     match std::env::var("STINT_NEMESIS").as_deref() {
@@ -56,13 +56,13 @@ fn wanted() -> Vec<Cell> {
         Ok("all") => all().filter(|cell| senseless(*cell).is_none()).collect(),
         Ok(names) => names
             .split(',')
-            .map(|name| named(name).unwrap_or_else(|| panic!("no cell is called {name}")))
+            .map(|name| named(name).unwrap_or_else(|| panic!("unknown cell {name}")))
             .inspect(|cell| assert_eq!(senseless(*cell), None, "{}", name_of(*cell)))
             .collect(),
     }
 }
 
-/// Plays cells until none is left. What has failed once is not used for another.
+/// Runs cells until the queue is empty. After a failure it continues on a new cluster.
 fn stage(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, results: &Results) {
     let mut stage = None;
     loop {
@@ -76,13 +76,13 @@ fn stage(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, results:
         let result = played.map_err(|panic| {
             stage = None;
             let text = panic.downcast_ref::<String>().cloned();
-            text.unwrap_or_else(|| "it failed".to_owned())
+            text.unwrap_or_else(|| "unknown panic".to_owned())
         });
         let took = began.elapsed().as_secs();
         match &result {
-            Ok(found) => say(&format!("{name} holds: {found}; seed {seed}, {took} s")),
+            Ok(found) => say(&format!("{name} passed: {found}; seed {seed}, {took} s")),
             Err(why) => say(&format!(
-                "{name} FAILED after {took} s: {why}\n  once more: STINT_NEMESIS={name} \
+                "{name} FAILED after {took} s: {why}\n  to repeat: STINT_NEMESIS={name} \
                  STINT_NEMESIS_SEED={seed} STINT_NEMESIS_PAUSE_MS={}",
                 load::pause().as_millis()
             )),
@@ -94,14 +94,14 @@ fn stage(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, results:
     }
 }
 
-/// The matrix as it was found.
+/// Renders the results as a table.
 fn table(results: &[(Cell, Result<String, String>)]) -> String {
     let of = |cell: Cell| {
         let result = results.iter().find(|(of, _)| *of == cell).map(|(_, result)| result);
         match (senseless(cell), result) {
             (Some(_), _) => "-",
             (None, None) => "",
-            (None, Some(Ok(_))) => "holds",
+            (None, Some(Ok(_))) => "passed",
             (None, Some(Err(_))) => "FAILED",
         }
     };
@@ -121,7 +121,7 @@ fn table(results: &[(Cell, Result<String, String>)]) -> String {
     text
 }
 
-#[expect(clippy::print_stderr, reason = "a long check says what it has seen")]
+#[expect(clippy::print_stderr, reason = "a long test prints its progress")]
 fn say(text: &str) {
     eprintln!("nemesis: {text}");
 }

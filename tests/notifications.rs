@@ -1,4 +1,4 @@
-//! Failures reach people: real workers send to a real receiver of webhooks and a real mail server.
+//! Notifications from real workers to a real webhook receiver and a real mail server.
 
 use std::fs;
 
@@ -21,7 +21,7 @@ pub(crate) mod servers;
 mod storms;
 mod webhook;
 
-/// A cluster with a replica for each of these `[worker]` tables. They share their secrets.
+/// Starts one replica for each `[worker]` fragment. All share one secrets directory.
 fn cluster(workers: &[&str]) -> Cluster {
     let worker = "secrets_dir = \".\"";
     let options = Options { replicas: workers.len(), worker, ..Options::default() };
@@ -37,7 +37,7 @@ fn cluster(workers: &[&str]) -> Cluster {
     cluster
 }
 
-/// Gives the workers a secret, whole or not at all.
+/// Writes a secret atomically.
 fn give_secret(cluster: &Cluster, name: &str, value: &str) {
     let new = cluster.dir().join("new");
     fs::write(&new, format!("{value}\n")).expect("a file");
@@ -59,7 +59,7 @@ fn submit(cluster: &Cluster, action: &str) -> String {
     cluster.submit(0, &json!({"action": action}).to_string())
 }
 
-/// Waits for so many jobs of a notifier that have this status.
+/// Waits until a notifier has `count` jobs with this status, and returns them.
 fn sent_by(cluster: &Cluster, notifier: &str, status: &str, count: usize) -> Vec<Value> {
     wait_for(&format!("{count} jobs of {notifier} that are {status}"), || {
         let all = cluster.list(0, &format!("action=notify%20{notifier}"))?;
@@ -73,5 +73,5 @@ fn output(cluster: &Cluster, job: &Value) -> String {
 }
 
 fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_else(|| panic!("{value} is no text"))
+    value.as_str().unwrap_or_else(|| panic!("{value} is not a string"))
 }

@@ -1,4 +1,4 @@
-//! What an action says, and what becomes of a submission.
+//! How an action's defaults and parameter rules apply to submissions.
 
 use serde_json::{Value, json};
 
@@ -30,7 +30,7 @@ fn cluster() -> Cluster {
 }
 
 #[test]
-fn a_job_has_what_its_action_says_where_its_submission_says_nothing() {
+fn jobs_inherit_their_actions_defaults() {
     let cluster = cluster();
     let submit = |body: &str| cluster.post(0, "/api/v0/jobs", body).expect("an answer").json();
     let bare = submit(r#"{"action":"scan","parameters":{"image":"alpine:3"}}"#);
@@ -56,13 +56,13 @@ fn a_job_has_what_its_action_says_where_its_submission_says_nothing() {
         assert_eq!(own[field], expected, "{field}: {own}");
     }
     let id = own["id"].as_str().expect("an id");
-    // A deadline of no length is none: the job is not ended at once.
+    // A zero deadline means no deadline, so the job is not killed at once.
     cluster.wait_for_status(0, id, "done");
     assert_eq!(lines(&cluster, 0, id)[..2], ["a", "--depth=9"]);
 }
 
 #[test]
-fn a_submission_that_breaks_a_rule_is_told_which_at_once() {
+fn invalid_parameters_are_rejected_with_the_reason() {
     let cluster = cluster();
     let long = "a".repeat(21);
     for (parameters, field, problem) in [
@@ -97,7 +97,7 @@ fn a_submission_that_breaks_a_rule_is_told_which_at_once() {
 }
 
 #[test]
-fn a_parameter_is_no_option_no_shell_word_and_no_other_variable() {
+fn parameters_cannot_inject_options_or_variables() {
     let cluster = cluster();
     let value = "$(id); rm -rf / `id` \"'\n* {param:image} --help";
     let parameters = json!({"image": "a", "PATH": value, "LD_PRELOAD": value, "a=b": value});
@@ -109,14 +109,14 @@ fn a_parameter_is_no_option_no_shell_word_and_no_other_variable() {
     let known = ["PATH", "HOME", "USER", "LOGNAME", "SHELL", "PWD", "SHLVL", "_"];
     let foreign: Vec<_> =
         names.filter(|name| !name.starts_with("STINT_") && !known.contains(name)).collect();
-    // What is left is the end of the value, which has an equals sign nowhere.
+    // The multi-line value has no `=`, so its last line is not mistaken for a variable.
     assert!(foreign.is_empty(), "{foreign:?} in {lines:?}");
     assert!(lines.iter().any(|line| line == "PATH=/usr/local/bin:/usr/bin:/bin"), "{lines:?}");
     assert!(lines.iter().any(|line| line.starts_with("STINT_PARAM_LD_PRELOAD=$(id);")));
 }
 
 #[test]
-fn actions_can_be_looked_at_and_tell_no_command() {
+fn action_details_do_not_expose_the_command() {
     let cluster = cluster();
     let one = cluster.get(0, "/api/v0/actions/scan/").expect("an answer").json();
     let expected = json!({
@@ -152,7 +152,7 @@ fn actions_can_be_looked_at_and_tell_no_command() {
         (none.status, none.json()["errors"][0]["code"].clone()),
         (404, "NO_SUCH_ACTION".into())
     );
-    // The command line says the same, in the same words.
+    // The CLI prints the same JSON.
     let addresses = cluster.addresses();
     let run = stint(&["--address", &addresses, "--output", "json", "action", "show", "scan"]);
     assert_eq!(serde_json::from_str::<Value>(&run.out).expect("JSON"), expected, "{run:?}");
@@ -165,7 +165,7 @@ fn name(action: &Value) -> &str {
 }
 
 #[test]
-fn an_action_can_be_checked_without_a_cluster() {
+fn action_check_works_without_a_cluster() {
     let cluster = Cluster::prepare(&Options { actions: ACTIONS, ..Options::default() });
     let file = cluster.replicas[0].config.to_str().expect("a path");
     let check = |args: &[&str]| stint(&[&["action", "check", "--config", file], args].concat());

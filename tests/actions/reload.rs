@@ -1,4 +1,4 @@
-//! SIGHUP: what is offered changes, and what runs does not.
+//! SIGHUP changes the offered actions without affecting running jobs.
 
 use std::fs;
 
@@ -39,7 +39,7 @@ fn workers(cluster: &Cluster) -> Vec<Value> {
 }
 
 #[test]
-fn new_actions_and_capacity_are_taken_up_and_running_jobs_go_on() {
+fn reload_applies_changes_and_keeps_running_jobs() {
     let capacity = "{ scan = 1 }";
     let options = Options { capacity, actions: BEFORE, ..Options::default() };
     let cluster = Cluster::start(&options);
@@ -60,7 +60,7 @@ fn new_actions_and_capacity_are_taken_up_and_running_jobs_go_on() {
         if all.iter().all(has) { Ok(()) } else { Err(all) }
     });
     rewrite(&cluster, capacity, "{ scan = 7, io = 1 }");
-    wait_for("all workers to have more", || {
+    wait_for("all workers to report the new capacity", || {
         let all = workers(&cluster);
         let has = |worker: &Value| worker["capacityMap"] == json!({"scan": 7, "io": 1});
         if all.iter().all(has) { Ok(()) } else { Err(all) }
@@ -73,17 +73,17 @@ fn new_actions_and_capacity_are_taken_up_and_running_jobs_go_on() {
     cluster.wait_for_status(0, &same, "done");
     assert_eq!(lines(&cluster, 0, &same), ["second"]);
 
-    // The job that ran all the while ends as it began, in the same life of its worker.
+    // The job that ran throughout finishes with its original command, in the same worker epoch.
     fs::write(&gate, "").expect("a file");
     let job = cluster.wait_for_status(0, &running, "done");
     assert_eq!(job["attempts"].as_array().map(Vec::len), Some(1), "{job}");
     assert_eq!(lines(&cluster, 0, &running), ["before", "after"]);
     let now: Vec<_> = workers(&cluster).iter().map(|worker| worker["epoch"].clone()).collect();
-    assert_eq!(now, epochs, "nobody registered anew");
+    assert_eq!(now, epochs, "no worker registered again");
 }
 
 #[test]
-fn a_wrong_configuration_changes_nothing_and_is_told_until_it_is_right() {
+fn invalid_reload_is_ignored_and_reported() {
     let cluster = Cluster::start(&Options { replicas: 1, actions: BEFORE, ..Options::default() });
     let id = cluster.replicas[0].id.clone();
     let health = |wanted: &str| {
@@ -103,7 +103,7 @@ fn a_wrong_configuration_changes_nothing_and_is_told_until_it_is_right() {
     let job = cluster.submit(0, r#"{"action":"same"}"#);
     cluster.wait_for_status(0, &job, "done");
 
-    // What needs a restart is named, and the rest is taken up.
+    // Changes that need a restart are logged, and the others are applied.
     rewrite(&cluster, "retires = 1\n\n[actions.more]", "");
     rewrite(&cluster, "lease_ttl = \"10s\"", "lease_ttl = \"11s\"");
     assert_eq!(health("OK"), "OK");

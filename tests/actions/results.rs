@@ -1,4 +1,4 @@
-//! What a process writes to `STINT_RESULT`.
+//! Results that jobs write to `STINT_RESULT`.
 
 use std::fs;
 
@@ -23,7 +23,7 @@ fn cluster(worker: &'static str) -> Cluster {
 }
 
 #[test]
-fn a_result_is_what_the_job_wrote_and_nothing_that_it_points_to() {
+fn result_must_be_a_small_regular_file() {
     let cluster = cluster("");
     let link = format!("ln -sf {} $STINT_RESULT", cluster.replicas[0].config.display());
     let other = rustix::process::geteuid().is_root().then_some("other");
@@ -43,7 +43,7 @@ fn a_result_is_what_the_job_wrote_and_nothing_that_it_points_to() {
 }
 
 #[test]
-fn a_result_that_is_large_or_no_text_is_kept_as_a_file() {
+fn large_or_binary_result_is_stored_as_a_file() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = cluster(format!("results_dir = '{}'", dir.path().display()).leak());
     let write =

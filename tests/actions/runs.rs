@@ -1,4 +1,4 @@
-//! What scripts rely on: all of their output, who they are, and how often they were tried.
+//! Behaviour that scripts rely on: complete output, the user's environment and the attempt number.
 
 use serde_json::{Value, json};
 
@@ -42,7 +42,7 @@ fn submit(cluster: &Cluster, action: &str, script: &str) -> String {
     cluster.submit(0, &body.to_string())
 }
 
-/// The lines of a job, each with its source.
+/// Returns a job's output lines with their sources.
 fn lines(cluster: &Cluster, id: &str) -> Vec<(String, String)> {
     let answer = cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("an answer").json();
     let text = |line: &Value, name: &str| line[name].as_str().expect("a text").to_owned();
@@ -50,7 +50,7 @@ fn lines(cluster: &Cluster, id: &str) -> Vec<(String, String)> {
     lines.map(|line| (text(line, "source"), text(line, "data"))).collect()
 }
 
-/// What the job has written by its end.
+/// Runs a script to completion and returns its output.
 fn output(cluster: &Cluster, action: &str, script: &str) -> Vec<(String, String)> {
     let id = submit(cluster, action, script);
     cluster.wait_for_status(0, &id, "done");
@@ -58,7 +58,7 @@ fn output(cluster: &Cluster, action: &str, script: &str) -> Vec<(String, String)
 }
 
 #[test]
-fn a_script_of_an_action_gets_parameters_as_text_whatever_they_contain() {
+fn shell_action_gets_parameters_as_literal_text() {
     let cluster = cluster();
     let name = "$(id) `id` \"; exit 3 #";
     let body = json!({"action": "greet", "parameters": {"name": name}});
@@ -68,12 +68,12 @@ fn a_script_of_an_action_gets_parameters_as_text_whatever_they_contain() {
 }
 
 #[test]
-fn all_that_a_script_writes_is_output_and_what_it_leaves_behind_is_told() {
+fn output_is_complete_and_killed_leftovers_are_reported() {
     let cluster = cluster();
     let texts = |lines: Vec<(String, String)>| -> Vec<String> {
         lines.into_iter().map(|(_, text)| text).collect()
     };
-    // Its last lines are written by the filter, when the script has ended.
+    // The filter writes the last lines after the script has exited.
     let filtered = "exec > >(while read -r l; do sleep 0.3; echo \"> $l\"; done); \
                     echo start; echo 42 files; echo full; echo end";
     let found = output(&cluster, "sh", filtered);
@@ -122,7 +122,7 @@ fn a_job_can_wait_for_its_background_processes() {
 }
 
 #[test]
-fn a_script_knows_its_home_and_a_retry_that_it_is_one() {
+fn scripts_get_their_user_and_attempt_number() {
     let cluster = cluster();
     let script = "cd ~ && [ \"$PWD\" = \"$HOME\" ] && [ \"$USER\" = \"$(id -un)\" ] \
                   && [ \"$LOGNAME\" = \"$USER\" ] && [ -x \"$SHELL\" ]";
@@ -138,7 +138,7 @@ fn a_script_knows_its_home_and_a_retry_that_it_is_one() {
 }
 
 #[test]
-fn what_no_process_can_be_told_is_refused_at_once() {
+fn parameters_unfit_for_the_environment_are_rejected() {
     let cluster = cluster();
     for (parameters, named) in [
         (json!({"script": "", "d": "x".repeat(140_000)}), "parameters.d: it has 140000 bytes"),
@@ -158,7 +158,7 @@ fn what_no_process_can_be_told_is_refused_at_once() {
             assert!(message.as_str().expect("a text").contains(named), "{message}");
         }
     }
-    // No process is told what a webhook sends.
+    // Webhook parameters do not become environment variables, so these limits do not apply.
     let parameters = json!({"url": "http://127.0.0.1:1/", "payload": "x".repeat(140_000)});
     cluster.submit(0, &json!({"action": "webhook", "parameters": parameters}).to_string());
 }

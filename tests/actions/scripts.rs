@@ -1,16 +1,16 @@
-//! Jobs whose parameter is a script, and all that they leave.
+//! Runs a script that is passed as a job parameter, and collects the outcome.
 
 use serde_json::{Value, json};
 
 use crate::harness::{Cluster, wait_for};
 
-/// A job that is over.
+/// A finished job and its output.
 #[derive(Debug)]
 pub(crate) struct Over {
     pub(crate) job: Value,
-    /// The lines of its standard output.
+    /// The stdout lines.
     pub(crate) out: Vec<String>,
-    /// All its other lines.
+    /// All other lines.
     pub(crate) rest: String,
 }
 
@@ -27,15 +27,17 @@ pub(crate) fn run(cluster: &Cluster, action: &str, script: &str) -> Over {
     over(cluster, &cluster.submit(0, &body.to_string()))
 }
 
-/// Submits a job, and waits for its first line.
+/// Submits a job and waits for its first line of output.
 pub(crate) fn begin(cluster: &Cluster, body: &Value) -> String {
     let id = cluster.submit(0, &body.to_string());
-    wait_for("a first line", || page(cluster, &id, 0).pop().ok_or_else(|| cluster.job(0, &id)));
+    wait_for("the first output line", || {
+        page(cluster, &id, 0).pop().ok_or_else(|| cluster.job(0, &id))
+    });
     id
 }
 
 pub(crate) fn over(cluster: &Cluster, id: &str) -> Over {
-    let job = wait_for("the end of the job", || {
+    let job = wait_for("the job to finish", || {
         let job = cluster.job(0, id);
         let is_over = matches!(job["status"].as_str(), Some("done" | "error" | "cancel"));
         if is_over { Ok(job) } else { Err(job) }
@@ -54,7 +56,7 @@ pub(crate) fn over(cluster: &Cluster, id: &str) -> Over {
 }
 
 fn page(cluster: &Cluster, id: &str, start: usize) -> Vec<Value> {
-    wait_for("lines", || {
+    wait_for("the job's output", || {
         let answer = cluster.get(0, &format!("/api/v0/jobs/{id}/logs?offset={start}"))?.json();
         answer.as_array().cloned().ok_or_else(|| answer.to_string())
     })

@@ -1,4 +1,4 @@
-//! Processes that do one job after another.
+//! Warm processes, which run several jobs one after another.
 
 use std::fs::{self, File};
 
@@ -8,7 +8,7 @@ use super::scripts::{begin, over, run};
 use super::wait_for_newest_level;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// The shell stays between the guardian and the process, as `uv run` does.
+/// The shell stays between the guardian and the process, like `uv run` does.
 const ACTIONS: &str = r#"
 [actions.unaware]
 command = ["true"]
@@ -40,7 +40,7 @@ fn cluster(lease_ttl: &'static str) -> Cluster {
 }
 
 #[test]
-fn each_job_of_a_warm_process_has_its_own_lease_output_result_and_end() {
+fn warm_process_keeps_its_jobs_separate() {
     let cluster = cluster("1m");
     let script = "print(count, env['STINT_LEASE'], env.get('STINT_PARAM_N1'), end=''); code = count - 1\n\
         with open(env['STINT_RESULT'], 'w') as file: file.write(env['STINT_JOB_ID'])";
@@ -80,11 +80,11 @@ fn each_job_of_a_warm_process_has_its_own_lease_output_result_and_end() {
 }
 
 #[test]
-fn a_warm_process_ends_with_its_definition_its_lease_and_its_worker() {
+fn warm_process_exits_on_reload_lease_loss_or_crash() {
     let mut cluster = cluster("4s");
     let file = cluster.dir().join("lock");
     let hold = format!("held = open('{}', 'w'); fcntl.flock(held, fcntl.LOCK_EX)", file.display());
-    let is_gone = || wait_for("the end of the process", || File::open(&file).unwrap().try_lock());
+    let is_gone = || wait_for("the process to exit", || File::open(&file).unwrap().try_lock());
 
     run(&cluster, "warm", &hold);
     let config = &cluster.replicas[0].config;
@@ -96,7 +96,7 @@ fn a_warm_process_ends_with_its_definition_its_lease_and_its_worker() {
     run(&cluster, "warm", &hold);
     let script = "print(env['STINT_ATTEMPT']); time.sleep(600 if count > 1 else 0)";
     let id = begin(&cluster, &json!({"action": "warm", "parameters": {"script": script}}));
-    // Another one waits meanwhile.
+    // Meanwhile a second warm process is idle.
     run(&cluster, "warm", "");
     cluster.pause(0);
     is_gone();

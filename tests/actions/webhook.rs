@@ -18,7 +18,7 @@ use super::wait_for_newest_level;
 use crate::harness::certificates::Authority;
 use crate::harness::{Cluster, Options, PATIENCE};
 
-/// One replica that lets webhooks reach this machine, with more in its `[webhook]`.
+/// Starts one replica that allows webhooks to 127.0.0.1, with `more` added to `[webhook]`.
 fn cluster(more: &str) -> Cluster {
     let mut cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
     let file = &cluster.replicas[0].config;
@@ -30,7 +30,7 @@ fn cluster(more: &str) -> Cluster {
     cluster
 }
 
-/// A server that answers each connection with this, and the requests that it got.
+/// Starts a server that always sends this response. Returns its address and the requests that it receives.
 fn server(answer: &'static str) -> (String, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
@@ -45,7 +45,7 @@ fn server(answer: &'static str) -> (String, Receiver<String>) {
     (address, requests)
 }
 
-/// Reads a request with a body of known length, and answers.
+/// Reads a request with a known content length, and sends the response.
 fn talk(mut stream: impl Read + Write, answer: &str) -> String {
     let mut request = Vec::new();
     let mut buffer = [0; 1_024];
@@ -88,7 +88,7 @@ fn output(cluster: &Cluster, id: &str) -> String {
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\none\ntwo\n";
 
 #[test]
-fn a_payload_is_delivered_signed_and_the_answer_is_the_output() {
+fn payload_is_signed_and_the_response_becomes_output() {
     let secret = tempfile::NamedTempFile::new().expect("a file");
     fs::write(secret.path(), "0123456789abcdef\n").expect("a secret");
     let files = format!("secret_files = {{ main = \"{}\" }}", secret.path().display());
@@ -112,7 +112,7 @@ fn a_payload_is_delivered_signed_and_the_answer_is_the_output() {
         lines.contains("200 OK") && lines.contains("\"one\"") && lines.contains("\"two\""),
         "{lines}"
     );
-    assert!(!lines.contains("x=1"), "what follows the path may be a secret: {lines}");
+    assert!(!lines.contains("x=1"), "the query string may be a secret: {lines}");
     assert!(!cluster.log(0).contains("0123456789abcdef"));
 
     let (address, _requests) = server("HTTP/1.1 401 No\r\n\r\nexpected key 0123456789abcdef");
@@ -124,7 +124,7 @@ fn a_payload_is_delivered_signed_and_the_answer_is_the_output() {
 }
 
 #[test]
-fn what_is_no_success_is_sent_again_later_under_its_key_and_redirects_are_not_followed() {
+fn redirect_is_a_failure_and_retries_keep_their_key() {
     let cluster = cluster("");
     wait_for_newest_level(&cluster);
     let (elsewhere, reached) = server(OK);
@@ -137,7 +137,11 @@ fn what_is_no_success_is_sent_again_later_under_its_key_and_redirects_are_not_fo
     assert_eq!(job["attempts"][0]["exitCode"], 1, "{job}");
     let first = requests.recv_timeout(PATIENCE).expect("a request");
     let retry = job["retriedByID"].as_str().expect("a retry");
-    assert_ne!(cluster.job(0, retry)["scheduledAt"], job["lastUpdated"], "it does not wait");
+    assert_ne!(
+        cluster.job(0, retry)["scheduledAt"],
+        job["lastUpdated"],
+        "the retry has no backoff"
+    );
     let second = requests.recv_timeout(PATIENCE).expect("its retry");
     assert_eq!(header(&second, "stint-job-id"), Some(retry));
     for request in [&first, &second] {
@@ -150,7 +154,7 @@ fn what_is_no_success_is_sent_again_later_under_its_key_and_redirects_are_not_fo
 }
 
 #[test]
-fn an_answer_that_asks_to_wait_is_not_asked_again_before() {
+fn retry_after_is_respected() {
     let cluster = cluster("");
     let busy = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1200\r\nContent-Length: 0\r\n\r\n";
     let dated = "HTTP/1.1 429 Too Many Requests\r\nDate: Fri, 31 Dec 1999 23:00:00 GMT\r\n\
@@ -171,16 +175,16 @@ fn an_answer_that_asks_to_wait_is_not_asked_again_before() {
         };
         let wait = time(&retry, "scheduledAt") - time(&failed, "lastUpdated");
         assert_eq!(wait, seconds * 1_000, "{retry}");
-        assert!(requests.try_recv().is_err(), "it was asked again");
+        assert!(requests.try_recv().is_err(), "the request was retried too early");
     }
 }
 
 #[test]
-fn what_is_inside_is_not_reached_unless_it_is_allowed() {
+fn private_addresses_are_blocked_unless_allowed() {
     let cluster = cluster("");
     let (address, requests) = server(OK);
     let port = address.rsplit_once(':').expect("a port").1;
-    // This machine alone, should the guard ever fail. Its unit tests have the other networks.
+    // Use only loopback addresses, in case the guard fails. Its unit tests cover other networks.
     for (host, problem) in [
         ("127.0.0.2", "127.0.0.2, which is inside"),
         ("[::1]", "::1, which is inside"),
@@ -192,7 +196,7 @@ fn what_is_inside_is_not_reached_unless_it_is_allowed() {
         let id = submit(&cluster, &parameters, &json!({}));
         cluster.wait_for_status(0, &id, "error");
         let said = output(&cluster, &id);
-        // What is no address to the resolver of this machine is not reached either.
+        // If this machine's resolver rejects the hex form, the request fails too.
         assert!(
             said.contains(problem) || (host.starts_with("0x") && said.contains(host)),
             "{said}"
@@ -202,9 +206,9 @@ fn what_is_inside_is_not_reached_unless_it_is_allowed() {
 }
 
 #[test]
-fn a_request_ends_with_its_timeout_its_deadline_and_its_cancellation() {
+fn timeout_deadline_and_cancel_end_a_request() {
     let cluster = cluster("");
-    // A server that takes connections and says nothing.
+    // A server that accepts connections and never responds.
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}/", silent.local_addr().expect("an address"));
     let late = submit(&cluster, &json!({"url": url, "timeout": "100ms"}), &json!({}));
@@ -220,7 +224,7 @@ fn a_request_ends_with_its_timeout_its_deadline_and_its_cancellation() {
     cluster.wait_for_status(0, &canceled, "cancel");
 }
 
-/// A server that speaks TLS with a certificate for `host` by this authority.
+/// Starts a TLS server with a certificate for `host` from this authority.
 fn encrypted(authority: &Authority, host: &str, base: &Path) -> String {
     authority.sign(host, base);
     let read = |ending: &str| fs::read(format!("{}{ending}", base.display())).expect("a file");

@@ -1,11 +1,11 @@
-//! A job of a crontab elsewhere reports by a URL or by the command line.
+//! Jobs that run outside stint report to a check, by URL or with the CLI.
 
 use super::{declare, done, needs, run, told};
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, http};
 
 #[test]
-fn a_check_reports_by_a_secret_url_or_around_a_command_that_runs_without_the_cluster_too() {
+fn checks_report_by_secret_url_or_by_wrapping_a_command() {
     let actions = "[log]\nlevel = \"info,stint_gateway=debug\"\n";
     let options = Options { replicas: 1, is_closed: true, actions, ..Options::default() };
     let mut cluster = Cluster::start(&options);

@@ -1,4 +1,4 @@
-//! One example, asked by either protocol.
+//! Sends an example over either protocol.
 
 use prost_reflect::{MethodDescriptor, ReflectMessage as _};
 use serde_json::{Map, Value};
@@ -12,14 +12,14 @@ use crate::harness::document::Described;
 use crate::harness::http;
 use crate::harness::reflection::Methods;
 
-/// An answer, without the protocol that it came by.
+/// A response in a protocol-independent form.
 #[derive(Debug, PartialEq)]
 pub(super) enum Answer {
-    /// What was sent: one object, or those of a list or a stream.
+    /// A successful response: one object, or the items of a list or stream.
     Yes(Vec<Value>),
-    /// Why not.
+    /// An error response.
     No {
-        /// The status of HTTP, or the one that the code of gRPC stands for.
+        /// The HTTP statuses that correspond to the error's gRPC code.
         status: &'static [u16],
         code: String,
         message: String,
@@ -27,7 +27,7 @@ pub(super) enum Answer {
     },
 }
 
-/// Which statuses of HTTP a code of gRPC stands for, as docs/api.md says.
+/// The HTTP statuses of each gRPC code, as listed in docs/api.md.
 const STATUSES: &[(Code, &[u16])] = &[
     (Code::InvalidArgument, &[400]),
     (Code::Unauthenticated, &[401]),
@@ -56,7 +56,7 @@ pub(super) fn by_http(cluster: &Cluster, operation: &Described, example: &Exampl
     let mut values: Vec<Value> =
         lines.iter().map(|line| serde_json::from_str(line).expect("JSON")).collect();
     if status < 400 {
-        // A list by itself is what gRPC sends as a stream.
+        // A bare JSON array corresponds to a gRPC stream.
         let values = match values.as_mut_slice() {
             [Value::Array(items)] => std::mem::take(items),
             _ => values,
@@ -67,7 +67,9 @@ pub(super) fn by_http(cluster: &Cluster, operation: &Described, example: &Exampl
     let error = &values[0]["errors"][0];
     let text = |name: &str| error[name].as_str().expect("a text").to_owned();
     Answer::No {
-        status: statuses.unwrap_or_else(|| panic!("no code of gRPC is {status}: {error}")).1,
+        status: statuses
+            .unwrap_or_else(|| panic!("no gRPC code for HTTP status {status}: {error}"))
+            .1,
         code: text("code"),
         message: text("message"),
         detail: shape::compared(error["detail"].clone(), &[]),
@@ -101,7 +103,7 @@ pub(super) fn by_grpc(methods: &Methods, method: &MethodDescriptor, example: &Ex
     }
 }
 
-/// What is sent, in the form in which it can be compared. No body is an empty message.
+/// Normalizes a successful response. A missing body equals an empty message.
 fn yes(values: Vec<Value>, example: &Example) -> Answer {
     let values = values.into_iter().map(|value| shape::compared(value, example.differs));
     Answer::Yes(values.filter(|value| *value != Value::Object(Map::new())).collect())
@@ -115,7 +117,7 @@ fn no(status: &Status) -> Answer {
         info.metadata.into_iter().map(|(name, value)| (name, Value::from(value))).collect();
     let detail = if detail.is_empty() { Value::Null } else { Value::Object(detail) };
     Answer::No {
-        status: statuses.unwrap_or_else(|| panic!("no status of HTTP is {status:?}")).1,
+        status: statuses.unwrap_or_else(|| panic!("no HTTP status for {status:?}")).1,
         code: info.reason,
         message: status.message().to_owned(),
         detail: shape::compared(detail, &[]),

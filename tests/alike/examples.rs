@@ -1,7 +1,7 @@
-//! How each operation is asked, by examples: what is answered, and what is refused.
+//! Example requests for each operation, both valid and invalid.
 //!
-//! An example is asked by HTTP first, and then by gRPC. What can be done only once is done to two
-//! things that are alike.
+//! Each example is sent over HTTP first, then over gRPC. Operations that cannot be repeated use two
+//! equivalent resources.
 
 mod attention;
 mod crons;
@@ -11,44 +11,44 @@ use serde_json::{Value, json};
 
 use crate::harness::{Cluster, wait_for};
 
-/// One thing to ask.
+/// A request for each protocol, and how to compare the responses.
 #[derive(Debug, Clone)]
 pub(super) struct Example {
     pub(super) by_http: Asked,
     pub(super) by_grpc: Asked,
-    /// The code of the "no" that is the right answer, if it is one.
+    /// The expected error code, if the request should fail.
     pub(super) refusal: Option<&'static str>,
-    /// Fields of answers that cannot be the same twice.
+    /// Response fields that differ between any two calls.
     pub(super) differs: &'static [&'static str],
-    /// How many messages of a stream are looked at.
+    /// Maximum number of stream messages to read.
     pub(super) count_max: usize,
 }
 
-/// A request, in the words of HTTP. gRPC has all of it as fields of one message.
+/// A request in HTTP terms. For gRPC, all parts become fields of one message.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Asked {
-    /// What it is about, where the path says so.
+    /// The `{id}` in the path.
     pub(super) id: Option<String>,
     pub(super) query: Vec<(&'static str, &'static str)>,
     pub(super) body: Option<Value>,
 }
 
-/// Asked without anything.
+/// Builds a request without parameters.
 fn plain() -> Asked {
     Asked::default()
 }
 
-/// Asked about this.
+/// Builds a request for the resource with this ID.
 fn about(id: impl Into<String>) -> Asked {
     Asked { id: Some(id.into()), ..Asked::default() }
 }
 
-/// Asked with this query.
+/// Builds a request with this query.
 fn query<const N: usize>(query: [(&'static str, &'static str); N]) -> Asked {
     Asked { query: query.to_vec(), ..Asked::default() }
 }
 
-/// Asked with this body.
+/// Builds a request with this body.
 fn body(body: Value) -> Asked {
     Asked { body: Some(body), ..Asked::default() }
 }
@@ -63,34 +63,34 @@ impl Asked {
     }
 }
 
-/// The same by both protocols.
+/// Sends the same request over both protocols.
 fn same(asked: Asked) -> Example {
     each(asked.clone(), asked)
 }
 
-/// By HTTP, and by gRPC about something that is alike.
+/// Sends a separate but equivalent request over each protocol.
 fn each(by_http: Asked, by_grpc: Asked) -> Example {
     Example { by_http, by_grpc, refusal: None, differs: &[], count_max: 10_000 }
 }
 
 impl Example {
-    /// The right answer is this "no".
+    /// Expects this error code.
     fn refused(self, code: &'static str) -> Self {
         Self { refusal: Some(code), ..self }
     }
 
-    /// These fields of the answers are only looked for.
+    /// Compares only the presence of these response fields, not their values.
     fn but(self, differs: &'static [&'static str]) -> Self {
         Self { differs, ..self }
     }
 
-    /// Only so many messages are awaited.
+    /// Reads at most this many messages.
     fn first(self, count_max: usize) -> Self {
         Self { count_max, ..self }
     }
 }
 
-/// What nothing has as its id.
+/// An ID that does not exist.
 const NOBODY: &str = "1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b";
 
 /// Far enough in the future that a job waits for as long as a test runs.
@@ -98,7 +98,7 @@ const LATER: &str = "2199-01-02T03:04:05.678Z";
 
 const WORKER: &str = "000000000001";
 
-/// How this operation is asked.
+/// Returns the examples for this operation.
 pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
     match operation {
         "ListJobs" => list_jobs(cluster),
@@ -226,7 +226,7 @@ fn of_retries_and_queues(operation: &str, cluster: &Cluster) -> Vec<Example> {
 
 fn of_members(operation: &str) -> Vec<Example> {
     match operation {
-        // A step may end in between.
+        // A sampling interval may end between the two calls.
         "GetStatistics" => {
             vec![
                 same(plain()).but(&["samples", "jobs"]),
@@ -234,7 +234,7 @@ fn of_members(operation: &str) -> Vec<Example> {
             ]
         }
         "GetClusterStatus" => {
-            // Others write to the same disk, and the level rises in the cluster's first seconds.
+            // Other tests write to the same disk, and the feature level rises in the first seconds.
             vec![same(plain()).but(&[
                 "lastLogIndex",
                 "committedIndex",
@@ -296,7 +296,7 @@ fn of_access(operation: &str, cluster: &Cluster) -> Vec<Example> {
             same(query([("since", LATER)])),
             same(query([("start", "1000001")])).refused("INVALID_PARAMETERS"),
         ],
-        other => panic!("{other}: say in tests/alike/examples.rs how it is asked"),
+        other => panic!("{other}: add examples to tests/alike/examples.rs"),
     }
 }
 
@@ -396,7 +396,7 @@ fn get_job_logs(cluster: &Cluster) -> Vec<Example> {
         query: query.to_vec(),
         ..about(job.clone())
     };
-    // Only JSON has the line a second time.
+    // Only the JSON response repeats the line in `Data`.
     vec![
         same(with(&[])).but(&["Data?"]),
         same(with(&[("stream", "true")])).but(&["Data?"]),
@@ -408,7 +408,7 @@ fn get_job_logs(cluster: &Cluster) -> Vec<Example> {
 }
 
 fn watch(cluster: &Cluster) -> Vec<Example> {
-    // What has happened so far is the same whenever it is read, and ends with what comes last here.
+    // Past events are the same on every read. These are the last ones that the examples need.
     cluster.post(0, "/api/v0/crons", crons::YEARLY).expect("an answer");
     ended(cluster);
     vec![
@@ -421,31 +421,32 @@ fn watch(cluster: &Cluster) -> Vec<Example> {
     ]
 }
 
-/// All but the last four digits of an id: nothing else was created in the same microseconds.
+/// Drops the last four digits of an ID. The prefix is still unique, because nothing else was created in the
+/// same microseconds.
 fn only(id: &str) -> String {
     id[..id.len() - 4].to_owned()
 }
 
-/// What two jobs have in common: ids begin with the time.
+/// Returns a prefix that two job IDs share. IDs start with a timestamp.
 fn shared(cluster: &Cluster) -> String {
     let (one, other) = (ended(cluster), ended(cluster));
     let alike = one.chars().zip(other.chars()).take_while(|(one, other)| one == other).count();
     one[..alike].to_owned()
 }
 
-/// A job that waits for as long as the test runs.
+/// Submits a job that waits for the whole test.
 fn waiting(cluster: &Cluster) -> String {
     cluster.submit(0, &format!(r#"{{"action":"noop","scheduledAt":"{LATER}"}}"#))
 }
 
-/// A job that is over, and has output.
+/// Runs a job that writes output, and returns its ID once it is done.
 fn ended(cluster: &Cluster) -> String {
     let id = cluster.submit(0, r#"{"action":"say"}"#);
     cluster.wait_for_status(0, &id, "done");
     id
 }
 
-/// The id of a token of its own.
+/// Creates a token and returns its ID.
 fn token(cluster: &Cluster) -> String {
     let body = r#"{"user":"bob","role":"viewer"}"#;
     let created = cluster.post(0, "/api/v0/tokens", body).expect("an answer").json();

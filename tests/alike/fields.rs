@@ -1,4 +1,4 @@
-//! The fields of `docs.json` and those of the messages.
+//! Compares the fields in `docs.json` with those of the protobuf messages.
 
 use std::collections::BTreeSet;
 
@@ -8,13 +8,13 @@ use serde_json::Value;
 use super::shape;
 use crate::harness::document::{Described, Document};
 
-/// Over HTTP it is the header `Idempotency-Key`.
+/// HTTP sends this field as the `Idempotency-Key` header.
 const OF_A_HEADER: &str = "idempotencyKey";
 
-/// Messages have no fields that nobody knows.
+/// Lists unknown request fields, which only JSON requests can have.
 const OF_JSON: &str = "ignored";
 
-/// What is different between the parameters and the body of a request and its message.
+/// Describes how an operation's HTTP parameters and body differ from its request message.
 pub(super) fn of_request(operation: &Described, message: &MessageDescriptor) -> Option<String> {
     let mut there: BTreeSet<_> = operation.fields.iter().flatten().map(|(name, _)| name).collect();
     there.extend(operation.queries.iter().map(|(name, _)| name));
@@ -24,10 +24,10 @@ pub(super) fn of_request(operation: &Described, message: &MessageDescriptor) -> 
     let fields: Vec<_> = message.fields().collect();
     let mut here: BTreeSet<_> = fields.iter().map(FieldDescriptor::json_name).collect();
     here.remove(OF_A_HEADER);
-    (there != here).then(|| format!("{}: asked with {there:?} and {here:?}", operation.name))
+    (there != here).then(|| format!("{}: request fields {there:?} and {here:?}", operation.name))
 }
 
-/// What is different between the answers.
+/// Describes how an operation's HTTP response differs from its response message.
 pub(super) fn of_answer(
     document: &Document,
     operation: &Described,
@@ -36,12 +36,12 @@ pub(super) fn of_answer(
     let mut wrong = Vec::new();
     let empty = Value::Null;
     let schema = document.resolved(operation.answer.as_ref().unwrap_or(&empty));
-    // A file is bytes here, and messages with its bytes there.
+    // A file is a raw body in HTTP and a stream of chunks in gRPC.
     if schema["type"] == "file" {
         return wrong;
     }
     match (shape::of_items(message), schema.get("items")) {
-        // A stream whose messages carry several of what HTTP has in an array.
+        // Each stream message carries several items of the HTTP array.
         (Some(item), Some(items)) if schema["type"] == "array" => {
             compare(document, &operation.name, items, &item, &mut wrong);
         }
@@ -65,7 +65,7 @@ fn compare(
     let fields: Vec<_> = message.fields().collect();
     let here: BTreeSet<_> = fields.iter().map(FieldDescriptor::json_name).collect();
     if there != here {
-        wrong.push(format!("{place}: answers {there:?} and {here:?}"));
+        wrong.push(format!("{place}: response fields {there:?} and {here:?}"));
         return;
     }
     for field in &fields {

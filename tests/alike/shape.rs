@@ -1,4 +1,4 @@
-//! JSON as the v0 API has it, from and to messages that are known by their descriptions only.
+//! Converts between v0 JSON and dynamic protobuf messages.
 
 use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage as _, Value,
@@ -8,16 +8,18 @@ use serde_json::{Map, Value as Json};
 
 const TIMESTAMP: &str = "google.protobuf.Timestamp";
 
-/// The field of a request that names what it is about: `{id}` in the path.
+/// Returns the request field that corresponds to `{id}` in the path.
 pub(super) fn id_field(message: &MessageDescriptor) -> String {
     let found = ["id", "action", "name"]
         .into_iter()
         .find(|name| message.get_field_by_json_name(name).is_some_and(|field| field.number() == 1));
     let name = message.full_name();
-    found.unwrap_or_else(|| panic!("{name} has no id, action or name first")).to_owned()
+    found
+        .unwrap_or_else(|| panic!("the first field of {name} is not id, action or name"))
+        .to_owned()
 }
 
-/// What a message has several of, if it has nothing else.
+/// Returns the item type if the message's only field is a repeated message.
 pub(super) fn of_items(message: &MessageDescriptor) -> Option<MessageDescriptor> {
     let mut fields = message.fields();
     match (fields.next(), fields.next()) {
@@ -26,17 +28,17 @@ pub(super) fn of_items(message: &MessageDescriptor) -> Option<MessageDescriptor>
     }
 }
 
-/// Whether a message stands for what is a text or a map in JSON.
+/// Returns whether JSON represents this message as a string or a map.
 pub(super) fn is_text_or_map(message: &MessageDescriptor) -> bool {
     message.full_name() == TIMESTAMP || entries(message).is_some()
 }
 
-/// The one field of a map that can be absent.
+/// Returns the only field of the wrapper message for an optional map.
 fn entries(message: &MessageDescriptor) -> Option<FieldDescriptor> {
     message.get_field_by_name("entries").filter(FieldDescriptor::is_map)
 }
 
-/// A message with these fields. A name that it does not have is a difference between the protocols.
+/// Builds a message from JSON fields. An unknown field is a difference between the protocols, and panics.
 pub(super) fn message(
     descriptor: &MessageDescriptor,
     fields: &Map<String, Json>,
@@ -49,7 +51,7 @@ pub(super) fn message(
         let value = if field.is_map() {
             map(&field, json)
         } else if field.is_list() {
-            // As in a query: several with commas between them.
+            // Accept a comma-separated string, as in a query.
             let texts = json.as_str().map(|text| text.split(',').map(Json::from).collect());
             let items = texts.unwrap_or_else(|| json.as_array().cloned().unwrap_or_default());
             Value::List(items.iter().map(|item| value(&field.kind(), item)).collect())
@@ -70,10 +72,10 @@ fn map(field: &FieldDescriptor, json: &Json) -> Value {
     Value::Map(entries.collect())
 }
 
-/// A value of this kind. A text stands for what can be read from it, as in a query.
+/// Converts JSON to a value of this kind. Strings are parsed, as in a query.
 fn value(kind: &Kind, json: &Json) -> Value {
     let text = json.as_str().map_or_else(|| json.to_string(), str::to_owned);
-    let number = || text.parse::<i64>().unwrap_or_else(|_| panic!("{text:?} is no number"));
+    let number = || text.parse::<i64>().unwrap_or_else(|_| panic!("{text:?} is not a number"));
     match kind {
         Kind::String => Value::String(text),
         Kind::Bool => Value::Bool(["true", "1"].contains(&text.as_str())),
@@ -105,12 +107,12 @@ fn value(kind: &Kind, json: &Json) -> Value {
         | Kind::Sfixed64
         | Kind::Bytes
         | Kind::Enum(_)) => {
-            panic!("no request has had a field of the kind {other:?}: say here how it reads")
+            panic!("unsupported request field kind {other:?}: add a conversion here")
         }
     }
 }
 
-/// A message as JSON.
+/// Converts a message to JSON.
 pub(super) fn json(message: &DynamicMessage) -> Json {
     let descriptor = message.descriptor();
     if descriptor.full_name() == TIMESTAMP {
@@ -144,16 +146,16 @@ fn of_value(value: &Value) -> Json {
     }
 }
 
-/// JSON in the one form in which both protocols can be compared: a field that has its default is as good
-/// as none, an instant has one spelling, and of what cannot be the same twice only that it is there,
-/// or not even that, where it may be its default: `name?`.
+/// Normalizes JSON so that both protocols can be compared. Drops default values, formats timestamps uniformly
+/// and masks the values of the fields in `differs`. A field listed as `name?` is dropped entirely, because it
+/// may have its default value.
 pub(super) fn compared(json: Json, differs: &[&str]) -> Json {
     match json {
         Json::Object(fields) => {
             let fields = fields.into_iter().map(|(name, field)| {
                 let field = compared(field, differs);
                 let is_masked = differs.contains(&name.as_str()) && !is_default(&field);
-                (name, if is_masked { Json::from("there") } else { field })
+                (name, if is_masked { Json::from("masked") } else { field })
             });
             let may_lack = |name: &str| differs.contains(&format!("{name}?").as_str());
             fields.filter(|(name, field)| !is_default(field) && !may_lack(name)).collect()

@@ -1,4 +1,4 @@
-//! `stint dev` with actions of one's own.
+//! `stint dev` with a custom actions file.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -16,14 +16,14 @@ fn signal(pid: u32, signal: Signal) {
 }
 
 #[test]
-fn dev_reads_actions_where_they_lie_and_ends_with_all_that_it_has_suggested() {
+fn dev_reloads_actions_and_its_suggested_commands_work() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let actions = dir.path().join("actions.toml");
     fs::write(dir.path().join("main.key"), "a-test-secret-0123\r\n").expect("a file");
     let hello = "\u{feff}[webhook]\r\nsecret_files = { main = \"main.key\" }\r\n\
                  [actions.hello]\r\ncommand = [\"echo\", \"hello\"]\r\n";
     fs::write(&actions, hello).expect("a file");
-    // Below those that connections going out are given.
+    // Stay below the ephemeral port range.
     let base = 20_010 + std::process::id() % 10_000;
     let mut dev = Command::new(STINT)
         .args(["dev", "--actions", actions.to_str().expect("a path")])
@@ -47,7 +47,7 @@ fn dev_reads_actions_where_they_lie_and_ends_with_all_that_it_has_suggested() {
     let replica = next("000000000001");
     let pid = replica.split_whitespace().nth(2).and_then(|pid| pid.parse().ok()).expect("its pid");
 
-    // What it suggests works as it stands there.
+    // The suggested command works verbatim.
     let suggested = next(" job submit ");
     assert!(suggested.contains(" job submit hello --follow"), "{suggested}");
     let run = Command::new("sh").args(["-c", &suggested]).output().expect("a shell");

@@ -1,4 +1,4 @@
-//! Commands whose behaviour differs between releases: scripts keep working, or are told what changed.
+//! Commands whose behaviour changed between releases either keep working or explain the change.
 
 use std::process::Command;
 

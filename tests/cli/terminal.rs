@@ -1,4 +1,4 @@
-//! Text from jobs and clients cannot command a terminal, or reorder the text around it.
+//! Text from jobs and clients cannot control a terminal or reorder the text around it.
 
 use std::io::Read as _;
 

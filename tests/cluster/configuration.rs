@@ -1,4 +1,4 @@
-//! What operators configure is the cluster's: set on one replica, it is there on all, and stays.
+//! Crons, action configs and settings are replicated and durable.
 
 use std::time::{Duration, SystemTime};
 
@@ -13,7 +13,7 @@ const CRON: &str = "/api/v0/crons/license_update";
 const CONFIG: &str = "/api/v0/action_configs/license_update";
 const SETTINGS: &str = "/api/v0/meta/settings";
 
-/// Posts to replica `i`, which must accept it, and gives the body of the answer.
+/// Posts to replica `i`, expects status 202 and returns the response body.
 fn put(cluster: &Cluster, i: usize, path: &str, body: &str) -> String {
     let answer = cluster.post(i, path, body).expect("an answer");
     assert_eq!(answer.status, 202, "{path}: {answer:?}");
@@ -26,14 +26,14 @@ fn get(cluster: &Cluster, i: usize, path: &str) -> String {
     without_replica(&answer.body)
 }
 
-/// An answer but for the end of its line, and for who gave it.
+/// Strips the trailing newline and the `replicaID` field from a response.
 fn without_replica(body: &str) -> String {
     let body = body.trim_end();
     body.split_once(",\"replicaID\"").map_or(body, |(before, _)| before).to_owned()
 }
 
 #[test]
-fn what_one_replica_was_told_all_know_and_keep_through_the_death_of_all() {
+fn configuration_is_replicated_and_survives_a_full_crash() {
     let mut cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     let before = SystemTime::now();
     let documented = r#"{"action":"license_update","schedule":"57 54 3 * * *","retries":2,
@@ -50,7 +50,7 @@ fn what_one_replica_was_told_all_know_and_keep_through_the_death_of_all() {
     let next = SystemTime::try_from(next_run.parse::<Timestamp>().expect("a time"));
     let next = next.expect("a time since 1970");
     let day = Duration::from_hours(24);
-    assert!(next > before && next <= SystemTime::now() + day, "{next_run} is not the next one");
+    assert!(next > before && next <= SystemTime::now() + day, "{next_run} is not the next tick");
     let expected = json!({
         "id": json["id"], "action": "license_update", "schedule": "57 54 3 * * *", "retries": 2,
         "capacityMap": null, "parameters": null, "deadline": "", "stopTimeout": "",

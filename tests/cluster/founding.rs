@@ -1,4 +1,4 @@
-//! A new cluster starts at the newest feature level that its founders share.
+//! A new cluster starts at the newest feature level that all its initial members support.
 
 use serde_json::Value;
 
@@ -30,7 +30,7 @@ fn a_new_cluster_accepts_a_batch_once_it_is_ready() {
 }
 
 #[test]
-fn an_absent_founder_holds_the_level_until_it_starts() {
+fn absent_initial_member_holds_back_the_feature_level() {
     let mut cluster = Cluster::prepare(&Options::default());
     cluster.spawn(0);
     cluster.spawn(1);

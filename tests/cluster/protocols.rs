@@ -1,4 +1,4 @@
-//! gRPC and JSON on one port are two protocols of one API.
+//! The gRPC health service on the client port.
 
 use crate::harness::{Cluster, Options};
 
@@ -7,12 +7,12 @@ fn runtime() -> tokio::runtime::Runtime {
 }
 
 #[test]
-fn whoever_watches_the_health_of_a_replica_hears_that_it_has_lost_the_others() {
+fn health_watch_reports_loss_of_quorum() {
     use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
     let mut cluster = Cluster::start(&Options::default());
     let endpoint = format!("http://{}", cluster.replicas[0].address);
-    // The one that is left has known a leader, and may have been it.
+    // The remaining replica has known a leader, and may have been the leader.
     for lost in [1, 2] {
         cluster.kill(lost);
     }
@@ -26,7 +26,7 @@ fn whoever_watches_the_health_of_a_replica_hears_that_it_has_lost_the_others() {
                 while news.message().await.expect("news").expect("no end").status != status {}
             };
             let waited = tokio::time::timeout(crate::harness::PATIENCE, heard).await;
-            assert!(waited.is_ok(), "nothing of {status}");
+            assert!(waited.is_ok(), "health status {status} was not reported");
         };
         until(2).await;
         let now = health.check(request()).await.expect("an answer").into_inner();

@@ -1,11 +1,11 @@
-//! What was accepted is there after every kind of stop.
+//! Accepted jobs survive restarts.
 
 use serde_json::Value;
 
 use crate::harness::{Cluster, Options};
 
 #[test]
-fn accepted_jobs_survive_the_death_of_all_replicas_at_once() {
+fn accepted_jobs_survive_killing_all_replicas() {
     let mut cluster = Cluster::start(&Options::default());
     let later = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
     let mut ids: Vec<_> = (0..50).map(|i| cluster.submit(i % 3, later)).collect();

@@ -1,4 +1,5 @@
-//! Encrypted clusters: who is let in, who is not and is told why, and how certificates are renewed.
+//! TLS clusters: which connections are accepted, how rejections are explained, and how certificates are
+//! renewed.
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -31,7 +32,7 @@ fn wait_for_log(cluster: &Cluster, i: usize, texts: &[&str]) {
 }
 
 #[test]
-fn an_encrypted_cluster_works_by_both_protocols_and_the_command_line() {
+fn tls_works_with_http_grpc_and_the_cli() {
     let cluster = Cluster::start(&options(3));
     let id = cluster.submit(0, r#"{"action":"noop"}"#);
     cluster.wait_for_status(1, &id, "done");
@@ -57,9 +58,9 @@ fn an_encrypted_cluster_works_by_both_protocols_and_the_command_line() {
     assert_eq!(status.code, Some(0), "{status:?}");
 }
 
-/// It does not wait for what does not change by that: the timeout is longer than any test may take.
+/// The CLI must fail at once on errors that waiting cannot fix. The timeout is longer than any test may take.
 #[test]
-fn the_command_line_says_what_is_missing_for_encryption() {
+fn cli_explains_tls_misconfiguration() {
     let cluster = Cluster::start(&options(1));
     let address = &cluster.replicas[0].address;
     let list = |address: &str, more: &[&str]| {
@@ -87,9 +88,9 @@ fn the_command_line_says_what_is_missing_for_encryption() {
     assert!(run.err.contains("http://"), "{run:?}");
 }
 
-/// An old authority and the one that has signed, in one file, as `cat` and editors leave it.
+/// Tries a bundle of an old CA and the signing CA, in the forms that `cat` and editors produce.
 #[test]
-fn no_authority_is_lost_where_files_were_put_together() {
+fn concatenated_ca_bundles_are_read_completely() {
     let cluster = Cluster::prepare(&options(1));
     let config = cluster.replicas[0].config.to_str().expect("a path");
     let text = fs::read_to_string(config).expect("the configuration");
@@ -117,7 +118,7 @@ fn no_authority_is_lost_where_files_were_put_together() {
 }
 
 #[test]
-fn a_changed_certificate_is_served_without_a_restart_and_a_broken_one_is_not() {
+fn certificates_reload_unless_they_are_invalid() {
     let cluster = Cluster::start(&options(1));
     let address = &cluster.replicas[0].address;
     let host = address.replace(":7400", "");
@@ -143,17 +144,17 @@ fn a_changed_certificate_is_served_without_a_restart_and_a_broken_one_is_not() {
     cluster.hang_up(0);
     let second = until_new(&first);
 
-    // And without being told to look.
+    // The replica also picks up a new certificate without SIGHUP.
     authority.sign(&host, &stem);
     until_new(&second);
 }
 
 #[test]
-fn connections_that_an_authority_has_opened_end_when_it_is_not_believed_any_more() {
+fn removing_a_ca_closes_its_connections() {
     let cluster = Cluster::start(&options(3));
     let dir = cluster.dir();
     let (old, file) = (fs::read(ca(&cluster)).expect("a file"), dir.join("peer-ca.pem"));
-    // Somebody has the key of replica 2 and holds a connection to replica 1 with it.
+    // Simulate a thief who uses the key of replica 2 to hold a connection to replica 1.
     let stolen = dir.join("stolen");
     for extension in ["pem", "key"] {
         let copied = fs::copy(
@@ -167,16 +168,19 @@ fn connections_that_an_authority_has_opened_end_when_it_is_not_believed_any_more
     let mut thief = thief.expect("a connection");
     thief.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").expect("a beginning");
     thief.flush().expect("a beginning");
-    assert!(thief.read(&mut [0; 64]).expect("an answer") > 0, "replica 1 speaks with it");
+    assert!(
+        thief.read(&mut [0; 64]).expect("an answer") > 0,
+        "replica 1 should accept the connection"
+    );
 
-    // The authority is changed as docs/security.md says, and no replica is restarted.
+    // Rotate the CA as docs/security.md describes, without restarting any replica.
     let next = Authority::new(dir);
     let new = fs::read(&next.certificate).expect("a file");
     fs::write(&file, [old, new.clone()].concat()).expect("a file");
     let reload = |texts: &[&str], count: usize| {
         for i in 0..3 {
             cluster.hang_up(i);
-            wait_for("a replica to read its files again", || {
+            wait_for("the replica to reload its certificates", || {
                 let log = cluster.log(i);
                 let found = texts.iter().all(|text| log.matches(text).count() >= count);
                 if found { Ok(()) } else { Err(log) }
@@ -192,12 +196,12 @@ fn connections_that_an_authority_has_opened_end_when_it_is_not_believed_any_more
     reload(&["the peer CAs have changed"], 2);
 
     let mut rest = Vec::new();
-    // How it ends does not matter, as long as it does.
+    // The connection must end; how it ends does not matter.
     let _broken = thief.read_to_end(&mut rest).is_err();
     let again =
         tls::connect(&peer_address(&cluster, 0), &name(0), &next.certificate, Some(&stolen));
     let heard = again.and_then(|mut it| it.read(&mut [0; 64]).map_err(|error| error.to_string()));
-    assert!(!matches!(heard, Ok(1..)), "it is a stranger now: {heard:?}");
+    assert!(!matches!(heard, Ok(1..)), "the stolen certificate is still accepted: {heard:?}");
     for i in 0..3 {
         let id = cluster.submit(i, r#"{"action":"noop"}"#);
         cluster.wait_for_status(i, &id, "done");
@@ -206,7 +210,7 @@ fn connections_that_an_authority_has_opened_end_when_it_is_not_believed_any_more
 }
 
 #[test]
-fn a_certificate_that_ends_soon_is_told_of_in_the_log_and_in_the_status_until_it_is_renewed() {
+fn expiring_certificate_is_reported_until_renewed() {
     let mut cluster = Cluster::prepare(&options(1));
     let host = cluster.replicas[0].address.replace(":7400", "");
     let stem = cluster.dir().join("1-client");
@@ -219,7 +223,7 @@ fn a_certificate_that_ends_soon_is_told_of_in_the_log_and_in_the_status_until_it
         status["replica_health"]["000000000001"].as_str().expect("a text").to_owned()
     };
     let until = |cluster: &Cluster, text: &str| {
-        wait_for(&format!("the health to say {text:?}"), || {
+        wait_for(&format!("the health status to contain {text:?}"), || {
             let health = health(cluster);
             if health.contains(text) { Ok(()) } else { Err(health) }
         });
@@ -232,9 +236,9 @@ fn a_certificate_that_ends_soon_is_told_of_in_the_log_and_in_the_status_until_it
     until(&cluster, "OK");
 }
 
-/// Replica 3 has a certificate of a stranger, and believes this one alone, or the authority of the cluster too.
+/// Replica 3 has a certificate from an unknown CA. It trusts either only that CA, or the cluster's CA too.
 #[test]
-fn a_replica_of_another_authority_cannot_join_whomever_it_believes_and_both_sides_say_why() {
+fn peer_with_an_unknown_ca_is_rejected_with_a_reason() {
     for (believes_ours, by_it, by_us) in [
         (false, "not signed by an authority", "rejected a connection to the peer address"),
         (true, "UnknownCA", "not signed by an authority"),
@@ -266,7 +270,7 @@ fn third_comes_later(cluster: &mut Cluster) {
 }
 
 #[test]
-fn a_replica_without_a_certificate_cannot_join_and_both_sides_say_why() {
+fn peer_without_a_certificate_is_rejected_with_a_reason() {
     let mut cluster = Cluster::prepare(&options(3));
     let text = fs::read_to_string(&cluster.replicas[2].config).expect("a file");
     let lines = text.lines().filter(|line| !line.starts_with("peer_") || line.contains(":7500"));
@@ -277,7 +281,7 @@ fn a_replica_without_a_certificate_cannot_join_and_both_sides_say_why() {
     wait_for_log(&cluster, 0, &["received plain text on a TLS port"]);
     assert_ne!(cluster.get(2, "/readyz").expect("an answer").status, 200);
 
-    // Nor can anybody who speaks TLS, but shows none.
+    // A TLS client without a certificate is rejected too.
     let name = peer_name("000000000001");
     let talk = tls::connect(&peer_address(&cluster, 0), &name, ca(&cluster), None);
     let heard =

@@ -1,4 +1,5 @@
-//! A container is gone before its job runs elsewhere, by the same faults and checks as a process.
+//! A container is gone before its job runs elsewhere. Uses the same faults and checks as the tests for
+//! processes.
 
 use std::os::unix::fs::MetadataExt as _;
 
@@ -16,7 +17,7 @@ use crate::workers::abilities::unprivileged;
 
 #[test]
 #[ignore = "needs root and a container engine"]
-fn a_container_ends_with_its_lease_whatever_befalls_worker_and_guardian() {
+fn container_ends_with_its_lease_under_any_fault() {
     let (engine, dir) = (Engine::shared("stint-test-fenced"), tempfile::tempdir().unwrap());
     let beats = Beats::new(dir.path());
     let action = beats.action() + "container = { image = '$IMAGE', volumes = ['$DIR:$DIR'] }";
@@ -45,7 +46,7 @@ fn containers_of_a_killed_unprivileged_worker_are_removed() {
     begin(&cluster, &json!({"action": "long"}));
     machine.writes("log", "cannot trace");
 
-    // What systemd does when the main process of a unit dies.
+    // This is what systemd does when a unit's main process dies.
     machine.signal(Signal::STOP);
     signal(&guardians(machine.pid()), Signal::KILL);
     machine.kill();

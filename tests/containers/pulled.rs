@@ -1,4 +1,5 @@
-//! An engine of this test's own, whose disk may fill up and which may hang, and a registry on its loopback.
+//! Image pulls. The test runs its own registry on loopback and its own engine, whose disk can fill up and
+//! which can hang.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -42,7 +43,7 @@ wrong.container = { image = "127.0.0.1:5000/app", credentials = "{secret:wrong}"
 absent.container = { image = "127.0.0.1:5000/app:none", credentials = "{secret:right}" }
 "#;
 
-/// What has to be ended, whatever becomes of the test.
+/// The test's engine and registry. Dropping this stops them, even if the test fails.
 struct Own {
     disk: PathBuf,
     registry: Option<Child>,
@@ -74,7 +75,7 @@ impl Drop for Own {
 
 #[test]
 #[ignore = "needs root, docker.io and docker-registry"]
-fn an_image_is_pulled_and_removed_when_old_and_an_engine_that_hangs_frees_no_job() {
+fn images_are_pulled_and_a_hung_engine_keeps_fencing() {
     let (dir, disk) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut own = Own { disk: disk.path().to_owned(), registry: None };
     printed(Command::new("mount").args(["-t", "tmpfs", "-o", "size=64m", "tmpfs"]).arg(&own.disk));
@@ -106,14 +107,14 @@ fn an_image_is_pulled_and_removed_when_old_and_an_engine_that_hangs_frees_no_job
     let first = run(&cluster, "app", "");
     assert_eq!(first.out, ["pulled"], "{first:?}");
     assert!(first.rest.contains("of 1 layers downloaded"), "{first:?}");
-    assert_eq!(run(&cluster, "app", "").rest, "", "it was pulled again");
+    assert_eq!(run(&cluster, "app", "").rest, "", "the image was pulled again");
     run(&cluster, "wrong", "").failed("`credentials`");
 
     let (id, _) = beats.start(&cluster, r#"{"action":"beat"}"#);
     assert_ne!(beats.alive(&id).len(), 0);
     own.signal(Signal::STOP);
     cluster.kill(0);
-    wait_for("the end of the container", || beats.alive(&id).pop().map_or(Ok(()), Err));
+    wait_for("the container to exit", || beats.alive(&id).pop().map_or(Ok(()), Err));
     own.signal(Signal::CONT);
 
     for note in fs::read_dir(cluster.replicas[0].data_dir.join("images")).unwrap() {
@@ -121,7 +122,7 @@ fn an_image_is_pulled_and_removed_when_old_and_an_engine_that_hangs_frees_no_job
     }
     cluster.spawn(0);
     beats.are_fenced(&cluster.wait_for_status(0, &id, "done"));
-    wait_for("no image but the one that was not pulled", || {
+    wait_for("all pulled images to be removed", || {
         let images = engine.shell("docker images --format '{{.Repository}}'");
         if images == engine.image { Ok(()) } else { Err(images) }
     });

@@ -1,4 +1,4 @@
-//! What a job in a container has and leaves, and how it is ended.
+//! The environment, output and termination of container jobs.
 
 use rustix::process::Signal;
 use serde_json::json;
@@ -45,11 +45,11 @@ fn options() -> Options {
 
 #[test]
 #[ignore = "needs root and a container engine"]
-fn a_container_has_what_its_action_says_and_its_worker_allows() {
+fn container_gets_its_configured_settings() {
     let (engine, dir) = (Engine::shared("stint-test-runs"), tempfile::tempdir().unwrap());
     let cluster = engine.cluster(dir.path(), &options());
     assert_eq!(run(&cluster, "plain", "").out, ["of the image"]);
-    wait_for("the label of the engine", || {
+    wait_for("the worker's engine label", || {
         let workers = cluster.get(0, "/api/v0/workers")?.json().to_string();
         if workers.contains(r#""engine":"#) { Ok(()) } else { Err(workers) }
     });
@@ -83,7 +83,7 @@ fn a_container_has_what_its_action_says_and_its_worker_allows() {
 
 #[test]
 #[ignore = "needs root and a container engine"]
-fn a_container_is_gone_when_its_job_is_over_however_that_ends() {
+fn container_is_removed_however_its_job_ends() {
     let (engine, dir) = (Engine::shared("stint-test-ends"), tempfile::tempdir().unwrap());
     let mut cluster = engine.cluster(dir.path(), &options());
     let polite = "trap 'echo bye; exit 5' TERM; echo up; sleep 600 & wait";
@@ -122,10 +122,10 @@ fn a_container_is_gone_when_its_job_is_over_however_that_ends() {
 
 #[test]
 #[ignore = "needs root and a container engine"]
-fn a_container_that_ends_while_the_log_takes_nothing_loses_no_output() {
+fn no_output_is_lost_while_the_quorum_is_down() {
     let (engine, dir) = (Engine::shared("stint-test-output"), tempfile::tempdir().unwrap());
     let cluster = engine.cluster(dir.path(), &Options { replicas: 2, ..options() });
-    // It writes until all buffers are full, and counts its lines in a file.
+    // The job writes until all buffers are full, and counts its lines in a file.
     let script = "echo up; until [ -e /data/go ]; do sleep 0.1; done; line=$(printf %03999d 0)
         while echo $line; do echo >> /data/count; done & sleep 3";
     let id = begin(&cluster, &json!({"action": "sh", "parameters": {"script": script}}));
@@ -136,13 +136,13 @@ fn a_container_that_ends_while_the_log_takes_nothing_loses_no_output() {
     cluster.resume(other);
     let written = std::fs::read(dir.path().join("count")).unwrap().len();
     let Over { job, out, .. } = over(&cluster, &id);
-    assert_eq!(job["attempt"], 1, "the container stayed until its lease was over");
+    assert_eq!(job["attempt"], 1, "the container stayed until its lease expired");
     let kept = out.concat().matches('0').count() / 3_999;
     assert!(kept >= written, "{kept} of {written} lines");
 }
 
 #[test]
-fn without_an_engine_a_job_fails_with_what_to_do() {
+fn missing_engine_fails_the_job_with_advice() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options { actions: "[actions.plain]\ncontainer.image = 'a'", ..options() };
     run(&Cluster::start(&options), "plain", "").failed("set worker.containers.socket");

@@ -1,5 +1,5 @@
-//! The clocks of most replicas jump together: that is the time then, and still each tick is one job
-//! or has its reason.
+//! When the clocks of a majority jump together, cluster time follows them, and every tick is still accounted
+//! for.
 
 use serde_json::{Value, json};
 
@@ -10,10 +10,10 @@ use super::{trouble, verdict};
 use crate::harness::records::{ms_of, now_ms};
 use crate::harness::{Cluster, Options, http, wait_for};
 
-/// By how many seconds they jump, so that log time can be seen to stand still and to go on.
+/// Size of the jump in seconds, chosen so that cluster time can be seen to stand still and then resume.
 const AHEAD: i64 = 35;
 
-/// How many ticks are caught up with at most.
+/// Maximum number of missed ticks that a cron catches up on.
 const CAUGHT_UP_MAX: u64 = 1_000;
 
 fn set_clocks(cluster: &Cluster, replicas: [usize; 2], off_seconds: i64) {
@@ -22,17 +22,17 @@ fn set_clocks(cluster: &Cluster, replicas: [usize; 2], off_seconds: i64) {
     }
 }
 
-/// Waits until a tick was decided at or after this time of the log.
+/// Waits until a tick was decided at or after this cluster time.
 fn wait_for_log_time(witness: &Witness, at_ms: u64) {
-    wait_for("the time of the log", || {
+    wait_for("cluster time to advance", || {
         let latest = witness.told().iter().map(|told| told.record.at.as_ms()).max();
         if latest >= Some(at_ms) { Ok(()) } else { Err((latest, at_ms)) }
     });
 }
 
 #[test]
-#[ignore = "takes a minute and a half, root, libfaketime and iproute2; .ci/run has them"]
-fn every_tick_is_one_job_or_is_explained_when_most_clocks_jump_forward_and_back() {
+#[ignore = "takes 90 s; needs root, libfaketime and iproute2; run by .ci/run"]
+fn each_tick_is_accounted_for_when_most_clocks_jump() {
     let out = tempfile::TempDir::new().expect("a temporary directory");
     let crons = plan::crons();
     let mut cluster = Cluster::start(&Options {
@@ -50,11 +50,11 @@ fn every_tick_is_one_job_or_is_explained_when_most_clocks_jump_forward_and_back(
     wait_for_log_time(&witness, now_ms() + ahead_ms);
     trouble::rest(4);
     set_clocks(&cluster, [0, 1], 0);
-    // The replicas look at each other's clocks every two seconds.
+    // Replicas compare their clocks every two seconds.
     trouble::rest(5);
     let latest = || witness.told().iter().map(|told| told.record.at.as_ms()).max().unwrap_or(0);
     let peak_ms = latest();
-    // Behind as well, and another one leads: time stands still, and does not go back.
+    // Now set a majority behind and change the leader. Cluster time must stand still, never go back.
     set_clocks(&cluster, [1, 2], -AHEAD);
     let leader = cluster.leader();
     cluster.kill(leader);
@@ -63,18 +63,18 @@ fn every_tick_is_one_job_or_is_explained_when_most_clocks_jump_forward_and_back(
     set_clocks(&cluster, [1, 2], 0);
     cluster.wait_until_whole();
     let (latest_ms, end_ms) = (latest(), peak_ms.max(now_ms() + 1_000));
-    assert!(latest_ms <= end_ms, "time went on to {latest_ms}, beyond {end_ms}");
+    assert!(latest_ms <= end_ms, "cluster time advanced to {latest_ms}, beyond {end_ms}");
     wait_for_log_time(&witness, peak_ms + 5_000);
 
     let verdict = verdict::reach(&cluster, &put, witness, out.path(), ahead_ms + 1_000);
     assert!(verdict.skipped.contains_key("missed"), "{:?}", verdict.skipped);
     let has_seen = |what| (0..3).any(|i| cluster.log(i).contains(what));
-    assert!(has_seen("differs from cluster time"), "no clock was ever wrong");
+    assert!(has_seen("differs from cluster time"), "no clock skew was detected");
 }
 
-/// Asks until there is an answer of this status.
+/// Retries a request until it returns this status.
 fn ask(status: u16, ask: impl Fn() -> Result<http::Answer, String>) -> Value {
-    wait_for("an answer", || {
+    wait_for("the expected status", || {
         let answer = ask()?;
         if answer.status == status { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
     })
@@ -85,8 +85,8 @@ fn cron(cluster: &Cluster, name: &str) -> Value {
 }
 
 #[test]
-#[ignore = "takes root, libfaketime and iproute2; .ci/run has them"]
-fn what_most_clocks_leap_over_is_missed_and_becomes_what_the_policies_say() {
+#[ignore = "needs root, libfaketime and iproute2; run by .ci/run"]
+fn ticks_lost_to_a_clock_jump_follow_the_missed_policy() {
     let names = ["skip", "one", "all"];
     let action = |name| format!("[actions.{name}]\ncommand = [\"true\"]\n");
     let cluster = Cluster::start(&Options {
@@ -96,15 +96,15 @@ fn what_most_clocks_leap_over_is_missed_and_becomes_what_the_policies_say() {
         ..Options::default()
     });
     for name in names {
-        // No worker has what its jobs need: it is the ticks that count.
+        // No worker has this capacity, because only the ticks matter.
         let cron = json!({ "action": name, "schedule": "* * * * * *", "missed": name, "capacityMap": { "none": 1 } });
         ask(202, || cluster.post(0, "/api/v0/crons", &cron.to_string()));
     }
-    wait_for("ticks in time", || {
+    wait_for("two ticks of each cron", || {
         let all = names.map(|name| cron(&cluster, name)["fired"].as_u64());
         if all.iter().all(|fired| *fired >= Some(2)) { Ok(()) } else { Err(all) }
     });
-    // Two hours: more ticks than are caught up with.
+    // Two hours have more ticks than the catch-up limit.
     let leap_seconds = 7_200;
     set_clocks(&cluster, [1, 2], leap_seconds);
     let leap = u64::try_from(leap_seconds).expect("it is ahead");
@@ -117,16 +117,16 @@ fn what_most_clocks_leap_over_is_missed_and_becomes_what_the_policies_say() {
         });
         ask(202, || cluster.post(0, &format!("/api/v0/crons/{name}/pause"), ""));
     }
-    // The default is a window of 10 s: what is later is missed.
+    // The default window is 10 s. Ticks that are later than that count as missed.
     for (name, reason, made_up) in
         [("skip", "missed", 0), ("one", "missed", 0), ("all", "too_many", CAUGHT_UP_MAX)]
     {
         let cron = cron(&cluster, name);
-        // Each second was a tick, and each has been one thing.
+        // Every second was a tick, and each has exactly one outcome.
         let ticks = ticks_of(&cluster, &cron).expect("a list");
         let first = ticks.first().copied().expect("a job");
         assert_eq!(count_of(&cron, first, &ticks), Ok(()), "{cron}");
         let in_leap = cron["skipped"][reason].as_u64().unwrap_or(0) + made_up;
-        assert!(in_leap + 60 >= leap, "{in_leap} were not in time: {cron}");
+        assert!(in_leap + 60 >= leap, "only {in_leap} ticks were missed: {cron}");
     }
 }

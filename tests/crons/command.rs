@@ -1,4 +1,4 @@
-//! Crons as people handle them: by the command line, and by a terminal that asks.
+//! The `stint cron` commands, from scripts and from an interactive terminal.
 
 use std::io::{Read as _, Write as _};
 
@@ -10,20 +10,20 @@ use crate::harness::{Cluster, Options, wait_for};
 const ACTIONS: &str =
     "[actions.say]\ncommand = [\"sh\", \"-c\", \"echo said; exit $1\", \"--\", \"{param:CODE}\"]\n";
 
-/// What a terminal shows of a call in which somebody types this, and how the call ends.
+/// Runs a command on a terminal and types `answer`. Returns the terminal's output and the exit code.
 fn typed(args: &[&str], answer: &str) -> (String, Option<i32>) {
     let (mut pty, pts) = pty_process::blocking::open().expect("a pseudo-terminal");
     let mut child = Command::new(STINT).args(args).spawn(pts).expect("it starts");
     pty.write_all(answer.as_bytes()).expect("it is typed");
     let mut shown = Vec::new();
-    // The end of the last one who has the terminal is an error to whoever reads it.
+    // Reading fails when the last process closes the terminal.
     drop(pty.read_to_end(&mut shown));
     let code = child.wait().expect("an exit").code();
     (String::from_utf8_lossy(&shown).into_owned(), code)
 }
 
 #[test]
-fn a_terminal_is_asked_before_a_cron_changes_and_a_script_is_told() {
+fn changing_a_cron_prompts_only_on_a_terminal() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     let addresses = cluster.addresses();
     let with = |args: &[&'static str]| [&["--address", addresses.as_str()], args].concat();
@@ -39,7 +39,7 @@ fn a_terminal_is_asked_before_a_cron_changes_and_a_script_is_told() {
     let (shown, code) = typed(&change, "yes\n");
     assert_eq!(code, Some(0), "{shown}");
     assert!(schedule().contains("0 4 * * *"), "{}", schedule());
-    // What stays as it is needs no answer.
+    // An unchanged cron needs no confirmation.
     let (shown, code) = typed(&change, "");
     assert!(shown.contains("this cron already"), "{shown}");
     assert_eq!(code, Some(0), "{shown}");
@@ -51,7 +51,7 @@ fn a_terminal_is_asked_before_a_cron_changes_and_a_script_is_told() {
 }
 
 #[test]
-fn crons_say_how_their_last_runs_ended() {
+fn crons_show_the_status_of_their_last_run() {
     let cluster = Cluster::start(&Options { replicas: 1, actions: ACTIONS, ..Options::default() });
     let addresses = cluster.addresses();
     let run = |args: &[&str]| {
@@ -63,7 +63,7 @@ fn crons_say_how_their_last_runs_ended() {
         let parameter = format!("CODE={code}");
         run(&["cron", "set", "say", "* * * * * *", "-p", &parameter]);
         for call in ["list", "get", "history"] {
-            wait_for("a run that has ended", || {
+            wait_for("a finished run", || {
                 let args =
                     if call == "list" { vec!["cron", call] } else { vec!["cron", call, "say"] };
                 let shown = run(&args);
@@ -74,14 +74,14 @@ fn crons_say_how_their_last_runs_ended() {
     let followed = stint(&["--address", &addresses, "cron", "run", "say", "--follow"]);
     assert_eq!((followed.code, followed.out.as_str()), (Some(1), "said\n"), "{followed:?}");
 
-    // By the clocks of British Columbia, which keep their summer time since 2026.
+    // British Columbia has been on permanent summer time since 2026.
     let next = run(&["cron", "next", "0 9 * * MON#1", "-n", "12", "--tz", "America/Vancouver"]);
     let ticks: Vec<_> = next.lines().filter(|line| line.ends_with("T16:00:00Z")).collect();
     assert_eq!(ticks.len(), 12, "{next}");
 }
 
 #[test]
-fn an_action_has_several_crons_by_their_names() {
+fn an_action_can_have_several_named_crons() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     let addresses = cluster.addresses();
     let run = |args: &[&str]| {
@@ -90,7 +90,7 @@ fn an_action_has_several_crons_by_their_names() {
         run.out
     };
     run(&["set", "noop", "0 3 * * *"]);
-    wait_for("the cluster to know of names", || {
+    wait_for("the cluster to support named crons", || {
         let set = ["--address", &addresses, "cron", "set", "noop", "0 9 * * MON"];
         let run = stint(&[&set[..], &["--name", "weekly", "--paused"]].concat());
         if run.code == Some(0) { Ok(()) } else { Err(format!("{run:?}")) }
@@ -107,5 +107,5 @@ fn an_action_has_several_crons_by_their_names() {
     run(&["next", "noop", "--name", "weekly", "-n", "1"]);
     run(&["history", "noop", "--name", "weekly"]);
     run(&["delete", "noop", "--name", "weekly"]);
-    assert!(run(&["get", "noop"]).contains("0 3 * * *"), "the other one stays");
+    assert!(run(&["get", "noop"]).contains("0 3 * * *"), "the unnamed cron should remain");
 }

@@ -1,5 +1,4 @@
-//! A cron's own count against its jobs: each tick up to the last one that was decided is one job, or
-//! was counted as none.
+//! Compares a cron's counters with its jobs: every decided tick is either one job or counted as skipped.
 
 use std::collections::BTreeSet;
 
@@ -10,36 +9,37 @@ use stint_promises::check_count;
 use crate::harness::records::time;
 use crate::harness::{Cluster, wait_for};
 
-/// Puts a cron that ticks every second, and gives the answer.
+/// Creates a cron that ticks every second, and returns the response.
 pub(crate) fn put_every_second(cluster: &Cluster, action: &str, missed: &str) -> Value {
     put(cluster, &json!({"action": action, "schedule": "@every 1s", "missed": missed}))
 }
 
 pub(super) fn put(cluster: &Cluster, cron: &Value) -> Value {
-    wait_for("a cron to be put", || {
+    wait_for("the cron to be created", || {
         let answer = cluster.post(0, "/api/v0/crons", &cron.to_string())?;
         if answer.status == 202 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
     })
 }
 
-/// Waits until the count is right for a cron of every second, which was this when it was put. Two
-/// jobs of one tick are a failure at once.
+/// Waits until the counters of an every-second cron match its jobs. `first` is the response to its creation.
+/// Two jobs for one tick fail immediately.
 pub(crate) fn has_each_tick_once(cluster: &Cluster, first: &Value) {
     let action = first["action"].as_str().expect("a text");
     let first_tick = first_tick(first);
-    wait_for("each tick to be one job or a reason", || {
+    wait_for("each tick to be accounted for", || {
         let cron = cluster.get(0, &format!("/api/v0/crons/{action}"))?.json();
         let ticks = ticks_of(cluster, first)?;
         count_of(&cron, first_tick, &ticks).map_err(|wrong| format!("{wrong}: {cron}"))
     });
 }
 
-/// Of a cron of every second.
+/// Returns the first tick of an every-second cron.
 fn first_tick(cron: &Value) -> Timestamp {
     Timestamp::from_ms(time(&cron["nextRun"]).expect("a time").as_ms() - 1_000 * decided(cron))
 }
 
-/// How many ticks lie before a cron's next run. The answer to its put may come after the first ones.
+/// Returns the number of ticks before a cron's next run. The first ticks may precede the response to its
+/// creation.
 pub(super) fn decided(cron: &Value) -> u64 {
     let (fired, skipped) = counts(cron);
     fired + skipped
@@ -51,25 +51,25 @@ fn counts(cron: &Value) -> (u64, u64) {
     (cron["fired"].as_u64().unwrap_or(0), skipped)
 }
 
-/// Whether a cron of every second has counted well, with these ticks of its jobs, from the first one on.
+/// Checks the counters of an every-second cron against the ticks of its jobs, starting at `first`.
 pub(super) fn count_of(
     cron: &Value,
     first: Timestamp,
     jobs: &BTreeSet<Timestamp>,
 ) -> Result<(), String> {
-    let last = time(&cron["lastTick"]).ok_or("it has not ticked")?;
+    let last = time(&cron["lastTick"]).ok_or("the cron has not ticked")?;
     check_count((first, last), counts(cron), jobs.iter().copied())
 }
 
-/// The ticks of a cron's jobs; each has one.
+/// Returns the ticks of a cron's jobs, and asserts that no tick has two.
 pub(super) fn ticks_of(cluster: &Cluster, cron: &Value) -> Result<BTreeSet<Timestamp>, String> {
     let cron = cron["id"].as_str().expect("an id");
     let mut ticks = BTreeSet::new();
     for job in cluster.list(0, &format!("cron={cron}"))? {
-        // A retry has the tick of the job that it retries.
+        // A retry has the same tick as the original job.
         if job["retryFromID"] == job["id"] {
             let tick = time(&job["cronTick"]).expect("the tick of its cron");
-            assert!(ticks.insert(tick), "one tick has become two jobs, of which one is {job}");
+            assert!(ticks.insert(tick), "two jobs for one tick, one of them is {job}");
         }
     }
     Ok(ticks)

@@ -1,4 +1,4 @@
-//! The crons of the check, and when they are due, by an oracle that is not ours.
+//! The crons under test, and their due times according to an independent library.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -15,7 +15,7 @@ use super::counted::{decided, put};
 use crate::harness::cluster::Cluster;
 use crate::harness::records::ms_of;
 
-/// A cron before it is put.
+/// The definition of a cron under test.
 pub(crate) struct Cron {
     action: String,
     schedule: String,
@@ -24,7 +24,7 @@ pub(crate) struct Cron {
     window_ms: u64,
     overlap: &'static str,
     jitter_ms: u64,
-    /// How long each of its jobs runs.
+    /// Duration of each job in seconds.
     runs_for: u32,
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct Put {
     pub(crate) action: String,
     pub(crate) id: String,
     pub(crate) window_ms: u64,
-    /// By how much each tick is put off.
+    /// The jitter by which each tick is delayed.
     pub(crate) share_ms: u64,
     first_ms: u64,
     ticks: Ticks,
@@ -44,7 +44,7 @@ enum Ticks {
     Line(Box<croner::Cron>, Zone),
 }
 
-/// Fifty, of which no two are alike: about four ticks a second in all.
+/// Returns 50 different crons, with about four ticks per second in total.
 pub(crate) fn crons() -> Vec<Cron> {
     let zones = ["Europe/Berlin", "America/New_York", "Australia/Lord_Howe", "Asia/Kolkata"];
     let schedules: Vec<String> = ["*/2 * * * * *", "1-59/3 * * * * *", "* * * * * *"]
@@ -72,7 +72,7 @@ pub(crate) fn crons() -> Vec<Cron> {
     schedules.into_iter().enumerate().map(of).collect()
 }
 
-/// Each run leaves its time in a file of its job's.
+/// Renders the actions. Each run appends its start time to a file named after its job.
 pub(crate) fn actions(crons: &[Cron], out: &Path) -> String {
     let mut text = String::new();
     for cron in crons {
@@ -89,7 +89,7 @@ pub(crate) fn actions(crons: &[Cron], out: &Path) -> String {
 }
 
 impl Cron {
-    /// Puts it, and finds out from the answer where its ticks begin.
+    /// Creates the cron, and derives its first tick from the response.
     pub(crate) fn put(&self, cluster: &Cluster) -> Put {
         let body = json!({
             "action": self.action, "schedule": self.schedule,
@@ -103,13 +103,13 @@ impl Cron {
         let (ticks, tick_ms) = self.ticks(next_ms);
         let share_ms = next_ms - tick_ms;
         let first_ms = (0..decided(&answer)).fold(tick_ms, |tick_ms, _| ticks.before(tick_ms));
-        assert!(share_ms <= self.jitter_ms, "{}: {next_run} is put off too far", self.schedule);
+        assert!(share_ms <= self.jitter_ms, "{}: {next_run} exceeds the jitter", self.schedule);
         let id = answer["id"].as_str().expect("an id").to_owned();
         let (action, window_ms) = (self.action.clone(), self.window_ms);
         Put { action, id, window_ms, share_ms, first_ms, ticks }
     }
 
-    /// Its ticks, and the one whose job is due then.
+    /// Returns the tick sequence, and the tick whose job is due at `next_ms`.
     fn ticks(&self, next_ms: u64) -> (Ticks, u64) {
         if let Some(every) = self.schedule.strip_prefix("@every ") {
             let seconds: u64 = every.trim_end_matches('s').parse().expect("seconds");
@@ -118,7 +118,7 @@ impl Cron {
         let parser = CronParser::builder().seconds(Seconds::Optional).build();
         let cron = parser.parse(&self.schedule).expect("croner knows it, too");
         let zone = Zone::named(self.zone.unwrap_or("UTC")).expect("a time zone");
-        // The last tick that can be put off to this one.
+        // Find the last tick that jitter can delay to `next_ms`.
         let mut tick = next_of(&cron, &zone, next_ms - self.jitter_ms - 1);
         loop {
             let later = next_of(&cron, &zone, tick);
@@ -131,7 +131,7 @@ impl Cron {
 }
 
 impl Put {
-    /// Its ticks from the first one on.
+    /// Returns the tick sequence from the first tick on.
     pub(crate) fn course(&self) -> Course<'_> {
         Course {
             action: self.action.clone(),
@@ -141,7 +141,7 @@ impl Put {
         }
     }
 
-    /// All ticks that were due by `end_ms`.
+    /// Returns all ticks that were due by `end_ms`.
     pub(crate) fn due(&self, end_ms: u64) -> BTreeSet<u64> {
         let after = |tick: &u64| Some(self.ticks.after(*tick));
         let all = std::iter::successors(Some(self.first_ms), after);

@@ -1,14 +1,14 @@
-//! What happens to the replicas meanwhile. One of them is in trouble at a time, but for its clock:
-//! that may be wrong while another one dies.
+//! Injects faults into one replica at a time. The exception is clock skew, which may overlap with the death
+//! of another replica.
 
 use std::time::{Duration, Instant};
 
 use crate::harness::cluster::Cluster;
 
-/// From the death of one leader to that of the next.
+/// Time between two leader kills.
 const ROUND: Duration = Duration::from_secs(15);
 
-/// Makes trouble for so long, and leaves the cluster whole.
+/// Injects faults for the given time, then waits until the cluster is healthy.
 pub(crate) fn make(cluster: &mut Cluster, time: Duration, is_all: bool) {
     let end = Instant::now() + time;
     let count = cluster.replicas.len();
@@ -45,7 +45,7 @@ pub(crate) fn make(cluster: &mut Cluster, time: Duration, is_all: bool) {
                 rest(1);
                 cluster.spawn(other);
             }
-            // Into the next round, at whose beginning a leader dies: perhaps this one.
+            // The skew lasts into the next round, which starts by killing the leader, possibly this replica.
             round += 1;
             let hours = if round.is_multiple_of(2) { -2 } else { 24 };
             cluster.hosts().set_clock(round % count, hours * 3_600);

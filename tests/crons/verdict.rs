@@ -1,5 +1,4 @@
-//! Due ticks against what the cluster told, against its jobs, against the files that those wrote: collects the
-//! records, and has them judged.
+//! Compares the due ticks with the cluster's tick events, its jobs and the files that those jobs wrote.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,19 +14,19 @@ use crate::harness::cluster::Cluster;
 use crate::harness::records::{id, id_of, now_ms, time};
 use crate::harness::wait_for;
 
-/// What a job is that is not over.
+/// The statuses of unfinished jobs.
 const LIVE: &str = "waiting,running,cancel_request,worker_dead,worker_shutdown,worker_resurrection";
 
-/// What the judged ticks became.
+/// A summary of the checked ticks.
 pub(crate) struct Verdict {
-    /// How many became none, by the reason.
+    /// The number of skipped ticks by reason.
     pub(crate) skipped: BTreeMap<String, u64>,
-    /// How late those were decided that became jobs, in milliseconds.
+    /// The decision delay of each tick that created a job, in milliseconds.
     pub(crate) late_ms: Vec<u64>,
 }
 
-/// Waits until all ticks up to now are decided and their jobs are over, and judges. The clocks of
-/// most replicas were ahead of ours by so much at most.
+/// Waits until all ticks so far are decided and their jobs have finished, then checks them. `ahead_ms` is how
+/// far the majority's clocks were ever ahead of the test's clock.
 pub(crate) fn reach(
     cluster: &Cluster,
     crons: &[Put],
@@ -43,11 +42,11 @@ pub(crate) fn reach(
             if latest >= Some(last) { Ok(()) } else { Err((latest, last)) }
         });
     }
-    wait_for("all jobs of these ticks to be over", || {
+    wait_for("the jobs of these ticks to finish", || {
         let jobs = cluster.list(0, &format!("status={LIVE}"))?;
         let until = Some(Timestamp::from_ms(end_ms));
         let left = jobs.iter().filter(|job| time(&job["cronTick"]) <= until).count();
-        if left == 0 { Ok(()) } else { Err(format!("{left} are not")) }
+        if left == 0 { Ok(()) } else { Err(format!("{left} are unfinished")) }
     });
     let told = witness.told();
     witness.end();
@@ -57,7 +56,7 @@ pub(crate) fn reach(
     let (mut due, mut skipped) = (0, BTreeMap::<String, u64>::new());
     for put in crons {
         due += put.due(end_ms).len();
-        // Crons go on meanwhile: a run that is seen before its job is asked for has one.
+        // The crons keep firing. Read the runs before the jobs, so that every run has its job.
         let runs = runs_of(out, &put.action);
         let mut found = Found {
             course: put.course(),
@@ -89,7 +88,7 @@ pub(crate) fn reach(
         }
     }
     let (fired, late) = (decided.len(), quantiles(&mut decided));
-    #[expect(clippy::print_stderr, reason = "a long check says what it has seen")]
+    #[expect(clippy::print_stderr, reason = "a long test prints a summary")]
     {
         eprintln!(
             "{due} ticks were due, {fired} became jobs, {skipped:?} were skipped; {} are wrong\n\
@@ -108,7 +107,7 @@ fn records_of(told: &[Told], put: &Put) -> impl Iterator<Item = TickRecord> {
     told.iter().filter(|told| told.action == put.action).map(|told| told.record)
 }
 
-/// The jobs of a cron's action, as a replica knows them that has heard of all these runs.
+/// Returns the jobs of a cron's action, once the replica knows the job of every run.
 fn jobs_of(
     cluster: &Cluster,
     put: &Put,
@@ -117,7 +116,7 @@ fn jobs_of(
     let jobs = wait_for("the jobs of all runs", || {
         let jobs = cluster.list(0, &format!("action={}", put.action))?;
         match runs.keys().find(|run| jobs.iter().all(|job| id_of(job) != **run)) {
-            Some(run) => Err(format!("there was a run of {run}, and there is no such job")),
+            Some(run) => Err(format!("job {run} ran but does not exist")),
             None => Ok(jobs),
         }
     });
@@ -132,7 +131,7 @@ fn jobs_of(
     jobs.iter().map(|job| (id_of(job), of(job))).collect()
 }
 
-/// When each run of each job of this action began, as the files say that they have written.
+/// Reads the start time of every run of this action from the trace files.
 fn runs_of(out: &Path, action: &str) -> BTreeMap<JobId, Vec<Timestamp>> {
     let files = fs::read_dir(out).expect("the directory of the traces");
     let own = files.filter_map(|file| {

@@ -1,4 +1,4 @@
-//! What the cluster tells of its ticks while they happen.
+//! Records the cluster's tick events as they happen.
 
 use std::time::Duration;
 
@@ -8,14 +8,14 @@ use stint_core::TickRecord;
 use crate::harness::records::tick;
 use crate::harness::watcher::Watcher;
 
-/// What became of a tick, or of several in a row.
+/// The outcome of a tick, or of several consecutive ticks.
 #[derive(Debug, Clone)]
 pub(crate) struct Told {
     pub(crate) action: String,
     pub(crate) record: TickRecord,
 }
 
-/// Whoever writes down all that is told.
+/// A watch that collects tick events.
 pub(crate) struct Witness(Watcher);
 
 impl Witness {
@@ -25,7 +25,7 @@ impl Witness {
         Self(Watcher::start(client.build().expect("a client"), &["crons"]))
     }
 
-    /// All that was told so far.
+    /// Returns the tick events received so far.
     pub(crate) fn told(&self) -> Vec<Told> {
         let all = self.0.told();
         let events = all.iter().map(|(_, event)| event.as_ref().expect("the watch has no gap"));

@@ -1,4 +1,4 @@
-//! Declarations that exceed a limit: a dry run refuses them too, and they cannot exhaust a replica's memory.
+//! Declarations that exceed a limit are rejected, even in a dry run, and cannot exhaust a replica's memory.
 
 use std::fs;
 

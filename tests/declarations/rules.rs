@@ -1,4 +1,5 @@
-//! Notifiers, limits and alarms in files: between sets, in exports, and while somebody is being asked.
+//! Notifiers, limits and alarms in declaration files: across sets, in exports and during a confirmation
+//! prompt.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -47,7 +48,7 @@ fn cluster() -> Cluster {
     cluster
 }
 
-/// Applies a text, and gives the differences.
+/// Applies a text and returns the printed diff.
 fn changed(cluster: &Cluster, text: &str, options: &[&str]) -> String {
     let run = apply(cluster, text, options);
     assert_eq!(run.code, Some(0), "{text}{run:?}");
@@ -61,7 +62,7 @@ fn call(cluster: &Cluster, args: &[&str]) -> String {
 }
 
 #[test]
-fn rules_are_changed_taken_over_and_pruned_and_never_left_without_what_they_name() {
+fn changes_to_rules_never_leave_dangling_references() {
     let cluster = cluster();
     for set in ["base", "shop"] {
         let exported = call(&cluster, &["export", "--set", set]);
@@ -88,7 +89,7 @@ fn rules_are_changed_taken_over_and_pruned_and_never_left_without_what_they_name
         assert!(said.contains(words), "{said}");
     }
 
-    // A key that is taken out goes, and what another set has said of the action stays.
+    // Removing a key deletes it, but keeps what another set declared for the same action.
     changed(&cluster, "set = 'night'\nactions.sync.slow = '1h'", &[]);
     let fewer = changed(&cluster, &SHOP.replace("uses", "# uses"), &[]);
     assert_eq!(fewer, "~ action sync\n    - uses = [\"database\"]\n");
@@ -109,7 +110,7 @@ fn rules_are_changed_taken_over_and_pruned_and_never_left_without_what_they_name
 }
 
 #[test]
-fn an_export_of_several_sets_tells_the_same_people() {
+fn export_of_several_sets_keeps_their_notifiers() {
     let cluster = cluster();
     let night = "set = 'night'\ndefaults.notify.success = 'two'\n\
                  [[actions.sync.schedules]]\nname = 'night'\nschedule = '@every 1000h'";
@@ -132,7 +133,7 @@ fn an_export_of_several_sets_tells_the_same_people() {
 }
 
 #[test]
-fn a_terminal_is_asked_again_if_more_would_change_than_it_was_shown() {
+fn prompt_repeats_if_the_plan_grew_meanwhile() {
     let cluster = cluster();
     let file = cluster.dir().join("nothing.toml");
     fs::write(&file, "set = 'shop'").expect("a file");
@@ -147,9 +148,9 @@ fn a_terminal_is_asked_again_if_more_would_change_than_it_was_shown() {
     changed(&cluster, "set = 'shop'\n[checks.new]", &[]);
     (&pty).write_all(b"yes\n").expect("it is typed");
     assert!(shown().contains("- check new"));
-    assert!(call(&cluster, &["export"]).contains("[checks.old]"), "nothing was done");
+    assert!(call(&cluster, &["export"]).contains("[checks.old]"), "nothing should be applied yet");
 
-    // What it does not touch is no reason to ask.
+    // An unrelated change does not cause another prompt.
     changed(&cluster, "set = 'other'\n[checks.other]", &[]);
     (&pty).write_all(b"yes\n").expect("it is typed");
     assert!(shown().contains("done: 0 new, 0 changed, 5 removed"));

@@ -1,4 +1,4 @@
-//! A backup that was taken while the cluster worked becomes another cluster, with all that was there.
+//! A backup taken under load restores to a new cluster with all its data.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,22 +11,22 @@ use super::{back_up, options, text};
 use crate::harness::program::{stint, stint_told};
 use crate::harness::{Cluster, Options, http, wait_for};
 
-/// What is there to be found again.
+/// The data that must survive the restore.
 struct Kept {
-    /// Jobs that were over: their records, and their output.
+    /// The records and output of finished jobs.
     over: Vec<(Value, Value)>,
-    /// A job that ran, and its lease.
+    /// A running job and its lease.
     running: (String, u64),
-    /// A job that waits for next century.
+    /// A job scheduled for the next century.
     waiting: Value,
-    /// Jobs that were accepted before the backup, whatever became of them.
+    /// Jobs accepted before the backup, in any status.
     accepted: Vec<String>,
     settings: Value,
 }
 
 const LATER: &str = "2199-01-02T03:04:05Z";
 
-/// Puts something of each kind into a cluster.
+/// Creates one of each kind of data.
 fn furnish(cluster: &Cluster) -> Kept {
     let ids: Vec<_> = (1..=5)
         .map(|lines| {
@@ -60,7 +60,7 @@ fn logs(cluster: &Cluster, id: &str) -> Value {
     cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("an answer").json()
 }
 
-/// Submits jobs for as long as `work` takes, and gives those that were accepted before it began.
+/// Runs `work` while submitting jobs, and returns the jobs that were accepted before it started.
 fn under_load(cluster: &Cluster, work: impl FnOnce()) -> Vec<String> {
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
@@ -77,7 +77,7 @@ fn under_load(cluster: &Cluster, work: impl FnOnce()) -> Vec<String> {
 }
 
 #[test]
-fn what_was_backed_up_under_load_is_a_new_cluster_with_all_of_it() {
+fn backup_under_load_restores_completely() {
     let mut old = Cluster::start(&options());
     let mut kept = furnish(&old);
     let file = old.dir().join("stint.backup");
@@ -89,7 +89,7 @@ fn what_was_backed_up_under_load_is_a_new_cluster_with_all_of_it() {
 
     let mut new = Cluster::prepare(&Options { backup: Some(file), ..options() });
     new.admin.clone_from(&old.admin);
-    // So that there are ticks to be missed.
+    // Wait, so that the cron misses some ticks.
     let late = SystemTime::now() + Duration::from_secs(3);
     wait_for("three more seconds", || match SystemTime::now() {
         now if now >= late => Ok(()),
@@ -120,7 +120,8 @@ fn what_was_backed_up_under_load_is_a_new_cluster_with_all_of_it() {
     takes_in_a_new_replica(&mut new, &kept);
 }
 
-/// The run of before is lost, and runs again under a lease that the old cluster cannot have given.
+/// Asserts that the old run is lost, and that the job runs again under a lease that the old cluster cannot
+/// have issued.
 fn lost_its_worker(new: &Cluster, (id, lease): &(String, u64)) {
     let job = wait_for("the job to run again", || {
         let job = new.job(0, id);
@@ -133,7 +134,7 @@ fn lost_its_worker(new: &Cluster, (id, lease): &(String, u64)) {
     assert!(again > lease + (1 << 40), "lease {again} after {lease}");
 }
 
-/// The default of crons is that one tick makes up for all that were missed.
+/// By default, a cron creates one job for all its missed ticks.
 fn missed_ticks_made_one_job(new: &Cluster, taken_at: &str, begun_at: &str) {
     let ticks = wait_for("ticks of the new cluster", || {
         let jobs = new.get(0, "/api/v0/jobs?action=say&limit=1000").expect("an answer").json();
@@ -155,7 +156,7 @@ fn says_so_in_its_audit_log(new: &Cluster) {
     assert!(records.iter().any(|record| record["operation"] == "PutCron"), "{audit}");
 }
 
-/// Who watched the old cluster must not take events of the new one for what comes next there.
+/// A watcher of the old cluster must not mistake the new cluster's events for a continuation.
 fn outlives_its_watchers(new: &Cluster) {
     let answer = new.get(0, "/api/v0/watch?from=100").expect("an answer");
     assert_eq!((answer.status, answer.error_code().as_str()), (410, "COMPACTED"), "{answer:?}");
@@ -168,9 +169,9 @@ fn goes_on_after_a_restart(new: &mut Cluster, kept: &Kept) {
     assert_eq!((&new.job(0, id), &logs(new, id)), (job, lines));
 }
 
-/// One that joins gets all of it, output of before the backup included.
+/// A joining replica receives everything, including output from before the backup.
 fn takes_in_a_new_replica(new: &mut Cluster, kept: &Kept) {
-    // The cluster has the id of one that was restored.
+    // Setting `backup` selects the restored cluster's ID.
     let joined = new.grow(1, 4, &Options { backup: Some(PathBuf::new()), ..options() });
     let (job, lines) = &kept.over[4];
     let id = job["id"].as_str().expect("an id");
@@ -179,7 +180,7 @@ fn takes_in_a_new_replica(new: &mut Cluster, kept: &Kept) {
     assert_eq!((&new.job(joined, id), &there), (job, lines));
 }
 
-/// What a backup says of itself, in JSON.
+/// Returns the JSON output of `stint backup --check`.
 fn checked(file: &Path) -> Value {
     let run = stint(&["--output", "json", "backup", "--check", text(file)]);
     assert_eq!(run.code, Some(0), "{run:?}");
@@ -192,7 +193,7 @@ fn now() -> String {
 }
 
 #[test]
-fn both_protocols_give_a_backup_to_administrators_only() {
+fn only_admins_can_back_up_over_either_protocol() {
     let cluster = Cluster::start(&Options { replicas: 1, ..options() });
     let over = cluster.submit(0, r#"{"action":"say"}"#);
     cluster.wait_for_status(0, &over, "done");
@@ -208,7 +209,10 @@ fn both_protocols_give_a_backup_to_administrators_only() {
         assert_eq!((&info["jobsOver"], &info["lines"]), (&1.into(), &3.into()), "{info}");
         let bytes = std::fs::read(file).expect("the file");
         let secret = cluster.admin.as_deref().expect("a token").as_bytes();
-        assert!(!bytes.windows(secret.len()).any(|some| some == secret), "the secret of a token");
+        assert!(
+            !bytes.windows(secret.len()).any(|some| some == secret),
+            "the backup contains a token secret"
+        );
     }
     let body = r#"{"user":"ann","role":"operator"}"#;
     let token = cluster.post(0, "/api/v0/tokens", body).expect("an answer").json();
@@ -220,8 +224,8 @@ fn both_protocols_give_a_backup_to_administrators_only() {
 }
 
 #[test]
-fn a_replica_that_was_only_prepared_is_a_stranger_to_those_that_were_restored() {
-    // Nobody who was only prepared would know a token.
+fn initialized_replicas_cannot_join_restored_ones() {
+    // Replicas that were only initialized would not know any token.
     let options = Options { is_closed: false, ..options() };
     let mut old = Cluster::start(&Options { replicas: 1, ..options.clone() });
     let over = old.submit(0, r#"{"action":"say"}"#);
@@ -230,7 +234,8 @@ fn a_replica_that_was_only_prepared_is_a_stranger_to_those_that_were_restored() 
     back_up(&old, &file);
     old.kill(0);
     let mut new = Cluster::prepare(&Options { backup: Some(file), ..options });
-    // Somebody has restored one of the three, and prepared the others: they would be a majority.
+    // Simulate an operator who restores one replica but only initializes the other two, which form a
+    // majority.
     for i in [1, 2] {
         std::fs::remove_dir_all(&new.replicas[i].data_dir).expect("the directory");
         let run = stint_told(&["init", "--config", text(&new.replicas[i].config)], "");
@@ -239,15 +244,15 @@ fn a_replica_that_was_only_prepared_is_a_stranger_to_those_that_were_restored() 
     for i in 0..3 {
         new.spawn(i);
     }
-    wait_for("those that were prepared to agree without the third", || {
+    wait_for("the initialized replicas to commit without the third", || {
         let status = new.get(1, "/api/v0/meta/cluster_status")?.json();
         if status["committedIndex"].as_u64() > Some(1) { Ok(()) } else { Err(status.to_string()) }
     });
-    wait_for("the restored one to say that the others are of another cluster", || {
+    wait_for("the cluster mismatch to be logged", || {
         let log = new.log(0) + &new.log(1) + &new.log(2);
         if log.contains("another cluster") { Ok(()) } else { Err(log) }
     });
     let status = new.get(0, "/healthz").expect("an answer");
-    assert_eq!(status.status, 200, "the restored one lives, and waits for its own");
+    assert_eq!(status.status, 200, "the restored replica should stay up and wait for its peers");
     assert!(!new.log(0).contains("panicked"), "{}", new.log(0));
 }

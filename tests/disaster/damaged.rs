@@ -1,4 +1,4 @@
-//! What is no backup, or not fit, becomes no cluster: nothing is written before all of it is checked.
+//! `stint restore` validates the whole backup before it writes anything, and rejects unusable input.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use super::{back_up, options, text};
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options};
 
-/// A backup of some jobs, and a configuration that it could be restored by.
+/// Returns a cluster, a backup of it, and a configuration for restoring that backup.
 fn backup() -> (Cluster, PathBuf, PathBuf) {
     let cluster = Cluster::start(&Options { replicas: 1, ..options() });
     let job = cluster.submit(0, r#"{"action":"say","parameters":{"LINES":"5000"}}"#);
@@ -23,7 +23,7 @@ fn backup() -> (Cluster, PathBuf, PathBuf) {
     (cluster, file, path)
 }
 
-/// Restores, which must fail and leave no directory; what was said.
+/// Asserts that a restore fails without creating a data directory, and returns its stderr.
 fn refused(config: &Path, file: &Path) -> String {
     let run = stint(&["restore", "--config", text(config), text(file)]);
     assert_eq!(run.code, Some(1), "{run:?}");
@@ -32,7 +32,7 @@ fn refused(config: &Path, file: &Path) -> String {
 }
 
 #[test]
-fn a_backup_that_is_damaged_or_newer_is_refused_before_anything_is_written() {
+fn damaged_or_newer_backup_is_rejected_before_writing() {
     let (cluster, file, config) = backup();
     let whole = fs::read(&file).expect("the backup");
     let other = cluster.dir().join("other");
@@ -40,7 +40,7 @@ fn a_backup_that_is_damaged_or_newer_is_refused_before_anything_is_written() {
     let middle = whole.len() / 2;
     flipped[middle] ^= 1;
     let mut newer = b"STINTBAK\x63\0\0\0".to_vec();
-    // The checksum of a head whose format is 99, so that nothing but the format is wrong.
+    // Give the header for format 99 a valid checksum, so that only the format is wrong.
     newer.extend_from_slice(&crc32fast::hash(&newer).to_le_bytes());
     newer.extend_from_slice(&whole[16..]);
     for (bytes, words) in [
@@ -53,14 +53,14 @@ fn a_backup_that_is_damaged_or_newer_is_refused_before_anything_is_written() {
         fs::write(&other, bytes).expect("a file");
         let said = refused(&config, &other);
         assert!(said.contains(words), "{said}");
-        assert!(!config.with_file_name("new").exists(), "nothing was made");
+        assert!(!config.with_file_name("new").exists(), "no directory should be created");
     }
     let said = refused(&config, &cluster.dir().join("nowhere"));
     assert!(said.contains("No such file"), "{said}");
 }
 
 #[test]
-fn a_directory_with_something_in_it_and_the_id_of_the_old_cluster_are_refused() {
+fn restore_rejects_a_used_directory_or_the_old_id() {
     let (cluster, file, config) = backup();
     let dir = config.with_file_name("new");
     fs::create_dir(&dir).expect("a directory");
@@ -76,7 +76,7 @@ fn a_directory_with_something_in_it_and_the_id_of_the_old_cluster_are_refused() 
     let said = refused(&same_config, &file);
     assert!(said.contains("put a new id"), "{said}");
 
-    // An empty directory is a mount point that waits.
+    // An empty directory is accepted, because it may be a mount point.
     let run = stint(&["restore", "--config", text(&config), text(&file)]);
     assert_eq!(run.code, Some(0), "{run:?}");
     let said = stint(&["restore", "--config", text(&config), text(&file)]).err;
@@ -84,7 +84,7 @@ fn a_directory_with_something_in_it_and_the_id_of_the_old_cluster_are_refused() 
 }
 
 #[test]
-fn a_backup_never_takes_the_place_of_a_file() {
+fn backup_never_overwrites_a_file() {
     let (cluster, file, _) = backup();
     let before = fs::read(&file).expect("the backup");
     let (addresses, token) = (cluster.addresses(), cluster.admin.clone().expect("a token"));

@@ -1,4 +1,4 @@
-//! Gigabytes go into a backup and out of it again, and nobody has them in memory.
+//! Backing up and restoring gigabytes takes a bounded amount of memory.
 
 use std::fs;
 use std::process::{Child, Command, Stdio};
@@ -11,22 +11,22 @@ use crate::harness::program::STINT;
 use crate::harness::{Cluster, Options, number};
 use crate::members::snapshot::fill;
 
-/// Memory that each process may take beyond what it has when it is idle.
+/// Memory that each process may use above its idle level.
 const ABOVE_IDLE_MIB: u64 = 150;
 
-/// The parameters of one job.
+/// Size of each job's parameters.
 const JOB_KIB: usize = 32;
 
-/// The output of one job that prints, in lines of 1,000 bytes.
+/// Output size of each printing job, in lines of 1,000 bytes.
 const OUTPUT_MIB: usize = 4;
 
-/// How long each step may take for each 100 MiB, on a slow machine.
+/// Timeout of each step per 100 MiB, sized for a slow machine.
 const PATIENCE: Duration = Duration::from_mins(2);
 
 #[test]
-#[ignore = "it writes gigabytes: minutes, and four times as much disk; tests/README.md has the command"]
-#[expect(clippy::print_stderr, reason = "the figures are to be read")]
-fn gigabytes_are_backed_up_and_restored_with_flat_memory_at_both_ends() {
+#[ignore = "takes minutes and needs gigabytes of disk; see tests/README.md"]
+#[expect(clippy::print_stderr, reason = "prints the measurements")]
+fn backup_and_restore_use_bounded_memory() {
     let size_mib: usize = number("STINT_BACKUP_MIB", 1_024);
     let options = Options {
         replicas: 1,
@@ -48,7 +48,7 @@ fn gigabytes_are_backed_up_and_restored_with_flat_memory_at_both_ends() {
     eprintln!("{size_mib} MiB were written in {:?}; idle is {idle} MiB", began.elapsed());
 
     let before = own(&cluster);
-    assert!(before < idle + ABOVE_IDLE_MIB, "with all that the replica had {before} MiB");
+    assert!(before < idle + ABOVE_IDLE_MIB, "the filled replica used {before} MiB");
     let file = cluster.dir().join("stint.backup");
     let patience = PATIENCE * u32::try_from(1 + size_mib / 100).expect("few");
     let address = &cluster.replicas[0].address;
@@ -57,13 +57,13 @@ fn gigabytes_are_backed_up_and_restored_with_flat_memory_at_both_ends() {
     let (taker, giver) = most_until_done(taking, Some(cluster.pid(0)), patience);
     let bytes = fs::metadata(&file).expect("a backup").len();
     eprintln!(
-        "a backup of {} MiB in {:?}; at most, in MiB: {taker} who takes it, {giver} the replica, which \
-         had {before} before",
+        "backed up {} MiB in {:?}; peak memory in MiB: client {taker}, replica {giver}, up from \
+         {before}",
         bytes >> 20,
         began.elapsed()
     );
     assert!(bytes >> 20 >= u64::try_from(size_mib).expect("few") * 9 / 10, "{bytes} bytes only");
-    assert!(taker < ABOVE_IDLE_MIB, "who takes it had {taker} MiB");
+    assert!(taker < ABOVE_IDLE_MIB, "the client used {taker} MiB");
     assert!(giver < idle + ABOVE_IDLE_MIB, "the replica had {giver} MiB");
 
     let config = restorable(&cluster);
@@ -71,9 +71,9 @@ fn gigabytes_are_backed_up_and_restored_with_flat_memory_at_both_ends() {
     let restoring = start(&["restore", "--config", text(&config), text(&file)]);
     let (by_restore, _) = most_until_done(restoring, None, patience);
     eprintln!("restored in {:?}, with at most {by_restore} MiB", began.elapsed());
-    assert!(by_restore < ABOVE_IDLE_MIB, "who restores had {by_restore} MiB");
+    assert!(by_restore < ABOVE_IDLE_MIB, "the restore used {by_restore} MiB");
 
-    // The restored one is where the former was, which has to go first.
+    // The restored replica uses the same address, so stop the old one first.
     let mut cluster = cluster;
     cluster.kill(0);
     cluster.replicas[0].data_dir = config.with_extension("");
@@ -91,7 +91,7 @@ fn gigabytes_are_backed_up_and_restored_with_flat_memory_at_both_ends() {
     }
 }
 
-/// The configuration of another cluster in the same place.
+/// Writes the configuration of a new cluster at the same address.
 fn restorable(cluster: &Cluster) -> std::path::PathBuf {
     let replica = &cluster.replicas[0];
     let config = fs::read_to_string(&replica.config).expect("the configuration");
@@ -109,7 +109,7 @@ fn start(args: &[&str]) -> Child {
     command.spawn().expect("the program under test starts")
 }
 
-/// The most memory that a process has until it is done, and another one meanwhile.
+/// Waits for `child` to exit, and returns its peak memory and that of the process `other`.
 fn most_until_done(mut child: Child, other: Option<u32>, patience: Duration) -> (u64, u64) {
     let began = Instant::now();
     let (mut most, mut of_other) = (0, 0);
@@ -120,7 +120,7 @@ fn most_until_done(mut child: Child, other: Option<u32>, patience: Duration) -> 
             assert!(status.success(), "{status}");
             return (most, of_other);
         }
-        assert!(began.elapsed() < patience, "it does not end");
+        assert!(began.elapsed() < patience, "the process did not exit in time");
         thread::sleep(Duration::from_millis(20));
     }
 }

@@ -1,4 +1,5 @@
-//! Two of three are gone for good: the one that is left goes on, if somebody says so.
+//! After two of three replicas are lost for good, the survivor continues once an operator confirms the
+//! repair.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -8,8 +9,8 @@ use super::{options, text};
 use crate::harness::program::{stint, stint_told};
 use crate::harness::{Cluster, wait_for};
 
-/// A cluster of which only replica 0 is left, and a job that was done before. The data of 1 is older,
-/// that of 2 is gone.
+/// Returns a stopped cluster and a finished job. Replica 0 is up to date, replica 1 has older data and
+/// replica 2 has none.
 fn ruin() -> (Cluster, String) {
     let mut cluster = Cluster::start(&options());
     cluster.kill(1);
@@ -21,14 +22,14 @@ fn ruin() -> (Cluster, String) {
     (cluster, done)
 }
 
-/// The index of the last entry, as `stint repair --look` says it.
+/// Extracts the last log index from the output of `stint repair --look`.
 fn last_entry(said: &str) -> String {
     let (_, rest) = said.split_once("its last entry is ").expect("the last entry");
     rest.split(' ').next().expect("an index").to_owned()
 }
 
 #[test]
-fn a_replica_that_is_left_alone_goes_on_after_a_repair_and_not_before() {
+fn lone_survivor_continues_only_after_a_repair() {
     let (mut cluster, done) = ruin();
     let config = cluster.replicas[0].config.clone();
     let older = cluster.replicas[1].data_dir.clone();
@@ -38,7 +39,7 @@ fn a_replica_that_is_left_alone_goes_on_after_a_repair_and_not_before() {
     assert!(looked.out.contains("the newest is the first one listed"), "{looked:?}");
     let last = last_entry(&looked.out);
 
-    // Nobody has confirmed it.
+    // Without the right confirmation, nothing changes.
     for told in ["", "yes\n", "0\n"] {
         let run = stint_told(&["repair", "--config", text(&config)], told);
         assert_eq!(run.code, Some(1), "{run:?}");
@@ -48,7 +49,7 @@ fn a_replica_that_is_left_alone_goes_on_after_a_repair_and_not_before() {
     let again = stint(&["repair", "--look", "--config", text(&config)]);
     assert_eq!(last_entry(&again.out), last, "{again:?}");
 
-    // The other one that is left knows less.
+    // The other surviving replica is behind.
     let other = cluster.replicas[1].config.clone();
     let newest = cluster.replicas[0].data_dir.clone();
     let run =
@@ -67,7 +68,7 @@ fn a_replica_that_is_left_alone_goes_on_after_a_repair_and_not_before() {
         assert!(copies[0].path().join(name).is_file(), "{name} in {copies:?}");
     }
     let mode = copies[0].metadata().expect("it is there").permissions().mode();
-    assert_eq!(mode & 0o777, 0o700, "others may read what the replica keeps");
+    assert_eq!(mode & 0o777, 0o700, "the copy must be private");
 
     cluster.spawn(0);
     cluster.wait_until_whole();
@@ -77,9 +78,9 @@ fn a_replica_that_is_left_alone_goes_on_after_a_repair_and_not_before() {
     let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("an answer").json();
     assert_eq!(status["members"].as_array().map(Vec::len), Some(1), "{status}");
 
-    // One of the lost comes back with its old data, and is not listened to.
+    // A lost replica that returns with its old data is rejected.
     cluster.spawn(1);
-    wait_for("the one that came back to be told", || {
+    wait_for("the returning replica to be rejected", || {
         let log = cluster.log(1);
         if log.contains("another cluster") { Ok(()) } else { Err(log) }
     });
@@ -90,12 +91,12 @@ fn a_replica_that_is_left_alone_goes_on_after_a_repair_and_not_before() {
 
     cluster.kill(0);
     cluster.spawn(0);
-    wait_for("it to go on after a restart", || {
+    wait_for("the replica to serve after a restart", || {
         let answer = cluster.get(0, &format!("/api/v0/jobs/{job}"))?;
         if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
     });
 
-    // New ones join it, with the id of the cluster as it was; then it can lose the one that was left.
+    // New replicas join with the original cluster ID. After that, the cluster can lose the survivor.
     let one = cluster.grow(0, 4, &options());
     let other = cluster.grow(one, 5, &options());
     cluster.kill(0);
@@ -105,7 +106,7 @@ fn a_replica_that_is_left_alone_goes_on_after_a_repair_and_not_before() {
 }
 
 #[test]
-fn a_replica_that_runs_is_not_repaired() {
+fn running_replica_cannot_be_repaired() {
     let cluster = Cluster::start(&options());
     let run = stint(&["repair", "--look", "--config", text(&cluster.replicas[0].config)]);
     assert_eq!(run.code, Some(1), "{run:?}");
@@ -113,7 +114,7 @@ fn a_replica_that_runs_is_not_repaired() {
 }
 
 #[test]
-fn runs_of_before_a_repair_are_lost_and_no_lease_is_given_twice() {
+fn repair_restarts_runs_under_fresh_leases() {
     let mut cluster = Cluster::start(&options());
     let id = cluster.submit(0, r#"{"action":"long","capacityMap":{"slot":1}}"#);
     let job = cluster.wait_for_status(0, &id, "running");
@@ -121,12 +122,12 @@ fn runs_of_before_a_repair_are_lost_and_no_lease_is_given_twice() {
     for i in 0..3 {
         cluster.kill(i);
     }
-    // Any of them has it: it was answered as running.
+    // Every replica has the job, because it was reported as running.
     let config = cluster.replicas[0].config.clone();
     let looked = stint(&["repair", "--look", "--config", text(&config)]);
     let last = last_entry(&looked.out);
     let repair = ["repair", "--config", text(&config), "--confirm", &last, "--copy-to"];
-    // The copy goes where there is a place for it, and into itself it does not go.
+    // The copy's destination must exist and be outside the data directory.
     let inside = cluster.replicas[0].data_dir.join("output");
     for (place, why) in
         [(inside, "inside the data directory"), (PathBuf::from("/not/there"), "No such")]

@@ -1,4 +1,4 @@
-//! A disk of yesterday comes back under one of three replicas, or runs beside it.
+//! An old copy of a replica's disk replaces the current one, or runs alongside it.
 
 use std::fs;
 use std::path::PathBuf;
@@ -20,15 +20,15 @@ fn copy_disk(cluster: &mut Cluster, i: usize) -> PathBuf {
     yesterday
 }
 
-/// What was accepted while one replica was down is on two disks. One of them goes back, and then the other
-/// one's machine is lost: whoever is left has to have it.
+/// Jobs accepted while one replica was down are on two disks. One of those is rolled back, then the other
+/// one's machine is lost. The remaining replicas must still have the jobs.
 #[test]
-fn accepted_jobs_outlive_a_disk_that_goes_back_and_the_leader() {
+fn jobs_survive_a_disk_rollback_and_a_leader_loss() {
     let mut cluster = Cluster::start(&options());
     let leader = cluster.leader();
     let (victim, away) = ((leader + 1) % 3, (leader + 2) % 3);
     let yesterday = copy_disk(&mut cluster, victim);
-    assert_eq!(cluster.leader(), leader, "nothing has happened to it");
+    assert_eq!(cluster.leader(), leader, "the leader should not have changed");
     cluster.kill(away);
     let jobs: Vec<_> = (0..20).map(|_| cluster.submit(leader, r#"{"action":"say"}"#)).collect();
     for job in &jobs {
@@ -41,7 +41,7 @@ fn accepted_jobs_outlive_a_disk_that_goes_back_and_the_leader() {
     cluster.wait_until_ready(victim);
     let log = cluster.log(victim);
     assert!(log.contains("the disk of this replica was rolled back"), "{log}");
-    assert!(!cluster.has_ended(leader), "the leader goes on: {}", cluster.log(leader));
+    assert!(!cluster.has_ended(leader), "the leader should keep running: {}", cluster.log(leader));
 
     cluster.kill(leader);
     cluster.spawn(away);
@@ -55,16 +55,16 @@ fn accepted_jobs_outlive_a_disk_that_goes_back_and_the_leader() {
 }
 
 #[test]
-fn a_copy_that_runs_beside_its_replica_is_told_so_and_ends() {
+fn cloned_replica_exits_with_an_error() {
     run_copy(&options());
 }
 
 #[test]
-fn a_copy_of_a_replica_that_uses_tls_is_told_so_and_ends() {
+fn cloned_tls_replica_exits_with_an_error() {
     run_copy(&Options { tls: true, ..options() });
 }
 
-/// The machine of a replica was cloned, and the clone has another address.
+/// Simulates cloning a replica's machine to another address.
 fn run_copy(options: &Options) {
     let mut cluster = Cluster::start(options);
     let original = (cluster.leader() + 1) % 3;

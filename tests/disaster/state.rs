@@ -1,4 +1,4 @@
-//! The state of one replica is damaged while the others work: what it says is what helps.
+//! One replica's state file is damaged while the others work. The command that its error suggests repairs it.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt as _;
@@ -8,7 +8,7 @@ use super::{options, text};
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// Fills all pages of a file but those of its head.
+/// Overwrites all pages of a file except its header.
 fn garble(path: &Path) {
     let file = OpenOptions::new().write(true).open(path).expect("the file");
     let len = file.metadata().expect("its length").len();
@@ -19,7 +19,7 @@ fn garble(path: &Path) {
 }
 
 #[test]
-fn a_replica_without_its_state_says_what_to_type_and_has_everything_from_the_others_then() {
+fn damaged_state_is_repaired_from_peers() {
     let mut cluster = Cluster::start(&Options { tls: true, ..options() });
     let over = cluster.submit(0, r#"{"action":"say","parameters":{"LINES":"700"}}"#);
     cluster.wait_for_status(0, &over, "done");
@@ -56,8 +56,8 @@ fn a_replica_without_its_state_says_what_to_type_and_has_everything_from_the_oth
         assert_eq!(lines(i), lines(other));
         cluster.wait_for_status(i, &meanwhile, "done");
         let members = cluster.members(i).expect("an answer");
-        assert_eq!(members.len(), 3, "it is the same replica: {members:?}");
-        wait_for("the repaired one to be followed", || {
+        assert_eq!(members.len(), 3, "the replica should keep its identity: {members:?}");
+        wait_for("the repaired replica to become leader", || {
             let transfer = format!("/api/v0/meta/members/{id}/lead");
             let answer = cluster.post(other, &transfer, "")?;
             if answer.status == 204 { Ok(()) } else { Err(format!("{answer:?}")) }

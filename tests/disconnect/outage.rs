@@ -1,4 +1,4 @@
-//! The cluster is away, and the workers are fine.
+//! The cluster is down while the workers stay up.
 
 use std::fs;
 
@@ -40,7 +40,7 @@ fn runs_with_a_timeout_survive_the_loss_of_all_replicas() {
     let [backup, flood, slow] =
         ["backup", "flood", "slow"].map(|action| submit(&cluster, &json!({"action": action})));
     let before = machine.wait_for(&cluster, "all runs", |worker| worker["running"] == 6);
-    wait_for("all to start", || {
+    wait_for("all runs to start", || {
         let started = fs::read_dir(machine.file("data/runs")).unwrap().flatten();
         let notes =
             started.filter(|file| file.file_name().to_string_lossy().parse::<u64>().is_ok());

@@ -1,4 +1,4 @@
-//! The worker is away, and the cluster waits for its runs.
+//! A worker is unreachable, and the cluster waits for its runs.
 
 use rustix::process::Signal;
 use serde_json::json;
@@ -53,7 +53,7 @@ fn a_run_is_gone_and_reported_when_its_timeout_passes() {
     machine.signal(Signal::STOP);
     signal(&guardians, Signal::STOP);
     machine.wait_until(&cluster, "dead");
-    assert!(!beats.alive(&id).is_empty(), "it was killed with the lease");
+    assert!(!beats.alive(&id).is_empty(), "the run was killed when the lease expired");
     cluster.kill(cluster.leader());
 
     beats.are_fenced(&cluster.wait_for_status(cluster.any(), &id, "done"));
@@ -89,10 +89,10 @@ fn a_revoked_worker_keeps_its_runs_until_its_host_is_off() {
     assert_first_attempt(&cluster.job(0, &id), "running");
 
     machine.kill();
-    wait_for("its run to end", || beats.alive(&id).is_empty().then_some(()).ok_or("it runs"));
+    wait_for("its run to end", || beats.alive(&id).is_empty().then_some(()).ok_or("still running"));
     cluster.tell(&["worker", "confirm-off", &machine.id()]);
     beats.are_fenced(&cluster.wait_for_status(0, &id, "done"));
-    machine.wait_for(&cluster, "its record to go", serde_json::Value::is_null);
+    machine.wait_for(&cluster, "the worker's record to be removed", serde_json::Value::is_null);
     let audit = cluster.tell(&["audit"]);
     assert!(audit.contains("ConfirmWorkerOff"), "{audit}");
 }

@@ -1,5 +1,5 @@
-//! Disks that fail, files that are damaged or gone: a replica that cannot keep its promises stops and
-//! says why, and never begins anew by itself.
+//! Failing disks and damaged or missing files. A replica that cannot guarantee durability stops with an
+//! explanation, and never starts from scratch by itself.
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
@@ -12,7 +12,7 @@ use crate::harness::{Options, wait_for};
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn a_replica_whose_sync_fails_stops_and_catches_up_after_a_restart() {
+fn failed_sync_stops_the_replica_until_a_restart() {
     let mut house = House::start(1);
     house.make_leader(0);
     house.works(0);
@@ -22,20 +22,21 @@ fn a_replica_whose_sync_fails_stops_and_catches_up_after_a_restart() {
     assert!(!said.contains("has failed: this replica has failed"), "{said}");
     house.works(1);
 
-    // The disk is sound again, with what had reached it.
+    // The disk works again, with the data that reached it.
     house.disks[0].unmount();
     house.disks[0].mount();
     house.cluster.spawn(0);
     house.works(0);
 }
 
-/// Clients that submit while the disk fails, and how many jobs each wants: so many that none is done before.
+/// Number of clients that submit while the disk fails, and jobs per client. No client finishes before the
+/// failure.
 const CLIENTS: usize = 8;
 const JOBS: usize = 100_000;
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn what_a_failing_replica_may_have_carried_out_is_answered_as_unknown() {
+fn uncertain_writes_are_reported_as_unknown() {
     let mut house = House::start(1);
     house.make_leader(0);
     let cluster = &house.cluster;
@@ -50,7 +51,7 @@ fn what_a_failing_replica_may_have_carried_out_is_answered_as_unknown() {
                 let mine = (0..JOBS).map(|job| submit(format!("{client}-{job}")));
                 let mut all = Vec::new();
                 for (mark, answer) in mine {
-                    // Nobody is at home any more once the replica has ended.
+                    // Requests fail once the replica has exited.
                     let is_over = answer.is_err();
                     all.push((mark, answer));
                     if is_over {
@@ -80,23 +81,23 @@ fn what_a_failing_replica_may_have_carried_out_is_answered_as_unknown() {
         let Ok(answer) = answer else { continue };
         let is_there = listed.contains(mark.as_str());
         match answer.status {
-            202 => assert!(is_there, "{mark} was accepted, and is gone"),
+            202 => assert!(is_there, "{mark} was accepted but is missing"),
             _ if answer.body.contains(r#""outcome":"unknown""#) => {
                 assert_eq!(answer.status, 503, "{answer:?}");
                 refused += 1;
             }
             _ => {
-                assert!(!is_there, "{mark} is there: {answer:?}");
+                assert!(!is_there, "{mark} was rejected but exists: {answer:?}");
                 refused += 1;
             }
         }
     }
-    assert!(refused > 0, "nobody asked while the disk failed");
+    assert!(refused > 0, "no request was in flight when the disk failed");
 }
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn a_disk_that_becomes_read_only_stops_its_replica_and_no_other() {
+fn read_only_disk_stops_only_its_replica() {
     let mut house = House::start(1);
     house.works(0);
     house.cluster.stop(0);
@@ -110,17 +111,17 @@ fn a_disk_that_becomes_read_only_stops_its_replica_and_no_other() {
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn a_disk_that_turns_read_only_under_a_leader_stops_it_and_it_catches_up_once_it_is_sound() {
+fn leader_stops_when_its_disk_turns_read_only() {
     let mut house = House::start(1);
     house.make_leader(0);
     house.works(0);
     house.disks[0].turn_read_only();
-    // Its worker renews a lease every second at the latest, and that is written.
+    // The worker renews its lease at least every second, which causes a write.
     let said = house.ends(0);
     assert!(said.contains("Read-only file system"), "{said}");
     assert!(said.contains("fix the disk, then restart the replica"), "{said}");
     house.works(1);
-    // It does not come up on what it cannot write to, either.
+    // The replica does not start on a read-only disk either.
     house.cluster.spawn(0);
     let said = house.ends(0);
     assert!(said.contains("Read-only file system"), "{said}");
@@ -133,7 +134,7 @@ fn a_disk_that_turns_read_only_under_a_leader_stops_it_and_it_catches_up_once_it
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn a_file_that_is_gone_is_missed_and_not_made_anew() {
+fn missing_file_is_reported_and_not_recreated() {
     for name in ["log", "state.redb", "format.toml"] {
         let mut house = House::start(1);
         house.works(0);
@@ -147,7 +148,7 @@ fn a_file_that_is_gone_is_missed_and_not_made_anew() {
             _ => "missing; the data directory is damaged",
         };
         assert!(said.contains(expected), "{name}: {said}");
-        assert!(!path.exists(), "{name} was made anew");
+        assert!(!path.exists(), "{name} was recreated");
         house.works(1);
         if name == "format.toml" {
             let config = house.cluster.replicas[0].config.to_str().expect("text").to_owned();
@@ -159,7 +160,7 @@ fn a_file_that_is_gone_is_missed_and_not_made_anew() {
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn a_log_that_is_damaged_is_found_and_never_used() {
+fn damaged_log_is_detected_and_never_used() {
     let mut house = House::start(1);
     for _ in 0..20 {
         house.works(0);
@@ -168,7 +169,7 @@ fn a_log_that_is_damaged_is_found_and_never_used() {
     let path = house.cluster.replicas[0].data_dir.join("log/0000000001.seg");
     let file = OpenOptions::new().write(true).open(&path).expect("the log");
     let len = file.metadata().expect("its length").len();
-    // All but the head of the file.
+    // Overwrite everything except the file header.
     let garbage = vec![0xa5; 1 << 12];
     for place in (1 << 13..len).step_by(1 << 12) {
         file.write_all_at(&garbage, place).expect("a page");
@@ -181,7 +182,7 @@ fn a_log_that_is_damaged_is_found_and_never_used() {
     house.works(1);
 }
 
-/// A job that is over, with a parameter that is found again on a disk.
+/// Runs a job with a parameter that can be searched for on disk.
 fn marked(house: &House, mark: &str) -> String {
     let body = format!(r#"{{"action":"say","parameters":{{"MARK":"{mark}"}}}}"#);
     let id = house.cluster.submit(0, &body);
@@ -191,11 +192,10 @@ fn marked(house: &House, mark: &str) -> String {
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn one_damaged_entry_in_the_middle_of_a_log_is_found_at_the_start_and_a_new_replica_takes_its_place()
- {
+fn replica_with_one_damaged_entry_can_be_replaced() {
     let mut house = House::start(1);
     house.works(0);
-    // One of the two may lie across the edge of a sector.
+    // Write the marker twice, because one copy may straddle a sector boundary.
     marked(&house, "tango-in-the-log, tango-in-the-log");
     for _ in 0..20 {
         house.works(0);
@@ -209,7 +209,7 @@ fn one_damaged_entry_in_the_middle_of_a_log_is_found_at_the_start_and_a_new_repl
     assert!(said.contains("stint cluster remove 000000000001"), "{said}");
     house.works(1);
 
-    // What it has said is what helps.
+    // The suggested command works.
     let run = stint(&[
         "cluster",
         "remove",
@@ -224,22 +224,25 @@ fn one_damaged_entry_in_the_middle_of_a_log_is_found_at_the_start_and_a_new_repl
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn a_damaged_record_of_history_is_never_shown_and_fetched_from_the_others_as_it_says() {
+fn damaged_history_is_hidden_and_repaired_from_peers() {
     let mut house = House::start(1);
     let id = marked(&house, "tango-in-history");
     let other = marked(&house, "another");
     house.works(0);
     house.cluster.stop(0);
     let path = house.cluster.replicas[0].data_dir.join("state.redb");
-    assert!(flip_in_each(&path, "tango-in-history") > 0, "it is written when it is stopped");
+    assert!(
+        flip_in_each(&path, "tango-in-history") > 0,
+        "stopping the replica should write the record"
+    );
     house.cluster.spawn(0);
-    // What it has applied again it knows from its log, until that is written down, as a deletion has it.
+    // The replica serves replayed jobs from its log until it persists them, which a deletion forces.
     wait_for("another job to be deleted", || {
         let answer = house.cluster.delete(1, &format!("/api/v0/jobs/{other}"))?;
         if answer.status == 204 { Ok(()) } else { Err(format!("{answer:?}")) }
     });
-    // Either it does not start on that, or it answers that it does not know.
-    let (said, has_ended) = wait_for("the replica to say what is damaged", || {
+    // The replica either refuses to start or reports the damage in its response.
+    let (said, has_ended) = wait_for("the replica to report the damage", || {
         if house.cluster.has_ended(0) {
             return Ok((house.cluster.log_tail(0), true));
         }
@@ -256,7 +259,7 @@ fn a_damaged_record_of_history_is_never_shown_and_fetched_from_the_others_as_it_
     assert_eq!(job["parameters"]["MARK"], "tango-in-history", "{job}");
     house.works(1);
 
-    // What it has said is what helps, and it is the same replica as before.
+    // The suggested command works, and the replica keeps its identity.
     if !has_ended {
         house.cluster.stop(0);
     }

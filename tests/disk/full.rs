@@ -1,4 +1,4 @@
-//! Full disks: what is new waits, what was taken is carried on with, and what makes room goes on.
+//! On a full disk, new work is rejected, while accepted work and operations that free space continue.
 
 use serde_json::json;
 
@@ -10,24 +10,24 @@ use crate::harness::machine::Machine;
 use crate::harness::{Cluster, Options, wait_for};
 use crate::notifications::servers::Receiver;
 
-/// Between the two bounds: too little for new work, enough to carry on.
+/// Free space between the two thresholds: too little for new work, but enough to continue.
 const FEW: u64 = 48 << 20;
 
-/// A lease that has to be kept: longer than an election on a busy machine.
+/// A lease TTL that outlasts an election on a busy machine.
 const KEPT: &str = "6s";
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn a_leader_with_a_full_disk_gives_way_and_work_goes_on() {
+fn leader_with_a_full_disk_steps_down() {
     let house = House::start(1);
     house.make_leader(0);
-    // It carries on with its reserve.
+    // The replica continues on its reserve.
     house.disks[0].fill(20 << 20);
     wait_for("another leader", || match house.cluster.leader() {
-        0 => Err("the first leads"),
+        0 => Err("replica 0 is still the leader"),
         _ => Ok(()),
     });
-    // The worker beside the full disk is the only one left: its output must not wait for room there.
+    // Leave only the worker on the full disk. Its output must not wait for free space there.
     for replica in &house.cluster.replicas[1..] {
         let drain = format!("/api/v0/workers/{}/drain", replica.id);
         wait_for("a worker to be drained", || {
@@ -49,7 +49,7 @@ fn a_leader_with_a_full_disk_gives_way_and_work_goes_on() {
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn where_all_disks_are_full_runs_are_kept_and_history_is_still_compacted() {
+fn full_disks_keep_runs_and_allow_compaction() {
     let house = House::with_leases(3, KEPT);
     let cluster = &house.cluster;
     for _ in 0..30 {
@@ -64,7 +64,7 @@ fn where_all_disks_are_full_runs_are_kept_and_history_is_still_compacted() {
         let answer = cluster.post(1, "/api/v0/jobs", r#"{"action":"say"}"#)?;
         if answer.status == 507 { Ok(()) } else { Err(format!("{answer:?}")) }
     });
-    // Longer than the leases of the workers: they are renewed.
+    // Wait for longer than the lease TTL, to show that leases are still renewed.
     let lease = cluster.job(0, &long)["attempts"][0]["lease"].clone();
     let renewed = |from: &str| {
         let workers = cluster.get(0, "/api/v0/workers")?.json();
@@ -99,7 +99,7 @@ fn where_all_disks_are_full_runs_are_kept_and_history_is_still_compacted() {
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn replicas_whose_disks_somebody_fills_to_the_last_byte_live_on_are_read_and_go_on_by_themselves() {
+fn replicas_survive_completely_full_disks() {
     let mut house = House::with_leases(3, KEPT);
     house.works(0);
     let long = house.cluster.submit(0, r#"{"action":"long"}"#);
@@ -111,7 +111,7 @@ fn replicas_whose_disks_somebody_fills_to_the_last_byte_live_on_are_read_and_go_
         let all: Vec<_> = reserves.iter().map(|path| held(path)).collect();
         if all.iter().all(|bytes| *bytes == 48 << 20) { Ok(()) } else { Err(all) }
     };
-    wait_for("room to be held", are_held);
+    wait_for("the reserve to be allocated", are_held);
     for disk in &house.disks {
         disk.fill(0);
     }
@@ -119,7 +119,7 @@ fn replicas_whose_disks_somebody_fills_to_the_last_byte_live_on_are_read_and_go_
         let answer = house.cluster.post(1, "/api/v0/jobs", r#"{"action":"say"}"#)?;
         if answer.status == 507 { Ok(()) } else { Err(format!("{answer:?}")) }
     });
-    // Each renewal is an entry on each disk.
+    // Each renewal writes a log entry to every disk.
     let mut at = String::new();
     for _ in 0..4 {
         at = wait_for("a renewal", || {
@@ -132,7 +132,7 @@ fn replicas_whose_disks_somebody_fills_to_the_last_byte_live_on_are_read_and_go_
         assert!(!house.cluster.has_ended(i), "{}", house.cluster.log_tail(i));
         assert_eq!(house.cluster.job(i, &long)["status"], "running");
     }
-    // One that is started anew comes up on its reserve.
+    // A restarted replica starts on its reserve.
     house.cluster.kill(2);
     house.cluster.spawn(2);
     house.cluster.wait_until_whole();
@@ -142,7 +142,7 @@ fn replicas_whose_disks_somebody_fills_to_the_last_byte_live_on_are_read_and_go_
         disk.clear();
     }
     house.works(2);
-    wait_for("room to be held again", are_held);
+    wait_for("the reserve to be allocated again", are_held);
 }
 
 #[test]

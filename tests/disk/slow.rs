@@ -1,4 +1,4 @@
-//! A disk that does not answer: the replica waits for it, and the cluster does not wait for the replica.
+//! When a disk hangs, its replica waits for it, but the cluster does not wait for the replica.
 
 use std::time::{Duration, Instant};
 
@@ -8,12 +8,12 @@ use crate::harness::{http, wait_for};
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn a_follower_whose_disk_hangs_is_not_ready_as_it_does_not_catch_up_until_it_goes_on() {
+fn follower_is_not_ready_while_its_disk_hangs() {
     let mut house = House::start(1);
     house.make_leader(1);
     let address = house.cluster.replicas[0].address.clone();
     let says = |expected: (u16, &str)| {
-        wait_for(&format!("the first replica to say {expected:?}"), || {
+        wait_for(&format!("replica 0 to respond with {expected:?}"), || {
             let answer = http::get(&address, "/readyz")?;
             let said = (answer.status, answer.body.trim());
             if said == expected { Ok(()) } else { Err(format!("{said:?}")) }
@@ -29,7 +29,7 @@ fn a_follower_whose_disk_hangs_is_not_ready_as_it_does_not_catch_up_until_it_goe
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn a_leader_whose_disk_hangs_gives_way_and_catches_up_when_it_is_back() {
+fn leader_with_a_hung_disk_steps_down_and_recovers() {
     let mut house = House::start(1);
     house.make_leader(0);
     house.works(1);
@@ -54,7 +54,7 @@ fn a_leader_whose_disk_hangs_gives_way_and_catches_up_when_it_is_back() {
 
 #[test]
 #[ignore = "needs root and loop devices"]
-fn a_hung_follower_stays_alive_while_a_founder_starts() {
+fn hung_follower_stays_alive_while_a_member_starts() {
     let mut house = House::without_third();
     house.disks[0].freeze();
     house.cluster.spawn(2);

@@ -1,4 +1,4 @@
-//! Those who follow the output of a job whose worker dies.
+//! Following the output of a job whose worker dies.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
@@ -7,17 +7,17 @@ use serde_json::Value;
 
 use crate::harness::{Cluster, Options, PATIENCE};
 
-/// Each run prints its lease and a count.
+/// Each run prints its lease and a counter.
 const ACTIONS: &str = r#"
 [actions.say]
 command = ["sh", "-c", "for i in $(seq 1 60); do echo $STINT_LEASE $i; sleep 0.05; done"]
 "#;
 
-/// Follows the output as it comes, behind the head of the answer.
+/// Opens a log stream and skips the response headers.
 fn follow(cluster: &Cluster, i: usize, id: &str, accept: &str) -> BufReader<TcpStream> {
     let mut stream = TcpStream::connect(&cluster.replicas[i].address).expect("a connection");
     stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
-    // HTTP/1.0 answers have no chunks.
+    // HTTP/1.0 responses are not chunked.
     let path = format!("/api/v0/jobs/{id}/logs?stream=true");
     let head = format!("GET {path} HTTP/1.0\r\nHost: x\r\nAccept: {accept}\r\n\r\n");
     stream.write_all(head.as_bytes()).expect("a request");
@@ -36,7 +36,7 @@ fn next(reader: &mut BufReader<TcpStream>) -> String {
 }
 
 #[test]
-fn a_follower_elsewhere_sees_the_next_attempt_of_a_job_whose_worker_was_killed() {
+fn log_stream_continues_with_the_next_attempt() {
     let mut cluster =
         Cluster::start(&Options { actions: ACTIONS, lease_ttl: "2s", ..Options::default() });
     let id = cluster.submit(0, r#"{"action":"say"}"#);
@@ -63,7 +63,7 @@ fn a_follower_elsewhere_sees_the_next_attempt_of_a_job_whose_worker_was_killed()
     let of_last: Vec<_> =
         printed.iter().filter_map(|line| line["data"].as_str()?.strip_prefix(&last)).collect();
     assert_eq!(of_last, (1..=60).map(|i| i.to_string()).collect::<Vec<_>>());
-    assert!(printed.len() > 60, "and what the first attempt has printed");
+    assert!(printed.len() > 60, "the first attempt's output is missing");
 
     let told: Vec<Value> = told
         .lines()

@@ -1,4 +1,4 @@
-//! kill -9 of the leader while jobs run.
+//! Kills the leader with SIGKILL while jobs run.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::harness::{Cluster, Options, wait_for};
 const JOBS: usize = 200;
 
 #[test]
-fn every_accepted_job_ends_done_once_though_the_leader_is_killed_while_they_run() {
+fn jobs_finish_exactly_once_across_a_leader_kill() {
     let mut cluster = Cluster::start(&Options {
         actions: "[actions.work]\ncommand = [\"sleep\", \"1\"]\n",
         ..Options::default()
@@ -17,7 +17,7 @@ fn every_accepted_job_ends_done_once_though_the_leader_is_killed_while_they_run(
     let leader = cluster.leader();
     let ids: Vec<_> = (0..JOBS).map(|i| cluster.submit(i % 3, r#"{"action":"work"}"#)).collect();
     let dead = cluster.replicas[leader].id.clone();
-    wait_for("the leader's worker to run some", || {
+    wait_for("the leader's worker to run a job", || {
         let path = format!("/api/v0/jobs?running=true&worker={dead}&limit=0");
         let jobs = cluster.get(leader, &path)?.json();
         let count = jobs["jobs"].as_array().map_or(0, Vec::len);
@@ -44,7 +44,7 @@ fn every_accepted_job_ends_done_once_though_the_leader_is_killed_while_they_run(
     assert!(by_end.contains_key("worker_dead"), "the dead worker ran nothing: {by_end:?}");
 }
 
-/// The record has one attempt that exited, and it is the last; the leases grow.
+/// Asserts that only the last attempt exited, and that leases increase.
 fn ends_done_exactly_once(job: &Value) {
     let attempts = job["attempts"].as_array().expect("attempts");
     let exited = attempts.iter().filter(|attempt| attempt["end"] == "exited").count();
@@ -55,7 +55,7 @@ fn ends_done_exactly_once(job: &Value) {
 }
 
 #[test]
-fn an_accepted_submit_is_never_lost_when_leaders_are_killed_one_after_the_other() {
+fn accepted_jobs_survive_repeated_leader_kills() {
     let mut cluster = Cluster::start(&Options::default());
     let later = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
     let mut accepted = Vec::new();

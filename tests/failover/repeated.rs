@@ -1,4 +1,4 @@
-//! Submissions that are repeated because nobody knows what became of them.
+//! Submissions that are retried because their outcome is unknown.
 
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, http, wait_for};
@@ -6,7 +6,7 @@ use crate::harness::{Cluster, Options, http, wait_for};
 const LATER: &str = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
 const NOW: &str = r#"{"action":"noop"}"#;
 
-/// Submits a job at replica `i` until it is accepted, and gives its id: that is what a key is for.
+/// Retries a submission with an idempotency key at replica `i` until it is accepted, and returns the job ID.
 fn submit(cluster: &Cluster, i: usize, key: &str, body: &str) -> String {
     wait_for("a submission to be accepted", || {
         let answer = http::submit_once(&cluster.replicas[i].address, key, body)?;
@@ -19,7 +19,7 @@ fn submit(cluster: &Cluster, i: usize, key: &str, body: &str) -> String {
 }
 
 #[test]
-fn one_key_is_one_job_before_and_after_the_leader_is_killed_and_comes_back() {
+fn idempotency_keys_survive_a_leader_kill() {
     let mut cluster = Cluster::start(&Options::default());
     let leader = cluster.leader();
     let others = [(leader + 1) % 3, (leader + 2) % 3];

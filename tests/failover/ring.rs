@@ -1,5 +1,5 @@
-//! What a replica remembers of what has happened begins, after a restart, with its last checkpoint. The
-//! others remember more.
+//! After a restart, a replica's event buffer starts at its last checkpoint. The other replicas still have
+//! older events.
 
 use stint_client::v0;
 use tokio::task::JoinSet;
@@ -8,15 +8,15 @@ use tokio::time::timeout;
 use super::{client, until_ended, watch};
 use crate::harness::{Cluster, Options, PATIENCE, wait_for};
 
-/// Entries after which a replica writes a checkpoint, and some more.
+/// Slightly more entries than trigger a checkpoint.
 const ENTRIES: usize = 51_000;
 
-/// Changes that are under way at a time.
+/// Number of concurrent requests.
 const AT_ONCE: usize = 128;
 
 const NOOP: &str = r#"{"action":"noop"}"#;
 
-/// Fills the log with entries that nobody who watches hears of.
+/// Fills the log with entries that produce no watch events.
 async fn fill(addresses: &[String]) {
     let mut changes = JoinSet::new();
     for i in 0..AT_ONCE {
@@ -35,18 +35,18 @@ async fn fill(addresses: &[String]) {
     }
 }
 
-/// The last entry that a checkpoint of this replica has.
+/// Returns the last log index in this replica's checkpoint.
 fn checkpoint(cluster: &Cluster, i: usize) -> u64 {
     let page = cluster.get(i, "/metrics").expect("an answer").body;
     let line = page.lines().find(|line| line.starts_with("stint_log_checkpoint_index "));
     let number = line.and_then(|line| line.split(' ').nth(1)).expect("a metric");
-    // Numbers of metrics may have a fraction.
+    // Metric values may have a fractional part.
     number.trim_end_matches(".0").parse().unwrap_or_else(|error| panic!("{number}: {error}"))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "it writes 51,000 entries: half a minute, or two minutes without optimization"]
-async fn a_watch_that_a_restarted_replica_cannot_give_goes_on_at_another_with_each_event_once() {
+#[ignore = "writes 51,000 entries: takes 30 s, or two minutes without optimization"]
+async fn watch_resumes_on_a_replica_that_has_the_events() {
     let mut cluster = Cluster::start(&Options::default());
     let addresses = cluster.endpoints();
     for _ in 0..20 {
@@ -55,7 +55,7 @@ async fn a_watch_that_a_restarted_replica_cannot_give_goes_on_at_another_with_ea
     let mut watched = watch(&addresses, 0);
     let mut seen = until_ended(&mut watched, 5).await;
     let from = watched.next_index().expect("a place");
-    // The others are still to come, and the replica that had begun to tell forgets them.
+    // The remaining events are still unread when the replica forgets them.
     drop(watched);
     fill(&addresses).await;
     let victim = (cluster.leader() + 1) % 3;
@@ -72,7 +72,7 @@ async fn a_watch_that_a_restarted_replica_cannot_give_goes_on_at_another_with_ea
     assert_eq!((answer.status, answer.error_code().as_str()), (410, "COMPACTED"), "{answer:?}");
     let oldest = answer.json()["errors"][0]["detail"]["oldest"].as_str().map(str::parse::<u64>);
     assert!(oldest.is_some_and(|oldest| oldest.is_ok_and(|at| at > from)), "{answer:?}");
-    // It is asked first.
+    // Try the restarted replica first.
     let order = [&addresses[victim..], &addresses[..victim]].concat();
     let mut watched = watch(&order, from);
     seen.extend(until_ended(&mut watched, 15).await);
@@ -81,10 +81,10 @@ async fn a_watch_that_a_restarted_replica_cannot_give_goes_on_at_another_with_ea
     }
     seen.extend(until_ended(&mut watched, 5).await);
     let places: Vec<_> = seen.iter().map(|event| (event.index, event.number)).collect();
-    assert!(places.is_sorted_by(|a, b| a < b), "in order, and once: {places:?}");
+    assert!(places.is_sorted_by(|a, b| a < b), "events must be ordered and unique: {places:?}");
     let other = &addresses[(victim + 1) % 3..][..1];
     assert_eq!(seen, until_ended(&mut watch(other, 0), 25).await);
-    // All three restarted: nobody has it, and the client is told from where on there is something.
+    // After all three restart, none has the events, and the error tells the client where it can resume.
     for i in 0..3 {
         wait_for("a checkpoint", || {
             let index = checkpoint(&cluster, i);
@@ -96,7 +96,7 @@ async fn a_watch_that_a_restarted_replica_cannot_give_goes_on_at_another_with_ea
         match timeout(PATIENCE, watch(&order, from).next()).await.expect("an answer") {
             Ok(event) => panic!("{event:?}"),
             Err(error) if error.to_string().contains("no longer available") => break error,
-            // Until all have a leader.
+            // Retry until all replicas have a leader.
             Err(stint_client::Error::Unreachable { .. }) => {}
             Err(error) => panic!("{error}"),
         }

@@ -1,5 +1,5 @@
-//! A replica that hears no leader, or leads without a majority, says so after a while, and then nobody
-//! has to wait for it.
+//! A replica without a leader, or a leader without a majority, reports this after a while and then fails
+//! requests immediately.
 
 use std::time::{Duration, Instant};
 
@@ -8,14 +8,14 @@ use serde_json::Value;
 use crate::harness::http::Answer;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// What a request may take at most where it waits for a leader; an answer at once takes much less.
+/// The time that a request takes if it waits for a leader. An immediate failure is much faster.
 const REQUEST: Duration = Duration::from_secs(5);
 
-/// Asks the replica that is alone, and gives the status and the body.
+/// Sends a request to the isolated replica, and returns the status and body.
 type Ask<'a> = &'a dyn Fn(&[&str]) -> Result<(u16, String), String>;
 
 #[test]
-fn who_is_left_of_a_stopped_majority_says_so_and_answers_at_once_until_the_others_are_back() {
+fn replica_fails_fast_while_the_majority_is_paused() {
     let cluster = Cluster::start(&Options::default());
     for follows in [true, false] {
         let leader = cluster.leader();
@@ -41,8 +41,8 @@ fn who_is_left_of_a_stopped_majority_says_so_and_answers_at_once_until_the_other
 }
 
 #[test]
-#[ignore = "takes root, iproute2, nsenter, libfaketime and curl; .ci/run has them"]
-fn a_replica_whose_cable_is_pulled_says_so_and_answers_at_once_until_it_is_plugged_in_again() {
+#[ignore = "needs root, iproute2, nsenter, libfaketime and curl"]
+fn partitioned_replica_fails_fast() {
     let cluster = Cluster::start(&Options { has_hosts: true, ..Options::default() });
     for follows in [true, false] {
         let leader = cluster.leader();
@@ -55,7 +55,7 @@ fn a_replica_whose_cable_is_pulled_says_so_and_answers_at_once_until_it_is_plugg
     }
 }
 
-/// Asks on the machine itself: nobody else reaches it.
+/// Sends a request from the replica's own host, because it is unreachable from outside.
 fn curl(cluster: &Cluster, i: usize, request: &[&str]) -> Result<(u16, String), String> {
     let mut curl = cluster.hosts().inside(i);
     curl.args(["curl", "--silent", "--max-time", "20", "--write-out", "\n%{http_code}"]);
@@ -76,11 +76,11 @@ fn says_so(cluster: &Cluster, alone: usize, follows: bool, job: &str, ask: Ask<'
     } else {
         "this replica was the leader, but has had no contact with a majority for "
     };
-    wait_for("the replica that is alone to say so", || {
+    wait_for("the isolated replica to report its state", || {
         let (status, said) = ask(&["/readyz"])?;
         if status == 503 && said.starts_with(expected) { Ok(()) } else { Err(said) }
     });
-    // It lives, and is not to be restarted for that.
+    // The liveness probe still passes, because a restart would not help.
     assert_eq!(ask(&["/healthz"]).expect("a sign of life").0, 200);
     let (status, told) = ask(&["/api/v0/meta/cluster_status"]).expect("its status");
     assert_eq!(status, 200, "{told}");
@@ -92,11 +92,11 @@ fn says_so(cluster: &Cluster, alone: usize, follows: bool, job: &str, ask: Ask<'
     assert!(warning.as_str().is_some_and(|warning| warning.starts_with(expected)), "{told}");
     let (_, metrics) = ask(&["/metrics"]).expect("its metrics");
     assert_eq!(metric(&metrics, "stint_raft_has_leader"), Some(0.0), "{metrics}");
-    // By this an alert knows that a leader without a majority is none.
+    // Alerts rely on this to tell that a leader without a majority is no leader.
     assert_eq!(metric(&metrics, "stint_raft_is_leader"), Some(0.0), "{metrics}");
     let silence = metric(&metrics, "stint_raft_leader_silence_seconds");
     assert!(silence.is_some_and(|seconds| seconds > 1.0), "{metrics}");
-    // Where it waits for a leader it takes the whole time of a request.
+    // These requests would take the full timeout if they waited for a leader.
     let new = r#"{"action":"noop"}"#;
     let path = format!("/api/v0/jobs/{job}");
     let requests: [&[&str]; 3] = [&["/api/v0/jobs", new], &[&path], &["/api/v0/jobs"]];

@@ -1,4 +1,4 @@
-//! Watching goes on when the replica that told what happens dies.
+//! A watch continues when the replica that serves it dies.
 
 use stint_promises::check_order;
 
@@ -6,15 +6,15 @@ use super::{until_ended, watch};
 use crate::harness::{Cluster, Options};
 
 #[tokio::test]
-async fn a_watch_goes_on_at_another_replica_with_each_event_once() {
+async fn watch_fails_over_without_gaps_or_duplicates() {
     let mut cluster = Cluster::start(&Options::default());
     let addresses = cluster.endpoints();
-    // First the leader, and then one that follows it.
+    // Kill the leader first, then a follower.
     for round in 0..2 {
         let victim = (cluster.leader() + round) % 3;
         let already = 40 * round;
         let survivor = (victim + 2) % 3;
-        // The victim is asked first.
+        // Connect to the victim first.
         let order = [&addresses[victim..], &addresses[..victim]].concat();
         let mut watched = watch(&order, 0);
         for _ in 0..20 {

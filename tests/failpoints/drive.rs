@@ -1,4 +1,4 @@
-//! Has one replica of a cluster come by a place, and looks what comes of it.
+//! Drives one replica to a failpoint and checks the outcome.
 
 use std::fs;
 use std::process::{Child, Command, Stdio};
@@ -10,27 +10,27 @@ use super::failing;
 use super::newcomer::Newcomer;
 use super::places::{At, By, Place, Then};
 
-/// How often something is done so that the place is reached.
+/// How often the action that leads to the failpoint is repeated.
 const STIR: Duration = Duration::from_millis(300);
 
-/// How long that gets before it is done from the beginning.
+/// How long a slow trigger gets before it starts over.
 const AGAIN: Duration = Duration::from_secs(5);
 
-/// All that may happen at a place.
+/// The failpoint actions, in the order in which they are tried.
 const ALL: [&str; 3] = ["pause", "error", "crash"];
 
-/// A checkpoint is due, whatever has been written.
+/// Forces a checkpoint, however little was written.
 const CHECKPOINT: &str = "consensus::upkeep::checkpoint=return(error)\n";
-/// The log is cut behind the last checkpoint.
+/// Forces a purge of the log up to the last checkpoint.
 const PURGE: &str = "consensus::upkeep::purge=return(error)\n";
 
-/// A cluster, one of whose replicas fails.
+/// A cluster in which one replica at a time hits failpoints.
 pub(super) struct Drive {
     pub(super) cluster: Cluster,
     pub(super) options: Options,
     stirred: Option<Instant>,
     begun: Option<Instant>,
-    /// The replica was told to stop. A second time would end it at once.
+    /// Whether SIGTERM was sent. A second one would end the replica immediately.
     is_stopping: bool,
     silent: Option<usize>,
     backup: Option<Child>,
@@ -46,7 +46,7 @@ impl Drop for Drive {
 }
 
 impl Drive {
-    /// A cluster of the failing program, of which nothing runs yet.
+    /// Prepares a cluster of the failpoint program without starting it.
     pub(super) fn prepare(options: Options) -> Self {
         let mut cluster = Cluster::prepare(&options);
         for replica in &mut cluster.replicas {
@@ -66,7 +66,7 @@ impl Drive {
         }
     }
 
-    /// The same, at work.
+    /// Prepares and starts the cluster.
     pub(super) fn start(options: Options) -> Self {
         let mut drive = Self::prepare(options);
         for i in 0..3 {
@@ -76,9 +76,10 @@ impl Drive {
         drive
     }
 
-    /// Starts the cluster, whose level rises then: once, so that each replica meets something else.
+    /// Starts the cluster, which raises its feature level. That happens only once, so each replica gets a
+    /// different action.
     pub(super) fn rise(mut self, [raised, proposed]: [&str; 2]) {
-        // Whoever only stops for a while goes on, and then there is nothing left to rise.
+        // Pause comes last, because after a pause the level rises and the failpoint is never reached again.
         let first = format!("{proposed}=1*return(error)->1*return(crash)\n");
         let proposes_last = format!("{proposed}=1*return(pause)\n");
         for (i, action) in ALL.iter().enumerate() {
@@ -98,7 +99,7 @@ impl Drive {
                 let crashed = has(&log, proposed, "crash") || has(&log, raised, "crash");
                 let failed = has(&log, raised, "error") && !ended.success();
                 assert!(crashed || failed, "replica {i} ended with {ended}: {log}");
-                // It may have crashed as a leader, and meet the level only now.
+                // The replica may have crashed as the leader, before it applied the new level.
                 let is_met = has(&log, raised, ALL[i]);
                 let left = format!("{raised}=1*return({})\n", ALL[i]);
                 let left = if is_met { "" } else { left.as_str() };
@@ -117,7 +118,7 @@ impl Drive {
         for i in 0..3 {
             self.ask(i, "");
             wait_for("the replica to be ready", || {
-                // What has failed may take a moment to end.
+                // A failed replica may take a moment to exit.
                 if self.cluster.try_wait(i).is_some() {
                     self.cluster.spawn(i);
                 }
@@ -125,7 +126,7 @@ impl Drive {
             });
         }
         for i in 0..3 {
-            wait_for("the level", || {
+            wait_for("the newest feature level", || {
                 let status = self.cluster.get(i, "/api/v0/meta/cluster_status")?;
                 if status.json()["featureLevel"] == status.json()["newestFeatureLevel"] {
                     Ok(())
@@ -137,7 +138,7 @@ impl Drive {
         self.works();
     }
 
-    /// Has a replica stop for a while, fail and crash at the place, in this order.
+    /// Makes a replica pause, fail and crash at the failpoint, in this order.
     pub(super) fn reach(&mut self, place: &Place) {
         let target = match place.at {
             At::Leader => self.cluster.leader().min(2),
@@ -147,13 +148,13 @@ impl Drive {
         let mark = self.cluster.log(target).len();
         let rounds: &[&[&str]] = match place.error {
             Then::GoesOn => &[&ALL],
-            // It might crash before it has stopped.
+            // Use separate rounds, or the replica might crash before the error stops it.
             Then::Stops | Then::Either => &[&["pause", "error"], &["crash"]],
         };
         let mut wanted = 0;
         for round in rounds {
             if wanted > 0 && place.error == Then::Either {
-                // It may be about to stop, or not; what comes next is for another process.
+                // The replica may or may not be about to exit, so use a new process for the next round.
                 self.cluster.kill(target);
                 self.ask(target, "");
                 self.cluster.spawn(target);
@@ -166,7 +167,7 @@ impl Drive {
         self.cluster.wait_until_ready(target);
     }
 
-    /// Until that much has happened at the place.
+    /// Triggers the failpoint until `wanted` actions have happened.
     fn round(&mut self, place: &Place, (target, mark): (usize, usize), wanted: usize) {
         let end = Instant::now() + PATIENCE;
         (self.stirred, self.begun, self.is_stopping) = (None, None, false);
@@ -190,7 +191,7 @@ impl Drive {
             }
             assert!(
                 Instant::now() < end,
-                "{}: {hits} of {wanted} things happened: {}",
+                "{}: {hits} of {wanted} actions happened: {}",
                 place.name,
                 self.cluster.log_tail(target)
             );
@@ -202,7 +203,7 @@ impl Drive {
         }
     }
 
-    /// Whether a replica may have ended like that: it has by the last thing that happened.
+    /// Asserts that the last action explains the replica's exit. Returns false for a clean exit on SIGTERM.
     fn may_end(&self, place: &Place, target: usize, code: Option<i32>, hits: usize) -> bool {
         let last = hits.checked_sub(1).map(|last| ALL[last]);
         let may = match (last, code) {
@@ -216,7 +217,7 @@ impl Drive {
         true
     }
 
-    /// Writes what is left to happen at the place, and what leads there.
+    /// Configures the remaining actions of the failpoint, and any failpoints that lead to it.
     fn ask_for(&self, target: usize, place: &Place, mark: usize, wanted: usize) {
         let hits = self.hits(target, place, mark);
         let left: Vec<_> = ALL.get(hits..wanted).unwrap_or_default().to_vec();
@@ -234,7 +235,7 @@ impl Drive {
         self.ask(target, &text);
     }
 
-    /// Replaces what is asked of a replica.
+    /// Replaces a replica's failpoint configuration.
     pub(super) fn ask(&self, i: usize, text: &str) {
         let path = self.cluster.replicas[i].config.with_extension("failpoints");
         let beside = path.with_extension("failpoints.new");
@@ -242,7 +243,7 @@ impl Drive {
         fs::rename(&beside, &path).expect("a file");
     }
 
-    /// How much has happened at the place, in the order in which it was asked for.
+    /// Counts the actions that have happened at the failpoint, in the configured order.
     fn hits(&self, target: usize, place: &Place, mark: usize) -> usize {
         let log = self.cluster.log(target);
         let said = format!("failpoint {}: ", place.name);
@@ -256,15 +257,15 @@ impl Drive {
         hits
     }
 
-    /// Whether another process runs since the place was reached last: `be_behind` ends and starts replicas, and
-    /// may do so just when one ends by itself.
+    /// Returns whether the replica has restarted since it last hit the failpoint. Forcing a snapshot restarts
+    /// replicas, possibly just when one exits by itself.
     fn has_begun_anew(&self, target: usize, place: &Place, mark: usize) -> bool {
         let log = self.cluster.log(target);
         let since = log[mark..].rsplit_once(&format!("failpoint {}: ", place.name));
         since.is_some_and(|(_, since)| since.contains("stint::serve: starting"))
     }
 
-    /// Does what leads to the place.
+    /// Performs the action that leads to the failpoint.
     fn stir(&mut self, place: &Place, target: usize, at: (usize, usize)) {
         if place.at == At::Leader && place.by != By::Transfer {
             self.have_lead(target);
@@ -295,7 +296,8 @@ impl Drive {
         }
     }
 
-    /// Asks that replica `to` leads, by way of another one. Somebody may be dead.
+    /// Asks replica `by` to transfer leadership to replica `to`. Errors are ignored, because either may be
+    /// down.
     fn ask_to_lead(&self, by: usize, to: usize) {
         let id = &self.cluster.replicas[to].id;
         drop(self.cluster.post(by, &format!("/api/v0/meta/members/{id}/lead"), ""));
@@ -317,7 +319,7 @@ impl Drive {
 
     fn known_leader(&self) -> Option<usize> {
         let replicas = self.cluster.replicas.iter().enumerate();
-        // One that is stopped takes a question, and answers it much later.
+        // Skip the paused replica, which would accept the request but not respond.
         let mut asked =
             replicas.filter(|(i, replica)| replica.is_running() && self.silent != Some(*i));
         asked.find_map(|(i, replica)| {
@@ -336,7 +338,7 @@ impl Drive {
         }
     }
 
-    /// Has the worker of another replica be silent for longer than its lease, and then come back.
+    /// Alternately pauses another replica for longer than its worker's lease, and resumes it.
     fn silence(&mut self, target: usize, is_time: bool) {
         if !is_time {
             return;
@@ -371,13 +373,13 @@ impl Drive {
 
     fn let_backup_end(&mut self) {
         if let Some(mut child) = self.backup.take() {
-            // It has ended already, or is of no use.
+            // The backup has finished or is no longer needed.
             child.kill().ok();
             child.wait().ok();
         }
     }
 
-    /// Has jobs run, and then their history made short.
+    /// Runs some jobs, then compacts the history.
     fn compact(&self, by: usize) {
         for _ in 0..8 {
             drop(self.cluster.post(by, "/api/v0/jobs", r#"{"action":"say","retries":5}"#));
@@ -388,7 +390,7 @@ impl Drive {
         drop(self.cluster.post(by, "/api/v0/jobs", r#"{"action":"onlinegc_joblogs"}"#));
     }
 
-    /// Has a follower miss entries that the others do not have any more, and then come back.
+    /// Keeps a follower down until the others have purged entries that it needs, then restarts it.
     fn be_behind(&mut self, place: &Place, target: usize, (mark, wanted): (usize, usize)) {
         let behind = if place.at == At::Follower {
             target
@@ -397,7 +399,7 @@ impl Drive {
         };
         let others: Vec<_> = (0..3).filter(|i| *i != behind).collect();
         if self.cluster.is_over(behind) {
-            // By the place: that is for whoever looks for it.
+            // It exited at the failpoint, and the caller handles that exit.
             return;
         }
         self.cluster.kill(behind);
@@ -406,7 +408,7 @@ impl Drive {
             let value = page.lines().find_map(|line| line.strip_prefix(name)?.parse().ok());
             value.ok_or(page)
         };
-        let missed: f64 = wait_for("an index that it does not have", || {
+        let missed: f64 = wait_for("an index that the follower lacks", || {
             let ends = others.iter().map(|i| index(*i, "stint_log_last_index "));
             ends.collect::<Result<Vec<f64>, String>>().map(|ends| ends[0].max(ends[1]) + 1.0)
         });
@@ -414,7 +416,7 @@ impl Drive {
             self.ask(*i, &format!("{CHECKPOINT}{PURGE}"));
         }
         for i in &others {
-            wait_for("the log to be cut", || match index(*i, "stint_log_purged_index ") {
+            wait_for("the log to be purged", || match index(*i, "stint_log_purged_index ") {
                 Ok(purged) if purged >= missed => Ok(()),
                 other => Err(format!("{other:?} of {missed}")),
             });
@@ -424,7 +426,7 @@ impl Drive {
         self.cluster.spawn(behind);
     }
 
-    /// Ends what was begun so that the place is reached.
+    /// Undoes the actions that led to the failpoint.
     fn settle(&mut self, place: &Place) {
         if let Some(silent) = self.silent.take() {
             self.cluster.resume(silent);
@@ -435,7 +437,7 @@ impl Drive {
         }
     }
 
-    /// The cluster takes a job by each replica, and carries it out.
+    /// Asserts that each replica accepts a job and that the job finishes.
     pub(super) fn works(&self) {
         for i in 0..3 {
             let id = wait_for("a job to be accepted", || {

@@ -1,4 +1,4 @@
-//! Clients that submit while replicas fail, and what became of what was accepted.
+//! Submits jobs while replicas fail, and checks the accepted ones afterwards.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,7 +7,7 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use crate::harness::load::{Clients, Load};
 use crate::harness::{Cluster, records, wait_for};
 
-/// Jobs that could not be started, because a test wanted that: one at each place of a start.
+/// Number of jobs that may fail to start: one for each failpoint on the start path.
 const COULD_NOT_START_MAX: usize = 3;
 
 pub(super) fn start(cluster: &Cluster) -> Load {
@@ -21,7 +21,7 @@ pub(super) fn start(cluster: &Cluster) -> Load {
     Load::start(addresses, Clients { count: 2, pace, meet_failures: true, reads: true, body })
 }
 
-/// Of four jobs one is a process, and one is due a little later.
+/// One job in four runs a process, and one is scheduled slightly in the future.
 fn body(_: &str, turn: u64) -> String {
     let soon: DateTime<Utc> = (SystemTime::now() + Duration::from_millis(500)).into();
     let soon = soon.to_rfc3339_opts(SecondsFormat::Millis, true);
@@ -32,12 +32,12 @@ fn body(_: &str, turn: u64) -> String {
     }
 }
 
-/// Ends it, and makes sure that everything that was accepted is there, and was carried out.
+/// Stops the load, and asserts that every accepted job exists and has finished.
 pub(super) fn end(mut load: Load, cluster: &Cluster) {
     let accepted = load.end();
     assert!(accepted.len() > 8, "only {} jobs were accepted", accepted.len());
     let ends = accepted.iter().enumerate().map(|(n, job)| {
-        wait_for(&format!("job {}, which was accepted, to be over", job.id), || {
+        wait_for(&format!("accepted job {} to finish", job.id), || {
             let job = cluster.job(n % 3, &job.id);
             if records::is_over(&job) { Ok(records::end("some replica", &job)) } else { Err(job) }
         })
@@ -46,6 +46,6 @@ pub(super) fn end(mut load: Load, cluster: &Cluster) {
     let failed = ends.iter().filter(|end| end.status.as_deref() == Some("error")).count();
     let calls = accepted.iter().map(|job| records::accepted(&job.key, &job.id)).collect();
     records::are_kept(calls, ends, true);
-    // One that could not be started has a retry, which is another job.
+    // A job that could not start is retried as a new job.
     assert!(failed <= COULD_NOT_START_MAX, "{failed} jobs have failed");
 }

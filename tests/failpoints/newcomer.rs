@@ -1,4 +1,4 @@
-//! Replicas that join while others fail, get a vote, and are removed again.
+//! Replicas that join, become voters and are removed again while other replicas fail.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -9,7 +9,7 @@ use crate::harness::{http, wait_for};
 use super::drive::Drive;
 use super::failing;
 
-/// A replica on its way in, and out again.
+/// A replica that is being added and then removed.
 pub(super) struct Newcomer {
     number: usize,
     invitation: String,
@@ -18,8 +18,8 @@ pub(super) struct Newcomer {
 }
 
 impl Drive {
-    /// The next step of a newcomer: one is asked in, starts once it has joined, and is removed once it
-    /// votes.
+    /// Advances the new replica by one step: invite it, start it once it has joined, and remove it once it is
+    /// a voter.
     pub(super) fn come_and_go(&mut self, target: usize) {
         let by = (target + 1) % 3;
         let Some(newcomer) = &mut self.newcomer else { return self.ask_in(by) };
@@ -50,7 +50,7 @@ impl Drive {
                     let address = self.cluster.replicas[by].address.clone();
                     newcomer.removal = Some(std::thread::spawn(move || {
                         let path = format!("/api/v0/meta/members/{id}");
-                        // Whether it is gone is seen by the members.
+                        // The member list shows whether the removal worked.
                         drop(http::ask(&address, "DELETE", &path, None, None));
                     }));
                 }
@@ -84,9 +84,9 @@ impl Drive {
         }
     }
 
-    /// Goes on until there is no newcomer.
+    /// Keeps stepping until the new replica is gone.
     pub(super) fn part_with_newcomer(&mut self) {
-        wait_for("a newcomer to be gone", || {
+        wait_for("the new replica to be removed", || {
             if self.newcomer.is_none() {
                 return Ok(());
             }

@@ -1,4 +1,4 @@
-//! Places in programs that run once: each stops, fails and crashes there, and can be run again.
+//! Failpoints in one-shot commands. Each command pauses, fails and crashes there, and can then be run again.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use crate::harness::{Cluster, Options};
 use super::failing;
 use super::places::OF_JOIN;
 
-/// Has `stint restore` come by the place.
+/// Exercises a failpoint of `stint restore`.
 pub(super) fn restore(cluster: &Cluster, backup: &Path, place: &str) {
     let dir = cluster.dir().join(place.replace(':', "-"));
     fs::create_dir(&dir).expect("a directory");
@@ -23,17 +23,20 @@ pub(super) fn restore(cluster: &Cluster, backup: &Path, place: &str) {
     for action in ["pause", "error", "crash"] {
         reach(place, action, &args);
         if action != "pause" {
-            assert!(!data.join("format.toml").exists(), "{place}: half a directory looks whole");
+            assert!(
+                !data.join("format.toml").exists(),
+                "{place}: a partial data directory looks complete"
+            );
             fs::remove_dir_all(&data).expect("what was begun");
             let (code, said) = run("", &args);
             assert_eq!(code, Some(0), "{place} again after {action}: {said}");
         }
-        assert!(data.join("format.toml").exists(), "{place}: nothing was made");
+        assert!(data.join("format.toml").exists(), "{place}: no data directory was created");
         fs::remove_dir_all(&data).expect("what was made");
     }
 }
 
-/// Has `stint cluster join` come by its place. It may be repeated, with the same invitation.
+/// Exercises the failpoint of `stint cluster join`, which can be retried with the same invitation.
 pub(super) fn join(cluster: &mut Cluster, options: &Options) {
     for (number, action) in (4..).zip(["pause", "error", "crash"]) {
         let new = cluster.newcomer(number, options);
@@ -50,7 +53,7 @@ pub(super) fn join(cluster: &mut Cluster, options: &Options) {
     }
 }
 
-/// Has this happen at the place, which has to be on the way.
+/// Runs the command with this action at the failpoint, and asserts that the failpoint was hit.
 fn reach(place: &str, action: &str, args: &[&str]) {
     let (code, said) = run(&format!("{place}=1*return({action})"), args);
     let is_hit = said.contains(&format!("failpoint {place}: {action}"));
@@ -59,13 +62,16 @@ fn reach(place: &str, action: &str, args: &[&str]) {
         "pause" => assert_eq!(code, Some(0), "{place}: {said}"),
         "error" => {
             assert!(code.is_some_and(|code| code != 0), "{place}: {code:?} {said}");
-            assert!(said.matches("failpoint").count() > 1, "{place}: it says why: {said}");
+            assert!(
+                said.matches("failpoint").count() > 1,
+                "{place}: the error should name the cause: {said}"
+            );
         }
         _ => assert_eq!(code, None, "{place}: {said}"),
     }
 }
 
-/// Runs the program, and gives its exit code and what it said on standard error.
+/// Runs the program and returns its exit code and stderr.
 fn run(failpoints: &str, args: &[&str]) -> (Option<i32>, String) {
     let output = Command::new(failing())
         .args(args)

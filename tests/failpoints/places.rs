@@ -1,19 +1,19 @@
-//! The list of all places.
+//! The list of all failpoints.
 
-/// A place in a replica that runs.
+/// A failpoint in a running replica.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Place {
     pub(super) name: &'static str,
     pub(super) part: Part,
-    /// Which replica comes by there.
+    /// Which replica reaches it.
     pub(super) at: At,
-    /// What makes it come by, beside the load.
+    /// What leads to it, in addition to the background load.
     pub(super) by: By,
-    /// What an error there means for the replica.
+    /// How the replica reacts to an error there.
     pub(super) error: Then,
 }
 
-/// Which test reaches it.
+/// Which test exercises a failpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Part {
     Log,
@@ -29,7 +29,7 @@ pub(super) enum Part {
 pub(super) enum At {
     Leader,
     Follower,
-    /// The first of the members, whom newcomers ask first.
+    /// The first member, which joining replicas contact first.
     First,
 }
 
@@ -38,11 +38,11 @@ pub(super) enum By {
     Load,
     /// A checkpoint is due.
     Checkpoint,
-    /// The log is cut behind a checkpoint.
+    /// The log is purged up to a checkpoint.
     Purge,
-    /// Another replica is to lead.
+    /// Leadership is transferred.
     Transfer,
-    /// A worker is not heard of.
+    /// A worker stops renewing its lease.
     Silence,
     Backup,
     /// History is compacted.
@@ -51,20 +51,20 @@ pub(super) enum By {
     HangUp,
     /// SIGTERM.
     Stop,
-    /// A follower comes back that needs a snapshot: the replica itself, or another.
+    /// A returning follower needs a snapshot. The target is either that follower or the sender.
     Snapshot,
-    /// A replica joins, and goes again.
+    /// A replica joins and is removed again.
     Join,
 }
 
-/// What comes of an error.
+/// A replica's reaction to an error at a failpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Then {
-    /// The replica goes on; somebody tries again.
+    /// The replica continues, and the operation is retried.
     GoesOn,
-    /// The replica stops: its disk, or what it knows of it, cannot be trusted.
+    /// The replica stops, because it can no longer trust its storage.
     Stops,
-    /// One or the other: somebody may have waited for what failed, or not.
+    /// The replica may stop or continue, depending on whether anything waited for the failed operation.
     Either,
 }
 
@@ -76,7 +76,7 @@ use At::{First, Follower, Leader};
 use Part::{Consensus, Edge, Log, Members, Snapshot, State, Sweep};
 use Then::{Either, GoesOn, Stops};
 
-/// Those that a replica that runs comes by.
+/// The failpoints of a running replica.
 pub(super) const PLACES: &[Place] = &[
     place("storage::log::group", Log, Leader, By::Load, Stops),
     place("storage::log::synced", Log, Follower, By::Load, Stops),
@@ -148,7 +148,7 @@ pub(super) const PLACES: &[Place] = &[
     place("consensus::members::remove", Members, Leader, By::Join, GoesOn),
 ];
 
-/// Those that `stint restore` comes by, before there is a replica.
+/// The failpoints of `stint restore`, which runs before there is a replica.
 pub(super) const OF_RESTORE: &[&str] = &[
     "consensus::restore::install",
     "consensus::restore::log",
@@ -157,8 +157,8 @@ pub(super) const OF_RESTORE: &[&str] = &[
     "storage::file::rename",
 ];
 
-/// The one that `stint cluster join` comes by.
+/// The failpoint of `stint cluster join`.
 pub(super) const OF_JOIN: &str = "consensus::join::note";
 
-/// Those that a cluster comes by once, when its level rises: one of each replica, one of the leader.
+/// The failpoints hit once when the feature level rises: one on every replica, and one on the leader.
 pub(super) const OF_LEVEL: [&str; 2] = ["storage::level::raise", "consensus::level::raise"];

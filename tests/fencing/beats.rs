@@ -1,4 +1,4 @@
-//! A job that shows when it runs: each attempt writes its lease into one file again and again.
+//! A job that shows when it is running: each attempt repeatedly appends its lease to one file.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,11 +10,11 @@ use stint_promises::check_beats;
 
 use crate::harness::{Cluster, wait_for};
 
-/// Each attempt beats every 100 ms, by a process that can be found and by one that hides: it has
-/// left its group, its session and its environment. The first attempt beats until it is ended, each
-/// later one a few times. All of its processes have one file open, and the kernel takes the lock on it
-/// from an attempt when the last of them is gone: so the next one sees from any namespace, before its
-/// first beat, whether a process of an earlier one is left.
+/// Each attempt writes a heartbeat every 100 ms from two processes: an ordinary one, and a hidden one that
+/// has left its process group, session and environment. The first attempt runs until it is killed, and later
+/// ones write only a few heartbeats. All processes of an attempt share a file lock, which the kernel releases
+/// when the last one exits. The next attempt can therefore tell from any namespace, before its first
+/// heartbeat, whether an earlier process is still alive.
 const SCRIPT: &str = r#"
 here="$1/$STINT_JOB_ID"
 exec 9>> "$here.lock"
@@ -27,7 +27,7 @@ beats=100000
 while [ "$beats" -gt 0 ]; do echo "$STINT_LEASE" >> "$here"; beats=$((beats - 1)); sleep 0.1; done
 "#;
 
-/// Where the beats of a cluster's jobs are.
+/// The directory that a cluster's jobs write their heartbeats to.
 pub(crate) struct Beats {
     dir: PathBuf,
 }
@@ -38,13 +38,13 @@ impl Beats {
         Self { dir: dir.canonicalize().expect("a directory") }
     }
 
-    /// The table of the action `beat`.
+    /// Returns the TOML table of the action `beat`.
     pub(crate) fn action(&self) -> String {
         let dir = self.dir.display();
         format!("[actions.beat]\ncommand = [\"sh\", \"{dir}/beat.sh\", \"{dir}\"]\n")
     }
 
-    /// Starts a job that beats, waits until it does, and says which replica runs it.
+    /// Submits a job and waits for its heartbeats. Returns its ID and the index of the replica that runs it.
     pub(crate) fn start(&self, cluster: &Cluster, body: &str) -> (String, usize) {
         let id = cluster.submit(0, body);
         let job = cluster.wait_for_status(0, &id, "running");
@@ -52,36 +52,36 @@ impl Beats {
         (id, index_of(cluster, &job))
     }
 
-    /// Waits until this job beats.
+    /// Waits for heartbeats from this job.
     pub(crate) fn wait_for(&self, id: &str) {
-        wait_for("beats of both processes", || {
+        wait_for("heartbeats from both processes", || {
             let beats = self.leases(id).len();
             let is_hidden = self.dir.join(format!("{id}.hidden")).exists();
             if beats >= 4 && is_hidden { Ok(()) } else { Err((beats, is_hidden)) }
         });
     }
 
-    /// The leases in the order in which they beat.
+    /// Returns the lease of each heartbeat, in the order written.
     pub(crate) fn leases(&self, id: &str) -> Vec<LeaseId> {
         let beats = self.read(id, "");
         beats.lines().map(|line| LeaseId(line.parse().expect("a lease"))).collect()
     }
 
-    /// The last beat of each attempt was before the first of the next, and there were several.
+    /// Asserts that the job had several attempts and that they did not overlap.
     pub(crate) fn are_fenced(&self, job: &Value) {
         let id = job["id"].as_str().expect("an id");
         self.never_overlap(id);
         let attempts: BTreeSet<_> = self.leases(id).into_iter().collect();
-        assert!(attempts.len() >= 2, "only {attempts:?} beat: {job}");
+        assert!(attempts.len() >= 2, "only {attempts:?} wrote heartbeats: {job}");
     }
 
-    /// No attempt has beaten after a later one, nor found a process of an earlier one.
+    /// Asserts that no attempt wrote after a later one, or found a process of an earlier one.
     pub(crate) fn never_overlap(&self, id: &str) {
         assert_eq!(check_beats(&self.leases(id)), Vec::<String>::new(), "{id}");
         assert_eq!(self.read(id, ".faults"), "", "{id}");
     }
 
-    /// The processes of all attempts that are there.
+    /// Returns the live processes of all attempts.
     pub(crate) fn alive(&self, id: &str) -> Vec<String> {
         let lock = self.dir.join(format!("{id}.lock"));
         let processes = fs::read_dir("/proc").expect("/proc").flatten().map(|entry| entry.path());
@@ -97,7 +97,7 @@ impl Beats {
     }
 }
 
-/// Which replica runs the job, or did last.
+/// Returns the index of the replica that runs the job, or last ran it.
 pub(crate) fn index_of(cluster: &Cluster, job: &Value) -> usize {
     let worker = job["workerID"].as_str().expect("a worker");
     cluster.replicas.iter().position(|replica| replica.id == worker).expect("a worker of ours")

@@ -1,4 +1,4 @@
-//! What befalls a worker.
+//! Faults that make a replica's worker lose its lease.
 
 use rustix::process::Signal;
 
@@ -8,36 +8,37 @@ use crate::harness::guardians::{guardians, signal};
 
 use super::beats::Beats;
 
-/// One way to lose a worker for longer than its lease lasts.
+/// A way to lose a worker for longer than its lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// kill -9; it starts again when its jobs run elsewhere.
+    /// SIGKILL. The worker restarts after its jobs have run elsewhere.
     Killed,
-    /// kill -9, and it starts again at once.
+    /// SIGKILL and an immediate restart.
     Restarted,
     /// SIGSTOP.
     Stopped,
-    /// kill -9, and the guardians of its runs in the same moment.
+    /// SIGKILL for the worker and its guardians at once.
     KilledWhole,
-    /// SIGSTOP, and the guardians of its runs with it.
+    /// SIGSTOP for the worker and its guardians.
     StoppedWhole,
     /// Frozen by one of the machine's cgroup hierarchies.
     Frozen(usize),
     /// Its network is cut.
     Cut,
-    /// Its clock is an hour wrong when it is stopped, and wrong the other way when it goes on.
+    /// SIGSTOP with the clock an hour ahead. The clock is behind when the worker resumes.
     Jumped,
 }
 
 pub(super) const JOB: &str = r#"{"action":"beat"}"#;
 
-/// Loses the worker of a job that beats, and looks whether its next run was fenced from the first.
+/// Injects the fault into the worker of a heartbeat job, and checks that the next attempt does not overlap
+/// the first.
 pub(crate) fn suffer(cluster: &mut Cluster, beats: &Beats, fault: Fault) {
     let (id, victim) = beats.start(cluster, JOB);
     let other = (victim + 1) % cluster.replicas.len();
     let mut frozen = None;
     let guardians = guardians(cluster.pid(victim));
-    assert!(!guardians.is_empty(), "nobody guards {id}");
+    assert!(!guardians.is_empty(), "job {id} has no guardian");
     match fault {
         Fault::Killed => cluster.kill(victim),
         Fault::Restarted => {
@@ -46,7 +47,7 @@ pub(crate) fn suffer(cluster: &mut Cluster, beats: &Beats, fault: Fault) {
         }
         Fault::Stopped => cluster.pause(victim),
         Fault::KilledWhole => {
-            // So that it has no time to do anything about them.
+            // Stop the worker first, so that it cannot react to the death of its guardians.
             cluster.pause(victim);
             signal(&guardians, Signal::KILL);
             cluster.kill(victim);
@@ -84,7 +85,7 @@ pub(crate) fn suffer(cluster: &mut Cluster, beats: &Beats, fault: Fault) {
         }
     }
     cluster.wait_until_whole();
-    // Who has come back has neither written nor reported anything for the lease that it lost.
+    // The returning worker must not write or report anything under its lost lease.
     let job = cluster.job(victim, &id);
     beats.are_fenced(&job);
     assert_eq!(job["status"], "done", "{fault:?}: {job}");

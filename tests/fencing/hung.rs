@@ -1,4 +1,4 @@
-//! A worker whose disk hangs: that of its data, and of the programs that it and its guardians are.
+//! Fencing when the disk that holds a worker's data and executables hangs.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,10 +10,10 @@ use crate::harness::{Cluster, Options};
 
 use super::beats::Beats;
 
-/// Room for the programs, which are large ones in a build for tests, and for the data.
+/// Enough space for the large debug executables and the data.
 const BYTES: u64 = 1 << 30;
 
-/// Copies the programs to the disk, and says where the large one is.
+/// Copies the executables to the disk, and returns the path of `stint`.
 fn install(disk: &Disk) -> PathBuf {
     let program = disk.mount.join("stint");
     fs::copy(STINT, &program).expect("room for the program");
@@ -21,7 +21,7 @@ fn install(disk: &Disk) -> PathBuf {
     program
 }
 
-/// Lets a replica run so many of the jobs that not every one may.
+/// Sets a replica's `only` capacity, which controls where the job can run.
 fn allow(cluster: &Cluster, replica: usize, count: u64) {
     let path = format!("/api/v0/workers/{}/capacity", cluster.replicas[replica].id);
     let body = format!(r#"{{"capacityMap":{{"only":{count}}}}}"#);
@@ -29,7 +29,7 @@ fn allow(cluster: &Cluster, replica: usize, count: u64) {
     assert_eq!(answer.status, 202, "{answer:?}");
 }
 
-/// A cluster of which the first replica, its data and its programs, is on the disk.
+/// Starts a cluster whose first replica has its data and executables on the disk.
 fn cluster(disk: &Disk, stall: &Stall, dir: &Path, actions: &'static str) -> Cluster {
     let data_dirs = vec![disk.mount.join("data")];
     let mut cluster =
@@ -43,8 +43,8 @@ fn cluster(disk: &Disk, stall: &Stall, dir: &Path, actions: &'static str) -> Clu
 }
 
 #[test]
-#[ignore = "needs root, loop devices and a cgroup that slows disks"]
-fn a_worker_whose_disk_hangs_has_nothing_left_when_its_jobs_run_again() {
+#[ignore = "needs root, loop devices and a cgroup I/O controller"]
+fn worker_with_a_hung_disk_is_fenced() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let beats = Beats::new(dir.path());
     let actions = Box::leak(beats.action().into_boxed_str());

@@ -1,4 +1,4 @@
-//! The same of workers without a vote: one machine for each case, all at once.
+//! Fencing of remote workers. Each case gets its own worker, and all cases run at once.
 
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ use crate::harness::{Cluster, Options};
 
 use super::beats::Beats;
 
-/// Machines that each run a job that beats, and one that takes whichever they lose.
+/// Remote workers that each run a heartbeat job, and a spare that takes over their jobs.
 struct Scene {
     victims: Vec<(Machine, String)>,
     _spare: Machine,
@@ -51,12 +51,12 @@ fn are_fenced(cases: &[&[Mishap]], has_hosts: bool) {
     }
     for (_, id) in &*victims {
         cluster.wait_for_status(0, id, "done");
-        assert_eq!(beats.alive(id), Vec::<String>::new(), "orphans");
+        assert_eq!(beats.alive(id), Vec::<String>::new(), "orphaned processes");
     }
     for (i, befallen) in befallen {
         befallen.heal(&mut victims[i].0, cluster);
     }
-    // Who has come back has neither written nor reported anything for the lease that it lost.
+    // The returning worker must not write or report anything under its lost lease.
     for ((machine, id), case) in victims.iter().zip(cases) {
         machine.wait_until(cluster, "running");
         let job = cluster.job(0, id);
@@ -67,13 +67,13 @@ fn are_fenced(cases: &[&[Mishap]], has_hosts: bool) {
 }
 
 #[test]
-fn a_machine_that_is_killed_or_restarted_or_stopped_has_nothing_left_when_its_job_runs_again() {
+fn killed_restarted_or_paused_worker_is_fenced() {
     are_fenced(&[&[Killed], &[Restarted], &[Stopped]], false);
 }
 
 #[test]
 #[ignore = "needs root, network namespaces, cgroups and libfaketime"]
-fn a_machine_that_is_cut_off_or_frozen_has_nothing_left_whatever_its_clock_says() {
+fn partitioned_or_frozen_worker_is_fenced() {
     let cases: &[&[Mishap]] = &[
         &[CutFromAll(Way::Both)],
         &[CutFromAll(Way::In)],
@@ -89,14 +89,14 @@ fn a_machine_that_is_cut_off_or_frozen_has_nothing_left_whatever_its_clock_says(
 
 #[test]
 #[ignore = "needs root, network namespaces and libfaketime"]
-fn a_machine_keeps_its_job_when_it_is_cut_from_one_replica_or_its_clock_jumps() {
+fn partial_partition_or_clock_jump_keeps_the_job() {
     let cuts = [Way::Both, Way::In, Way::Out].map(CutFromOne);
     let cases = [[Jumped(3 * 3_600), Jumped(-3 * 3_600)].as_slice(), &cuts].concat();
     let Scene { victims, beats, cluster, .. } = &mut Scene::new(cases.len(), true, "12s");
     for ((machine, _), case) in victims.iter_mut().zip(&cases) {
         case.befall(machine, cluster);
     }
-    // A lease that ends so late was renewed when that of the mishap's time was over.
+    // A lease that expires this late was renewed after the lease from the time of the fault had expired.
     let beyond = now_ms() + 2 * 12_000;
     for ((machine, id), case) in victims.iter().zip(&cases) {
         machine.wait_for(cluster, "a later lease", |worker| {
@@ -111,6 +111,6 @@ fn a_machine_keeps_its_job_when_it_is_cut_from_one_replica_or_its_clock_jumps() 
         machine.writes("log", "clock");
         machine.wait_for(cluster, "a warning", is_warned);
         cluster.hosts().set_clock(3 + i, 0);
-        machine.wait_for(cluster, "no warning", |worker| !is_warned(worker));
+        machine.wait_for(cluster, "the warning to clear", |worker| !is_warned(worker));
     }
 }

@@ -1,4 +1,4 @@
-//! The same again and again, in several clusters at once.
+//! Repeats the fencing faults many times, on several clusters at once.
 
 use std::thread;
 
@@ -23,7 +23,7 @@ const FAULTS: &[Fault] = &[
 ];
 
 #[test]
-fn a_worker_that_is_killed_or_restarted_or_stopped_has_nothing_left_when_its_job_runs_again() {
+fn killed_restarted_or_paused_worker_is_fenced() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let beats = Beats::new(dir.path());
     let actions = Box::leak(beats.action().into_boxed_str());
@@ -34,9 +34,9 @@ fn a_worker_that_is_killed_or_restarted_or_stopped_has_nothing_left_when_its_job
 }
 
 #[test]
-fn a_run_ends_though_its_guardians_are_killed_or_stopped_with_its_worker() {
+fn run_ends_when_its_guardians_fail_with_the_worker() {
     if !rustix::process::geteuid().is_root() {
-        // Nobody else can have the kernel end all that a process has started.
+        // Only root can have the kernel kill all descendants of a process.
         return;
     }
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -49,7 +49,7 @@ fn a_run_ends_though_its_guardians_are_killed_or_stopped_with_its_worker() {
 }
 
 #[test]
-fn a_run_without_a_namespace_ends_though_its_guardian_is_stopped_with_its_worker() {
+fn run_without_a_namespace_ends_when_all_are_paused() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let beats = Beats::new(dir.path());
     let actions = Box::leak(format!("{}private_pids = false\n", beats.action()).into_boxed_str());
@@ -59,7 +59,7 @@ fn a_run_without_a_namespace_ends_though_its_guardian_is_stopped_with_its_worker
 
 #[test]
 #[ignore = "takes minutes, and needs root, network namespaces, cgroups and libfaketime"]
-fn a_hundred_lost_workers_leave_no_run_that_overlaps_the_next() {
+fn no_runs_overlap_across_a_hundred_lost_workers() {
     let cluster = |number: usize| {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let beats = Beats::new(dir.path());

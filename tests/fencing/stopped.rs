@@ -1,4 +1,4 @@
-//! A worker that is stopped for longer than its lease lasts, and goes on.
+//! A worker that is paused for longer than its lease and then resumes.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::harness::{Cluster, Options, PATIENCE};
 
 use super::beats::{Beats, index_of};
 
-/// Its epoch, as replica `i` says.
+/// Returns a worker's epoch according to replica `i`.
 fn epoch(cluster: &Cluster, i: usize, worker: usize) -> u64 {
     let workers = cluster.get(i, "/api/v0/workers").expect("an answer").json();
     let id = cluster.replicas[worker].id.as_str();
@@ -18,7 +18,7 @@ fn epoch(cluster: &Cluster, i: usize, worker: usize) -> u64 {
     found["epoch"].as_u64().expect("an epoch")
 }
 
-/// What happened to the job up to its end, from the beginning on.
+/// Returns the kinds of all events of a job, up to its end.
 async fn kinds(cluster: &Cluster, id: &str) -> Vec<String> {
     let addresses = cluster.endpoints();
     let client = Client::builder().endpoints(addresses).deadline(Duration::from_secs(30));
@@ -34,7 +34,7 @@ async fn kinds(cluster: &Cluster, id: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_job_that_nobody_else_can_run_is_resurrected_with_its_worker_under_a_new_epoch() {
+async fn job_resumes_on_its_only_worker_in_a_new_epoch() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let beats = Beats::new(dir.path());
     let actions = Box::leak(beats.action().into_boxed_str());
@@ -52,7 +52,7 @@ async fn a_job_that_nobody_else_can_run_is_resurrected_with_its_worker_under_a_n
     let before = epoch(&cluster, leader, victim);
     cluster.pause(victim);
     let job = cluster.wait_for_status(leader, &id, "worker_dead");
-    assert_eq!(beats.alive(&id), Vec::<String>::new(), "its lease is over");
+    assert_eq!(beats.alive(&id), Vec::<String>::new(), "the lease has expired");
     let written = beats.leases(&id).len();
     assert_eq!(index_of(&cluster, &job), victim);
     cluster.resume(victim);
@@ -61,10 +61,10 @@ async fn a_job_that_nobody_else_can_run_is_resurrected_with_its_worker_under_a_n
     beats.are_fenced(&job);
     let first = job["attempts"][0]["lease"].as_u64();
     let by_first = beats.leases(&id).iter().filter(|lease| Some(lease.0) == first).count();
-    assert_eq!(by_first, written, "it beat after its lease was over");
+    assert_eq!(by_first, written, "the run wrote a heartbeat after its lease expired");
     let ends: Vec<_> =
         job["attempts"].as_array().expect("attempts").iter().map(|a| a["end"].clone()).collect();
-    // A busy machine may stop it for as long again.
+    // A busy machine may make the worker lose its lease again.
     let losses = (ends.len() - 1).max(1);
     assert_eq!(ends, [vec!["worker_dead"; losses], vec!["exited"]].concat(), "{job}");
     assert!(epoch(&cluster, leader, victim) > before);

@@ -1,4 +1,4 @@
-//! How soon a replica is back: from a restart with much to remember, and after a long absence.
+//! Measures how fast a replica recovers: after a restart with a large state, and after a long absence.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -8,35 +8,36 @@ use super::{bench, fill, is_held, print, size};
 use crate::harness::memory::resident_kib;
 use crate::harness::{Cluster, Options, http, wait_for};
 
-/// A restart, until the replica is ready.
+/// Target for the time from a restart until the replica is ready.
 const READY: Duration = Duration::from_secs(5);
 
-/// A long absence, until the replica has what the leader has.
+/// Target for the time that a returning replica needs to catch up with the leader.
 const CAUGHT_UP: Duration = Duration::from_mins(1);
 
-/// How long either may take on whatever machine this runs on.
+/// Timeout for both, long enough for any test machine.
 const PATIENCE: Duration = Duration::from_mins(10);
 
-/// Between two submissions of the light load.
+/// Delay between two submissions of the background load.
 const PACE: Duration = Duration::from_millis(20);
 
-/// From here on entries are made as fast as can be: jobs that are submitted, and deleted before they run.
+/// Above this count, entries are generated the fastest way: by submitting jobs and deleting them before they
+/// run.
 const MANY: u64 = 100_000;
 
-/// A job that nobody takes up.
+/// A job that never becomes due.
 const LATER: &str = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
 
 #[test]
 #[ignore = "a measurement; small, it is part of .ci/proof"]
-fn how_soon_a_replica_is_back_from_a_restart_and_from_a_long_absence() {
+fn restart_and_catch_up_times() {
     let (finished, waiting) = (size("FINISHED", 2_000), size("WAITING", 500));
     let mut cluster = Cluster::start(&Options { lease_ttl: "10s", ..Options::default() });
     let finished = fill(&cluster, finished);
     let before = memory_mib(&cluster);
     let waiting = leave_waiting(&cluster, waiting);
     print(&format!(
-        "{finished} jobs finished, {waiting} wait; memory of the replicas in MiB: {before:?} before they \
-         did, {:?} with them",
+        "{finished} jobs finished, {waiting} waiting; replica memory in MiB: {before:?} without the \
+         waiting jobs, {:?} with them",
         memory_mib(&cluster)
     ));
 
@@ -51,19 +52,19 @@ fn how_soon_a_replica_is_back_from_a_restart_and_from_a_long_absence() {
     let away = size("AWAY", 3_000);
     let missed = miss(&cluster, away);
     let caught_up = until_caught_up(&mut cluster, back);
-    print(&format!("caught up in {caught_up:?} after it was away for {missed} entries"));
+    print(&format!("caught up in {caught_up:?} after missing {missed} entries"));
     if is_held() {
         assert!(stopped.max(killed) < READY, "{stopped:?}, {killed:?}");
         assert!(caught_up < CAUGHT_UP, "{caught_up:?}");
     }
 }
 
-/// The resident memory of each replica.
+/// Returns the resident memory of each replica.
 fn memory_mib(cluster: &Cluster) -> Vec<u64> {
     (0..cluster.replicas.len()).map(|i| resident_kib(cluster.pid(i)) / 1024).collect()
 }
 
-/// Has at least so many jobs wait, and says how many do.
+/// Queues at least `count` jobs and returns the actual number.
 fn leave_waiting(cluster: &Cluster, count: usize) -> usize {
     let mut waiting = 0;
     while waiting < count {
@@ -80,26 +81,26 @@ fn until_ready(cluster: &mut Cluster, i: usize) -> Duration {
     let began = Instant::now();
     cluster.spawn(i);
     while cluster.is_ready(i).is_err() {
-        assert!(began.elapsed() < PATIENCE, "it is not ready: {}", cluster.log_tail(i));
+        assert!(began.elapsed() < PATIENCE, "the replica is not ready: {}", cluster.log_tail(i));
         thread::sleep(Duration::from_millis(5));
     }
     began.elapsed()
 }
 
-/// The last entry that replica `i` has applied.
+/// Returns the index of the last entry that replica `i` has applied.
 fn applied(cluster: &Cluster, i: usize) -> Result<u64, String> {
     let status = cluster.get(i, "/api/v0/meta/cluster_status")?.json();
     status["appliedIndex"].as_u64().ok_or_else(|| status.to_string())
 }
 
-/// Goes on without the one that is away, until it misses so many entries; how many it misses.
+/// Commits at least `entries` entries while one replica is down, and returns the actual number.
 fn miss(cluster: &Cluster, entries: usize) -> u64 {
     let leader = cluster.leader();
     let last = || wait_for("the leader's last entry", || applied(cluster, leader));
     let first = last();
     let entries = u64::try_from(entries).expect("a number of entries");
     if entries > MANY {
-        // Lives that are read back in the end, as `bench life` does, would take longer than to be back.
+        // `bench life` reads every job back at the end, which would take longer than the catch-up itself.
         while last() - first < entries {
             bench(cluster, &["submit", "--clients", "64", "--seconds", "30"]);
         }
@@ -110,8 +111,7 @@ fn miss(cluster: &Cluster, entries: usize) -> u64 {
     last() - first
 }
 
-/// Starts a replica that was away, beside a light load; how long it takes until it has all that the
-/// leader has.
+/// Starts replica `i` under a light load and returns how long it takes to catch up with the leader.
 fn until_caught_up(cluster: &mut Cluster, i: usize) -> Duration {
     let leader = cluster.leader();
     let address = cluster.replicas[leader].address.clone();
@@ -132,14 +132,18 @@ fn until_caught_up(cluster: &mut Cluster, i: usize) -> Duration {
             if applied(cluster, i).is_ok_and(|applied| applied >= last) {
                 break;
             }
-            assert!(began.elapsed() < PATIENCE, "it has not caught up: {}", cluster.log_tail(i));
+            assert!(
+                began.elapsed() < PATIENCE,
+                "the replica has not caught up: {}",
+                cluster.log_tail(i)
+            );
             thread::sleep(Duration::from_millis(50));
         }
         began.elapsed()
     })
 }
 
-/// Ends the load, also when the test fails.
+/// Stops the load on drop, so that it also stops when the test fails.
 struct Ends<'a>(&'a AtomicBool);
 
 impl Drop for Ends<'_> {

@@ -1,4 +1,4 @@
-//! How late ticks are, how many are carried out in a second, and what crons cost that only wait.
+//! Measures cron tick latency, tick throughput and the cost of idle crons.
 
 use std::fmt::Write as _;
 use std::thread;
@@ -13,10 +13,10 @@ use crate::crons::witness::{Told, Witness};
 use crate::harness::records::now_ms;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// Actions of one worker, the built-in ones aside.
+/// Maximum number of actions per worker, not counting the built-in ones.
 const ACTIONS_PER_WORKER: usize = 4_000;
 
-/// A cluster that knows so many actions, `a0` and so on. As many as one worker can have each has.
+/// Starts a cluster with `count` actions named `a0`, `a1` and so on. Each worker offers as many as it can.
 fn with_actions(count: usize) -> Cluster {
     let actions = |range: std::ops::Range<usize>| {
         let mut text = String::new();
@@ -33,7 +33,7 @@ fn with_actions(count: usize) -> Cluster {
         let first = i * ACTIONS_PER_WORKER;
         actions(first.min(count)..(first + ACTIONS_PER_WORKER).min(count))
     };
-    assert!(count <= 3 * ACTIONS_PER_WORKER, "three workers have no more actions");
+    assert!(count <= 3 * ACTIONS_PER_WORKER, "too many actions for three workers");
     let cluster = Cluster::prepare(&Options { lease_ttl: "10s", ..Options::default() });
     for (i, replica) in cluster.replicas.iter().enumerate() {
         let mut text = std::fs::read_to_string(&replica.config).expect("a configuration");
@@ -46,8 +46,8 @@ fn with_actions(count: usize) -> Cluster {
     cluster
 }
 
-/// Puts a cron of each of these actions, from several clients at once. No worker has what the jobs
-/// need: it is the ticks that are measured.
+/// Creates one cron per action, from several clients at once. The jobs need a capacity that no worker has, so
+/// only the ticks are measured.
 fn put(cluster: &Cluster, count: usize, schedule: &str) {
     thread::scope(|scope| {
         for client in 0..6 {
@@ -57,7 +57,7 @@ fn put(cluster: &Cluster, count: usize, schedule: &str) {
                         "action": format!("a{n}"), "schedule": schedule,
                         "capacityMap": { "none": 1 },
                     });
-                    wait_for("a cron to be put", || {
+                    wait_for("the cron to be created", || {
                         let answer =
                             cluster.post(client % 3, "/api/v0/crons", &cron.to_string())?;
                         if answer.status == 202 { Ok(()) } else { Err(format!("{answer:?}")) }
@@ -72,7 +72,7 @@ fn first_ms(told: &Told) -> u64 {
     told.record.first.as_ms()
 }
 
-/// How late each tick was decided, in order. All of them have become jobs.
+/// Returns the sorted delays of the ticks, and asserts that each tick created a job.
 fn lateness(told: &[Told]) -> Vec<u64> {
     let late = |told: &Told| {
         assert!(matches!(told.record.fate, TickOutcome::Fired(_)), "{told:?}");
@@ -85,7 +85,7 @@ fn lateness(told: &[Told]) -> Vec<u64> {
 
 #[test]
 #[ignore = "a measurement; small, it is part of .ci/proof"]
-fn how_late_ticks_are_of_a_cluster_that_is_well() {
+fn tick_latency_in_a_healthy_cluster() {
     let (count, seconds) = (size("CRONS", 50), size("SECONDS", 10));
     let cluster = with_actions(count);
     let witness = Witness::watch(&cluster.addresses());
@@ -94,7 +94,7 @@ fn how_late_ticks_are_of_a_cluster_that_is_well() {
     thread::sleep(Duration::from_secs(u64::try_from(seconds).expect("some seconds")));
     let to_ms = now_ms();
     let count_of_last = || witness.told().iter().filter(|told| first_ms(told) >= to_ms).count();
-    wait_for("all of these ticks to be told of", || {
+    wait_for("all ticks to be reported", || {
         if count_of_last() >= count { Ok(()) } else { Err(count_of_last()) }
     });
     let is_measured = |told: &Told| (from_ms..to_ms).contains(&first_ms(told));
@@ -102,7 +102,7 @@ fn how_late_ticks_are_of_a_cluster_that_is_well() {
     witness.end();
     let late = lateness(&told);
     print(&format!(
-        "{count} crons of every second, {} ticks: decided late by p50 {} ms, p99 {} ms, at most {} ms",
+        "{count} crons firing every second, {} ticks: delay p50 {} ms, p99 {} ms, max {} ms",
         late.len(),
         at(&late, 50),
         at(&late, 99),
@@ -113,16 +113,16 @@ fn how_late_ticks_are_of_a_cluster_that_is_well() {
 
 #[test]
 #[ignore = "a measurement; small, it is part of .ci/proof"]
-fn how_many_crons_fire_in_the_second_in_which_they_are_due() {
+fn throughput_of_crons_due_in_the_same_second() {
     let count = size("DUE", 300);
     let cluster = with_actions(count);
     let witness = Witness::watch(&cluster.addresses());
-    // When all are put; on a slow machine that takes a while.
+    // Time the shared tick for after all crons exist. Creating them takes a while on a slow machine.
     put(&cluster, count, "0 0 0 1 1 *");
     let due = DateTime::<Utc>::from(std::time::SystemTime::now());
     let due = due + chrono::Duration::seconds(5 + i64::try_from(count).expect("some") / 50);
     put(&cluster, count, &format!("{} {} {} * * *", due.second(), due.minute(), due.hour()));
-    let told = wait_for("all to have fired", || {
+    let told = wait_for("all crons to fire", || {
         let told = witness.told();
         if told.len() == count { Ok(told) } else { Err(told.len()) }
     });
@@ -130,7 +130,7 @@ fn how_many_crons_fire_in_the_second_in_which_they_are_due() {
     let late = lateness(&told);
     let in_time = late.iter().filter(|ms| **ms < 1_000).count();
     print(&format!(
-        "{count} crons due in one second: {in_time} have fired in it; p50 {} ms, the last {} ms late",
+        "{count} crons due in the same second: {in_time} fired within it; delay p50 {} ms, max {} ms",
         at(&late, 50),
         at(&late, 100)
     ));
@@ -138,11 +138,11 @@ fn how_many_crons_fire_in_the_second_in_which_they_are_due() {
 
 #[test]
 #[ignore = "a measurement; small, it is part of .ci/proof"]
-fn what_crons_cost_that_only_wait() {
+fn cpu_cost_of_idle_crons() {
     let (count, seconds) = (size("IDLE", 1_000), size("SECONDS", 10));
     let cluster = with_actions(count);
     let time = Duration::from_secs(u64::try_from(seconds).expect("some seconds"));
-    // Twice: what has just begun, or was just put, has some work left.
+    // Measure twice, because some work is left over right after startup or after creating the crons.
     let costs = || {
         [(); 2].map(|()| {
             let before = cpu_ms(&cluster);
@@ -154,10 +154,10 @@ fn what_crons_cost_that_only_wait() {
     put(&cluster, count, "0 0 0 1 1 *");
     let with = costs();
     let crons = cluster.get(0, "/metrics").expect("an answer").body;
-    assert!(crons.contains(&format!("stint_crons {count}")), "not all of them are there");
+    assert!(crons.contains(&format!("stint_crons {count}")), "some crons are missing");
     print(&format!(
         "CPU time of three idle replicas in {seconds} s, twice: {without:?} ms, with {count} crons \
-         {with:?} ms; the second to the second {} %",
+         {with:?} ms; ratio of the second samples {} %",
         with[1] * 100 / without[1].max(1)
     ));
 }

@@ -1,4 +1,4 @@
-//! How long no job is accepted while the leadership goes from one replica to another.
+//! Measures how long submissions are interrupted by a leader change.
 
 use std::time::{Duration, Instant};
 
@@ -7,34 +7,35 @@ use crate::harness::load::{Accepted, Clients, Load, longest_gap};
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// Half of all deaths of a leader, and nearly all of them.
+/// Targets for the interruption after the leader is killed.
 const KILLED_P50: Duration = Duration::from_millis(1_200);
 const KILLED_P99: Duration = Duration::from_secs(3);
 
-/// A hand-over that was planned.
+/// Target for the interruption during a planned leadership transfer.
 const PLANNED: Duration = Duration::from_millis(100);
 
-/// So many jobs accepted behind a change say that it is over.
+/// A leader change counts as complete once this many jobs were accepted after it.
 const ACCEPTED_BEHIND: usize = 20;
 
 fn cluster() -> Cluster {
     Cluster::start(&Options { lease_ttl: "10s", ..Options::default() })
 }
 
-/// Waits until replica `i` can serve, and the cluster is whole.
+/// Waits until the cluster is healthy and replica `i` is ready.
 fn settle(cluster: &Cluster, i: usize) {
     cluster.wait_until_whole();
     cluster.wait_until_ready(i);
 }
 
-/// Clients of which one always asks, and that are no load: they wait far less than what is measured.
+/// Starts a light load that always has a request in flight. Its pauses are much shorter than the gaps being
+/// measured.
 fn clients(cluster: &Cluster) -> Load {
     let addresses = cluster.endpoints();
     let pace = Duration::from_millis(2);
     Load::start(addresses, Clients { count: 4, pace, ..Clients::default() })
 }
 
-/// The longest time without an accepted job from `since` on, until some were accepted again after now.
+/// Waits until jobs are accepted again, then returns the longest gap between accepted jobs after `since`.
 fn longest_gap_since(load: &Load, since: Instant) -> Duration {
     let now = Instant::now();
     wait_for("jobs to be accepted again", || {
@@ -45,7 +46,7 @@ fn longest_gap_since(load: &Load, since: Instant) -> Duration {
     })
 }
 
-/// All of these jobs are there, and over.
+/// Asserts that all of these jobs exist and finish.
 fn nothing_is_lost(cluster: &Cluster, jobs: &[Accepted]) {
     for job in jobs {
         cluster.wait_for_status(0, &job.id, "done");
@@ -62,7 +63,7 @@ fn figures(name: &str, mut gaps: Vec<Duration>) -> (Duration, Duration) {
 
 #[test]
 #[ignore = "a measurement; small, it is part of .ci/proof"]
-fn how_long_no_job_is_accepted_when_the_leader_is_killed() {
+fn downtime_when_the_leader_is_killed() {
     let mut cluster = cluster();
     let mut clients = clients(&cluster);
     let mut gaps = Vec::new();
@@ -83,7 +84,7 @@ fn how_long_no_job_is_accepted_when_the_leader_is_killed() {
 
 #[test]
 #[ignore = "a measurement; small, it is part of .ci/proof"]
-fn how_long_no_job_is_accepted_when_the_leadership_is_handed_over() {
+fn downtime_during_a_leadership_transfer() {
     let mut cluster = cluster();
     let addresses = cluster.addresses();
     let mut clients = clients(&cluster);

@@ -1,5 +1,5 @@
-//! How long a page of a list takes where most jobs are over: with each filter, at the beginning of the
-//! list and far down in it.
+//! Measures the latency of listing jobs when most jobs are finished: for each filter, at the start of the
+//! list and deep into it.
 
 use std::time::{Duration, Instant};
 
@@ -9,16 +9,16 @@ use super::{at, fill, is_held, print, size};
 use crate::harness::http::Lasting;
 use crate::harness::{Cluster, Options};
 
-/// What is promised of a page of a hundred, whatever the filter.
+/// Latency target for a page of 100 jobs, with any filter.
 const PROMISED: Duration = Duration::from_millis(10);
 
-/// A page begins at most so far down by `start`, if it is to be as fast: what is left out is walked over.
+/// Largest `start` offset for which the target holds. Skipped jobs have to be scanned.
 const START_PROMISED: usize = 10_000;
 
-/// Jobs that differ from the many: as many stand below all of those as above them.
+/// Number of varied jobs, submitted once before and once after the bulk of identical jobs.
 const SEVERAL: usize = 150;
 
-/// The actions that are offered. Jobs of `fails` end as errors.
+/// Jobs of the action `fails` end with the status `error`.
 const ACTIONS: &str = "
 [actions.fails]
 command = [\"/bin/false\"]
@@ -28,15 +28,15 @@ command = [\"/bin/true\"]
 
 #[test]
 #[ignore = "a measurement; small, it is part of .ci/proof"]
-fn how_long_a_page_of_a_hundred_jobs_takes() {
+fn job_list_page_latency() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     let client = Lasting::new(&cluster.replicas[cluster.leader()].address);
     let first = submit_several(&cluster, &client);
     let finished = fill(&cluster, size("FINISHED", 2_000));
     let last = submit_several(&cluster, &client);
     let asked = size("ASKED", 10);
-    print(&format!("{finished} jobs are over; {asked} pages of 100 of each kind"));
-    print("| filter | pages | p50 ms | p99 ms | jobs in the last of them |\n|---|---|---|---|---|");
+    print(&format!("{finished} finished jobs; {asked} pages of 100 per case"));
+    print("| filter | pages | p50 ms | p99 ms | jobs on the last page |\n|---|---|---|---|---|");
 
     let mut slow = Vec::new();
     for (name, filter) in filters(&first, &last) {
@@ -55,14 +55,14 @@ fn how_long_a_page_of_a_hundred_jobs_takes() {
     }
 }
 
-/// How the pages follow on each other.
+/// How consecutive pages are requested.
 #[derive(Debug, Clone, Copy)]
 enum Way {
-    /// The beginning of the list again and again.
+    /// Always the first page.
     First,
-    /// Each goes on where the one before it ended.
+    /// Each page continues where the previous one ended.
     After,
-    /// Behind so many.
+    /// Always at this offset.
     Start(usize),
 }
 
@@ -76,13 +76,13 @@ impl std::fmt::Display for Way {
     }
 }
 
-/// A job among those that differ, and when it was submitted.
+/// The ID and submission time of one of the varied jobs.
 struct Mark {
     id: String,
     at: String,
 }
 
-/// Jobs of all kinds that a filter tells apart.
+/// Submits jobs that differ in every field that can be filtered on.
 fn submit_several(cluster: &Cluster, client: &Lasting) -> Mark {
     let mut newest = Value::Null;
     for n in 0..SEVERAL {
@@ -102,7 +102,7 @@ fn submit_several(cluster: &Cluster, client: &Lasting) -> Mark {
     mark
 }
 
-/// Each filter that a list has, alone, and several together.
+/// Returns every list filter on its own, and some combinations.
 fn filters(first: &Mark, last: &Mark) -> Vec<(&'static str, String)> {
     let worker = "000000000001";
     let (since, until) = (&first.at, &last.at);
@@ -127,7 +127,7 @@ fn filters(first: &Mark, last: &Mark) -> Vec<(&'static str, String)> {
         ("`action`, `worker`, `status`", format!("action=noop&worker={worker}&status=done")),
         ("`action`, `worker`, `since`", format!("action=fine&worker={worker}&since={since}")),
         (
-            "all that are no ids",
+            "all except ID filters",
             format!(
                 "action=fine&worker={worker}&running=false&status=done,error&since={since}\
                  &until={until}&startedSince={since}&endedSince={since}&text=registry&priority=50\
@@ -138,7 +138,7 @@ fn filters(first: &Mark, last: &Mark) -> Vec<(&'static str, String)> {
     filters.into()
 }
 
-/// How long each page took, in order, and how many jobs the last one had.
+/// Returns the sorted latencies of `count` pages, and the number of jobs on the last page.
 fn ask(client: &Lasting, filter: &str, way: Way, count: usize) -> (Vec<u64>, usize) {
     let start = if let Way::Start(start) = way { format!("&start={start}") } else { String::new() };
     let (mut times, mut jobs, mut after) = (Vec::new(), 0, String::new());

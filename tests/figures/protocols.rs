@@ -1,5 +1,4 @@
-//! What the two protocols cost: how many submissions each takes, and how much memory those who only
-//! listen.
+//! Measures the submission rate of HTTP and gRPC, and the memory cost of idle log streams.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -16,19 +15,19 @@ use crate::harness::http::Lasting;
 use crate::harness::memory::resident_kib;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// Connections of each protocol to one replica.
+/// Connections per protocol, all to one replica.
 const CLIENTS: usize = 32;
 
-/// The protocols take turns, so that what else the machine does meets both.
+/// The protocols alternate, so that background noise on the machine affects both equally.
 const TURNS: usize = 3;
 
-/// What a replica may take for a thousand followers, in KiB: what is promised of a release build. What
-/// waits is several times as large in a debug build.
+/// Memory limit in KiB for 1,000 log followers on one replica. The target applies to release builds; idle
+/// tasks are several times larger in a debug build.
 const FOLLOWERS_KIB_MAX: u64 = 1024 * if cfg!(debug_assertions) { 150 } else { 50 };
 
 #[test]
 #[ignore = "a measurement; small, it is part of .ci/proof"]
-fn how_many_submissions_each_protocol_takes() {
+fn submission_rate_per_protocol() {
     let cluster = Cluster::start(&Options::default());
     let address = cluster.replicas[cluster.leader()].address.clone();
     let turn = Duration::from_secs(size("SECONDS", 3).try_into().expect("seconds")) / 3;
@@ -49,7 +48,7 @@ fn how_many_submissions_each_protocol_takes() {
     }
 }
 
-/// How many a second `work` counts until it is over.
+/// Runs `work` for the duration `turn` and returns its count per second.
 fn rate(turn: Duration, work: impl FnOnce(&Arc<AtomicBool>, &Arc<AtomicU64>)) -> f64 {
     let (is_over, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let began = Instant::now();
@@ -104,13 +103,13 @@ fn by_grpc(address: &str, is_over: &Arc<AtomicBool>, count: &Arc<AtomicU64>) {
 
 #[test]
 #[ignore = "a measurement; small, it is part of .ci/proof"]
-fn how_much_memory_those_who_only_follow_take() {
+fn memory_cost_of_idle_log_followers() {
     let cluster = Cluster::start(&Options::default());
     let follower = (cluster.leader() + 1) % 3;
     let later = cluster.submit(0, r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#);
     let address = &cluster.replicas[follower].address;
     let path = format!("/api/v0/jobs/{later}/logs?stream=true");
-    // What the first one takes is taken once.
+    // Exclude the one-time allocations of the first follower.
     let first = follow(address, &path);
     let before = resident_kib(cluster.pid(follower));
     let count = size("FOLLOWERS", 1_000);
@@ -121,7 +120,7 @@ fn how_much_memory_those_who_only_follow_take() {
     print(&format!("{count} idle followers: {taken} KiB more, {each} each"));
     assert!(taken < FOLLOWERS_KIB_MAX, "{taken} KiB, from {before} to {after}");
 
-    // They are followers: what happens to the job ends their answers.
+    // Check that the streams are live: cancelling the job ends them.
     let answer = cluster.post(follower, &format!("/api/v0/jobs/{later}/cancel"), "");
     assert_eq!(answer.expect("an answer").status, 204);
     for mut stream in held.into_iter().chain([first]) {
@@ -129,13 +128,13 @@ fn how_much_memory_those_who_only_follow_take() {
         stream.read_to_string(&mut rest).expect("the end of the answer");
         assert!(rest.ends_with("0\r\n\r\n"), "{rest}");
     }
-    wait_for("memory that is given back or kept for others", || {
+    wait_for("memory use to stay within the limit", || {
         let now = resident_kib(cluster.pid(follower));
         if now < before + FOLLOWERS_KIB_MAX { Ok(()) } else { Err(now) }
     });
 }
 
-/// A connection that has asked, and got the head of its answer.
+/// Sends a request and returns the connection after reading the response headers.
 fn follow(address: &str, path: &str) -> TcpStream {
     let mut stream = TcpStream::connect(address).expect("a connection");
     let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");

@@ -1,4 +1,4 @@
-//! What a compaction of very many jobs gives back, and what it costs those who submit meanwhile.
+//! Measures how much disk space a large compaction frees, and how it affects concurrent submissions.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -11,13 +11,13 @@ use serde_json::{Value, json};
 use super::{bench, fill, print, size};
 use crate::harness::{Cluster, Options, wait_for};
 
-/// A state's file is written anew when so many records have left it.
+/// The state file is rewritten once this many records were removed from it.
 const WRITTEN_ANEW_FROM: usize = 10_000;
 
-/// How long a compaction, and the room that comes back after it, may take.
+/// Timeout for the compaction and for reclaiming the disk space.
 const PATIENCE: Duration = Duration::from_mins(30);
 
-/// Room on the disk, in MiB, of all that a replica has but its log.
+/// Returns each replica's disk usage in MiB, excluding the Raft log.
 fn mebibytes(cluster: &Cluster) -> Vec<u64> {
     fn blocks(path: &Path) -> u64 {
         let own = fs::symlink_metadata(path).map_or(0, |metadata| metadata.blocks());
@@ -30,7 +30,7 @@ fn mebibytes(cluster: &Cluster) -> Vec<u64> {
 
 #[test]
 #[ignore = "a measurement; small, it is part of .ci/proof"]
-fn what_a_compaction_gives_back_and_costs_those_who_submit() {
+fn compaction_space_savings_and_latency_cost() {
     let (jobs, keep) = (size("JOBS", 3_000), size("KEPT", 300));
     let seconds = if jobs > 100_000 { "10" } else { "2" };
     let cluster = Cluster::start(&Options { lease_ttl: "10s", ..Options::default() });
@@ -53,19 +53,20 @@ fn what_a_compaction_gives_back_and_costs_those_who_submit() {
     print(&format!("{jobs} jobs done; {}", lines[1]["data"]));
     print(&format!("submissions of 16 clients alone: {}", figures(&alone)));
     for one in &beside {
-        print(&format!("beside the compaction: {}", figures(one)));
+        print(&format!("during the compaction: {}", figures(one)));
     }
     let removed = jobs - keep;
     if removed >= 2 * WRITTEN_ANEW_FROM {
         let end = Instant::now() + PATIENCE;
         let is_anew = |i| cluster.log(i).contains("rewrote the state file");
         while !(0..3).all(is_anew) {
-            assert!(Instant::now() < end, "the room does not come back");
+            assert!(Instant::now() < end, "disk space was not reclaimed");
             thread::sleep(Duration::from_secs(1));
         }
     }
     print(&format!("state and output, MiB: {before:?} before, {:?} after", mebibytes(&cluster)));
-    // Whoever submitted beside it was deleted again: what is left of that is counted apart.
+    // The jobs submitted during the compaction were deleted again, and their tombstones are counted
+    // separately.
     let left = wait_for("a list", || {
         let path = format!("/api/v0/jobs?action=noop&start={keep}&limit=1");
         Ok::<_, String>(cluster.get(1, &path)?.json()["jobs"].clone())

@@ -1,14 +1,14 @@
-//! Many jobs, for tests that are about what becomes of them.
+//! Submits jobs in bulk.
 
 use serde_json::{Value, json};
 
 use super::{Cluster, wait_for};
 
-/// Few enough for an entry that a busy machine commits in time.
+/// Small enough that a busy machine commits the batch in time.
 const BATCH_JOBS: usize = 256;
 
 impl Cluster {
-    /// Submits the same job so many times. Their keys let a batch be sent again until it is accepted.
+    /// Submits `job` `count` times. Idempotency keys make it safe to resend a batch until it is accepted.
     pub(crate) fn submit_many(&self, count: usize, job: &Value) {
         let keyed = |n| {
             let mut job = job.clone();

@@ -1,4 +1,4 @@
-//! An authority and what it signs, made for one test.
+//! A certificate authority for a single test.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,13 +7,13 @@ use std::time::{Duration, SystemTime};
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 
-/// The cluster of all tests, as names in certificates have it.
+/// The cluster ID of all tests, as it appears in certificate names.
 const CLUSTER: &str = "000102030405060708090a0b0c0d0e0f";
 
-/// Counts the authorities, so that each has a name of its own.
+/// Counter that gives each authority a unique name.
 static AUTHORITIES: AtomicU8 = AtomicU8::new(1);
 
-/// An authority, whose certificate is in a file.
+/// A certificate authority and the path of its certificate.
 #[derive(Debug)]
 pub(crate) struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
@@ -21,7 +21,7 @@ pub(crate) struct Authority {
 }
 
 impl Authority {
-    /// A new one, under a name that no other has.
+    /// Creates an authority with a unique name.
     pub(crate) fn new(dir: &Path) -> Self {
         let number = AUTHORITIES.fetch_add(1, Ordering::Relaxed);
         let mut params = CertificateParams::default();
@@ -34,29 +34,29 @@ impl Authority {
         Self { issuer, certificate }
     }
 
-    /// Signs a certificate for `name`, and writes it and its key to files of this stem.
+    /// Signs a certificate for `name` and writes it to `stem.pem`, with the key in `stem.key`.
     pub(crate) fn sign(&self, name: &str, stem: &Path) {
         self.sign_for(name, stem, Duration::from_hours(365 * 24));
     }
 
-    /// The same, good for so long.
+    /// Like `sign`, but the certificate expires after `time`.
     pub(crate) fn sign_for(&self, name: &str, stem: &Path, time: Duration) {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::new(vec![name.to_owned()]).expect("a name");
         params.not_after = (SystemTime::now() + time).into();
         let signed = params.signed_by(&key, &self.issuer).expect("a certificate");
-        // The key first: a certificate without its key is of no use for a moment only.
+        // Write the key first, so that a new certificate is never on disk without its key.
         write_key(&stem.with_extension("key"), &key);
         fs::write(stem.with_extension("pem"), signed.pem()).expect("a file");
     }
 }
 
-/// The name of a replica as its certificate for peers has it.
+/// Returns the name in a replica's peer certificate.
 pub(crate) fn peer_name(id: &str) -> String {
     format!("{id}.{CLUSTER}.stint")
 }
 
-/// Writes a key for its owner alone: replicas take no other.
+/// Writes a key that only its owner can read. Replicas reject other permissions.
 fn write_key(file: &Path, key: &KeyPair) {
     use std::os::unix::fs::PermissionsExt as _;
 

@@ -14,31 +14,31 @@ use super::http::{self, Answer};
 use super::program::under_test;
 use super::{loopback, tls, wait_for};
 
-/// What a test wants of its cluster beyond the defaults.
+/// Settings of a test cluster.
 #[derive(Debug, Clone)]
 pub(crate) struct Options {
     pub(crate) replicas: usize,
-    /// TOML: the inline table of capacities of every worker.
+    /// Every worker's capacity, as an inline TOML table.
     pub(crate) capacity: &'static str,
-    /// TOML: more keys of `[worker]`.
+    /// Extra TOML keys for `[worker]`.
     pub(crate) worker: &'static str,
-    /// TOML: `[actions.NAME]` tables of every replica.
+    /// `[actions.NAME]` tables for every replica.
     pub(crate) actions: &'static str,
-    /// How long a worker's lease lasts: longer than a busy machine stands still, unless the test waits for
-    /// the end of one.
+    /// The workers' lease TTL. It should outlast a stall of a busy machine, unless the test waits for a lease
+    /// to expire.
     pub(crate) lease_ttl: &'static str,
     /// Whether all connections are encrypted.
     pub(crate) tls: bool,
-    /// Whether callers need a token; the first one is the cluster's own in all that it asks.
+    /// Whether callers need a token. The harness sends the initial admin token with its own requests.
     pub(crate) is_closed: bool,
-    /// The backup that the replicas are restored from, as a cluster of another id.
+    /// A backup to restore the replicas from, under a different cluster ID.
     pub(crate) backup: Option<PathBuf>,
-    /// Whether each replica is on a machine of its own, with a network and a clock. Needs root.
+    /// Whether each replica runs on its own simulated host, with a separate network and clock. Needs root.
     pub(crate) has_hosts: bool,
-    /// How many more such machines there are, for replicas that join.
+    /// Number of extra hosts for replicas that join later.
     pub(crate) spare_hosts: usize,
-    /// Where each replica has its data, such as a disk of its own; beside its configuration if there
-    /// is none.
+    /// Each replica's data directory, for example on a separate disk. The default is next to its
+    /// configuration file.
     pub(crate) data_dirs: Vec<PathBuf>,
 }
 
@@ -60,39 +60,39 @@ impl Default for Options {
     }
 }
 
-/// One replica: its place, and its process while it lives.
+/// A replica's address and files, and its process while it runs.
 #[derive(Debug)]
 pub(crate) struct Replica {
     pub(crate) id: String,
-    /// Where clients reach it: `host:port`.
+    /// The client address, as `host:port`.
     pub(crate) address: String,
     pub(crate) config: PathBuf,
     pub(crate) data_dir: PathBuf,
-    /// What it runs.
+    /// The executable to run.
     pub(crate) program: PathBuf,
     pub(super) log: PathBuf,
     pub(super) child: Option<Child>,
 }
 
 impl Replica {
-    /// Whether it has a process, as far as anybody has looked.
+    /// Returns whether the replica was started and has not been seen to exit.
     pub(crate) fn is_running(&self) -> bool {
         self.child.is_some()
     }
 }
 
-/// The cluster. Its processes end with it.
+/// A test cluster. Dropping it kills its processes.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) replicas: Vec<Replica>,
     authority: Option<Authority>,
-    /// The first token of a closed cluster.
+    /// The initial admin token, if the cluster requires tokens.
     pub(crate) admin: Option<String>,
     hosts: Option<Hosts>,
     pub(super) dir: TempDir,
 }
 
-/// The id of a cluster that is restored.
+/// The cluster ID used after a restore.
 const RESTORED: &str = "f0e0d0c0b0a090807060504030201000";
 
 impl Cluster {
@@ -106,7 +106,7 @@ impl Cluster {
         cluster
     }
 
-    /// Writes configurations and data directories, and starts nothing.
+    /// Writes the configurations and data directories without starting any replica.
     pub(crate) fn prepare(options: &Options) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
         let (net, number) = loopback::next_net();
@@ -156,7 +156,7 @@ impl Cluster {
     /// Starts replica `i`.
     pub(crate) fn spawn(&mut self, i: usize) {
         let replica = &mut self.replicas[i];
-        assert!(replica.child.is_none(), "replica {i} runs already");
+        assert!(replica.child.is_none(), "replica {i} is already running");
         let log = File::options().create(true).append(true).open(&replica.log).expect("a log file");
         let program = self.hosts.as_ref().map(|hosts| hosts.command(i));
         let child = program
@@ -171,12 +171,12 @@ impl Cluster {
         replica.child = Some(child);
     }
 
-    /// Waits until there is a leader and every worker lives.
+    /// Waits until there is a leader and all workers are running.
     pub(crate) fn wait_until_whole(&self) {
         let count = self.replicas.iter().filter(|replica| replica.child.is_some()).count();
         for (i, replica) in self.replicas.iter().enumerate() {
             if replica.child.is_some() {
-                wait_for(&format!("all workers, as replica {i} says"), || self.workers(i, count));
+                wait_for(&format!("replica {i} to list all workers"), || self.workers(i, count));
             }
         }
     }
@@ -190,17 +190,17 @@ impl Cluster {
         if live == count { Ok(()) } else { Err(format!("{answer:?}\n{}", self.log_tail(i))) }
     }
 
-    /// GET from replica `i`.
+    /// Sends a GET request to replica `i`.
     pub(crate) fn get(&self, i: usize, path: &str) -> Result<Answer, String> {
         self.ask(i, "GET", path, None)
     }
 
-    /// POST to replica `i`.
+    /// Sends a POST request to replica `i`.
     pub(crate) fn post(&self, i: usize, path: &str, body: &str) -> Result<Answer, String> {
         self.ask(i, "POST", path, Some(body))
     }
 
-    /// DELETE at replica `i`.
+    /// Sends a DELETE request to replica `i`.
     pub(crate) fn delete(&self, i: usize, path: &str) -> Result<Answer, String> {
         self.ask(i, "DELETE", path, None)
     }
@@ -220,9 +220,8 @@ impl Cluster {
         }
     }
 
-    /// Submits a job at replica `i`, which must accept it, and gives its id. While the cluster cannot
-    /// agree, it does what clients are told to do: what was not done is sent again, and what may have
-    /// been done is looked for.
+    /// Submits a job to replica `i` and returns its ID. Without a quorum it retries as the docs tell clients
+    /// to: it resends a request that definitely failed, and looks the job up if the outcome is unknown.
     pub(crate) fn submit(&self, i: usize, body: &str) -> String {
         wait_for("a job to be accepted", || {
             let answer = self.post(i, "/api/v0/jobs", body).expect("an answer");
@@ -237,9 +236,9 @@ impl Cluster {
         })
     }
 
-    /// Whether there is such a job, as soon as replica `i` knows.
+    /// Returns whether the job exists, waiting until replica `i` can answer.
     fn has_job(&self, i: usize, id: &str) -> bool {
-        wait_for("an answer that is current", || {
+        wait_for("a consistent read", || {
             let answer = self.get(i, &format!("/api/v0/jobs/{id}"))?;
             if [200, 404].contains(&answer.status) {
                 Ok(answer.status == 200)
@@ -249,7 +248,7 @@ impl Cluster {
         })
     }
 
-    /// The job, as replica `i` answers.
+    /// Fetches a job from replica `i`.
     pub(crate) fn job(&self, i: usize, id: &str) -> Value {
         wait_for("the job", || {
             let answer = self.get(i, &format!("/api/v0/jobs/{id}"))?;
@@ -257,7 +256,7 @@ impl Cluster {
         })
     }
 
-    /// All jobs that this query is about, as replica `i` lists them.
+    /// Fetches all pages of jobs that match `query` from replica `i`.
     pub(crate) fn list(&self, i: usize, query: &str) -> Result<Vec<Value>, String> {
         let (mut jobs, mut after) = (Vec::new(), String::new());
         loop {
@@ -275,7 +274,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until the job has this status, and gives it.
+    /// Waits until the job has this status, and returns the job.
     pub(crate) fn wait_for_status(&self, i: usize, id: &str, status: &str) -> Value {
         wait_for(&format!("job {id} to be {status}"), || {
             let job = self.job(i, id);
@@ -283,7 +282,7 @@ impl Cluster {
         })
     }
 
-    /// Which replica leads, by its own word.
+    /// Waits for a replica that reports itself as the leader, and returns its index.
     pub(crate) fn leader(&self) -> usize {
         wait_for("a leader", || {
             let mut seen = Vec::new();
@@ -304,37 +303,37 @@ impl Cluster {
         })
     }
 
-    /// Who has signed all certificates of an encrypted cluster.
+    /// Returns the authority that signed the certificates, if the cluster uses TLS.
     pub(crate) fn authority(&self) -> Option<&Authority> {
         self.authority.as_ref()
     }
 
-    /// The file of its certificate.
+    /// Returns the path of the authority's certificate.
     pub(crate) fn ca(&self) -> Option<&Path> {
         self.authority().map(|authority| authority.certificate.as_path())
     }
 
-    /// The machines of its replicas, if it has asked for them.
+    /// Returns the simulated hosts. Panics unless `has_hosts` was set.
     pub(crate) fn hosts(&self) -> &Hosts {
         self.hosts.as_ref().expect("machines of their own")
     }
 
-    /// The process of a replica that runs.
+    /// Returns the process ID of a running replica.
     pub(crate) fn pid(&self, i: usize) -> u32 {
         self.replicas[i].child.as_ref().expect("the replica runs").id()
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL and waits for the exit.
     pub(crate) fn kill(&mut self, i: usize) {
         let mut child = self.replicas[i].child.take().expect("the replica runs");
         child.kill().expect("a signal can be sent");
         child.wait().expect("a killed process ends");
     }
 
-    /// SIGTERM, and the exit code.
+    /// Sends SIGTERM and returns the exit code.
     pub(crate) fn stop(&mut self, i: usize) -> Option<i32> {
         let mut child = self.replicas[i].child.take().expect("the replica runs");
-        // Waiting would close its standard input, which stops it as well.
+        // `wait` would close stdin, which also stops the replica.
         let stdin = child.stdin.take();
         self.signal(&child, rustix::process::Signal::TERM);
         let status = child.wait().expect("a stopped process ends");
@@ -342,57 +341,57 @@ impl Cluster {
         status.code()
     }
 
-    /// SIGTERM, without waiting for what comes of it.
+    /// Sends SIGTERM without waiting for the exit.
     pub(crate) fn begin_to_stop(&self, i: usize) {
         let child = self.replicas[i].child.as_ref().expect("the replica runs");
         self.signal(child, rustix::process::Signal::TERM);
     }
 
-    /// SIGSTOP.
+    /// Sends SIGSTOP.
     pub(crate) fn pause(&self, i: usize) {
         let child = self.replicas[i].child.as_ref().expect("the replica runs");
         self.signal(child, rustix::process::Signal::STOP);
     }
 
-    /// SIGCONT.
+    /// Sends SIGCONT.
     pub(crate) fn resume(&self, i: usize) {
         let child = self.replicas[i].child.as_ref().expect("the replica runs");
         self.signal(child, rustix::process::Signal::CONT);
     }
 
-    /// SIGHUP.
+    /// Sends SIGHUP.
     pub(crate) fn hang_up(&self, i: usize) {
         let child = self.replicas[i].child.as_ref().expect("the replica runs");
         self.signal(child, rustix::process::Signal::HUP);
     }
 
-    #[expect(clippy::unused_self, reason = "a signal goes to processes of this cluster only")]
+    #[expect(clippy::unused_self, reason = "only this cluster's processes should be signalled")]
     fn signal(&self, child: &Child, signal: rustix::process::Signal) {
         let pid = i32::try_from(child.id()).ok().and_then(rustix::process::Pid::from_raw);
         rustix::process::kill_process(pid.expect("a pid"), signal).expect("a signal can be sent");
     }
 
-    /// Where clients reach each replica.
+    /// Returns the client address of each replica.
     pub(crate) fn endpoints(&self) -> Vec<String> {
         self.replicas.iter().map(|replica| replica.address.clone()).collect()
     }
 
-    /// The same as the command line takes it.
+    /// Returns the client addresses in the format of `--address`.
     pub(crate) fn addresses(&self) -> String {
         self.endpoints().join(",")
     }
 
-    /// The directory that is removed with the cluster.
+    /// Returns the temporary directory that is removed with the cluster.
     pub(crate) fn dir(&self) -> &Path {
         self.dir.path()
     }
 
-    /// All that replica `i` wrote to its log.
+    /// Returns the whole log of replica `i`.
     pub(crate) fn log(&self, i: usize) -> String {
         fs::read_to_string(&self.replicas[i].log).unwrap_or_default()
     }
 
-    /// What replica `i` wrote last to its log.
+    /// Returns the last lines of the log of replica `i`.
     pub(crate) fn log_tail(&self, i: usize) -> String {
         let text = self.log(i);
         let lines: Vec<_> = text.lines().collect();
@@ -407,7 +406,7 @@ impl Drop for Cluster {
                 self.resume(i);
                 self.kill(i);
             }
-            #[expect(clippy::print_stderr, reason = "a failed test shows what its replicas said")]
+            #[expect(clippy::print_stderr, reason = "a failed test prints the replica logs")]
             if std::thread::panicking() {
                 eprintln!("--- replica {i}\n{}", self.log_tail(i));
             }
@@ -418,7 +417,7 @@ impl Drop for Cluster {
     }
 }
 
-/// A configuration. A replica that is not among the founders joins them.
+/// Renders a configuration. A replica that is not in `all`, the initial members, is configured to join.
 pub(super) fn config(replica: &Replica, all: &[Replica], options: &Options) -> String {
     let host = |replica: &Replica| {
         replica.address.strip_suffix(":7400").expect("the client port").to_owned()
@@ -463,7 +462,7 @@ pub(super) fn config(replica: &Replica, all: &[Replica], options: &Options) -> S
     text
 }
 
-/// `[tls]` with files beside the configuration.
+/// Renders a `[tls]` table whose files are next to the configuration.
 fn tls_table(replica: &Replica) -> String {
     let base = replica.config.with_extension("");
     let (base, ca) = (base.display(), replica.config.with_file_name("peer-ca.pem"));
@@ -475,7 +474,7 @@ fn tls_table(replica: &Replica) -> String {
     )
 }
 
-/// Makes the files that `tls_table` names.
+/// Creates the files that `tls_table` refers to.
 pub(super) fn certify(replica: &Replica, authority: &Authority, dir: &Path) {
     let number = replica.config.file_stem().expect("a name").to_string_lossy();
     let host = replica.address.strip_suffix(":7400").expect("the client port");

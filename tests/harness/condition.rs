@@ -1,4 +1,4 @@
-//! Whether replicas can serve, or have ended.
+//! Checks whether replicas are ready or have exited.
 
 use std::process::ExitStatus;
 
@@ -6,7 +6,7 @@ use super::cluster::Cluster;
 use super::wait_for;
 
 impl Cluster {
-    /// How a replica has ended by itself, once.
+    /// Returns the exit status if the replica has exited by itself. Each exit is reported only once.
     pub(crate) fn try_wait(&mut self, i: usize) -> Option<ExitStatus> {
         let status =
             self.replicas[i].child.as_mut()?.try_wait().expect("a process can be waited for")?;
@@ -14,19 +14,19 @@ impl Cluster {
         Some(status)
     }
 
-    /// Whether a replica has ended by itself.
+    /// Returns whether the replica has exited by itself.
     pub(crate) fn has_ended(&mut self, i: usize) -> bool {
         self.try_wait(i).is_some()
     }
 
-    /// Kills all replicas at once, and starts them again.
+    /// Kills all replicas, then starts them again.
     pub(crate) fn restart_all(&mut self) {
         (0..self.replicas.len()).for_each(|i| self.kill(i));
         (0..self.replicas.len()).for_each(|i| self.spawn(i));
         self.wait_until_whole();
     }
 
-    /// Whether replica `i` can serve, or what it says instead.
+    /// Checks that replica `i` is ready. The error contains its response.
     pub(crate) fn is_ready(&self, i: usize) -> Result<(), String> {
         let answer = self.get(i, "/readyz")?;
         if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
@@ -38,10 +38,10 @@ impl Cluster {
         });
     }
 
-    /// Waits until the process of replica `i` has ended by itself, and gives its exit code.
+    /// Waits until replica `i` exits by itself, and returns its exit code.
     pub(crate) fn wait_until_ended(&mut self, i: usize) -> Option<i32> {
         let mut child = self.replicas[i].child.take().expect("the replica runs");
-        let status = wait_for(&format!("replica {i} to end by itself"), || {
+        let status = wait_for(&format!("replica {i} to exit"), || {
             let ended = child.try_wait().expect("a process can be waited for");
             ended.ok_or_else(|| self.log_tail(i))
         });

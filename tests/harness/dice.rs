@@ -1,6 +1,6 @@
-//! What chance decides in a test: a row of numbers that follows from its seed.
+//! A seeded random number generator for tests.
 
-/// `SplitMix64`: short, and good enough to draw delays and victims.
+/// `SplitMix64`: short, and good enough to pick delays and fault targets.
 #[derive(Debug, Clone)]
 pub(crate) struct Dice(u64);
 
@@ -9,7 +9,7 @@ impl Dice {
         Self(seed)
     }
 
-    /// Less than `bound`.
+    /// Returns a number in `0..bound`.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -18,7 +18,7 @@ impl Dice {
         (mixed ^ (mixed >> 31)) % bound
     }
 
-    /// One of `0..count`.
+    /// Returns an index in `0..count`.
     pub(crate) fn index(&mut self, count: usize) -> usize {
         let bound = u64::try_from(count).expect("few");
         usize::try_from(self.below(bound)).expect("less than a usize")

@@ -1,5 +1,5 @@
-//! A small file system of its own, in a file, for the data of one replica: to be filled, to hang, to
-//! fail, to be read only. It takes root and loop devices.
+//! A small loop-mounted file system for one replica's data. Tests can fill it, freeze it, make it fail or
+//! make it read-only. Needs root and loop devices.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -11,10 +11,10 @@ use tempfile::TempDir;
 
 use super::wait_for;
 
-/// More than a replica wants to be free, and soon filled.
+/// Larger than the free space that a replica requires, but quick to fill.
 const BYTES: u64 = 256 << 20;
 
-/// An ext4 file system, mounted.
+/// A mounted ext4 file system.
 #[derive(Debug)]
 pub(crate) struct Disk {
     pub(crate) mount: PathBuf,
@@ -28,15 +28,15 @@ impl Disk {
         Self::of(BYTES)
     }
 
-    /// One that has so many bytes.
+    /// Creates a disk of the given size.
     pub(crate) fn of(bytes: u64) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
         let (image, mount) = (dir.path().join("image"), dir.path().join("mount"));
         File::create(&image).and_then(|file| file.set_len(bytes)).expect("an image");
         fs::create_dir(&mount).expect("a directory");
         run(Command::new("mkfs.ext4").args(["-q", "-m", "0"]).arg(&image));
-        // Runs see the mounts of the machine in a namespace of their own: where these are shared, as systemd
-        // has them, a disk that is unmounted is free there, too.
+        // Jobs run in their own mount namespace. With shared propagation, as under systemd, unmounting the
+        // disk also releases it there.
         run(Command::new("mount").arg("--bind").args([dir.path(), dir.path()]));
         run(Command::new("mount").arg("--make-shared").arg(dir.path()));
         let disk = Self { mount, image, is_frozen: false, dir };
@@ -51,52 +51,54 @@ impl Disk {
             .arg(&self.mount));
     }
 
-    /// As soon as it is free: guardians end a moment after their worker, and hold its notes until then.
+    /// Unmounts the disk once it is no longer busy. Guardians outlive their worker briefly and keep its run
+    /// files open.
     pub(crate) fn unmount(&self) {
-        wait_for("the disk to be free", || {
+        wait_for("the disk to be unmounted", || {
             let output = Command::new("umount").arg(&self.mount).output().expect("umount");
             output.status.success().then_some(()).ok_or(output)
         });
     }
 
-    /// Nothing can be written to it any more.
+    /// Remounts the disk read-only.
     pub(crate) fn make_read_only(&self) {
         run(Command::new("mount").args(["-o", "remount,ro"]).arg(&self.mount));
     }
 
-    /// The file system finds an error in itself, and turns read only under whoever writes to it.
+    /// Triggers a file system error, which makes ext4 turn read-only while files are open for writing.
     pub(crate) fn turn_read_only(&self) {
         let found = Command::new("findmnt").args(["-n", "-o", "SOURCE"]).arg(&self.mount).output();
         let device = String::from_utf8(found.expect("findmnt").stdout).expect("a device");
         let device = device.trim().rsplit('/').next().expect("a name").to_owned();
         let trigger = format!("/sys/fs/ext4/{device}/trigger_fs_error");
-        fs::write(&trigger, "said by a test").unwrap_or_else(|error| panic!("{trigger}: {error}"));
+        fs::write(&trigger, "triggered by a test")
+            .unwrap_or_else(|error| panic!("{trigger}: {error}"));
     }
 
-    /// From here on nothing reaches the disk, and whoever syncs is told so.
+    /// Shuts the file system down: no more writes reach the disk, and syncs fail.
     pub(crate) fn fail(&self) {
-        // EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH. Perl has the ioctl that we may not call.
+        // EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH. Perl makes the ioctl, because it would need
+        // unsafe code here.
         let script = "open(my $d, '<', $ARGV[0]) or die $!; my $how = pack('L', 2); \
                       ioctl($d, 0x8004587d, $how) or die \"shutdown: $!\"";
         run(Command::new("perl").args(["-e", script]).arg(&self.mount));
     }
 
-    /// Finds out what a loss of power has left, puts that right as a machine does when it starts, and
-    /// mounts it.
+    /// Repairs the file system after a power cut, as a booting machine would, and mounts it.
     pub(crate) fn recover(&self) {
         let mut check = Command::new("fsck.ext4");
         let output = check.args(["-p", "-f"]).arg(&self.image).output().expect("fsck.ext4");
-        // 1 is: what was wrong was put right.
+        // Exit code 1 means that errors were corrected.
         assert!(matches!(output.status.code(), Some(0 | 1)), "{check:?}: {output:?}");
         self.mount();
     }
 
-    /// Another disk in its place, with nothing on it; while it is not mounted.
+    /// Replaces the file system with an empty one. The disk must be unmounted.
     pub(crate) fn replace(&self) {
         run(Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0"]).arg(&self.image));
     }
 
-    /// Whoever writes to it waits.
+    /// Blocks all writes until `thaw` is called.
     pub(crate) fn freeze(&mut self) {
         run(Command::new("fsfreeze").arg("-f").arg(&self.mount));
         self.is_frozen = true;
@@ -108,23 +110,23 @@ impl Disk {
         }
     }
 
-    /// Fills it until no more than `left` bytes are free.
+    /// Fills the disk until at most `left` bytes are free.
     pub(crate) fn fill(&self, left: u64) {
         let path = self.ballast();
         let file = File::options().create(true).append(true).open(&path);
         let mut file = file.expect("a file on the disk");
-        // Most of it at once, and the rest as it comes.
+        // Allocate most of the space at once, then write the rest.
         let (flags, most) = (rustix::fs::FallocateFlags::empty(), self.free().saturating_sub(left));
         rustix::fs::fallocate(&file, flags, 0, most.max(1)).ok();
         while self.free() > left {
-            // At the very end a write is cut short or refused, and that is what is wanted.
+            // The last write may be short or fail, which means that the disk is full.
             if file.write(&vec![7; 1 << 18]).and_then(|_| file.sync_all()).is_err() {
                 return;
             }
         }
     }
 
-    /// Makes the room again that `fill` took.
+    /// Frees the space that `fill` used.
     pub(crate) fn clear(&self) {
         fs::remove_file(self.ballast()).expect("it was filled");
     }
@@ -139,12 +141,12 @@ impl Disk {
     }
 }
 
-/// Cuts the power of all these disks: none of them, nor its journal, gets anything from then on. How
-/// far apart the first and the last of them were.
+/// Cuts the power of all these disks: no further write reaches them or their journals. Returns the time
+/// between the first and the last cut.
 pub(crate) fn cut_power(disks: &[Disk]) -> Duration {
-    // EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH, as in `fail`. The call marks the file system
-    // first, and takes some time for the rest: so each disk has a process of its own, which runs before
-    // all others and wakes up when those of the other disks do.
+    // EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH, as in `fail`. The ioctl marks the file system at
+    // once but takes a while to return, so each disk gets its own real-time process, and all wake up at the
+    // same moment.
     let script = "use Time::HiRes qw(clock_gettime sleep); $| = 1; \
                   my $how = pack('L', 2); my $then = clock_gettime(1) + 0.02; \
                   for my $mount (@ARGV) { next if fork; \
@@ -166,7 +168,7 @@ pub(crate) fn cut_power(disks: &[Disk]) -> Duration {
     Duration::from_micros(last.zip(first).map_or(0, |(last, first)| last - first))
 }
 
-/// Flips a bit of each place of a file where `mark` stands; how many these are.
+/// Flips a bit in every occurrence of `mark` in a file or directory, and returns the number of occurrences.
 pub(crate) fn flip_in_each(path: &Path, mark: &str) -> usize {
     if let Ok(files) = fs::read_dir(path) {
         return files.flatten().map(|file| flip_in_each(&file.path(), mark)).sum();
@@ -185,7 +187,7 @@ pub(crate) fn flip_in_each(path: &Path, mark: &str) -> usize {
 impl Drop for Disk {
     fn drop(&mut self) {
         self.thaw();
-        // After a failed assertion something may still hold it; it may be unmounted already.
+        // After a failed assertion the disk may be busy or already unmounted.
         for mount in [&self.dir.path().join("mount"), self.dir.path()] {
             let _best_effort = Command::new("umount").arg("--lazy").arg(mount).output();
         }
@@ -198,7 +200,7 @@ fn run(command: &mut Command) {
     assert!(output.status.success(), "{command:?}: {errors}");
 }
 
-/// Copies a directory, in the place of what is there.
+/// Copies a directory, replacing the destination.
 pub(crate) fn copy(from: &Path, to: &Path) {
     if to.exists() {
         fs::remove_dir_all(to).expect("a directory can be removed");
@@ -206,7 +208,7 @@ pub(crate) fn copy(from: &Path, to: &Path) {
     run(Command::new("cp").arg("-a").arg(from).arg(to));
 }
 
-/// Moves what is in a directory to a place on a disk.
+/// Moves a directory onto a disk and syncs it.
 pub(crate) fn move_to(from: &Path, to: &Path) {
     run(Command::new("cp").arg("-a").arg(from).arg(to));
     run(Command::new("sync").arg("-f").arg(to));

@@ -1,4 +1,4 @@
-//! What a server says of its HTTP paths: `docs.json`, read for those who make requests from it.
+//! Parses a server's `docs.json`, for tests that generate requests from it.
 
 use std::collections::BTreeMap;
 
@@ -9,22 +9,22 @@ use super::http;
 /// One operation as `docs.json` describes it.
 #[derive(Debug, Clone)]
 pub(crate) struct Described {
-    /// Its name, which is that of its gRPC method.
+    /// The operation ID, which is also the name of the gRPC method.
     pub(crate) name: String,
     pub(crate) method: String,
-    /// Below the base path, with `{id}` for what it is about.
+    /// The path relative to the base path, with an `{id}` placeholder for the resource.
     pub(crate) path: String,
-    /// The weakest role that may do it.
+    /// The lowest role that may call it.
     pub(crate) role: String,
-    /// The fields of its body by name, with their schemas.
+    /// The schema of each body field, by name.
     pub(crate) fields: Option<BTreeMap<String, Value>>,
-    /// Its query parameters: name and type.
+    /// The name and type of each query parameter.
     pub(crate) queries: Vec<(String, String)>,
-    /// The schema of its answer, if it has a body.
+    /// The response schema, if the response has a body.
     pub(crate) answer: Option<Value>,
 }
 
-/// The whole document.
+/// A parsed `docs.json`.
 #[derive(Debug)]
 pub(crate) struct Document {
     pub(crate) operations: Vec<Described>,
@@ -32,7 +32,7 @@ pub(crate) struct Document {
 }
 
 impl Document {
-    /// The document of the server at `address`.
+    /// Fetches the document from the server at `address`.
     pub(crate) fn of(address: &str) -> Self {
         let json = http::get(address, "/api/v0/docs.json").expect("the document").json();
         let mut document = Self { operations: Vec::new(), json };
@@ -72,7 +72,7 @@ impl Document {
         }
     }
 
-    /// A schema, or the one that it refers to.
+    /// Resolves a `$ref`. Other schemas are returned unchanged.
     pub(crate) fn resolved<'a>(&'a self, schema: &'a Value) -> &'a Value {
         let Some(reference) = schema.get("$ref").and_then(Value::as_str) else { return schema };
         let pointer = reference.strip_prefix('#').expect("a reference into the document");
@@ -86,7 +86,7 @@ impl Document {
 }
 
 impl Described {
-    /// The path of a request about what has this id.
+    /// Returns the request path for the resource with this ID.
     pub(crate) fn path_of(&self, id: &str) -> String {
         format!("/api/v0{}", self.path.replace("{id}", id))
     }

@@ -1,4 +1,4 @@
-//! Cgroups of either version: freezing one process, which needs root, and tidying up.
+//! Freezes a process with cgroup v1 or v2, which needs root, and removes leftover cgroups.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,8 +12,8 @@ pub(crate) struct Frozen {
     thaw: (&'static str, &'static str),
 }
 
-/// Removes the cgroups that the worker of a replica has left, which was killed: one that starts
-/// again has use for them, one of a test that is over has not.
+/// Removes the cgroups that a killed worker left behind. A restarted worker would reuse them, but a finished
+/// test does not.
 pub(crate) fn remove_leftovers(data_dir: &Path) {
     use std::os::unix::fs::MetadataExt;
     let Ok(notes) = fs::metadata(data_dir.join("runs")) else { return };
@@ -21,7 +21,7 @@ pub(crate) fn remove_leftovers(data_dir: &Path) {
     let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
     let roots = mounts.lines().filter(|line| line.contains(" cgroup"));
     let roots = roots.filter_map(|line| line.split(' ').nth(1));
-    // They are below the cgroups of this process, whose paths differ between hierarchies.
+    // They are nested under this process's cgroups, whose paths differ between hierarchies.
     let own = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let own: BTreeSet<_> = own.lines().filter_map(|line| Some(line.split_once(":/")?.1)).collect();
     for dir in roots.flat_map(|root| own.iter().map(|own| Path::new(root).join(own).join(&key))) {
@@ -32,7 +32,7 @@ pub(crate) fn remove_leftovers(data_dir: &Path) {
     }
 }
 
-/// What can freeze a process on this machine: the roots of hierarchies, and whether of version 2.
+/// Returns the root of each cgroup hierarchy that can freeze a process, and whether it is version 2.
 pub(crate) fn freezers() -> Vec<(PathBuf, bool)> {
     let mounts = fs::read_to_string("/proc/mounts").expect("mounts");
     let freezer = |line: &str| {
@@ -42,12 +42,12 @@ pub(crate) fn freezers() -> Vec<(PathBuf, bool)> {
         (is_old || kind == "cgroup2").then(|| (PathBuf::from(dir), !is_old))
     };
     let found: Vec<_> = mounts.lines().filter_map(freezer).collect();
-    assert!(!found.is_empty(), "no cgroup is mounted that can freeze a process: {mounts}");
+    assert!(!found.is_empty(), "no mounted cgroup can freeze a process: {mounts}");
     found
 }
 
 impl Frozen {
-    /// Freezes it in a cgroup of its own below `root`.
+    /// Freezes the process in a new cgroup under `root`.
     pub(crate) fn new((root, is_unified): &(PathBuf, bool), pid: u32) -> Self {
         let dir = root.join(format!("frozen-{pid}"));
         let (file, freeze, thaw) = if *is_unified {

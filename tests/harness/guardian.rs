@@ -1,4 +1,4 @@
-//! The small program of guardians, as `stint-guardian` is it.
+//! The guardian executable under test, identical to `stint-guardian`.
 
 fn main() -> std::process::ExitCode {
     stint_worker::guardian()

@@ -1,11 +1,11 @@
-//! The guardians of a replica's runs, as whoever means a replica harm finds them.
+//! Finds and signals the guardian processes of a replica.
 
 use std::collections::BTreeMap;
 use std::fs;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// The processes that guard the runs of the replica with this number.
+/// Returns the process IDs of all guardians under the process `replica`.
 pub(crate) fn guardians(replica: u32) -> Vec<u32> {
     let names = fs::read_dir("/proc").expect("/proc").flatten();
     let pids = names.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
@@ -30,7 +30,7 @@ pub(crate) fn guardians(replica: u32) -> Vec<u32> {
     found
 }
 
-/// Sends a signal to all of these, of which some may have ended meanwhile.
+/// Sends a signal to each process, ignoring those that have already exited.
 pub(crate) fn signal(pids: &[u32], signal: Signal) {
     for pid in pids {
         let pid = i32::try_from(*pid).ok().and_then(Pid::from_raw);

@@ -1,6 +1,5 @@
-//! Machines of their own for the replicas of a cluster, as far as one machine can be several: each
-//! has a network that can be cut, and a wall clock that can be set. Needs root, `ip`, `nsenter` and
-//! libfaketime; losing some packets and not others, `iptables`.
+//! Simulates a separate host for each replica, with a network that can be cut and a wall clock that can be
+//! set. Needs root, `ip`, `nsenter` and libfaketime, and `iptables` for selective packet loss.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,7 +7,7 @@ use std::process::Command;
 
 use super::program::under_test;
 
-/// Where Debian and others put it.
+/// Paths of libfaketime on Debian and other distributions.
 const FAKETIME: &[&str] = &[
     "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1",
     "/usr/lib/aarch64-linux-gnu/faketime/libfaketimeMT.so.1",
@@ -16,22 +15,22 @@ const FAKETIME: &[&str] = &[
     "/usr/lib64/faketime/libfaketimeMT.so.1",
 ];
 
-/// How many networks there are: 198.18.0.0/15 is for such tests.
+/// Number of /24 subnets in 198.18.0.0/15, the range reserved for testing.
 const NETS: u32 = 512;
 
-/// The machines of one cluster, on a network of their own. They are gone when this is dropped.
+/// The hosts of one cluster, on their own subnet. Dropping this removes them.
 #[derive(Debug)]
 pub(crate) struct Hosts {
     bridge: String,
     net: u32,
-    /// The files that say by how much each clock is wrong.
+    /// The files that hold each host's clock offset.
     clocks: Vec<PathBuf>,
     faketime: &'static str,
 }
 
 impl Hosts {
-    /// Makes `count` of them, on the network of this number, less than 512, or the next one that no
-    /// other test has: one that was killed leaves its own behind.
+    /// Creates `count` hosts on subnet `net` (below 512), or on the next free one. A killed test leaves its
+    /// subnet behind.
     pub(crate) fn new(net: u32, count: usize, dir: &Path) -> Self {
         let faketime = FAKETIME.iter().find(|file| Path::new(file).exists());
         let faketime =
@@ -57,12 +56,12 @@ impl Hosts {
         hosts
     }
 
-    /// Its address, in the range that is meant for such tests.
+    /// Returns the IP address of host `i`.
     pub(crate) fn host(&self, i: usize) -> String {
         format!("198.{}.{}.{}", 18 + self.net / 256, self.net % 256, i + 1)
     }
 
-    /// The program on this machine.
+    /// Returns a command that runs the program under test on host `i`.
     pub(crate) fn command(&self, i: usize) -> Command {
         let mut command = self.inside(i);
         if self.clocks[i].exists() {
@@ -76,40 +75,40 @@ impl Hosts {
         command
     }
 
-    /// Something that runs on this machine, and is still to be named.
+    /// Returns a command prefix for host `i`. The caller appends the program.
     pub(crate) fn inside(&self, i: usize) -> Command {
         let mut command = Command::new("nsenter");
         command.arg(format!("--net=/run/netns/{}", self.space(i)));
         command
     }
 
-    /// Pulls its cable.
+    /// Takes the network link of host `i` down.
     pub(crate) fn cut(&self, i: usize) {
         ip(&["link", "set", &self.cable(i), "down"]);
     }
 
-    /// Plugs it in again.
+    /// Brings the link back up.
     pub(crate) fn mend(&self, i: usize) {
         ip(&["link", "set", &self.cable(i), "up"]);
     }
 
-    /// From now on it hears nothing of that other one.
+    /// Drops packets that host `i` receives from host `to`.
     pub(crate) fn deafen(&self, i: usize, to: usize) {
         self.filter(i, &["-A", "INPUT", "-s", &self.host(to), "-j", "DROP"]);
     }
 
-    /// From now on that other one hears nothing of it.
+    /// Drops packets that host `i` sends to host `to`.
     pub(crate) fn mute(&self, i: usize, to: usize) {
         self.filter(i, &["-A", "OUTPUT", "-d", &self.host(to), "-j", "DROP"]);
     }
 
-    /// From now on each packet to it is lost with this probability, those of clients too.
+    /// Drops each packet to host `i` with this probability, including packets from clients.
     pub(crate) fn lose(&self, i: usize, probability: &str) {
         let random = ["-m", "statistic", "--mode", "random", "--probability", probability];
         self.filter(i, &[&["-A", "INPUT"], random.as_slice(), &["-j", "DROP"]].concat());
     }
 
-    /// It hears everything again, and is heard.
+    /// Removes all packet filters of host `i`.
     pub(crate) fn hear(&self, i: usize) {
         self.filter(i, &["-F"]);
     }
@@ -122,14 +121,14 @@ impl Hosts {
         assert!(output.status.success(), "{command:?}: {output:?}");
     }
 
-    /// Sets its wall clock to so many seconds off the right time.
+    /// Sets the wall clock of host `i` to this offset from the real time.
     pub(crate) fn set_clock(&self, i: usize, off_seconds: i64) {
         let new = self.clocks[i].with_extension("new");
         fs::write(&new, format!("{off_seconds:+}\n")).expect("a file");
         fs::rename(&new, &self.clocks[i]).expect("a file");
     }
 
-    /// What starts from now on has the real clock, which costs less.
+    /// Makes processes started from now on use the real clock, which is cheaper.
     pub(crate) fn use_real_clocks(&self) {
         self.clocks.iter().for_each(|file| fs::remove_file(file).expect("a file"));
     }
@@ -138,7 +137,7 @@ impl Hosts {
         format!("{}-{i}", self.bridge)
     }
 
-    /// The end of its cable that is in the bridge.
+    /// Returns the name of the bridge's end of the host's veth pair.
     fn cable(&self, i: usize) -> String {
         format!("{}v{i}", self.bridge)
     }
@@ -147,11 +146,11 @@ impl Hosts {
 impl Drop for Hosts {
     fn drop(&mut self) {
         for i in 0..self.clocks.len() {
-            // The cable would go with the namespace, but some time later.
+            // Deleting the namespace would also delete the link, but only asynchronously.
             try_ip(&["link", "delete", &self.cable(i)]).ok();
             try_ip(&["netns", "delete", &self.space(i)]).ok();
         }
-        // Last: with it go all these names to the next test.
+        // Delete the bridge last, because that releases all these names to the next test.
         try_ip(&["link", "delete", &self.bridge]).ok();
     }
 }
@@ -160,7 +159,7 @@ fn bridge(net: u32) -> String {
     format!("stint-{net}")
 }
 
-/// Makes the bridge of this network, unless there is one: then another test has it.
+/// Tries to claim a subnet by creating its bridge. Returns false if another test has it.
 fn is_taken_up(net: u32) -> bool {
     let args = ["link", "add", &bridge(net), "type", "bridge"];
     match try_ip(&args) {

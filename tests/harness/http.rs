@@ -1,4 +1,4 @@
-//! Literal HTTP: a request as an old script sends it, and the answer as it comes.
+//! A plain HTTP client that sends requests as a script would, and returns the raw response.
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 use ureq::http::Request;
 
-/// An answer, read to its end.
+/// A fully read HTTP response.
 #[derive(Debug, Clone)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
@@ -15,7 +15,7 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    /// Reads a whole answer that is closed by the end of the connection or has a length.
+    /// Parses a complete response, delimited by its length or by the end of the connection.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (head, body) = text.split_once("\r\n\r\n")?;
         let mut lines = head.split("\r\n");
@@ -32,13 +32,13 @@ impl Answer {
         }
     }
 
-    /// The body as JSON; the test fails if it is none.
+    /// Parses the body as JSON, and panics if it is invalid.
     pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.body)
             .unwrap_or_else(|error| panic!("not JSON ({error}): {} {}", self.status, self.body))
     }
 
-    /// The code of the first error of the v0 error shape.
+    /// Returns the code of the first error in a v0 error response.
     pub(crate) fn error_code(&self) -> String {
         let json = self.json();
         json.pointer("/errors/0/code")
@@ -55,7 +55,7 @@ impl Answer {
     }
 }
 
-/// The text of a body that came in chunks.
+/// Decodes a chunked body.
 fn unchunked(mut rest: &str) -> Option<String> {
     let mut body = String::new();
     loop {
@@ -69,7 +69,7 @@ fn unchunked(mut rest: &str) -> Option<String> {
     }
 }
 
-/// Each request has a connection of its own, whose buffers are cleared byte by byte in a debug build.
+/// Kept small because each request opens a new connection, and a debug build zeroes its buffers byte by byte.
 const BUFFER_BYTES: usize = 16 * 1024;
 
 fn agent() -> ureq::Agent {
@@ -97,7 +97,7 @@ fn read(mut answer: http::Response<ureq::Body>) -> Result<Answer, String> {
     Ok(Answer { status: answer.status().as_u16(), headers, body })
 }
 
-/// Asks with a header `Authorization`, if there is one to send.
+/// Sends a request with an optional `Authorization` header.
 pub(crate) fn ask(
     address: &str,
     method: &str,
@@ -130,8 +130,8 @@ fn send(
     answer.map_err(|error| error.to_string())
 }
 
-/// The same, for an answer that may have no end: its status, and its lines if it is a stream of
-/// them, at most so many; otherwise the whole body as one.
+/// Sends a request whose response may be endless. Returns the status and up to `lines_max` lines of a stream,
+/// or the whole body as one line.
 pub(crate) fn ask_for(
     address: &str,
     (method, path): (&str, &str),
@@ -152,7 +152,7 @@ pub(crate) fn ask_for(
     Ok((status, lines.map_err(|error| error.to_string())?))
 }
 
-/// A client that keeps its connection.
+/// A client that reuses its connection.
 #[derive(Debug)]
 pub(crate) struct Lasting {
     agent: ureq::Agent,
@@ -176,12 +176,12 @@ impl Lasting {
     }
 }
 
-/// GET `path` of the replica at `address`; an error is a lost connection, never a status.
+/// Sends a GET request. Only connection failures are errors; HTTP error statuses are not.
 pub(crate) fn get(address: &str, path: &str) -> Result<Answer, String> {
     ask(address, "GET", path, None, None)
 }
 
-/// Submits a job with a header `Idempotency-Key`.
+/// Submits a job with an `Idempotency-Key` header.
 pub(crate) fn submit_once(address: &str, key: &str, body: &str) -> Result<Answer, String> {
     let request = agent().post(format!("http://{address}/api/v0/jobs"));
     let request = request.header("Content-Type", "application/json");
@@ -189,12 +189,12 @@ pub(crate) fn submit_once(address: &str, key: &str, body: &str) -> Result<Answer
     read(answer.map_err(|error| error.to_string())?)
 }
 
-/// POST a body as `application/json` to `path`.
+/// Sends a POST request with a JSON body.
 pub(crate) fn post(address: &str, path: &str, body: &str) -> Result<Answer, String> {
     ask(address, "POST", path, None, Some(body))
 }
 
-/// GET of a file: its content type and its bytes.
+/// Downloads a file and returns its content type and bytes.
 pub(crate) fn file(
     address: &str,
     path: &str,

@@ -1,4 +1,4 @@
-//! Replicas that join a cluster that runs, and that leave it.
+//! Adds replicas to a running cluster and removes them.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,23 +9,23 @@ use super::cluster::{Cluster, Options, Replica, certify, config, path};
 use super::program::{Run, stint_of, under_test};
 use super::wait_for;
 
-/// Where a new replica is, if not where its number says.
+/// Overrides the data directory and address that a new replica would get from its number.
 #[derive(Debug, Default)]
 pub(crate) struct Layout {
     pub(crate) data_dir: Option<PathBuf>,
-    /// The last number of its address.
+    /// The last byte of its IP address.
     pub(crate) host: Option<usize>,
 }
 
 impl Cluster {
-    /// A replica of this number that is no member yet, with a configuration and nothing else.
+    /// Writes the configuration of a replica that has not joined yet, and returns its index.
     pub(crate) fn newcomer(&mut self, number: usize, options: &Options) -> usize {
         let replica = self.outsider(number, &Layout::default(), options);
         self.replicas.push(replica);
         self.replicas.len() - 1
     }
 
-    /// The same at a place of its own, and not among the replicas yet.
+    /// Like the method above, but with a custom layout and without adding the replica to `replicas`.
     pub(crate) fn outsider(&self, number: usize, place: &Layout, options: &Options) -> Replica {
         let address = &self.replicas[0].address;
         let net = address.rsplit_once('.').expect("an address of IPv4").0;
@@ -46,19 +46,19 @@ impl Cluster {
         replica
     }
 
-    /// An invitation from replica `i`, good for so long.
+    /// Creates an invitation on replica `i`.
     pub(crate) fn invite(&self, i: usize, expires_in: &str) -> String {
         let body = format!(r#"{{"expiresIn":"{expires_in}"}}"#);
         let answer = wait_for("an invitation", || {
             let answer = self.post(i, "/api/v0/meta/invitations", &body)?;
-            // There may be an election.
+            // An election may be in progress.
             if answer.status == 503 { Err(format!("{answer:?}")) } else { Ok(answer) }
         });
         assert_eq!(answer.status, 201, "{answer:?}");
         answer.json()["invitation"].as_str().expect("an invitation").to_owned()
     }
 
-    /// `stint cluster join` of replica `i`.
+    /// Runs `stint cluster join` for replica `i`.
     pub(crate) fn join(&self, i: usize, invitation: &str) -> Run {
         let config = path(&self.replicas[i].config);
         stint_of(
@@ -67,17 +67,17 @@ impl Cluster {
         )
     }
 
-    /// Has a new replica join by way of replica `by`, starts it, and waits until it votes.
+    /// Creates a replica, joins it through replica `by`, starts it and waits until it is a voter.
     pub(crate) fn grow(&mut self, by: usize, number: usize, options: &Options) -> usize {
         let i = self.newcomer(number, options);
         self.admit(by, i);
         i
     }
 
-    /// Has replica `i` join by way of replica `by`, starts it, and waits until it votes.
+    /// Joins replica `i` through replica `by`, starts it and waits until it is a voter.
     pub(crate) fn admit(&mut self, by: usize, i: usize) {
         let invitation = self.invite(by, "10m");
-        // There may be an election, or nobody answers in time; the same may be asked again.
+        // Joining is safe to retry after an election or a timeout.
         wait_for("a replica to join", || {
             let joined = self.join(i, &invitation);
             if joined.code == Some(0) { Ok(()) } else { Err(joined) }
@@ -85,12 +85,12 @@ impl Cluster {
         self.starts_voting(by, i);
     }
 
-    /// Starts replica `i`, which has joined, and waits until it votes.
+    /// Starts replica `i`, which has already joined, and waits until it is a voter.
     pub(crate) fn starts_voting(&mut self, by: usize, i: usize) {
         self.spawn(i);
         let id = self.replicas[i].id.clone();
         for asked in [by, i] {
-            wait_for(&format!("replica {id} to vote, as replica {asked} says"), || {
+            wait_for(&format!("replica {asked} to list replica {id} as a voter"), || {
                 let members = self.members(asked)?;
                 let is_one = |member: &&Value| member["id"] == id.as_str();
                 if members.iter().find(is_one).is_some_and(|member| member["isVoter"] == true) {
@@ -101,13 +101,13 @@ impl Cluster {
         }
     }
 
-    /// Removes replica `i` by way of replica `by`.
+    /// Asks replica `by` to remove replica `i`.
     pub(crate) fn remove(&self, by: usize, i: usize) -> super::http::Answer {
         let path = format!("/api/v0/meta/members/{}", self.replicas[i].id);
         self.delete(by, &path).expect("an answer")
     }
 
-    /// The same, as soon as that one answers and has it agreed on.
+    /// Like `remove`, but retries until the removal succeeds.
     pub(crate) fn remove_soon(&self, by: usize, i: usize) {
         let path = format!("/api/v0/meta/members/{}", self.replicas[i].id);
         wait_for("a replica to be removed", || {
@@ -116,13 +116,13 @@ impl Cluster {
         });
     }
 
-    /// The members as replica `i` knows them.
+    /// Returns the members according to replica `i`.
     pub(crate) fn members(&self, i: usize) -> Result<Vec<Value>, String> {
         let status = self.get(i, "/api/v0/meta/cluster_status")?;
         Ok(status.json()["members"].as_array().cloned().unwrap_or_default())
     }
 
-    /// Whether the process of replica `i` is over. It stays to be waited for.
+    /// Returns whether replica `i` has exited. Its exit status can still be collected.
     pub(crate) fn is_over(&mut self, i: usize) -> bool {
         let child = self.replicas[i].child.as_mut();
         child.is_none_or(|child| matches!(child.try_wait(), Ok(Some(_))))

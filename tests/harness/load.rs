@@ -1,4 +1,4 @@
-//! Clients that submit without pause, whatever happens to the replicas: each job until one of them accepts it.
+//! Clients that submit jobs continuously, retrying each job until a replica accepts it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,17 +7,17 @@ use std::time::{Duration, Instant};
 
 use super::{PATIENCE, http};
 
-/// What they do.
+/// Settings of the clients.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Clients {
     pub(crate) count: usize,
-    /// How long each waits before its next request.
+    /// Delay between the requests of one client.
     pub(crate) pace: Duration,
-    /// Whether replicas may answer that they have failed, and know no action yet.
+    /// Whether to tolerate server errors and `NO_SUCH_ACTION`.
     pub(crate) meet_failures: bool,
-    /// Whether each looks for its job at another replica, once it is accepted.
+    /// Whether to read each accepted job back from another replica.
     pub(crate) reads: bool,
-    /// The job of each key and turn: the same if it is asked for again.
+    /// Builds the job for an idempotency key and sequence number. It must be deterministic.
     pub(crate) body: fn(&str, u64) -> String,
 }
 
@@ -33,18 +33,18 @@ impl Default for Clients {
     }
 }
 
-/// A job that was answered with 202.
+/// A job that was accepted with status 202.
 #[derive(Debug, Clone)]
 pub(crate) struct Accepted {
     pub(crate) id: String,
     pub(crate) key: String,
     pub(crate) body: String,
     pub(crate) at: Instant,
-    /// How long it took.
+    /// Time until the job was accepted, including retries.
     pub(crate) took: Duration,
 }
 
-/// The clients at work, and what they share.
+/// The running clients and their shared state.
 pub(crate) struct Load {
     shared: Arc<Shared>,
     clients: Vec<JoinHandle<()>>,
@@ -71,17 +71,17 @@ impl Load {
         Self { shared, clients }
     }
 
-    /// Tells the clients which replicas there are.
+    /// Replaces the addresses that the clients use.
     pub(crate) fn ask(&self, addresses: Vec<String>) {
         *lock(&self.shared.addresses) = addresses;
     }
 
-    /// All that was accepted so far, oldest first.
+    /// Returns the jobs accepted so far, oldest first.
     pub(crate) fn accepted(&self) -> MutexGuard<'_, Vec<Accepted>> {
         lock(&self.shared.accepted)
     }
 
-    /// Ends it, and gives all that was accepted.
+    /// Stops the clients and returns all accepted jobs.
     pub(crate) fn end(&mut self) -> Vec<Accepted> {
         self.shared.is_over.store(true, Ordering::Relaxed);
         for client in self.clients.drain(..) {
@@ -93,12 +93,12 @@ impl Load {
 
 impl Drop for Load {
     fn drop(&mut self) {
-        // After a failure the clients end by themselves.
+        // After a test failure, let the clients stop without joining them.
         self.shared.is_over.store(true, Ordering::Relaxed);
     }
 }
 
-/// The longest time without an accepted job, from `since` on.
+/// Returns the longest gap between accepted jobs after `since`.
 pub(crate) fn longest_gap(since: Instant, accepted: impl Iterator<Item = Instant>) -> Duration {
     let mut times: Vec<_> = accepted.filter(|at| *at > since).chain([since]).collect();
     times.sort_unstable();
@@ -131,7 +131,7 @@ fn submit(client: usize, how: Clients, shared: &Shared) {
                     break;
                 }
                 Ok(answer) => {
-                    // Before the first worker is registered, right after the first start, no action is known.
+                    // Right after the first start no worker has registered yet, so no action is known.
                     let is_failure = answer.status >= 500 || answer.body.contains("NO_SUCH_ACTION");
                     assert!(answer.status == 503 || how.meet_failures && is_failure, "{answer:?}");
                     format!("{answer:?}")

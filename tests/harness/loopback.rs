@@ -1,22 +1,22 @@
-//! The whole of 127.0.0.0/8 is loopback: each cluster gets a net of its own in it, so that no test meets the
-//! replicas of another, in this process or in one beside it.
+//! Gives each cluster its own subnet of 127.0.0.0/8, so that tests never reach each other's replicas, even
+//! across test processes.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// The second and the third byte of a cluster's addresses.
+/// Returns the second and third byte of the next cluster's addresses.
 pub(super) fn next_net() -> (u8, u8) {
     static OF_PROCESS: LazyLock<(u8, TcpListener)> = LazyLock::new(claim);
     static CLUSTERS: AtomicU8 = AtomicU8::new(1);
     (OF_PROCESS.0, CLUSTERS.fetch_add(1, Ordering::Relaxed))
 }
 
-/// A second byte that is taken for as long as its listener lives. Those from 64 on are for the tests in other
-/// languages.
+/// Claims a second byte for as long as the returned listener lives. Values from 64 up are reserved for tests
+/// in other languages.
 fn claim() -> (u8, TcpListener) {
     let take = |net| Some((net, TcpListener::bind((Ipv4Addr::new(127, net, 0, 254), 7399)).ok()?));
-    // Not always the first: the replicas of a test that was killed take a while to end.
+    // Vary the starting point, because the replicas of a killed test take a while to exit.
     let first = u8::try_from(16 + std::process::id() % 48).expect("less than 64");
     let mut nets = (first..64).chain(16..first);
     nets.find_map(take).expect("a net that no other test process has")

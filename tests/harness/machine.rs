@@ -1,4 +1,4 @@
-//! Workers without a vote, each a real process with its own directory.
+//! Remote workers, each a real process with its own directory.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -12,29 +12,29 @@ use super::cluster::path;
 use super::program::{Run, stint, under_test};
 use super::{Cluster, Options, guardians, wait_for};
 
-/// One machine. Its process ends with it.
+/// A remote worker. Dropping it kills its process.
 #[derive(Debug)]
 pub(crate) struct Machine {
-    /// What follows `stint worker run`. Paths start in its directory.
+    /// The arguments of `stint worker run`. Paths are relative to the worker's directory.
     pub(crate) args: Vec<String>,
     pub(crate) variables: Vec<(&'static str, String)>,
-    /// What it runs, unless it is on one of the cluster's hosts.
+    /// The executable to run, unless the worker is on a simulated host.
     pub(crate) program: PathBuf,
-    /// Which of the cluster's hosts it is on.
+    /// The index of the simulated host that it runs on.
     pub(super) host: Option<usize>,
     child: Option<Child>,
     dir: TempDir,
 }
 
 impl Machine {
-    /// One with these arguments and no file, which is not started yet.
+    /// Prepares a worker with these arguments and no configuration file.
     pub(crate) fn told(args: &[impl ToString]) -> Self {
         let (args, dir) = (args.iter().map(ToString::to_string).collect(), TempDir::new());
         let dir = dir.expect("a temporary directory");
         Self { args, variables: Vec::new(), program: under_test(), host: None, child: None, dir }
     }
 
-    /// One with this as `worker.toml`, and an invitation of its own.
+    /// Prepares a worker with `config` as its `worker.toml` and a new invitation.
     pub(crate) fn new(cluster: &Cluster, config: &str) -> Self {
         let mut machine = Self::told(&cluster.invite_workers(&[]));
         machine.args.push("--config=worker.toml".to_owned());
@@ -47,7 +47,7 @@ impl Machine {
         self
     }
 
-    /// Starts it, and waits until it lives.
+    /// Starts the worker and waits until the cluster lists it as running.
     pub(crate) fn start(mut self, cluster: &Cluster) -> Self {
         self.spawn(cluster);
         self.wait_until(cluster, "running");
@@ -55,7 +55,7 @@ impl Machine {
     }
 
     pub(crate) fn spawn(&mut self, cluster: &Cluster) {
-        assert!(self.child.is_none(), "it runs already");
+        assert!(self.child.is_none(), "the worker is already running");
         let log = File::options().create(true).append(true).open(self.file("log"));
         let child = self
             .host
@@ -71,7 +71,7 @@ impl Machine {
         self.child = Some(child.expect("a machine starts"));
     }
 
-    /// Starts it, and sees it end for good with these words.
+    /// Starts the worker and asserts that it exits with code 2 and an error containing `words`.
     pub(crate) fn is_refused(&mut self, cluster: &Cluster, words: &str) {
         self.write("log", "");
         self.spawn(cluster);
@@ -87,7 +87,8 @@ impl Machine {
         saved["id"].as_str().expect("an id").to_owned()
     }
 
-    /// Waits until the list of workers says this of it, and gives that; it is null if it is not there.
+    /// Waits until the worker's entry in the worker list satisfies the predicate, and returns it. The entry
+    /// is null if the worker is not listed.
     pub(crate) fn wait_for(
         &self,
         cluster: &Cluster,
@@ -102,12 +103,12 @@ impl Machine {
         })
     }
 
-    /// Waits until it has this status.
+    /// Waits until the worker has this status.
     pub(crate) fn wait_until(&self, cluster: &Cluster, status: &str) -> Value {
         self.wait_for(cluster, status, |worker| worker["status"] == status)
     }
 
-    /// Waits until this is in one of its files, such as `log`.
+    /// Waits until one of the worker's files, such as `log`, contains `words`.
     pub(crate) fn writes(&self, name: &str, words: &str) {
         wait_for(words, || {
             let text = self.read(name);
@@ -115,7 +116,7 @@ impl Machine {
         });
     }
 
-    /// The replica that it has connected to last.
+    /// Returns the index of the replica that the worker last connected to.
     pub(crate) fn replica(&self, cluster: &Cluster) -> usize {
         wait_for("a connection", || {
             let log = self.read("log");
@@ -132,22 +133,24 @@ impl Machine {
         guardians::signal(&[self.pid()], signal);
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL and waits for the exit.
     pub(crate) fn kill(&mut self) {
         self.signal(Signal::KILL);
-        assert_eq!(self.wait_until_ended(), None, "it had ended by itself");
+        assert_eq!(self.wait_until_ended(), None, "the worker had already exited");
     }
 
-    /// SIGTERM.
+    /// Sends SIGTERM and asserts a clean exit.
     pub(crate) fn stop(&mut self) {
         self.signal(Signal::TERM);
         assert_eq!(self.wait_until_ended(), Some(0));
     }
 
-    /// Its exit code.
+    /// Waits for the worker to exit and returns its exit code.
     pub(crate) fn wait_until_ended(&mut self) -> Option<i32> {
         let child = self.child.as_mut().expect("it runs");
-        let status = wait_for("its end", || child.try_wait().expect("a process").ok_or("it runs"));
+        let status = wait_for("the worker to exit", || {
+            child.try_wait().expect("a process").ok_or("still running")
+        });
         self.child = None;
         status.code()
     }
@@ -166,7 +169,7 @@ impl Machine {
 }
 
 impl Drop for Machine {
-    #[expect(clippy::print_stderr, reason = "a failed test shows what its machines said")]
+    #[expect(clippy::print_stderr, reason = "a failed test prints the worker logs")]
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().and_then(|()| child.wait()).ok();
@@ -174,19 +177,19 @@ impl Drop for Machine {
         if std::thread::panicking() {
             let log = self.read("log");
             let last: Vec<_> = log.lines().skip(log.lines().count().saturating_sub(12)).collect();
-            eprintln!("--- machine\n{}", last.join("\n"));
+            eprintln!("--- remote worker\n{}", last.join("\n"));
         }
         super::freezer::remove_leftovers(&self.file("data"));
     }
 }
 
 impl Cluster {
-    /// Prepares a closed cluster whose replicas run no jobs.
+    /// Prepares a cluster that requires tokens and whose replicas run no jobs.
     pub(crate) fn for_machines(options: Options) -> Self {
         Self::prepare(&Options { worker: "enabled = false", is_closed: true, ..options })
     }
 
-    /// Starts all replicas, and waits until they take machines.
+    /// Starts all replicas and waits until remote workers can join.
     pub(crate) fn started(mut self) -> Self {
         (0..self.replicas.len()).for_each(|i| self.spawn(i));
         (0..self.replicas.len()).for_each(|i| self.wait_until_ready(i));
@@ -194,12 +197,12 @@ impl Cluster {
         self
     }
 
-    /// A replica that runs.
+    /// Returns the index of any running replica.
     pub(crate) fn any(&self) -> usize {
         self.replicas.iter().position(|replica| replica.child.is_some()).expect("a replica")
     }
 
-    /// Runs `stint ARGS...` as its administrator.
+    /// Runs `stint ARGS...` with the admin token.
     pub(crate) fn stint(&self, args: &[&str]) -> Run {
         let addresses = self.addresses();
         let mut all = vec!["--address", &addresses];
@@ -209,7 +212,7 @@ impl Cluster {
         stint(&all)
     }
 
-    /// The same until it succeeds; gives what it has printed.
+    /// Retries `stint ARGS...` until it succeeds, and returns its stdout.
     pub(crate) fn tell(&self, args: &[&str]) -> String {
         wait_for(&args.join(" "), || {
             let run = self.stint(args);
@@ -218,14 +221,14 @@ impl Cluster {
         })
     }
 
-    /// `stint apply` of this text.
+    /// Runs `stint apply` on this text.
     pub(crate) fn apply(&self, text: &str) {
         let file = self.dir().join("jobs.toml");
         fs::write(&file, text).expect("a file");
         self.tell(&["apply", "--yes", path(&file)]);
     }
 
-    /// The arguments of the command that `stint worker invite ARGS...` prints.
+    /// Runs `stint worker invite ARGS...` and returns the arguments of the command that it prints.
     pub(crate) fn invite_workers(&self, args: &[&str]) -> Vec<String> {
         let printed = self.tell(&[&["worker", "invite"], args].concat());
         let rest = printed.strip_prefix("stint worker run ").expect("a command");

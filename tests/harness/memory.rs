@@ -1,13 +1,13 @@
-//! How much memory a process has.
+//! Reads the memory use of a process.
 
 use std::fs;
 
-/// What is neither shared with others nor on disk, in KiB; nothing, if the process has ended.
+/// Returns the anonymous resident memory in KiB, or `None` if the process has exited.
 pub(crate) fn own_kib(pid: u32) -> Option<u64> {
     kib(pid, "RssAnon:")
 }
 
-/// All that it has at hand, in KiB.
+/// Returns the total resident memory in KiB.
 pub(crate) fn resident_kib(pid: u32) -> u64 {
     kib(pid, "VmRSS:").expect("the process runs")
 }

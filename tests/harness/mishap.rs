@@ -1,4 +1,4 @@
-//! What can befall a machine, and how it is made good again. Networks and clocks need hosts.
+//! Injects faults into a remote worker and heals them. Network and clock faults need simulated hosts.
 
 use rustix::process::Signal;
 
@@ -9,31 +9,32 @@ use super::machine::Machine;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mishap {
-    /// kill -9.
+    /// SIGKILL.
     Killed,
-    /// kill -9, and the guardians of its runs in the same moment.
+    /// SIGKILL for the worker and its guardians at once.
     KilledWhole,
-    /// kill -9, and it starts again at once, within its lease.
+    /// SIGKILL and an immediate restart, within the lease.
     Restarted,
     /// SIGTERM.
     Terminated,
     /// SIGSTOP.
     Stopped,
-    /// SIGSTOP, and the guardians of its runs with it.
+    /// SIGSTOP for the worker and its guardians.
     StoppedWhole,
     /// Frozen by a cgroup.
     Frozen,
-    /// Packets between it and the replicas vanish.
+    /// Packets between the worker and all replicas are dropped.
     CutFromAll(Way),
-    /// The same for the replica that it is connected to.
+    /// Packets between the worker and its current replica are dropped.
     CutFromOne(Way),
-    /// Of all packets to it 30 % are lost.
+    /// 30% of the packets to the worker are dropped.
     Lossy,
-    /// Its wall clock is wrong by so many seconds.
+    /// The worker's wall clock is off by this many seconds.
     Jumped(i64),
 }
 
-/// Which packets, as the machine sees it. One direction leaves connections half open.
+/// The direction of dropped packets, seen from the worker. Dropping one direction leaves connections half
+/// open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Way {
     In,
@@ -41,7 +42,7 @@ pub(crate) enum Way {
     Both,
 }
 
-/// A mishap that lasts.
+/// A fault that has been injected and not yet healed.
 pub(crate) struct Befallen {
     mishap: Mishap,
     stopped: Vec<u32>,
@@ -54,7 +55,7 @@ impl Mishap {
         match self {
             Self::Killed => machine.kill(),
             Self::KilledWhole => {
-                // So that it has no time to do anything about them.
+                // Stop the worker first, so that it cannot react to the death of its guardians.
                 machine.signal(Signal::STOP);
                 signal(&guardians(machine.pid()), Signal::KILL);
                 machine.kill();

@@ -1,4 +1,4 @@
-//! Running the program under test to its end, as a person or a script does.
+//! Runs the program under test to completion.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -6,12 +6,13 @@ use std::process::{Command, Output, Stdio};
 /// The program under test.
 pub(crate) const STINT: &str = env!("CARGO_BIN_EXE_stint-under-test");
 
-/// The same, or the copy that `STINT_UNDER_TEST` names: a long test must outlast the next build.
+/// Returns the program under test. `STINT_UNDER_TEST` can name a copy, so that a long test survives a
+/// rebuild.
 pub(crate) fn under_test() -> PathBuf {
     std::env::var_os("STINT_UNDER_TEST").map_or_else(|| STINT.into(), PathBuf::from)
 }
 
-/// What a run of the program gave.
+/// The exit code and output of a finished command.
 #[derive(Debug, Clone)]
 pub(crate) struct Run {
     pub(crate) code: Option<i32>,
@@ -19,7 +20,7 @@ pub(crate) struct Run {
     pub(crate) err: String,
 }
 
-/// Runs `stint ARGS...` to its end, with this on its standard input.
+/// Runs `stint ARGS...` to completion with the given stdin.
 pub(crate) fn stint_told(args: &[&str], told: &str) -> Run {
     use std::io::Write as _;
     let mut child = Command::new(STINT)
@@ -29,17 +30,17 @@ pub(crate) fn stint_told(args: &[&str], told: &str) -> Run {
         .stderr(Stdio::piped())
         .spawn()
         .expect("the program under test starts");
-    // It may have ended without reading it.
+    // The program may exit without reading its input.
     drop(child.stdin.take().expect("a pipe").write_all(told.as_bytes()));
     run(&child.wait_with_output().expect("it ends"))
 }
 
-/// Runs `stint ARGS...` to its end.
+/// Runs `stint ARGS...` to completion.
 pub(crate) fn stint(args: &[&str]) -> Run {
     stint_of(&under_test(), args)
 }
 
-/// The same of another build.
+/// Like `stint`, but runs the given executable.
 pub(crate) fn stint_of(program: &Path, args: &[&str]) -> Run {
     let output = Command::new(program)
         .args(args)

@@ -1,4 +1,4 @@
-//! What clients of a real cluster are told, as the records that the checkers of promises look at.
+//! Converts a real cluster's responses into the records that the `stint-promises` checkers take.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -20,34 +20,34 @@ use stint_promises::{
 
 use super::{Cluster, watcher};
 
-/// A name as its text says it.
+/// Parses an ID.
 pub(crate) fn id<T: FromStr<Err: Debug>>(text: &str) -> T {
-    text.parse().unwrap_or_else(|error| panic!("{text} is no id: {error:?}"))
+    text.parse().unwrap_or_else(|error| panic!("invalid ID {text}: {error:?}"))
 }
 
-/// The id of a job that was answered.
+/// Returns the ID of a job in a response.
 pub(crate) fn id_of(job: &Value) -> JobId {
-    id(job["id"].as_str().unwrap_or_else(|| panic!("it has no id: {job}")))
+    id(job["id"].as_str().unwrap_or_else(|| panic!("the job has no ID: {job}")))
 }
 
-/// A time of the API.
+/// Converts an API timestamp to Unix milliseconds.
 pub(crate) fn ms_of(text: &str) -> u64 {
     let at: DateTime<Utc> = text.parse().expect("RFC 3339");
     u64::try_from(at.timestamp_millis()).expect("after 1970")
 }
 
-/// What time it is outside of the cluster.
+/// Returns the test's own wall clock time in Unix milliseconds.
 pub(crate) fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time after 1970");
     u64::try_from(since.as_millis()).expect("a time before the end of all times")
 }
 
-/// The time in a field, if it is there.
+/// Parses an optional timestamp field.
 pub(crate) fn time(value: &Value) -> Option<Timestamp> {
     value.as_str().map(|text| Timestamp::from_ms(ms_of(text)))
 }
 
-/// The job that an answer shows, if it shows one.
+/// Parses the job in a response, if there is one.
 pub(crate) fn shown(job: &Value) -> Option<Shown> {
     Some(Shown {
         status: job["status"].as_str()?.to_owned(),
@@ -56,14 +56,14 @@ pub(crate) fn shown(job: &Value) -> Option<Shown> {
     })
 }
 
-/// A submission that was accepted, whenever that was.
+/// Returns the record of an accepted submission, without timing.
 pub(crate) fn accepted(key: &str, job: &str) -> Call {
     let (began, ended) = (Duration::ZERO, Duration::ZERO);
     let (by, ask) = (String::new(), Ask::Submit(key.to_owned()));
     Call { by, began, ended, job: Some(id(job)), ask, answer: Answer::Done(None) }
 }
 
-/// What somebody says of a job in the end.
+/// Returns the record of a job's final state according to `host`.
 pub(crate) fn end(host: &str, job: &Value) -> Final {
     Final {
         host: host.to_owned(),
@@ -75,19 +75,19 @@ pub(crate) fn end(host: &str, job: &Value) -> Final {
     }
 }
 
-/// Whether nothing will change a job any more.
+/// Returns whether the job has reached a final status.
 pub(crate) fn is_over(job: &Value) -> bool {
     ["done", "error", "cancel", "deleted"].iter().any(|status| job["status"] == *status)
 }
 
-/// The lines of a job's output, as replica `i` has them.
+/// Fetches a job's output lines from replica `i`.
 pub(crate) fn lines(cluster: &Cluster, i: usize, id: &str) -> Vec<String> {
     let answer = cluster.get(i, &format!("/api/v0/jobs/{id}/logs")).expect("an answer").json();
     let lines = answer.as_array().expect("lines").iter();
     lines.map(|line| line["data"].as_str().expect("a text").to_owned()).collect()
 }
 
-/// What was accepted is there and over in the end, and nothing else is.
+/// Asserts that every accepted job exists and has finished, and that no other job exists.
 pub(crate) fn are_kept(calls: Vec<Call>, finals: Vec<Final>, may_fail: bool) {
     let members = finals.iter().map(|end| end.host.clone()).collect();
     let rest_from = Some(0);
@@ -101,24 +101,24 @@ fn at(time: Option<&Told>) -> Timestamp {
     Timestamp::from_ms(u64::try_from(ms).expect("after 1970"))
 }
 
-/// What became of ticks, as it is told.
+/// Converts a cron tick from the API.
 pub(crate) fn tick(told: &v0::CronTick) -> TickRecord {
     let job = (!told.job_id.is_empty()).then(|| id(&told.job_id));
     let reason = SkipReason::ALL.into_iter().find(|reason| reason.name() == told.skip_reason);
     let fate = match (reason, job) {
         (Some(reason), job) => TickOutcome::Skipped(Skip { reason, job }),
         (None, Some(job)) if told.skip_reason.is_empty() => TickOutcome::Fired(job),
-        (None, _) => panic!("what became of it? {told:?}"),
+        (None, _) => panic!("the tick has no outcome: {told:?}"),
     };
     let (first, last) = (at(told.first.as_ref()), at(told.last.as_ref()));
     let worker = (!told.worker_id.is_empty()).then(|| id(&told.worker_id));
     TickRecord { first, last, count: told.count, at: at(told.decided_at.as_ref()), fate, worker }
 }
 
-/// A job as a watch tells it: nobody says what is still to be done with it.
+/// Converts a job from a watch event. Fields that the API does not expose get their defaults.
 fn job(told: &v0::Job) -> Arc<Job> {
     let status = Status::ALL.into_iter().find(|status| status.name() == told.status);
-    let status = status.unwrap_or_else(|| panic!("there is no such status: {told:?}"));
+    let status = status.unwrap_or_else(|| panic!("unknown status: {told:?}"));
     let attempt = |attempt: &v0::Attempt| Attempt {
         number: attempt.number,
         worker: id(&attempt.worker_id),
@@ -126,7 +126,7 @@ fn job(told: &v0::Job) -> Arc<Job> {
         lease: LeaseId(attempt.lease),
         traits: stint_core::ActionTraits::default(),
         started_at: at(attempt.started_at.as_ref()),
-        // How it has ended nobody looks at.
+        // No checker reads the reason.
         end: (!attempt.end.is_empty())
             .then(|| (at(attempt.ended_at.as_ref()), AttemptEnd::WorkerShutdown)),
     };
@@ -163,9 +163,9 @@ fn job(told: &v0::Job) -> Arc<Job> {
     })
 }
 
-/// What a message of a watch tells of a job, if it is about one.
+/// Converts a watch message, or returns `None` if it is not about a job.
 fn event(told: &v0::WatchResponse) -> Option<Event> {
-    let job = || job(told.job.as_ref().unwrap_or_else(|| panic!("where is its job? {told:?}")));
+    let job = || job(told.job.as_ref().unwrap_or_else(|| panic!("the event has no job: {told:?}")));
     Some(match told.kind.as_str() {
         "job_submitted" => Event::Submitted(job()),
         "job_due" => Event::Due(job()),
@@ -178,14 +178,14 @@ fn event(told: &v0::WatchResponse) -> Option<Event> {
         "job_deleted" if told.job.is_none() => Event::Deleted(id(&told.name)),
         "job_ended" | "job_expired" | "job_deleted" => Event::Ended(job()),
         kind => {
-            assert!(!kind.starts_with("job_"), "what is that? {told:?}");
+            assert!(!kind.starts_with("job_"), "unknown job event: {told:?}");
             return None;
         }
     })
 }
 
-/// What a watch has told of jobs, and when each message came; nothing stands for a gap. All workers have this
-/// capacity.
+/// Groups the job events of a watch by log index, with their arrival times. `None` marks a gap in the watch.
+/// All workers are assumed to have `capacity`.
 pub(crate) fn entries(told: &[watcher::Told], capacity: &CapacityMap) -> BTreeMap<u64, Entry> {
     let mut entries: BTreeMap<u64, Entry> = BTreeMap::new();
     let mut held: BTreeMap<JobId, Arc<Job>> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! What a server says of its gRPC services by reflection, and calls that are made from that alone.
+//! Discovers a server's gRPC methods by reflection and calls them dynamically.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,17 +19,17 @@ use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1::{ServerReflectionRequest, ServerReflectionResponse};
 
-/// Longer than any call of a test takes.
+/// Longer than any call in a test takes.
 const PATIENCE: Duration = Duration::from_mins(1);
 
-/// A connection that says who calls.
+/// A channel that sends the caller's token.
 type Authorized = InterceptedService<Channel, Bearer>;
 
-/// The methods of the API at one server, which can be called.
+/// A dynamic client for all API methods of one server.
 pub(crate) struct Methods {
     runtime: tokio::runtime::Runtime,
     line: Authorized,
-    /// By their names, which no two services share.
+    /// The methods by name. Names are unique across services.
     pub(crate) by_name: BTreeMap<String, MethodDescriptor>,
 }
 
@@ -47,7 +47,7 @@ impl Interceptor for Bearer {
 }
 
 impl Methods {
-    /// Asks the server at `address` what it can be asked.
+    /// Fetches the method descriptors from the server at `address`.
     pub(crate) fn of(address: &str, token: Option<&str>) -> Self {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.expect("a runtime");
@@ -64,22 +64,22 @@ impl Methods {
         let mut by_name = BTreeMap::new();
         for method in methods {
             let former = by_name.insert(method.name().to_owned(), method);
-            assert!(former.is_none(), "two methods have one name: {former:?}");
+            assert!(former.is_none(), "duplicate method name: {former:?}");
         }
         Self { runtime, line, by_name }
     }
 
-    /// The paths of all methods.
+    /// Returns the paths of all methods.
     pub(crate) fn paths(&self) -> impl Iterator<Item = String> {
         self.by_name.values().map(path)
     }
 
-    /// The same by the names of the methods.
+    /// Returns the path of each method by its name.
     pub(crate) fn paths_by_name(&self) -> BTreeMap<String, String> {
         self.by_name.iter().map(|(name, method)| (name.clone(), path(method))).collect()
     }
 
-    /// Calls a method, and gives its answers, at most so many.
+    /// Calls a method and returns up to `answers_max` responses.
     pub(crate) fn call(
         &self,
         method: &MethodDescriptor,
@@ -90,7 +90,7 @@ impl Methods {
         let mut client = tonic::client::Grpc::new(self.line.clone());
         let calling = async {
             client.ready().await.expect("a connection");
-            // An answer that is one message is a stream of one.
+            // A unary response can be read as a stream of one message.
             let codec = Dynamic(method.output());
             let mut stream =
                 client.server_streaming(Request::new(request), path, codec).await?.into_inner();
@@ -105,21 +105,21 @@ impl Methods {
         };
         let answers =
             self.runtime.block_on(async { tokio::time::timeout(PATIENCE, calling).await });
-        answers.unwrap_or_else(|_| panic!("{}: no answer", method.full_name()))
+        answers.unwrap_or_else(|_| panic!("{}: no response", method.full_name()))
     }
 }
 
-/// Where a method is called.
+/// Returns the request path of a method.
 fn path(method: &MethodDescriptor) -> String {
     format!("/{}/{}", method.parent_service().full_name(), method.name())
 }
 
-/// All files that describe our services.
+/// Fetches all file descriptors that the stint services need.
 async fn files(line: Authorized) -> Vec<FileDescriptorProto> {
     let mut client = ServerReflectionClient::new(line);
     let answer = ask(&mut client, MessageRequest::ListServices(String::new())).await;
     let MessageResponse::ListServicesResponse(services) = answer else {
-        panic!("no services: {answer:?}");
+        panic!("expected a service list: {answer:?}");
     };
     let ours = services.service.into_iter().filter(|one| one.name.starts_with("stint."));
     let mut wanted: Vec<_> =
@@ -128,7 +128,7 @@ async fn files(line: Authorized) -> Vec<FileDescriptorProto> {
     while let Some(question) = wanted.pop() {
         let MessageResponse::FileDescriptorResponse(files) = ask(&mut client, question).await
         else {
-            panic!("no description");
+            panic!("expected a file descriptor");
         };
         for file in files.file_descriptor_proto {
             let file = FileDescriptorProto::decode(file.as_slice()).expect("a description");
@@ -151,7 +151,7 @@ async fn ask(
     answer.expect("an answer")
 }
 
-/// Reads and writes messages that are known by their descriptions only.
+/// A codec for messages that are known only by their descriptors.
 struct Dynamic(MessageDescriptor);
 
 impl Codec for Dynamic {

@@ -1,5 +1,5 @@
-//! A disk that does not answer some processes, reading or writing. It takes root, and the controller of
-//! cgroups that slows disks: `io` of version 2, or `blkio` of version 1.
+//! Makes a disk hang for selected processes, on both reads and writes. Needs root and a cgroup I/O
+//! controller: `io` (v2) or `blkio` (v1).
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
@@ -8,7 +8,7 @@ use std::process::Command;
 
 use super::disk::Disk;
 
-/// Which cgroups can slow disks.
+/// The cgroup version that provides the I/O controller.
 #[derive(Debug, Clone, Copy)]
 enum Version {
     /// `blkio`
@@ -17,16 +17,16 @@ enum Version {
     Two,
 }
 
-/// The cgroup of those processes.
+/// The cgroup of the affected processes.
 #[derive(Debug)]
 pub(crate) struct Stall {
     dir: PathBuf,
     version: Version,
-    /// The numbers of the disk's device.
+    /// The disk's device number, as `major:minor`.
     device: String,
 }
 
-/// Where cgroups that slow disks are made.
+/// Returns the root of the cgroup hierarchy that can throttle I/O.
 fn root() -> (PathBuf, Version) {
     let mounts = fs::read_to_string("/proc/mounts").expect("mounts");
     let has_io = |dir: &Path| {
@@ -44,7 +44,7 @@ fn root() -> (PathBuf, Version) {
             _ => None,
         }
     });
-    let found = found.unwrap_or_else(|| panic!("no cgroup is mounted that slows disks: {mounts}"));
+    let found = found.unwrap_or_else(|| panic!("no mounted cgroup can throttle I/O: {mounts}"));
     if let (dir, Version::Two) = &found {
         fs::write(dir.join("cgroup.subtree_control"), "+io").expect("root, in no container");
     }
@@ -65,7 +65,7 @@ impl Stall {
         Self { dir, version, device: format!("{major}:{minor}") }
     }
 
-    /// Writes a program to `at` that is `program` in this cgroup, from its start on.
+    /// Writes a wrapper script to `at` that starts `program` inside this cgroup.
     pub(crate) fn wrap(&self, program: &Path, at: &Path) {
         let (procs, program) = (self.dir.join("cgroup.procs"), program.display());
         let script = format!("#!/bin/sh\necho $$ > {}\nexec {program} \"$@\"\n", procs.display());
@@ -73,7 +73,7 @@ impl Stall {
         fs::set_permissions(at, fs::Permissions::from_mode(0o755)).expect("a script");
     }
 
-    /// From now on the disk does not answer, and what nobody uses of it in memory is forgotten.
+    /// Makes the disk hang, and drops the page cache so that reads hang too.
     pub(crate) fn begin(&self) -> Stalled<'_> {
         let synced = Command::new("sync").status().expect("sync");
         assert!(synced.success());
@@ -83,7 +83,7 @@ impl Stall {
         stalled
     }
 
-    /// To so many bytes in a second; 0 is no limit.
+    /// Sets the limit in bytes per second. Zero removes it.
     fn limit(&self, bytes: u64) {
         let write = |file: &str, limit: String| {
             let file = self.dir.join(file);
@@ -111,7 +111,7 @@ impl Drop for Stalled<'_> {
     }
 }
 
-/// Moves what lives in a cgroup and in those that it has made below to the root, and removes them.
+/// Moves all processes of a cgroup and its descendants to the root, and removes the cgroups.
 fn remove(dir: &Path, root: &Path) {
     for below in fs::read_dir(dir).into_iter().flatten().flatten() {
         if below.file_type().is_ok_and(|kind| kind.is_dir()) {

@@ -1,4 +1,4 @@
-//! The simplest client and server of TLS, which show what is seen on the wire.
+//! A minimal TLS client that exposes the handshake and the raw response.
 
 use std::io::{Read, Write as _};
 use std::net::TcpStream;
@@ -13,14 +13,14 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use super::http::Answer;
 
-/// A connection of a client.
+/// A client connection.
 pub(crate) type Client = StreamOwned<ClientConnection, TcpStream>;
 
-/// The longest that a test waits for bytes.
+/// Read timeout.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Connects to a server that is to have this name, and believes `ca`; shows the certificate of
-/// `own` (a `.pem` and a `.key` beside it) if there is one.
+/// Connects to a server and verifies its `name` against `ca`. If `own` is set, presents the client
+/// certificate `own.pem` with the key `own.key`.
 pub(crate) fn connect(
     address: &str,
     name: &str,
@@ -33,7 +33,7 @@ pub(crate) fn connect(
     speak(stream, name, ca, own)
 }
 
-/// The same on a connection that there is.
+/// Performs the handshake on an existing connection.
 fn speak(
     mut stream: TcpStream,
     name: &str,
@@ -65,20 +65,20 @@ fn speak(
     Ok(StreamOwned::new(connection, stream))
 }
 
-/// The certificates of a file.
+/// Reads the certificates in a PEM file.
 pub(crate) fn certificates(file: &Path) -> Vec<CertificateDer<'static>> {
     let read = CertificateDer::pem_file_iter(file).expect("a file of certificates");
     read.collect::<Result<_, _>>().expect("certificates")
 }
 
-/// The certificate that the server at `address` shows.
+/// Returns the certificate that the server at `address` presents.
 pub(crate) fn shown(address: &str, ca: &Path) -> Result<CertificateDer<'static>, String> {
     let client = connect(address, host(address), ca, None)?;
     let shown = client.conn.peer_certificates().and_then(<[_]>::first);
     shown.cloned().ok_or_else(|| "no certificate".to_owned())
 }
 
-/// Asks by HTTPS, with a header `Authorization` if there is one to send.
+/// Sends an HTTPS request with an optional `Authorization` header.
 pub(crate) fn ask(
     address: &str,
     ca: &Path,
@@ -92,7 +92,7 @@ pub(crate) fn ask(
     answer(client, address, (method, path), &authorization, body.unwrap_or_default())
 }
 
-/// The same by whoever waits for so long at most, with these lines of header.
+/// Sends an HTTPS request with a custom timeout and extra header lines.
 pub(crate) fn ask_within(
     patience: Duration,
     address: &str,

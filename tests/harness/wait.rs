@@ -1,18 +1,17 @@
-//! Waiting for a condition, with a deadline and a report of what was seen instead.
+//! Polls for a condition, with a timeout that reports the last observed value.
 
 use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
-/// How long a test waits for what should happen at once. Slow machines may need it all.
+/// Timeout for things that should happen immediately. Slow machines may need all of it.
 pub(crate) const PATIENCE: Duration = Duration::from_mins(3);
 
-/// Between two looks it waits a quarter of the time so far, within these bounds: each look is work for replicas,
-/// and takes the processor from what it waits for.
+/// Bounds of the pause between polls, which is a quarter of the time waited so far. Each poll takes CPU time
+/// away from the work that the test is waiting for.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(150);
 
-/// Looks until `look` gives a value, and returns it. When patience is over, the test fails with
-/// what was seen last.
+/// Polls until the closure returns `Ok`, and returns the value. On timeout, panics with the last error.
 pub(crate) fn wait_for<T, E: Debug>(what: &str, mut look: impl FnMut() -> Result<T, E>) -> T {
     let began = Instant::now();
     loop {

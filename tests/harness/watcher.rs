@@ -1,4 +1,4 @@
-//! Somebody who writes down what a watch tells, from the beginning on, by whichever replica answers.
+//! Records all events of a watch from the start of the log, using any replica that responds.
 
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -8,8 +8,7 @@ use stint_client::v0::WatchResponse;
 use stint_client::{Client, Code, Error, WatchRange};
 use tokio::sync::watch;
 
-/// What was told, and when; nothing, where events may be missing: all that were kept of them were lost in
-/// restarts.
+/// An event and its arrival time. `None` marks a gap where restarts may have lost events.
 pub(crate) type Told = (Duration, Option<WatchResponse>);
 
 pub(crate) struct Watcher {
@@ -18,14 +17,14 @@ pub(crate) struct Watcher {
     thread: JoinHandle<()>,
 }
 
-/// The time of all that is noted, on one clock.
+/// Returns the time on the monotonic clock that all records share.
 pub(crate) fn now() -> Duration {
     static BEGAN: LazyLock<Instant> = LazyLock::new(Instant::now);
     BEGAN.elapsed()
 }
 
 impl Watcher {
-    /// Follows these kinds of events, or all if there are none.
+    /// Starts watching these event kinds, or all kinds if the list is empty.
     pub(crate) fn start(client: Client, kinds: &[&str]) -> Self {
         let told = Arc::new(Mutex::new(Vec::new()));
         let (stop, stopping) = watch::channel(false);
@@ -40,7 +39,7 @@ impl Watcher {
         Self { told, stop, thread }
     }
 
-    /// All that was told so far.
+    /// Returns the events received so far.
     pub(crate) fn told(&self) -> MutexGuard<'_, Vec<Told>> {
         self.told.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -72,13 +71,13 @@ async fn follow(
                 Err(error) => break error,
             }
         };
-        // Replicas keep the latest events in memory, and after a restart those since their last
-        // checkpoint. Where all of them have restarted, some may be kept by none.
+        // Replicas keep recent events in memory, and after a restart only those since their last checkpoint.
+        // If all replicas restarted, some events may be gone.
         if matches!(error, Error::Refused { code: Code::Compacted, .. }) {
             note(None);
             from = None;
         } else {
-            assert!(matches!(error, Error::Unreachable { .. }), "the watch: {error}");
+            assert!(matches!(error, Error::Unreachable { .. }), "the watch failed: {error}");
             from = watch.next_index();
         }
     }

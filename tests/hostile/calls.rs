@@ -1,4 +1,4 @@
-//! Bad calls by gRPC, of every method that reflection knows.
+//! Generates malformed gRPC calls for every method that reflection lists.
 
 use std::thread;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use prost::bytes::{BufMut as _, Bytes, BytesMut};
 /// Longer than any of these calls takes.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A replica takes a second to refuse each message that is too large, so several are waited for at once.
+/// A replica takes a second to reject an oversized message, so calls run on several connections at once.
 const CONNECTIONS: usize = 6;
 
-/// One bad call: the path, the literal bytes of its stream, its headers, and the codes allowed.
+/// A malformed call: its path, raw body and headers, and the acceptable status codes.
 #[derive(Debug)]
 pub(crate) struct Call {
     name: String,
@@ -27,7 +27,7 @@ pub(crate) fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime")
 }
 
-/// A message as gRPC frames it.
+/// Wraps a message in a gRPC frame.
 pub(crate) fn framed(flag: u8, announced: usize, message: &[u8]) -> Bytes {
     let mut frame = BytesMut::new();
     frame.put_u8(flag);
@@ -39,7 +39,7 @@ pub(crate) fn framed(flag: u8, announced: usize, message: &[u8]) -> Bytes {
 const INVALID: &[&str] = &["3", "13"];
 const UNIMPLEMENTED: &[&str] = &["12"];
 
-/// All of them.
+/// Returns all malformed calls for these methods.
 pub(crate) fn all(methods: &[String]) -> Vec<Call> {
     let mut calls = Vec::new();
     let mut call = |name: &str, path: &str, frame: Bytes, headers: &[_], allowed| {
@@ -50,26 +50,26 @@ pub(crate) fn all(methods: &[String]) -> Vec<Call> {
     for path in methods {
         let garbage = framed(0, 8, b"\xff\xff\xff\xff\xff\xff\xff\xff");
         call("garbage", path, garbage, &[], INVALID);
-        call("no UTF-8", path, framed(0, 4, b"\x0a\x02\xff\xfe"), &[], &["0", "3", "13", "5"]);
+        call("invalid UTF-8", path, framed(0, 4, b"\x0a\x02\xff\xfe"), &[], &["0", "3", "13", "5"]);
         call("half a message", path, framed(0, 100, b"\x0a"), &[], &["3", "13", "14", "1"]);
-        call("a compression nobody said", path, framed(1, 1, b"x"), &[], INVALID);
-        call("a flag that is none", path, framed(7, 1, b"x"), &[], INVALID);
+        call("undeclared compression", path, framed(1, 1, b"x"), &[], INVALID);
+        call("an invalid flag", path, framed(7, 1, b"x"), &[], INVALID);
         let gzip = [("grpc-encoding", "gzip")];
-        call("what is not gzip", path, framed(1, 4, b"nope"), &gzip, INVALID);
+        call("invalid gzip data", path, framed(1, 4, b"nope"), &gzip, INVALID);
         let snappy = [("grpc-encoding", "snappy")];
         call("snappy", path, framed(1, 1, b"x"), &snappy, UNIMPLEMENTED);
         let is_of_files = path.starts_with("/stint.v0.Declarations/");
         let large = vec![0; if is_of_files { 17 << 20 } else { 5 << 20 }];
-        call("too much", path, framed(0, large.len(), &large), &[], &["8", "11"]);
+        call("an oversized message", path, framed(0, large.len(), &large), &[], &["8", "11"]);
         call("an announced 4 GiB", path, framed(0, 0xffff_ffff, b"x"), &[], &["8", "11"]);
         let past = [("grpc-timeout", "nonsense")];
-        call("a timeout that is none", path, framed(0, 1, b"\xff"), &past, INVALID);
-        call("another method", &format!("{path}X"), framed(0, 0, b""), &[], UNIMPLEMENTED);
+        call("an invalid timeout", path, framed(0, 1, b"\xff"), &past, INVALID);
+        call("an unknown method", &format!("{path}X"), framed(0, 0, b""), &[], UNIMPLEMENTED);
     }
     calls
 }
 
-/// Makes all calls, and says what is wrong with their answers.
+/// Makes all calls and describes each unexpected response.
 pub(crate) fn check(address: &str, calls: &[Call]) -> Vec<String> {
     thread::scope(|scope| {
         let parts = calls.chunks(calls.len().div_ceil(CONNECTIONS));
@@ -78,7 +78,7 @@ pub(crate) fn check(address: &str, calls: &[Call]) -> Vec<String> {
     })
 }
 
-/// The same on one connection.
+/// Makes the calls one after another on a single connection.
 fn in_turn(address: &str, calls: &[Call]) -> Vec<String> {
     runtime().block_on(async {
         let mut client = connect(address).await;
@@ -93,7 +93,7 @@ fn in_turn(address: &str, calls: &[Call]) -> Vec<String> {
                     wrong.push(format!("{}: {error}", call.name));
                     client = connect(address).await;
                 }
-                Err(_) => wrong.push(format!("{}: no answer", call.name)),
+                Err(_) => wrong.push(format!("{}: no response", call.name)),
             }
         }
         wrong
@@ -104,7 +104,7 @@ pub(crate) async fn connect(address: &str) -> SendRequest<Bytes> {
     let stream = tokio::net::TcpStream::connect(address).await.expect("a connection");
     stream.set_nodelay(true).expect("an option");
     let (client, connection) = h2::client::handshake(stream).await.expect("a handshake");
-    // It ends with the connection, and with the runtime of the test.
+    // The task ends with the connection or with the test's runtime.
     drop(tokio::spawn(connection));
     client.ready().await.expect("a connection that is ready")
 }
@@ -121,21 +121,21 @@ pub(crate) fn request(path: &str, headers: &[(&'static str, &'static str)]) -> R
     request.body(()).expect("a request")
 }
 
-/// The `grpc-status` of the answer.
+/// Makes one call and returns its `grpc-status`.
 async fn make(client: &mut SendRequest<Bytes>, call: &Call) -> Result<String, h2::Error> {
     let (answer, mut body) = client.send_request(request(&call.path, &call.headers), false)?;
     let mut rest = call.frame.clone();
     while !rest.is_empty() {
         body.reserve_capacity(rest.len());
         let room = std::future::poll_fn(|context| body.poll_capacity(context)).await;
-        // A server that refuses early closes the stream; what counts is the answer.
+        // A server that rejects the call early closes the stream. Only the response matters.
         let Some(Ok(room)) = room else { break };
         let piece = rest.split_to(room.min(rest.len()));
         if body.send_data(piece, false).is_err() {
             break;
         }
     }
-    // The same.
+    // The stream may already be closed here too.
     let _closed = body.send_data(Bytes::new(), true).is_err();
     let answer = answer.await?;
     if let Some(code) = status(answer.headers()) {

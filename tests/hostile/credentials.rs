@@ -1,4 +1,4 @@
-//! Wrong, missing and weak credentials, for every operation that the API says it has.
+//! Tries invalid, missing and underprivileged credentials on every documented operation.
 
 use std::collections::BTreeMap;
 
@@ -11,19 +11,19 @@ use super::wire;
 use crate::harness::document::Described;
 use crate::harness::{Cluster, wait_for};
 
-/// The roles, the weakest first.
+/// The roles, from least to most privileged.
 const ROLES: [&str; 3] = ["viewer", "operator", "admin"];
 
-/// Somebody who asks: the values of the header `authorization`, and what they should be worth.
+/// A caller's `authorization` header values, and the role that they should grant.
 #[derive(Debug)]
 pub(crate) struct Somebody {
     name: String,
     values: Vec<HeaderValue>,
-    /// The place of the role in [`ROLES`]; `None` is a stranger.
+    /// An index into [`ROLES`], or `None` if the caller should not be authenticated.
     role: Option<usize>,
 }
 
-/// Everybody who is tried.
+/// Returns all callers to try.
 pub(crate) fn all(cluster: &Cluster) -> Vec<Somebody> {
     let mut all = Vec::new();
     let mut somebody = |name: &str, role, values: &[&str]| {
@@ -35,7 +35,7 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Somebody> {
         ROLES.iter().map(|role| (*role, create(cluster, role, role, "").1)).collect();
     for (place, role) in ROLES.into_iter().enumerate() {
         let token = &tokens[role];
-        somebody(&format!("a bearer who is {role}"), Some(place), &[&format!("Bearer {token}")]);
+        somebody(&format!("{role} by Bearer"), Some(place), &[&format!("Bearer {token}")]);
         somebody(&format!("{role} by Basic"), Some(place), &[&basic(role, token)]);
         somebody(&format!("{role} as another user"), None, &[&basic("nobody", token)]);
     }
@@ -53,25 +53,25 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Somebody> {
         }
     });
     let unknown = format!("stint_{}A", "B".repeat(42));
-    somebody("nobody", None, &[]);
+    somebody("no credentials", None, &[]);
     somebody("an unknown token", None, &[&format!("Bearer {unknown}")]);
     somebody("an unknown token by Basic", None, &[&basic("admin", &unknown)]);
     somebody("a revoked token", None, &[&format!("Bearer {revoked}")]);
     somebody("an expired token", None, &[&format!("Bearer {expired}")]);
     somebody("half a token", None, &[&admin[..30]]);
-    somebody("a token in capitals", None, &[&admin.to_uppercase()]);
-    somebody("a token without its way", None, &[&tokens["admin"]]);
-    somebody("a way that is none", None, &[&admin.replace("Bearer", "Digest")]);
-    somebody("Basic that is no base64", None, &["Basic !!!!"]);
+    somebody("an uppercase token", None, &[&admin.to_uppercase()]);
+    somebody("a token without a scheme", None, &[&tokens["admin"]]);
+    somebody("an unsupported scheme", None, &[&admin.replace("Bearer", "Digest")]);
+    somebody("Basic with invalid base64", None, &["Basic !!!!"]);
     somebody("Basic without a colon", None, &["Basic YWRtaW4="]);
     somebody("an admin twice", None, &[&admin, &admin]);
-    somebody("an admin and a stranger", None, &[&admin, "Basic YWRtaW4="]);
+    somebody("a valid and an invalid header", None, &[&admin, "Basic YWRtaW4="]);
     let garbage = HeaderValue::from_bytes(b"Bearer \xff\xfe").expect("bytes of a header");
-    all.push(Somebody { name: "no ASCII".to_owned(), values: vec![garbage], role: None });
+    all.push(Somebody { name: "non-ASCII bytes".to_owned(), values: vec![garbage], role: None });
     all
 }
 
-/// Gives a user a token: its id and its secret.
+/// Creates a token and returns its ID and secret.
 fn create(cluster: &Cluster, user: &str, role: &str, expires_in: &str) -> (String, String) {
     let body = format!(r#"{{"user":"{user}","role":"{role}","expiresIn":"{expires_in}"}}"#);
     let created = cluster.post(0, "/api/v0/tokens", &body).expect("an answer");
@@ -83,20 +83,20 @@ fn create(cluster: &Cluster, user: &str, role: &str, expires_in: &str) -> (Strin
     (text("/token/id"), text("/secret"))
 }
 
-/// `Basic` of a user and a token (RFC 7617).
+/// Encodes `Basic` credentials (RFC 7617).
 fn basic(user: &str, token: &str) -> String {
     format!("Basic {}", BASE64_STANDARD.encode(format!("{user}:{token}")))
 }
 
 impl Somebody {
-    /// Whether a log says what only its owner should know.
+    /// Returns whether the log contains one of the caller's secrets.
     pub(crate) fn is_named_in(&self, log: &str) -> bool {
         let values = self.values.iter().filter_map(|value| value.to_str().ok());
         let secrets = values.filter_map(|value| value.split(' ').next_back());
         secrets.filter(|secret| secret.len() > 20).any(|secret| log.contains(secret))
     }
 
-    /// What the answer is to say, of the "no" for strangers, the one for the weak, and others.
+    /// Returns the expected outcome when this caller calls `operation`.
     fn expected(&self, operation: &Described) -> Admission {
         let needed = ROLES.iter().position(|role| *role == operation.role);
         let needed = needed.unwrap_or_else(|| panic!("{operation:?}: no role"));
@@ -108,9 +108,9 @@ impl Somebody {
     }
 }
 
-/// The weakest role that an operation may want, said here and not by the program: who calls, who has
-/// called, what the cluster is and which commands it runs are the administrators'; to look at the rest takes no more than eyes,
-/// and to change it an operator.
+/// Returns the role that an operation should require, independently of the server's own table. Tokens, the
+/// audit log, cluster management and declarations need an admin. Everything else needs a viewer to read and
+/// an operator to change.
 fn rightful(operation: &Described) -> &'static str {
     let path = operation.path.as_str();
     let is_look = operation.method == "GET";
@@ -133,7 +133,7 @@ fn rightful(operation: &Described) -> &'static str {
     }
 }
 
-/// What becomes of a request of somebody.
+/// The outcome of the access check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Admission {
     Stranger,
@@ -141,8 +141,8 @@ enum Admission {
     In,
 }
 
-/// Has everybody ask for every operation by both protocols, in vain or without effect: nothing has the id
-/// that is asked about, and the bodies are empty. Says what is wrong with the answers.
+/// Calls every operation as every caller over both protocols, and describes each unexpected response. The
+/// calls have no effect, because the IDs do not exist and the bodies are empty.
 pub(crate) fn check(
     address: &str,
     operations: &[Described],
@@ -153,7 +153,7 @@ pub(crate) fn check(
     for operation in operations {
         let (role, rightful) = (operation.role.as_str(), rightful(operation));
         if role != rightful {
-            wrong.push(format!("{} is for {role}, and not for {rightful}", operation.name));
+            wrong.push(format!("{} requires {role}, expected {rightful}", operation.name));
         }
         let by_grpc = runtime().block_on(by_grpc(address, &paths[&operation.name], all));
         for (somebody, by_grpc) in all.iter().zip(by_grpc) {
@@ -197,7 +197,7 @@ async fn by_grpc(address: &str, path: &str, all: &[Somebody]) -> Vec<Result<Admi
         }
         let (answer, mut body) = client.send_request(asked, false).expect("a stream");
         body.send_data(framed(0, 0, b""), true).expect("an empty message");
-        // Who is let in gets an answer that may have no end. It is not waited for.
+        // An authorized call may stream forever, so do not read the body.
         let admission = match answer.await {
             Err(error) => Err(error.to_string()),
             Ok(answer) => match status(answer.headers()).as_deref() {

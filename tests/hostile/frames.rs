@@ -1,4 +1,4 @@
-//! Clients that are slow, that stop halfway, that take everything back, and that shout.
+//! Clients that send slowly, stop halfway, reset their streams or send huge messages.
 
 use std::io::Write as _;
 use std::net::TcpStream;
@@ -8,16 +8,16 @@ use prost::bytes::Bytes;
 use super::calls::{connect, request, runtime};
 use super::wire;
 
-/// Connections that a slow client holds open.
+/// Number of connections that the slow client holds open.
 const SLOW: usize = 200;
 
-/// Streams that are opened and reset at once, on each of a few connections.
+/// Number of streams that are opened and immediately reset on each connection.
 const RESETS: usize = 2_000;
 const RESETTING: usize = 4;
 
 const SUBMIT: &str = "/stint.v0.Jobs/SubmitJob";
 
-/// Sends a part of a request on each connection, and leaves it at that.
+/// Sends a partial request on each connection and leaves it open.
 pub(crate) fn slow_senders(address: &str) -> Vec<TcpStream> {
     let parts = [
         "P",
@@ -35,14 +35,14 @@ pub(crate) fn slow_senders(address: &str) -> Vec<TcpStream> {
         .collect()
 }
 
-/// Ends its half of the connection in the middle of a request, and of a call.
+/// Closes the write side in the middle of an HTTP request and of a gRPC call.
 pub(crate) fn half_closed(address: &str) {
     for part in ["POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{", "GET /"] {
         let mut stream = wire::connect(address);
         stream.write_all(part.as_bytes()).expect("a part is taken");
         stream.shutdown(std::net::Shutdown::Write).expect("half a connection");
         let mut rest = Vec::new();
-        // It is closed, with an answer or without.
+        // The server closes the connection, with or without a response.
         let _reset = std::io::Read::read_to_end(&mut stream, &mut rest).is_err();
     }
     runtime().block_on(async {
@@ -55,13 +55,13 @@ pub(crate) fn half_closed(address: &str) {
     });
 }
 
-/// CVE-2023-44487: streams are opened and taken back faster than they can be answered.
+/// CVE-2023-44487: opens and resets streams faster than the server can respond.
 pub(crate) fn rapid_resets(address: &str) {
     runtime().block_on(async {
         for _ in 0..RESETTING {
             let mut client = connect(address).await;
             for _ in 0..RESETS {
-                // A server may well hang up on such a client.
+                // The server may disconnect such a client.
                 let Ok(ready) = client.clone().ready().await else { break };
                 client = ready;
                 let Ok((answer, mut body)) = client.send_request(request(SUBMIT, &[]), false)
@@ -75,7 +75,7 @@ pub(crate) fn rapid_resets(address: &str) {
     });
 }
 
-/// Announces 4 GiB and sends zeros until it is told to stop.
+/// Announces a 4 GiB message and sends zeros until the server stops it.
 pub(crate) fn giant_messages(address: &str) {
     runtime().block_on(async {
         for _ in 0..8 {

@@ -1,4 +1,4 @@
-//! Bad requests by HTTP, made from what the API says of itself.
+//! Generates bad HTTP requests from `docs.json`.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::harness::document::{Described, Document};
 
-/// One bad request, and the answers that the contract allows: a status, and a code where the
-/// answer is ours and not the HTTP library's.
+/// A bad request and its acceptable responses. The error code is checked only where stint, not the HTTP
+/// library, generates the response.
 #[derive(Debug)]
 pub(crate) struct Case {
     pub(crate) name: String,
@@ -15,13 +15,13 @@ pub(crate) struct Case {
     pub(crate) allowed: Vec<Allowed>,
 }
 
-/// A status, and a code.
+/// An HTTP status and an optional error code.
 pub(crate) type Allowed = (u16, Option<&'static str>);
 
 const INVALID: Allowed = (400, Some("INVALID_PARAMETERS"));
 const NOT_JSON: Allowed = (400, Some("INVALID_JSON"));
 
-/// Ids that nothing has, the way attackers write them.
+/// Nonexistent IDs in the style of common attacks.
 const HOSTILE_IDS: &[&str] = &[
     "..%2f..%2f..%2fetc%2fpasswd",
     "%2e%2e%2f%2e%2e",
@@ -37,7 +37,7 @@ const HOSTILE_IDS: &[&str] = &[
     "-1",
 ];
 
-/// All of them.
+/// Returns all bad requests for this API.
 pub(crate) fn all(doc: &Document) -> Vec<Case> {
     let mut cases = Vec::new();
     for operation in &doc.operations {
@@ -149,7 +149,7 @@ fn wrong_bodies(operation: &Described, cases: &mut Vec<Case>) {
     let deep = |open: &str, close: &str| {
         format!("{{\"action\":{}1{}}}", open.repeat(300), close.repeat(300)).into_bytes()
     };
-    // What a form does not have is passed over, whatever it says.
+    // Unknown fields are skipped without validation, so use a known one.
     let known = operation.fields.iter().flatten().map(|(name, _)| name).next().expect("a field");
     let bytes = match path.as_str() {
         "/declarations" => 16 << 20,
@@ -160,16 +160,16 @@ fn wrong_bodies(operation: &Described, cases: &mut Vec<Case>) {
     let bodies = [
         ("an open brace", b"{".to_vec(), NOT_JSON),
         ("an array", b"[]".to_vec(), NOT_JSON),
-        ("a text", b"\"x\"".to_vec(), NOT_JSON),
+        ("a string", b"\"x\"".to_vec(), NOT_JSON),
         ("a number", b"1".to_vec(), NOT_JSON),
         ("two values", b"{} {}".to_vec(), NOT_JSON),
-        ("a comma too many", b"{\"action\":\"noop\",}".to_vec(), NOT_JSON),
-        ("no UTF-8", b"{\"action\":\"\xff\xfe\"}".to_vec(), NOT_JSON),
+        ("a trailing comma", b"{\"action\":\"noop\",}".to_vec(), NOT_JSON),
+        ("invalid UTF-8", b"{\"action\":\"\xff\xfe\"}".to_vec(), NOT_JSON),
         ("half a surrogate", format!("{{\"{known}\":\"\\ud800\"}}").into_bytes(), NOT_JSON),
         ("a NUL", b"{\"action\":\"a\x00b\"}".to_vec(), NOT_JSON),
         ("deep arrays", deep("[", "]"), NOT_JSON),
         ("deep objects", deep("{\"a\":", "}"), NOT_JSON),
-        ("too much", large, (413, Some("TOO_LARGE"))),
+        ("an oversized body", large, (413, Some("TOO_LARGE"))),
     ];
     let url = operation.path_of("000000000001");
     for (what, body, expected) in bodies {
@@ -203,7 +203,7 @@ fn wrong_fields(operation: &Described, fields: &BTreeMap<String, Value>, cases: 
         for value in values {
             let action = if name == "action" { "" } else { "\"action\":\"noop\"," };
             let body = format!("{{{action}\"{name}\":{value}}}");
-            // A number that no double can hold is no JSON to some parsers.
+            // Some parsers treat a number that overflows a double as invalid JSON.
             let allowed = if *value == "1e400" { vec![INVALID, NOT_JSON] } else { vec![INVALID] };
             cases.push(Case {
                 name: format!("{method} {path} {body}"),
@@ -214,19 +214,19 @@ fn wrong_fields(operation: &Described, fields: &BTreeMap<String, Value>, cases: 
     }
 }
 
-/// What is hardly HTTP.
+/// Adds requests that are not valid HTTP.
 fn wrong_heads(cases: &mut Vec<Case>) {
     let smuggled = "POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\n\
                     Transfer-Encoding: chunked\r\nConnection: close\r\n\r\n0\r\n\r\n";
     for (name, bytes) in [
-        ("no HTTP at all", "hello\r\n\r\n".to_owned()),
-        ("a version of its own", "GET /api/v0/jobs HTTP/9.9\r\nHost: x\r\n\r\n".to_owned()),
+        ("not HTTP", "hello\r\n\r\n".to_owned()),
+        ("an unknown version", "GET /api/v0/jobs HTTP/9.9\r\nHost: x\r\n\r\n".to_owned()),
         ("a header of 1 MB", format!("GET / HTTP/1.1\r\nX: {}\r\n\r\n", "x".repeat(1 << 20))),
         ("ten thousand headers", format!("GET / HTTP/1.1\r\n{}\r\n", "X: y\r\n".repeat(10_000))),
         ("two lengths", smuggled.replace("Transfer-Encoding: chunked", "Content-Length: 5")),
-        ("a length that is none", smuggled.replace("Content-Length: 4", "Content-Length: -4")),
+        ("a negative length", smuggled.replace("Content-Length: 4", "Content-Length: -4")),
         (
-            "a chunk that is none",
+            "an invalid chunk size",
             smuggled.replace("Content-Length: 4\r\n", "").replace("0\r\n\r\n", "zz\r\n"),
         ),
         ("a space in a name", "GET /api/v0/jobs HTTP/1.1\r\nHo st: x\r\n\r\n".to_owned()),

@@ -1,4 +1,4 @@
-//! Literal bytes over a socket, and an answer read as far as it comes.
+//! Sends raw bytes over a socket and reads whatever response arrives.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::harness::http::Answer;
 
-/// Longer than any answer to a whole request takes; slow requests get 408 only after 30 s.
+/// Longer than any response to a complete request takes. Slow requests get a 408 only after 30 s.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(crate) fn connect(address: &str) -> TcpStream {
@@ -16,8 +16,8 @@ pub(crate) fn connect(address: &str) -> TcpStream {
     stream
 }
 
-/// Sends the bytes and reads one answer. A server that refuses early may close before it has read
-/// all: what counts is the answer.
+/// Sends the bytes and reads one response. A server that rejects the request early may close before reading
+/// all of it, so write errors are ignored.
 pub(crate) fn exchange(address: &str, bytes: &[u8]) -> Result<Answer, String> {
     let mut stream = connect(address);
     let sent = stream.write_all(bytes);
@@ -27,16 +27,16 @@ pub(crate) fn exchange(address: &str, bytes: &[u8]) -> Result<Answer, String> {
         match stream.read(&mut piece) {
             Ok(0) => break,
             Ok(count) => answer.extend(piece.iter().take(count)),
-            // A reset after the answer: the rest of the request was not wanted.
+            // A reset after the response means that the server discarded the rest of the request.
             Err(_) if !answer.is_empty() => break,
-            Err(error) => return Err(format!("no answer: {error} (sent: {sent:?})")),
+            Err(error) => return Err(format!("no response: {error} (sent: {sent:?})")),
         }
     }
     let text = String::from_utf8_lossy(&answer);
-    Answer::parse(&text).ok_or_else(|| format!("half an answer: {text:?}"))
+    Answer::parse(&text).ok_or_else(|| format!("incomplete response: {text:?}"))
 }
 
-/// Sends the bytes and reads the head of one answer, whose body may have no end.
+/// Sends the bytes and reads only the response headers, because the body may be endless.
 pub(crate) fn head(address: &str, bytes: &[u8]) -> Result<String, String> {
     let mut stream = connect(address);
     let sent = stream.write_all(bytes);
@@ -48,7 +48,9 @@ pub(crate) fn head(address: &str, bytes: &[u8]) -> Result<String, String> {
         }
         match stream.read(&mut piece) {
             Ok(count) if count > 0 => answer.extend(piece.iter().take(count)),
-            other => return Err(format!("half an answer: {text:?}, {other:?} (sent: {sent:?})")),
+            other => {
+                return Err(format!("incomplete response: {text:?}, {other:?} (sent: {sent:?})"));
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Capacity that changes while jobs hold some of it.
+//! Changing a worker's capacity while jobs use it.
 
 use serde_json::json;
 
@@ -13,7 +13,7 @@ fn sleeper(seconds: &str) -> String {
 }
 
 #[test]
-fn capacity_falls_below_what_runs_and_to_nothing_and_rises_again() {
+fn lowering_capacity_blocks_only_new_jobs() {
     let options =
         Options { replicas: 1, capacity: "{ scan = 3 }", actions: SLEEPER, ..Options::default() };
     let cluster = Cluster::start(&options);
@@ -40,7 +40,7 @@ fn capacity_falls_below_what_runs_and_to_nothing_and_rises_again() {
     let mut holders = running.clone();
     holders.sort();
     assert_eq!(detail["jobIDs"], json!(holders), "{waiting}");
-    // One that ends leaves two, which is still more than there is.
+    // Two jobs remain after one ends, which still exceeds the capacity.
     cluster.wait_for_status(0, &running[0], "done");
     assert_eq!(cluster.job(0, &next)["status"], "waiting");
     set("scan=0");
@@ -55,7 +55,7 @@ fn capacity_falls_below_what_runs_and_to_nothing_and_rises_again() {
     for job in &running[1..] {
         cluster.delete(0, &format!("/api/v0/jobs/{job}")).expect("an answer");
     }
-    wait_for("all of it to be given back", || {
+    wait_for("all capacity to be released", || {
         let shown = worker(&cluster, 0, &id);
         if shown["capacityInUse"] == json!({}) { Ok(()) } else { Err(shown) }
     });

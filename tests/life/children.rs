@@ -1,4 +1,4 @@
-//! Jobs that submit others, as `scan_check` does for each layer of an image.
+//! Jobs that submit child jobs, as `scan_check` does for each layer of an image.
 
 use serde_json::Value;
 
@@ -6,8 +6,8 @@ use super::{command_line, ends, lines, over, worker};
 use crate::harness::program::STINT;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// `scan_check` submits a job for each layer, by the command line and what it is told; what else it
-/// does is `rest`.
+/// Returns the actions. `scan_check` uses the CLI and its run's environment to submit one job per layer, then
+/// runs `rest`.
 fn actions(rest: &str) -> &'static str {
     let text = format!(
         "[actions.scan_check]\nchildren = true\ncommand = [\"sh\", \"-c\", '''
@@ -33,8 +33,8 @@ fn scan_with(layers: &str, seconds: &str, code: &str) -> String {
     )
 }
 
-/// Waits until the process of a parent has ended and some of its children have not, and gives the ids
-/// of all.
+/// Waits until the parent's process has exited while some children are unfinished, and returns the IDs of all
+/// children.
 fn until_it_only_waits(cluster: &Cluster, i: usize, parent: &str, count: usize) -> Vec<String> {
     wait_for("the parent to wait for its children", || {
         let job = cluster.job(i, parent);
@@ -51,7 +51,7 @@ fn children(cluster: &Cluster, i: usize, ids: &[String]) -> Vec<Value> {
 }
 
 #[test]
-fn a_scan_check_is_done_when_its_layers_are_and_holds_nothing_while_it_waits() {
+fn parent_waits_for_children_without_holding_capacity() {
     let options = Options {
         replicas: 1,
         capacity: "{ scan = 1 }",
@@ -60,10 +60,10 @@ fn a_scan_check_is_done_when_its_layers_are_and_holds_nothing_while_it_waits() {
     };
     let cluster = Cluster::start(&options);
     let id = cluster.submit(0, &scan("a b c", "1"));
-    // The one place that there is goes from the parent to one child after the other.
+    // The only capacity slot passes from the parent to each child in turn.
     let ids = until_it_only_waits(&cluster, 0, &id, 3);
     let listed = cluster.get(0, "/api/v0/jobs?running=true&limit=0").expect("an answer").body;
-    assert!(listed.contains(&id), "v0 clients see it running: {listed}");
+    assert!(listed.contains(&id), "v0 clients should see it as running: {listed}");
     let used = worker(&cluster, 0, "000000000001")["capacityInUse"]["scan"].clone();
     assert!(used.as_u64().unwrap_or(0) <= 1, "{used} in use");
     let job = cluster.wait_for_status(0, &id, "done");
@@ -73,12 +73,15 @@ fn a_scan_check_is_done_when_its_layers_are_and_holds_nothing_while_it_waits() {
         assert_eq!(child["parentID"], id.as_str(), "{child}");
         assert_eq!(child["status"], "done", "{child}");
         let start = child["attempts"][0]["startedAt"].as_str().expect("a time").to_owned();
-        assert!(instant(&start) >= instant(&ended), "two at once: {start} before {ended}");
+        assert!(
+            instant(&start) >= instant(&ended),
+            "two jobs overlapped: {start} is before {ended}"
+        );
         ended = child["attempts"][0]["endedAt"].as_str().expect("a time").to_owned();
     }
 }
 
-/// A time in an order that is that of texts: fractions have as many digits as they need.
+/// Converts a timestamp to a sortable key. The text does not sort, because fractions vary in length.
 fn instant(text: &str) -> (&str, u32) {
     let (seconds, fraction) = text.trim_end_matches('Z').split_once('.').unwrap_or((text, "0"));
     let digits = format!("{fraction:0<3}");
@@ -86,7 +89,7 @@ fn instant(text: &str) -> (&str, u32) {
 }
 
 #[test]
-fn a_parent_fails_by_a_child_and_ends_its_children_where_it_fails_itself() {
+fn failure_propagates_between_parent_and_children() {
     let options = Options {
         replicas: 1,
         capacity: "{ scan = 9 }",
@@ -94,7 +97,7 @@ fn a_parent_fails_by_a_child_and_ends_its_children_where_it_fails_itself() {
         ..Options::default()
     };
     let cluster = Cluster::start(&options);
-    // `sleep never` is an error of its own.
+    // `sleep never` exits with an error.
     let id = cluster.submit(0, &scan_with("a b", "never", "0"));
     let job = cluster.wait_for_status(0, &id, "error");
     assert_eq!((&job["childrenFailed"], ends(&job)), (&2.into(), vec!["exited"]), "{job}");
@@ -108,10 +111,10 @@ fn a_parent_fails_by_a_child_and_ends_its_children_where_it_fails_itself() {
 }
 
 #[test]
-fn canceling_a_parent_cancels_what_descends_from_it_and_it_is_over_last() {
+fn canceling_a_parent_cancels_its_descendants_first() {
     let options = Options { capacity: "{ scan = 1 }", actions: actions(""), ..Options::default() };
     let cluster = Cluster::start(&options);
-    // Three run at most, and the others wait.
+    // At most three children run, and the others wait.
     let id = cluster.submit(0, &scan("a b c d e f", "600"));
     let ids = until_it_only_waits(&cluster, 0, &id, 6);
     let run = command_line(&cluster, &["job", "cancel", &id]);
@@ -119,14 +122,14 @@ fn canceling_a_parent_cancels_what_descends_from_it_and_it_is_over_last() {
     let job = over(&cluster, 1, &id);
     assert_eq!(job["status"], "cancel", "{job}");
     for child in children(&cluster, 2, &ids) {
-        assert_eq!(child["status"], "cancel", "its parent is over, and it is not: {child}");
+        assert_eq!(child["status"], "cancel", "the child outlived its parent: {child}");
     }
     let again = cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("an answer");
     assert_eq!(again.status, 409, "{again:?}");
 }
 
 #[test]
-fn a_leader_that_dies_takes_neither_parent_nor_children_along() {
+fn parent_and_children_survive_a_leader_kill() {
     let options = Options { capacity: "{ scan = 1 }", actions: actions(""), ..Options::default() };
     let mut cluster = Cluster::start(&options);
     let id = cluster.submit(0, &scan("a b c d e f", "1"));
@@ -135,14 +138,14 @@ fn a_leader_that_dies_takes_neither_parent_nor_children_along() {
     cluster.kill(leader);
     let other = (leader + 1) % 3;
     let job = cluster.wait_for_status(other, &id, "done");
-    assert_eq!(ends(&job), ["exited"], "it has not run again: {job}");
+    assert_eq!(ends(&job), ["exited"], "the parent should not run again: {job}");
     for child in children(&cluster, other, &ids) {
         assert_eq!((&child["status"], &child["parentID"]), (&"done".into(), &job["id"]), "{child}");
     }
 }
 
 #[test]
-fn the_next_attempt_finds_the_children_that_the_last_one_has_submitted() {
+fn next_attempt_reuses_the_existing_children() {
     let options = Options {
         capacity: "{ scan = 3 }",
         actions: actions("if [ $STINT_ATTEMPT = 1 ]; then sleep 600; fi"),
@@ -162,9 +165,9 @@ fn the_next_attempt_finds_the_children_that_the_last_one_has_submitted() {
     let job = cluster.wait_for_status(other, &id, "done");
     assert_eq!(ends(&job), ["worker_dead", "exited"], "{job}");
     let mut ids = lines(&cluster, other, &id);
-    assert_eq!(ids.len(), 4, "each attempt has submitted both: {ids:?}");
+    assert_eq!(ids.len(), 4, "each attempt should submit both children: {ids:?}");
     ids.sort();
     ids.dedup();
-    assert_eq!(ids.len(), 2, "and has found the same children: {ids:?}");
+    assert_eq!(ids.len(), 2, "both attempts should get the same children: {ids:?}");
     assert_eq!(children(&cluster, other, &ids)[0]["parentID"], id.as_str());
 }

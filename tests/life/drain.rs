@@ -1,4 +1,4 @@
-//! Workers that take no more jobs, because an operator or a signal says so.
+//! Draining workers, on an operator's request or on a signal.
 
 use super::{command_line, ends, worker};
 use crate::harness::{Cluster, Options, wait_for};
@@ -15,7 +15,7 @@ fn succeed(cluster: &Cluster, args: &[&str]) {
 }
 
 #[test]
-fn a_draining_worker_takes_no_jobs_nor_does_it_when_it_has_started_anew() {
+fn drain_persists_across_a_worker_restart() {
     let mut cluster = Cluster::start(&Options { actions: SLEEPER, ..Options::default() });
     let ids: Vec<_> = cluster.replicas.iter().map(|replica| replica.id.clone()).collect();
     succeed(&cluster, &["worker", "drain", &ids[0]]);
@@ -33,7 +33,7 @@ fn a_draining_worker_takes_no_jobs_nor_does_it_when_it_has_started_anew() {
             cluster.wait_until_whole();
         }
     }
-    // With nobody left a job waits, and says why.
+    // With all workers draining, a job waits and reports why.
     succeed(&cluster, &["worker", "drain", &ids[1]]);
     succeed(&cluster, &["worker", "drain", &ids[2]]);
     let job = cluster.submit(0, r#"{"action":"noop"}"#);
@@ -53,7 +53,7 @@ fn a_draining_worker_takes_no_jobs_nor_does_it_when_it_has_started_anew() {
 }
 
 #[test]
-fn what_a_draining_worker_runs_goes_on_unless_the_drain_has_a_limit() {
+fn drain_lets_jobs_finish_unless_it_has_a_limit() {
     let cluster = Cluster::start(&Options { actions: SLEEPER, ..Options::default() });
     let job = cluster.submit(0, &sleeper("2"));
     let running = cluster.wait_for_status(0, &job, "running");
@@ -68,7 +68,7 @@ fn what_a_draining_worker_runs_goes_on_unless_the_drain_has_a_limit() {
     assert_ne!(second, id);
     succeed(&cluster, &["worker", "drain", second, "--limit", "500ms"]);
     assert!(worker(&cluster, 0, second)["drainStopsAt"].is_string());
-    let moved = wait_for("another worker to run it", || {
+    let moved = wait_for("another worker to run the job", || {
         let job = cluster.job(0, &job);
         if job["status"] == "running" && job["attempt"] == 2 { Ok(job) } else { Err(job) }
     });
@@ -79,7 +79,7 @@ fn what_a_draining_worker_runs_goes_on_unless_the_drain_has_a_limit() {
 }
 
 #[test]
-fn a_replica_that_is_told_to_stop_hands_its_jobs_and_its_leadership_over_and_ends_well() {
+fn sigterm_hands_over_jobs_and_leadership() {
     let mut cluster = Cluster::start(&Options { actions: SLEEPER, ..Options::default() });
     let jobs: Vec<_> = (0..6).map(|_| cluster.submit(0, &sleeper("600"))).collect();
     for job in &jobs {
@@ -94,12 +94,12 @@ fn a_replica_that_is_told_to_stop_hands_its_jobs_and_its_leadership_over_and_end
     assert_ne!(cluster.leader(), leader);
     let mut lost = 0;
     for job in &jobs {
-        let job = wait_for("each job to run, elsewhere", || {
+        let job = wait_for("each job to run on another worker", || {
             let job = cluster.job(other, job);
             let is_there = job["status"] == "running" && job["workerID"] != id.as_str();
             if is_there { Ok(job) } else { Err(job) }
         });
         lost += u64::from(ends(&job) == ["worker_shutdown", ""]);
     }
-    assert_eq!(had, lost, "what it had has moved, and nothing else");
+    assert_eq!(had, lost, "only the stopped worker's jobs should move");
 }

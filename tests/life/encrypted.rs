@@ -1,11 +1,11 @@
-//! A family on a cluster where everything is encrypted and nobody is let in without a token: the
-//! command line of a job's process needs nothing but what its worker tells it.
+//! Child jobs on a cluster with TLS and tokens. The CLI inside a job needs only the environment that the
+//! worker provides.
 
 use super::{ends, lines};
 use crate::harness::program::STINT;
 use crate::harness::{Cluster, Options};
 
-/// The parent is never told where the cluster is, how to believe it, or who it is.
+/// Returns the actions. The parent's script contains no address, CA or token.
 fn actions(rest: &str) -> &'static str {
     let text = format!(
         "[actions.parent]\nchildren = true\ncommand = [\"sh\", \"-c\", '''
@@ -21,7 +21,7 @@ done
 }
 
 #[test]
-fn a_family_needs_no_more_than_its_worker_tells_it_where_all_is_encrypted_and_closed() {
+fn child_jobs_need_no_setup_with_tls_and_tokens() {
     let rest = format!("{STINT} job wait --children && {STINT} job get $STINT_JOB_ID > /dev/null");
     let options =
         Options { tls: true, is_closed: true, actions: actions(&rest), ..Options::default() };
@@ -37,9 +37,13 @@ fn a_family_needs_no_more_than_its_worker_tells_it_where_all_is_encrypted_and_cl
     assert_eq!(children.len(), 1, "{children:?}");
     let child = cluster.job(2, &children[0]);
     assert_eq!((&child["status"], &child["parentID"]), (&"done".into(), &good.as_str().into()));
-    assert_eq!(lines(&cluster, 0, &children[0]), [""], "who may have no children is told nothing");
+    assert_eq!(
+        lines(&cluster, 0, &children[0]),
+        [""],
+        "a job without `children` gets no credentials"
+    );
 
-    // The wait itself tells that one of them has failed.
+    // `job wait --children` fails if a child has failed.
     let job = cluster.wait_for_status(1, &bad, "error");
     assert_eq!(ends(&job), ["exited"], "{job}");
     assert_eq!((&job["childrenFailed"], &job["attempts"][0]["exitCode"]), (&1.into(), &1.into()));

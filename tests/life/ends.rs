@@ -1,4 +1,4 @@
-//! Every way to end, with its exact cause in the record.
+//! The job record states the exact cause of every kind of end.
 
 use super::over;
 use crate::harness::{Cluster, Options, wait_for};
@@ -15,13 +15,13 @@ command = ["/nonexistent/program"]
 command = ["/etc/passwd"]
 "#;
 
-/// Submits a script, with more fields of the submission.
+/// Submits a script. `more` adds fields to the request.
 fn submit(cluster: &Cluster, script: &str, more: &str) -> String {
     cluster.submit(0, &format!(r#"{{"action":"sh","parameters":{{"DO":"{script}"}}{more}}}"#))
 }
 
 #[test]
-fn each_cause_of_an_end_is_recorded_as_what_it_was() {
+fn each_end_is_recorded_with_its_cause() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     let ignore = "trap '' TERM; while :; do sleep 0.1; done";
     let nowhere = cluster.submit(0, r#"{"action":"nowhere"}"#);
@@ -55,7 +55,7 @@ fn each_cause_of_an_end_is_recorded_as_what_it_was() {
 }
 
 #[test]
-fn a_cancel_ends_what_waits_runs_or_ignores_it_and_asking_twice_is_asking_once() {
+fn cancel_is_idempotent_in_every_job_state() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     let ignore = "trap '' TERM; while :; do sleep 0.1; done";
     let later = cluster.submit(0, r#"{"action":"noop","scheduledAt":"2090-01-01T00:00:00Z"}"#);
@@ -74,9 +74,9 @@ fn a_cancel_ends_what_waits_runs_or_ignores_it_and_asking_twice_is_asking_once()
         assert_eq!((&job["status"], super::ends(&job)), (&"cancel".into(), ends), "{job}");
         assert_eq!(cluster.post(2, &path, "").expect("an answer").status, 409);
     }
-    // What is deleted while it runs is canceled first, and has no output any more.
+    // Deleting a running job cancels it first, and removes its output.
     let id = submit(&cluster, "echo here; exec sleep 600", "");
-    wait_for("its line", || {
+    wait_for("the job's output", || {
         let lines = super::lines(&cluster, 0, &id);
         if lines.len() == 1 { Ok(()) } else { Err(lines) }
     });
@@ -92,7 +92,7 @@ fn a_cancel_ends_what_waits_runs_or_ignores_it_and_asking_twice_is_asking_once()
 }
 
 #[test]
-fn a_cancel_is_carried_out_though_the_leader_dies_that_took_it() {
+fn accepted_cancel_survives_a_leader_kill() {
     let mut cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     let ids: Vec<_> = (0..9).map(|_| submit(&cluster, "exec sleep 600", "")).collect();
     for id in &ids {

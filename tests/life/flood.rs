@@ -1,4 +1,4 @@
-//! One job that writes as fast as it may, and what that costs the others.
+//! One job writes output as fast as it can. Measures the effect on other clients.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -14,14 +14,14 @@ const ACTIONS: &str = r#"
 command = ["seq", "-f", "line %.0f of a job that writes as fast as it may", "0", "399999"]
 "#;
 
-/// What a release build on an idle machine with two processors keeps.
+/// Targets for a release build on an idle two-core machine.
 const LINES_PER_SECOND_MIN: f64 = 20_000.0;
 const SUBMIT_P99_MAX: Duration = Duration::from_millis(100);
 
-/// Between two submissions, so that it is their answer that is measured and not their number.
+/// Delay between submissions, so that the test measures latency and not throughput.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// The lines of the job from this number on, as replica `i` has them; each with its number.
+/// Fetches the job's numbered output lines from replica `i`, starting at `offset`.
 fn page(cluster: &Cluster, i: usize, id: &str, offset: usize) -> Vec<(u64, String)> {
     let path = format!("/api/v0/jobs/{id}/logs?offset={offset}");
     let answer = cluster.get(i, &path).expect("an answer").json();
@@ -34,7 +34,7 @@ fn page(cluster: &Cluster, i: usize, id: &str, offset: usize) -> Vec<(u64, Strin
         .collect()
 }
 
-/// Checks that the lines from this number on are what the job wrote, and says how many these were.
+/// Checks one page of output starting at `offset`, and returns its length.
 fn check(cluster: &Cluster, i: usize, id: &str, offset: usize) -> usize {
     let lines = page(cluster, i, id, offset);
     for (place, (number, text)) in (offset..).zip(&lines) {
@@ -44,7 +44,7 @@ fn check(cluster: &Cluster, i: usize, id: &str, offset: usize) -> usize {
     lines.len()
 }
 
-/// Submits jobs one after the other until it is told to stop, and says how long each took.
+/// Submits jobs until the flag is set, and returns the latency of each.
 fn submissions(cluster: &Cluster, i: usize, is_over: &AtomicBool) -> Vec<Duration> {
     let mut took = Vec::new();
     while !is_over.load(Ordering::Relaxed) {
@@ -56,11 +56,11 @@ fn submissions(cluster: &Cluster, i: usize, is_over: &AtomicBool) -> Vec<Duratio
     took
 }
 
-/// Prints what it measures; only a release build on an idle machine is held to the figures.
+/// Prints its measurements. The targets are enforced only in release builds and need an idle machine.
 #[test]
-#[expect(clippy::print_stdout, reason = "figures are what it is run for")]
-#[ignore = "a minute of load; tests/README.md says how its figures are measured"]
-fn a_job_of_20000_lines_a_second_has_no_gap_and_submissions_stay_fast() {
+#[expect(clippy::print_stdout, reason = "prints the measurements")]
+#[ignore = "generates load for a minute; see tests/README.md"]
+fn output_flood_has_no_gaps_and_submissions_stay_fast() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     let is_over = AtomicBool::new(false);
     let (job, id, mut took, read) = thread::scope(|scope| {
@@ -73,7 +73,7 @@ fn a_job_of_20000_lines_a_second_has_no_gap_and_submissions_stay_fast() {
             })
             .collect();
         let id = cluster.submit(0, r#"{"action":"flood"}"#);
-        // Readable at each replica while it runs, and for as long as that takes.
+        // Read from every replica for as long as the job runs.
         let mut read = [0; 3];
         let job = loop {
             for (i, read) in read.iter_mut().enumerate() {
@@ -93,7 +93,7 @@ fn a_job_of_20000_lines_a_second_has_no_gap_and_submissions_stay_fast() {
     for (i, read) in read.into_iter().enumerate() {
         let mut offset = read;
         while offset < LINES {
-            // The last of them may still be on their way to a follower.
+            // A follower may not have the last lines yet.
             offset += wait_for("more lines", || match check(&cluster, i, &id, offset) {
                 0 => Err((i, offset)),
                 count => Ok(count),
@@ -117,7 +117,7 @@ fn a_job_of_20000_lines_a_second_has_no_gap_and_submissions_stay_fast() {
     }
 }
 
-/// From the start of the only attempt to its end, when all of its lines are in the log.
+/// Returns the duration of the job's only attempt, which ends when all its lines are in the log.
 fn seconds(job: &Value) -> f64 {
     let time = |name: &str| {
         let text = job["attempts"][0][name].as_str().expect("a time");

@@ -1,4 +1,4 @@
-//! What guards the runs of a real replica.
+//! The guardian process of a real replica's runs.
 
 use super::lines;
 use crate::harness::program::under_test;
@@ -9,14 +9,14 @@ const ACTIONS: &str = r#"
 command = ["sh", "-c", "readlink /proc/$PPID/exe; grep -E 'VmHWM|RssAnon' /proc/$PPID/status"]
 "#;
 
-/// Kilobytes of what a guardian may have had in memory at any time: all of its files, which it keeps there
-/// and shares with the others. Debug builds have the largest.
+/// Limit in KiB on a guardian's peak resident memory. It includes the mapped files that guardians lock in
+/// memory and share, which are largest in debug builds.
 const MOST: u64 = 5 * 1024;
-/// Of these, what is its own.
+/// Limit in KiB on a guardian's anonymous memory.
 const OWN: u64 = 512;
 
 #[test]
-fn a_run_is_guarded_by_the_small_program_which_has_half_a_mebibyte_of_its_own() {
+fn guardian_uses_under_half_a_mebibyte_of_private_memory() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     for _ in 0..5 {
         let id = cluster.submit(0, r#"{"action":"look"}"#);

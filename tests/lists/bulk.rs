@@ -1,4 +1,4 @@
-//! The same to many jobs.
+//! Bulk operations on many jobs.
 
 use std::collections::BTreeSet;
 use std::thread;
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// Ten times as many as one entry of the log changes.
+/// Ten times the number of jobs that one log entry changes.
 const JOBS: usize = 2_560;
 
 fn all(cluster: &Cluster, i: usize, query: &str) -> Vec<Value> {
@@ -20,7 +20,7 @@ fn ids_of(jobs: &[Value], name: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn thousands_of_jobs_are_canceled_and_retried_once_each_though_the_leader_dies_meanwhile() {
+fn bulk_operations_apply_once_across_a_leader_kill() {
     let mut cluster = Cluster::start(&Options::default());
     cluster.post(0, "/api/v0/queues/noop/pause", "").expect("an answer");
     cluster.submit_many(JOBS, &json!({"action": "noop", "parameters": {"WHY": "the bulk"}}));
@@ -45,7 +45,7 @@ fn thousands_of_jobs_are_canceled_and_retried_once_each_though_the_leader_dies_m
     let witness = (leader + 1) % 3;
     let retry = thread::scope(|scope| {
         let retry = scope.spawn(|| of(&["retry", "--status", "cancel", "--action", "noop"]));
-        wait_for("some to be retried", || {
+        wait_for("some jobs to be retried", || {
             let queues = cluster.get(witness, "/api/v0/queues")?.json();
             let queues = queues["queues"].as_array().cloned().unwrap_or_default();
             let due = queues.iter().find(|queue| queue["action"] == "noop").map(|q| &q["due"]);
@@ -62,13 +62,17 @@ fn thousands_of_jobs_are_canceled_and_retried_once_each_though_the_leader_dies_m
     let waiting = all(&cluster, witness, "status=waiting");
     let retries: Vec<_> = waiting.into_iter().filter(|job| job["id"] != kept.as_str()).collect();
     assert_eq!(retries.len(), JOBS, "{retry}");
-    assert_eq!(ids_of(&retries, "retryFromID"), ids_of(&canceled, "id"), "each once");
+    assert_eq!(
+        ids_of(&retries, "retryFromID"),
+        ids_of(&canceled, "id"),
+        "each job should be retried once"
+    );
     let over = all(&cluster, witness, "status=cancel");
     assert_eq!(ids_of(&over, "retriedByID"), ids_of(&retries, "id"));
 }
 
 #[test]
-fn jobs_that_have_failed_for_good_are_listed_and_retried_by_one_command() {
+fn permanently_failed_jobs_can_be_retried_in_bulk() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     let addresses = cluster.addresses();
     let of = |args: &[&str]| {
@@ -85,7 +89,7 @@ fn jobs_that_have_failed_for_good_are_listed_and_retried_by_one_command() {
     let last = failed();
     assert!(
         ids_of(&last, "id").is_disjoint(&first),
-        "those that were retried did not fail for good"
+        "a job that was retried has not failed permanently"
     );
     assert_eq!(ids_of(&last, "retryFromID"), first);
     assert_eq!(of(&["list", "--status", "error"])["jobs"].as_array().map(Vec::len), Some(6));
@@ -98,7 +102,7 @@ fn jobs_that_have_failed_for_good_are_listed_and_retried_by_one_command() {
     assert_eq!(none["matched"], 0, "{none}");
     let retried = of(&["retry", "--failed", "--action", "false"]);
     assert_eq!((&retried["matched"], &retried["changed"]), (&3.into(), &3.into()), "{retried}");
-    wait_for("the same to fail again", || {
+    wait_for("the new retries to fail", || {
         let again: Vec<_> = failed();
         let is_new = ids_of(&again, "id").is_disjoint(&ids_of(&last, "id"));
         if again.len() == 3 && is_new { Ok(()) } else { Err(again) }

@@ -1,4 +1,4 @@
-//! Filters against a naive oracle: all jobs, and a look at each.
+//! Compares filtered lists with a naive scan of all jobs.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ fn job(dice: &mut Dice, number: usize) -> Value {
     job
 }
 
-/// A filter as the query says it, with what it says of a job.
+/// Generates a random filter as query pairs, with values taken from one of the jobs.
 fn filter(dice: &mut Dice, jobs: &[Value]) -> Vec<(&'static str, String)> {
     let some = of(dice, jobs).clone();
     let text = |name: &str| some[name].as_str().unwrap_or_default().to_owned();
@@ -67,14 +67,14 @@ fn started(job: &Value) -> Option<String> {
     job["attempts"].as_array()?.last()?["startedAt"].as_str().map(str::to_owned)
 }
 
-/// All times are of one form but for their fractions, which are left out where they are zero.
+/// Pads a timestamp's fraction, which the API omits when it is zero, so that timestamps compare as text.
 fn instant(text: &str) -> String {
     let text = text.strip_suffix('Z').expect("UTC");
     let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
     format!("{seconds}.{fraction:0<3}")
 }
 
-/// What a filter says, in the simplest words.
+/// The reference implementation of each filter.
 fn matches(job: &Value, (name, value): &(&'static str, String)) -> bool {
     let text = |name: &str| job[name].as_str().unwrap_or_default();
     let status = text("status");
@@ -96,7 +96,7 @@ fn matches(job: &Value, (name, value): &(&'static str, String)) -> bool {
         "startedSince" => started(job).is_some_and(|at| instant(&at) >= instant(value)),
         "endedUntil" => is_over && instant(text("lastUpdated")) <= instant(value),
         "cron" => text("cronID") == value,
-        other => panic!("what is {other}?"),
+        other => panic!("unknown filter {other}"),
     }
 }
 
@@ -104,7 +104,7 @@ fn ids(jobs: &[Value]) -> Vec<String> {
     jobs.iter().map(|job| job["id"].as_str().expect("an id").to_owned()).collect()
 }
 
-/// The whole list, in pages of `limit` each.
+/// Fetches the whole list over HTTP, in pages of `limit` jobs.
 fn by_http(cluster: &Cluster, i: usize, pairs: &[(&str, String)], limit: usize) -> Vec<String> {
     let query = pairs.iter().map(|(name, value)| format!("&{name}={}", value.replace(' ', "+")));
     let (query, mut after, mut all) = (query.collect::<String>(), String::new(), Vec::new());
@@ -117,7 +117,7 @@ fn by_http(cluster: &Cluster, i: usize, pairs: &[(&str, String)], limit: usize) 
     }
 }
 
-/// The same by gRPC, as the command line asks for it.
+/// Fetches one page over gRPC, using the CLI.
 fn by_grpc(cluster: &Cluster, pairs: &[(&str, String)], start: usize, limit: usize) -> Vec<String> {
     let (start, limit) = (start.to_string(), limit.to_string());
     let address = &cluster.addresses();
@@ -139,7 +139,8 @@ fn by_grpc(cluster: &Cluster, pairs: &[(&str, String)], start: usize, limit: usi
     ids(list["jobs"].as_array().expect("jobs"))
 }
 
-/// Random jobs that change no more: over, running for an hour, or waiting for two centuries.
+/// Creates random jobs and waits until they stop changing: each is finished, running for an hour or scheduled
+/// for 2199.
 fn settled(cluster: &Cluster, dice: &mut Dice) -> Vec<Value> {
     let cron = r#"{"action":"noop","schedule":"@yearly"}"#;
     cluster.post(0, "/api/v0/crons", cron).expect("an answer");
@@ -168,10 +169,10 @@ fn settled(cluster: &Cluster, dice: &mut Dice) -> Vec<Value> {
 }
 
 #[test]
-fn a_filtered_list_is_what_a_look_at_each_job_would_be_by_both_protocols_page_by_page() {
+fn filtered_lists_match_a_naive_scan() {
     let actions = "[actions.say]\ncommand = [\"echo\", \"word\"]\n\
                    [actions.rest]\ncommand = [\"sleep\", \"3600\"]\n";
-    // A run that moves to another worker would change what is compared.
+    // Use a long lease, because a run that moves to another worker would change the results.
     let options = Options { actions, lease_ttl: "10m", ..Options::default() };
     let mut cluster = Cluster::start(&options);
     let mut dice = Dice::new(SEED);
@@ -204,7 +205,7 @@ fn a_filtered_list_is_what_a_look_at_each_job_would_be_by_both_protocols_page_by
         assert_eq!(seen, expected, "seed {SEED}: {pairs:?} from {start}, {limit} of them");
     }
     assert!(found > FILTERS / 2, "only {found} of {FILTERS} filters found anything");
-    // What was counted is on disk, with what has not been written down before.
+    // The counts survive a crash, including changes that were not yet persisted.
     for i in 0..3 {
         cluster.kill(i);
     }
@@ -216,10 +217,10 @@ fn a_filtered_list_is_what_a_look_at_each_job_would_be_by_both_protocols_page_by
     }
 }
 
-/// How many jobs there are by status is what a look at each job says. Some change between the two looks:
-/// workers that were away come back.
+/// Waits until the counts by status match a scan of all jobs. They can differ briefly while workers
+/// reconnect.
 fn are_counted(cluster: &Cluster, i: usize) {
-    wait_for("the counts", || {
+    wait_for("the counts to match", || {
         let mut expected = BTreeMap::<String, u64>::new();
         let list = cluster.get(i, "/api/v0/jobs?limit=0")?.json();
         for job in list["jobs"].as_array().ok_or_else(|| list.to_string())? {
@@ -233,6 +234,10 @@ fn are_counted(cluster: &Cluster, i: usize) {
                 Some((status.clone(), count.as_u64().filter(|count| *count > 0)?))
             })
             .collect();
-        if counts == expected { Ok(()) } else { Err(format!("{counts:?}, and not {expected:?}")) }
+        if counts == expected {
+            Ok(())
+        } else {
+            Err(format!("got {counts:?}, expected {expected:?}"))
+        }
     });
 }

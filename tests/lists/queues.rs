@@ -1,10 +1,10 @@
-//! A queue that rests.
+//! Pausing and resuming a queue.
 
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, wait_for};
 
 #[test]
-fn a_paused_queue_rests_though_leaders_die_and_says_why_until_it_is_resumed() {
+fn queue_stays_paused_across_failover_until_resumed() {
     let mut cluster = Cluster::start(&Options { is_closed: true, ..Options::default() });
     let pause = r#"{"reason":"the disk is full"}"#;
     let answer = cluster.post(1, "/api/v0/queues/noop/pause", pause).expect("an answer");
@@ -16,7 +16,7 @@ fn a_paused_queue_rests_though_leaders_die_and_says_why_until_it_is_resumed() {
     let dead = cluster.leader();
     cluster.kill(dead);
     let alive = (dead + 1) % 3;
-    wait_for("another leader that knows", || {
+    wait_for("the new leader to report the pause", || {
         let queues = cluster.get(alive, "/api/v0/queues")?.json();
         let all = queues["queues"].as_array().cloned().unwrap_or_default();
         let queue = all.iter().find(|queue| queue["action"] == "noop").cloned();

@@ -1,4 +1,4 @@
-//! What an invitation is good for, and what it is not.
+//! When an invitation is valid and when it is rejected.
 
 use std::fs;
 
@@ -6,14 +6,14 @@ use crate::harness::records::time;
 use crate::harness::{Cluster, Options, wait_for};
 
 #[test]
-fn an_invitation_is_good_once_in_time_for_one_disk_and_for_its_cluster() {
+fn used_expired_or_foreign_invitations_are_rejected() {
     let options = Options { replicas: 1, ..Options::default() };
     let mut cluster = Cluster::start(&options);
     let [first, second, third] = [2, 3, 4].map(|number| cluster.newcomer(number, &options));
     let invitation = cluster.invite(0, "1h");
     assert_eq!(cluster.join(first, &invitation).code, Some(0));
     let again = cluster.join(first, &invitation);
-    assert_eq!(again.code, Some(0), "the same replica with the same disk may ask again: {again:?}");
+    assert_eq!(again.code, Some(0), "the same replica and disk may retry: {again:?}");
     let used = cluster.join(second, &invitation);
     assert!(used.code != Some(0) && used.err.contains("has been used"), "{used:?}");
     fs::remove_dir_all(&cluster.replicas[first].data_dir).expect("the data directory");
@@ -34,18 +34,18 @@ fn an_invitation_is_good_once_in_time_for_one_disk_and_for_its_cluster() {
         cluster.invite(0, "1h").replace("000102030405060708090a0b0c0d0e0f", &"ab".repeat(16));
     let other = cluster.join(third, &other);
     assert!(other.code != Some(0) && other.err.contains("cluster.id"), "{other:?}");
-    assert!(!cluster.replicas[third].data_dir.exists(), "nothing was prepared");
+    assert!(!cluster.replicas[third].data_dir.exists(), "no data directory should be created");
 }
 
-/// An invitation whose time is over by the clock of the log, which never goes back.
+/// Returns an invitation that has expired by cluster time, which never goes back.
 fn expired(cluster: &Cluster) -> String {
-    // It is refused if its time is over before it is in the log.
-    let answer = wait_for("an invitation for a short time", || {
+    // The request is rejected if the invitation expires before it is committed.
+    let answer = wait_for("a short-lived invitation", || {
         let answer = cluster.post(0, "/api/v0/meta/invitations", r#"{"expiresIn":"300ms"}"#)?;
         if answer.status == 201 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
     });
     let expires_at = time(&answer["expiresAt"]).expect("a time");
-    wait_for("the time of the log to pass that", || {
+    wait_for("the invitation to expire", || {
         let id = cluster.submit(0, r#"{"action":"noop"}"#);
         let now = time(&cluster.job(0, &id)["scheduledAt"]).expect("a time");
         if now > expires_at { Ok(()) } else { Err(now) }
@@ -54,7 +54,7 @@ fn expired(cluster: &Cluster) -> String {
 }
 
 #[test]
-fn a_new_replica_joins_an_encrypted_and_closed_cluster_with_a_certificate_of_its_authority() {
+fn replica_joins_a_cluster_with_tls_and_tokens() {
     let options = Options { tls: true, is_closed: true, ..Options::default() };
     let mut cluster = Cluster::start(&options);
     let new = cluster.grow(0, 4, &options);
@@ -62,7 +62,7 @@ fn a_new_replica_joins_an_encrypted_and_closed_cluster_with_a_certificate_of_its
     assert_eq!(members.len(), 4, "{members:?}");
     let job = cluster.submit(new, r#"{"action":"noop"}"#);
     cluster.wait_for_status(1, &job, "done");
-    let removed = wait_for("the new one to be removed", || {
+    let removed = wait_for("the new replica to be removed", || {
         let answer = cluster.remove(1, new);
         if answer.status == 204 { Ok(answer) } else { Err(answer) }
     });

@@ -1,4 +1,4 @@
-//! Replicas that are gone, and those that come in their place.
+//! Removing and replacing lost replicas.
 
 use std::fs;
 
@@ -6,14 +6,14 @@ use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, wait_for};
 
 #[test]
-fn a_dead_replica_is_removed_and_another_takes_its_place_and_it_does_not_come_back() {
+fn removed_replica_is_replaced_and_cannot_return() {
     let options = Options::default();
     let mut cluster = Cluster::start(&options);
     let dead = (cluster.leader() + 1) % 3;
     let (by, other) = ((dead + 1) % 3, (dead + 2) % 3);
     cluster.kill(dead);
-    // Of the two that would be left, one is dead: nothing could be agreed on.
-    wait_for("the silence of the dead one to be noticed", || {
+    // Removing a live replica would leave two members, one of them dead, and so no quorum.
+    wait_for("the dead replica to be noticed", || {
         let answer = cluster.remove(by, other);
         assert_eq!((answer.status, answer.error_code().as_str()), (409, "CONFLICT"), "{answer:?}");
         let why = answer.body.clone();
@@ -23,9 +23,12 @@ fn a_dead_replica_is_removed_and_another_takes_its_place_and_it_does_not_come_ba
     let addresses = cluster.replicas[by].address.clone();
     let run = stint(&["cluster", "remove", &id, "--address", &addresses]);
     assert_eq!(run.code, Some(0), "{run:?}");
-    assert!(run.err.contains("2 replicas vote"), "an even number is a warning: {run:?}");
+    assert!(
+        run.err.contains("2 replicas vote"),
+        "expected a warning about an even number of voters: {run:?}"
+    );
     let again = cluster.remove(by, dead);
-    assert_eq!(again.status, 204, "twice is once: {again:?}");
+    assert_eq!(again.status, 204, "removal should be idempotent: {again:?}");
 
     let new = cluster.grow(by, 4, &options);
     let members = cluster.members(new).expect("an answer");
@@ -46,18 +49,18 @@ fn a_dead_replica_is_removed_and_another_takes_its_place_and_it_does_not_come_ba
 }
 
 #[test]
-fn a_replica_whose_disk_was_wiped_stops_and_says_what_to_do() {
+fn wiped_replica_stops_with_instructions() {
     let mut cluster = Cluster::start(&Options::default());
     let wiped = (cluster.leader() + 1) % 3;
     cluster.stop(wiped);
     let replica = &cluster.replicas[wiped];
     let (id, config) = (replica.id.clone(), replica.config.to_str().expect("UTF-8").to_owned());
     fs::remove_dir_all(&replica.data_dir).expect("the data directory");
-    // Who runs knows better than to have it prepared anew.
+    // The running replicas make `stint init` refuse.
     let init = stint(&["init", "--config", &config]);
     assert_eq!(init.code, Some(1), "{init:?}");
     assert!(init.err.contains("with another disk") && !replica.data_dir.exists(), "{init:?}");
-    // Where nobody runs whom it could ask, it is found out before it votes.
+    // If no peer is reachable during `init`, the new disk is detected before the replica votes.
     let others: Vec<_> = (0..3).filter(|i| *i != wiped).collect();
     for i in &others {
         cluster.stop(*i);
@@ -75,5 +78,5 @@ fn a_replica_whose_disk_was_wiped_stops_and_says_what_to_do() {
     cluster.wait_for_status(by, &job, "done");
     let joins =
         stint(&["cluster", "join", "--config", &config, "--invitation", &cluster.invite(by, "1h")]);
-    assert_ne!(joins.code, Some(0), "a founder of id {id} does not join: {joins:?}");
+    assert_ne!(joins.code, Some(0), "initial member {id} must not be able to join: {joins:?}");
 }

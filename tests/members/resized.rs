@@ -5,15 +5,15 @@ use std::time::Duration;
 use crate::harness::load::{Clients, Load};
 use crate::harness::{Cluster, Options, wait_for};
 
-/// What is promised: so long may writes stop.
+/// The longest allowed interruption of writes.
 const STOP_MAX: Duration = Duration::from_secs(2);
 
-/// The same of a debug build, on a machine that is busy with other tests.
+/// The same limit for a debug build on a machine that is busy with other tests.
 const STOP_MAX_AMONG_TESTS: Duration = Duration::from_secs(15);
 
 #[test]
-#[expect(clippy::print_stderr, reason = "the longest stop is a figure to be read")]
-fn a_cluster_grows_from_one_to_five_and_shrinks_to_one_under_load_and_loses_nothing() {
+#[expect(clippy::print_stderr, reason = "prints the longest interruption")]
+fn growing_and_shrinking_under_load_loses_nothing() {
     let options = Options { replicas: 1, ..Options::default() };
     let mut cluster = Cluster::start(&options);
     let clients = Clients { count: 3, pace: Duration::from_millis(50), ..Clients::default() };
@@ -22,28 +22,32 @@ fn a_cluster_grows_from_one_to_five_and_shrinks_to_one_under_load_and_loses_noth
         cluster.grow(0, number, &options);
         load.ask(addresses(&cluster, 0..number));
     }
-    // Whoever leads goes first: four times the leadership has to move.
+    // Always remove the leader, so that leadership moves four times.
     let mut left: Vec<usize> = (0..5).collect();
     while left.len() > 1 {
-        let leader = wait_for("a leader among those that are left", || {
+        let leader = wait_for("a leader among the remaining replicas", || {
             let asked = left.iter().find_map(|i| {
                 let status = cluster.get(*i, "/api/v0/meta/cluster_status").ok()?.json();
                 let leads = |i: &&usize| status["leaderID"] == cluster.replicas[**i].id.as_str();
                 left.iter().find(leads).copied()
             });
-            asked.ok_or("none knows one")
+            asked.ok_or("no leader is known")
         });
         left.retain(|i| *i != leader);
         load.ask(addresses(&cluster, left.iter().copied()));
         let mut by = if left.len().is_multiple_of(2) { leader } else { left[0] };
-        wait_for("the leader to go", || {
+        wait_for("the leader to be removed", || {
             let path = format!("/api/v0/meta/members/{}", cluster.replicas[leader].id);
-            // Who has gone before it could answer is known to be gone by another one.
+            // If the removed replica exits before it responds, ask another one.
             let answer = cluster.delete(by, &path).inspect_err(|_| by = left[0])?;
             let is_gone = answer.status == 204 && answer.body.is_empty() || answer.status == 404;
             if is_gone { Ok(()) } else { Err(format!("{answer:?}")) }
         });
-        assert_ne!(cluster.wait_until_ended(leader), Some(0), "it was not asked to stop");
+        assert_ne!(
+            cluster.wait_until_ended(leader),
+            Some(0),
+            "a removed replica should exit with an error"
+        );
         let log = cluster.log(leader);
         assert!(log.contains("was removed from the cluster"), "{log}");
     }
@@ -51,7 +55,7 @@ fn a_cluster_grows_from_one_to_five_and_shrinks_to_one_under_load_and_loses_noth
     let longest = accepted.iter().map(|job| job.took).max().unwrap_or_default();
     let last = left[0];
     assert_eq!(cluster.members(last).expect("an answer").len(), 1);
-    eprintln!("{} jobs, the longest stop of writes {longest:?}", accepted.len());
+    eprintln!("{} jobs, longest write interruption {longest:?}", accepted.len());
     assert!(accepted.len() > 20, "only {} jobs", accepted.len());
     let stop_max = if crate::figures::is_held() { STOP_MAX } else { STOP_MAX_AMONG_TESTS };
     assert!(longest < stop_max, "writes stopped for {longest:?}");

@@ -1,4 +1,4 @@
-//! Gigabytes of history go to a new replica, and neither end has them in memory.
+//! Sending gigabytes of history to a new replica takes a bounded amount of memory on both sides.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,19 +8,19 @@ use std::time::{Duration, Instant};
 use crate::harness::memory::own_kib;
 use crate::harness::{Cluster, Options, http, number};
 
-/// Memory that either end may take beyond what an idle replica has.
+/// Memory that each side may use above an idle replica's.
 const ABOVE_IDLE_MIB: u64 = 150;
 
-/// The parameters of one job, in KiB, unless `STINT_SNAPSHOT_JOB_KIB` says otherwise.
+/// Size of each job's parameters in KiB, unless `STINT_SNAPSHOT_JOB_KIB` is set.
 const JOB_KIB: usize = 32;
 
-/// How long a new replica may take for each 100 MiB, on a slow machine.
+/// Timeout per 100 MiB for the new replica to catch up, sized for a slow machine.
 const PATIENCE: Duration = Duration::from_mins(1);
 
 #[test]
-#[ignore = "it writes gigabytes: minutes, and five times as much disk; tests/README.md has the command"]
-#[expect(clippy::print_stderr, reason = "the figures are to be read")]
-fn gigabytes_of_history_go_to_a_new_replica_with_flat_memory_at_both_ends() {
+#[ignore = "takes minutes and needs gigabytes of disk; see tests/README.md"]
+#[expect(clippy::print_stderr, reason = "prints the measurements")]
+fn snapshot_transfer_uses_bounded_memory() {
     let size_mib = number("STINT_SNAPSHOT_MIB", 2_048);
     let job_kib = number("STINT_SNAPSHOT_JOB_KIB", JOB_KIB);
     let options = Options { replicas: 1, ..Options::default() };
@@ -40,7 +40,7 @@ fn gigabytes_of_history_go_to_a_new_replica_with_flat_memory_at_both_ends() {
     let mut rest = Most::default();
     let deadline = PATIENCE * u32::try_from(1 + size_mib / 100).expect("few");
     loop {
-        // What comes after the snapshot is the end of the log, as to any replica that was away.
+        // After the snapshot comes the tail of the log, as for any replica that was down.
         let has_snapshot = cluster.get(new, "/api/v0/meta/cluster_status").is_ok_and(|status| {
             status.json()["appliedIndex"].as_u64().is_some_and(|index| index > 0)
         });
@@ -51,13 +51,17 @@ fn gigabytes_of_history_go_to_a_new_replica_with_flat_memory_at_both_ends() {
         if members.iter().filter(|member| member["isVoter"] == true).count() == 2 {
             break;
         }
-        assert!(began.elapsed() < deadline, "it has not caught up: {}", cluster.log_tail(new));
+        assert!(
+            began.elapsed() < deadline,
+            "the replica has not caught up: {}",
+            cluster.log_tail(new)
+        );
         thread::sleep(Duration::from_millis(50));
     }
     let took = began.elapsed();
     eprintln!(
-        "{size_mib} MiB came in {took:?}; the sender had {before} MiB before; at most, in MiB, during \
-         the snapshot: {snapshot:?}, and behind it: {rest:?}"
+        "transferred {size_mib} MiB in {took:?}; the sender used {before} MiB before; peak MiB during \
+         the snapshot: {snapshot:?}, and after it: {rest:?}"
     );
     let bound = idle + ABOVE_IDLE_MIB;
     let most = |of: fn(&Most) -> u64| of(&snapshot).max(of(&rest));
@@ -72,14 +76,14 @@ fn gigabytes_of_history_go_to_a_new_replica_with_flat_memory_at_both_ends() {
     }
 }
 
-/// The most memory that both ends had, in MiB.
+/// The peak memory of both sides in MiB.
 #[derive(Debug, Default)]
 struct Most {
     here: u64,
     there: u64,
 }
 
-/// Submits so many jobs of this size that are done at once, and gives their ids.
+/// Submits `jobs` no-op jobs of the given size, and returns their IDs.
 pub(crate) fn fill(cluster: &Cluster, jobs: usize, job_kib: usize) -> Vec<String> {
     let body = format!(
         r#"{{"action":"noop","parameters":{{"text":"{}"}}}}"#,

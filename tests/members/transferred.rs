@@ -1,10 +1,10 @@
-//! Leadership that is given to a replica by name.
+//! Transferring leadership to a named replica.
 
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options};
 
 #[test]
-fn the_replica_that_is_named_leads_and_no_other_can_be_named() {
+fn leadership_transfers_only_to_a_member() {
     let cluster = Cluster::start(&Options::default());
     let addresses = cluster.addresses();
     for _ in 0..3 {
@@ -14,7 +14,11 @@ fn the_replica_that_is_named_leads_and_no_other_can_be_named() {
         assert_eq!(run.code, Some(0), "{run:?}");
         assert_eq!(cluster.leader(), next);
         let again = stint(&["cluster", "transfer-leader", id, "--address", &addresses]);
-        assert_eq!(again.code, Some(0), "it leads already: {again:?}");
+        assert_eq!(
+            again.code,
+            Some(0),
+            "a transfer to the current leader should succeed: {again:?}"
+        );
     }
     let audit = cluster.get(0, "/api/v0/audit").expect("an answer");
     assert!(audit.body.contains("TransferLeader"), "{audit:?}");

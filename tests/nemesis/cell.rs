@@ -1,4 +1,5 @@
-//! One cell of the matrix: load, fault, healing, rest, verdict.
+//! Runs one cell of the matrix: start the load, inject the fault, heal it, wait until idle, and check the
+//! history.
 
 use std::process::{Child, Command, Stdio};
 use std::thread;
@@ -22,11 +23,11 @@ use super::notes::{Notes, Outcome, summary};
 use super::site::Site;
 use super::verdict::Found;
 
-/// How long a fault lasts: longer than leases and elections.
+/// How long a fault lasts. It exceeds lease and election timeouts.
 const HOLD: Duration = Duration::from_secs(4);
 
-/// The jobs that beat meanwhile, and where. The `disconnect_timeout` of `brief` passes during a fault, and that
-/// of `lasting` does not.
+/// The heartbeat jobs that run during a fault, with their worker selectors. The `disconnect_timeout` of
+/// `brief` expires during a fault, and that of `lasting` does not.
 const BEATS: [(&str, &str); 6] = [
     ("beat", "!machine"),
     ("brief", "!machine"),
@@ -36,7 +37,7 @@ const BEATS: [(&str, &str); 6] = [
     ("lasting", "machine"),
 ];
 
-/// A cluster that serves one cell after the other.
+/// A cluster that runs cells one after another.
 pub(super) struct Stage {
     site: Site,
     beats: Beats,
@@ -45,9 +46,9 @@ pub(super) struct Stage {
     _dir: tempfile::TempDir,
 }
 
-/// What the membership is to become while the fault lasts.
+/// The membership change that is attempted during the fault.
 enum Change {
-    /// With the invitation, once there is one.
+    /// A replica joins. Holds the invitation, if one could be created.
     Join(Option<String>),
     Leave,
 }
@@ -63,7 +64,7 @@ impl Stage {
         Self { site, beats, commits, crons, _dir: dir }
     }
 
-    /// Plays a cell, and gives what was seen of it.
+    /// Runs a cell and returns a summary.
     pub(super) fn play(&mut self, cell: Cell, seed: u64) -> String {
         let mut dice = Dice::new(seed);
         let caller = Caller::of(&self.site);
@@ -99,15 +100,19 @@ impl Stage {
             told: &told,
             notes: &load.notes,
             name: &name,
-            // Where their guardians were killed.
+            // Jobs fail when their guardians are killed.
             may_fail: cell.1 == Target::Worker,
         };
         let wrong = found.judge();
         let shown: Vec<_> = wrong.iter().take(20).map(String::as_str).collect();
-        assert!(wrong.is_empty(), "{} things are wrong:\n{}", wrong.len(), shown.join("\n"));
+        assert!(wrong.is_empty(), "{} violations:\n{}", wrong.len(), shown.join("\n"));
         for id in &beating {
             self.beats.never_overlap(id);
-            assert_eq!(self.beats.alive(id), Vec::<String>::new(), "{id} is over");
+            assert_eq!(
+                self.beats.alive(id),
+                Vec::<String>::new(),
+                "finished job {id} still has processes"
+            );
         }
         for cron in &self.crons {
             has_each_tick_once(&self.site.cluster, cron);
@@ -129,7 +134,7 @@ impl Stage {
         self.commits.end();
     }
 
-    /// Tries, while the fault lasts, to have a fourth replica join, or the one that there is leave.
+    /// Tries to add a fourth replica during the fault, or to remove it if there is one.
     fn change_members(&mut self, caller: &Caller, until: Instant) -> Change {
         if self.site.count() == 4 {
             let path = format!("/api/v0/meta/members/{}", self.site.cluster.replicas[3].id);
@@ -156,14 +161,14 @@ impl Stage {
         join.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts")
     }
 
-    /// Ends what was begun.
+    /// Completes the membership change.
     fn settle_members(&mut self, caller: &Caller, change: &Change) {
         match change {
             Change::Leave => self.site.remove_fourth(),
             Change::Join(invitation) => {
                 let again = || wait_for("an invitation", || invite(caller, Instant::now()));
                 let invitation = invitation.clone().unwrap_or_else(again);
-                wait_for("the fourth to be invited in", || {
+                wait_for("the fourth replica to join", || {
                     let joined = self.site.cluster.join(3, &invitation);
                     if joined.code == Some(0) { Ok(()) } else { Err(joined) }
                 });
@@ -184,12 +189,12 @@ impl Stage {
         BEATS.into_iter().enumerate().map(beat).collect()
     }
 
-    /// Cancels the jobs that beat, and waits until they are over.
+    /// Cancels the heartbeat jobs and waits until they have finished.
     fn end_beats(&self, beating: &[String], notes: &Notes) {
         for job in beating {
             let (by, ask, answer) = (String::new(), Ask::Cancel, Answer::Unknown);
             notes.add(Call { by, began: now(), ended: now(), job: Some(id(job)), ask, answer });
-            wait_for("a job that beats to be over", || {
+            wait_for("a heartbeat job to finish", || {
                 let now = self.site.cluster.job(0, job);
                 if is_over(&now) {
                     return Ok(());
@@ -201,15 +206,15 @@ impl Stage {
         }
     }
 
-    /// Waits until nothing of this cell goes on, and the watch has told of it.
+    /// Waits until all jobs of this cell have finished and the watch has caught up.
     fn wait_for_rest(&self, caller: &Caller, name: &str) {
-        wait_for("all jobs of the cell to be over", || {
+        wait_for("all jobs of the cell to finish", || {
             let jobs = self.site.cluster.list(0, &format!("text={name}"))?;
             let live: Vec<_> = jobs.iter().filter(|job| !is_over(job)).collect();
             if live.is_empty() { Ok(()) } else { Err(format!("{live:?}")) }
         });
         let marker = caller.submit(&format!("marker-{name}"), r#"{"action":"noop"}"#);
-        wait_for("the watch to have come as far", || {
+        wait_for("the watch to catch up", || {
             let told = self.commits.told();
             let mut events = told.iter().rev().filter_map(|(_, event)| event.as_ref());
             let has_ended = events.any(|event| event.name == marker && event.kind == "job_ended");
@@ -220,7 +225,7 @@ impl Stage {
 
 /// Waits until some replica accepts a job.
 fn writes_again(caller: &Caller) {
-    wait_for("writes to go on", || {
+    wait_for("writes to resume", || {
         match caller.until(Instant::now(), ("POST", "/api/v0/jobs"), r#"{"action":"noop"}"#) {
             Outcome::Done(_) => Ok(()),
             other @ (Outcome::Refused(..) | Outcome::Unknown(_)) => Err(other),
@@ -228,7 +233,7 @@ fn writes_again(caller: &Caller) {
     });
 }
 
-/// Asks one replica after the other for an invitation, until then.
+/// Asks the replicas in turn for an invitation, until the deadline.
 fn invite(caller: &Caller, until: Instant) -> Result<String, Outcome> {
     let asked = ("POST", "/api/v0/meta/invitations");
     match caller.until(until, asked, r#"{"expiresIn":"10m"}"#) {

@@ -1,4 +1,4 @@
-//! How each fault is made, and how it is made good again.
+//! Injects and heals each fault.
 
 use rustix::process::Signal;
 
@@ -12,10 +12,10 @@ use crate::harness::wait_for;
 use super::matrix::{Cell, Fault, Target};
 use super::site::Site;
 
-/// A fault that was made, and what it takes to end it.
+/// An active fault, with the state needed to heal it.
 pub(super) struct Inflicted {
     fault: Fault,
-    /// The places of the replicas, or that of the machine, that it has befallen.
+    /// The indexes of the affected replicas, or of the affected remote worker.
     pub(super) victims: Vec<usize>,
     frozen: Vec<Frozen>,
     stopped: Vec<u32>,
@@ -23,16 +23,16 @@ pub(super) struct Inflicted {
     of_machine: Option<Befallen>,
 }
 
-/// By how much a clock jumps of which the others know that it is wrong.
+/// Clock jump in seconds for a single host, which the others detect as wrong.
 const ONE_JUMPS: i64 = 3_600;
 
-/// By how much most clocks jump: that is the time, and it stands still for so long afterwards.
+/// Clock jump in seconds for a majority. Cluster time follows it, and stands still for as long afterwards.
 const MOST_JUMP: i64 = 5;
 
-/// The jobs of an overload.
+/// Number of jobs in an overload.
 const BURST: usize = 256;
 
-/// Whom a target means now.
+/// Resolves a target to the current indexes.
 pub(super) fn victims(site: &Site, target: Target, dice: &mut Dice) -> Vec<usize> {
     let leader = site.cluster.leader();
     let others: Vec<_> = (0..site.count()).filter(|i| *i != leader).collect();
@@ -40,7 +40,7 @@ pub(super) fn victims(site: &Site, target: Target, dice: &mut Dice) -> Vec<usize
     match target {
         Target::Leader => vec![leader],
         Target::Follower => vec![other],
-        // Of three replicas two, of four as well.
+        // Two replicas break the quorum of both three and four members.
         Target::Majority => vec![leader, other],
         Target::All => (0..site.count()).collect(),
         Target::Worker => {
@@ -51,14 +51,14 @@ pub(super) fn victims(site: &Site, target: Target, dice: &mut Dice) -> Vec<usize
     }
 }
 
-/// One of these workers that runs something.
+/// Returns the index of one of these workers that runs a heartbeat job.
 fn runner(site: &Site, mut ids: impl Iterator<Item = String>) -> Option<usize> {
     let listed = site.cluster.get(0, "/api/v0/jobs?action=beat&running=true&limit=10").ok()?.json();
     let jobs = listed["jobs"].as_array()?;
     ids.position(|id| jobs.iter().any(|job| job["workerID"] == id))
 }
 
-/// What a fault is to a machine.
+/// Maps a fault to its equivalent for a remote worker.
 fn mishap(fault: Fault) -> Mishap {
     match fault {
         Fault::Kill => Mishap::Killed,
@@ -73,7 +73,7 @@ fn mishap(fault: Fault) -> Mishap {
         Fault::Clock => Mishap::Jumped(ONE_JUMPS),
         Fault::Restart => Mishap::Terminated,
         Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Back | Fault::Overload => {
-            panic!("no machine has {fault}")
+            panic!("{fault} does not apply to a remote worker")
         }
     }
 }
@@ -112,7 +112,7 @@ impl Inflicted {
                 Fault::Stop => site.cluster.pause(i),
                 Fault::KillWhole | Fault::StopWhole => {
                     let guardians = guardians(site.cluster.pid(i));
-                    // So that it has no time to do anything about them.
+                    // Stop the replica first, so that it cannot react to what happens to its guardians.
                     site.cluster.pause(i);
                     if self.fault == Fault::KillWhole {
                         signal(&guardians, Signal::KILL);
@@ -154,7 +154,7 @@ impl Inflicted {
                 }
             }
         }
-        // These at once, and not one after the other.
+        // These faults hit all victims at the same time.
         if matches!(self.fault, Fault::Kill | Fault::KillWhole) {
             self.victims.iter().for_each(|i| site.cluster.kill(*i));
         }
@@ -192,11 +192,11 @@ impl Inflicted {
             | Fault::Eio
             | Fault::Wipe
             | Fault::Back
-            | Fault::Overload => panic!("no worker has {} for itself", self.fault),
+            | Fault::Overload => panic!("{} does not apply to a worker alone", self.fault),
         }
     }
 
-    /// Ends it, and starts what it has ended.
+    /// Heals the fault and restarts any stopped processes.
     pub(super) fn heal(mut self, site: &mut Site) {
         if let Some(befallen) = self.of_machine {
             return befallen.heal(&mut site.machines[self.victims[0]], &site.cluster);
@@ -224,7 +224,7 @@ impl Inflicted {
                 Fault::Full => site.disks[i].clear(),
                 Fault::Hang => site.disks[i].thaw(),
                 Fault::Eio => {
-                    // It has stopped by itself, or nothing has been written since.
+                    // The replica has already exited, unless it wrote nothing since the failure.
                     site.cluster.kill(i);
                     site.disks[i].unmount();
                     site.disks[i].recover();
@@ -250,7 +250,7 @@ fn cancel_burst(site: &Site) {
     });
 }
 
-/// Asks until it is done.
+/// Retries a drain or resume request until it is accepted.
 fn worker(site: &Site, i: usize, what: &str, body: &str) {
     let path = format!("/api/v0/workers/{}/{what}", site.cluster.replicas[i].id);
     wait_for(what, || {

@@ -1,4 +1,4 @@
-//! Clients of all kinds, which ask whichever replica they please whatever happens to it.
+//! A mixed load of clients that send requests to random replicas, whatever state those are in.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,19 +19,19 @@ use crate::harness::{PATIENCE, number, tls, wait_for};
 use super::notes::{Notes, Outcome};
 use super::site::Site;
 
-/// Clients that submit, read, cancel and delete; one more follows the output of jobs.
+/// Number of clients that submit, read, cancel and delete. One more client follows job output.
 const CLIENTS: u64 = 4;
 
-/// How long a client waits before it asks again.
+/// Delay before a retry.
 const PACE: Duration = Duration::from_millis(30);
 
-/// And before it asks for something else, unless the environment says otherwise.
+/// Default delay between a client's operations.
 const PAUSE_MS: u64 = 120;
 
-/// How long a client waits for an answer. Shorter than faults last.
+/// Request timeout. It is shorter than a fault.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// Where clients ask, and as whom.
+/// The addresses and credentials that clients use.
 #[derive(Debug, Clone)]
 pub(super) struct Caller {
     addresses: Vec<String>,
@@ -77,7 +77,7 @@ impl Caller {
 }
 
 impl Caller {
-    /// Submits a job, by whichever replica accepts it, and gives its id.
+    /// Submits a job to the replicas in turn until one accepts it, and returns its ID.
     pub(super) fn submit(&self, key: &str, body: &str) -> String {
         let mut at = 0;
         wait_for("a job to be accepted", || {
@@ -91,9 +91,9 @@ impl Caller {
         })
     }
 
-    /// Asks one replica after the other until one has done it, but for each once, or until then.
+    /// Tries the replicas in turn until one succeeds or the deadline passes. Each is tried at least once.
     pub(super) fn until(&self, until: Instant, what: (&str, &str), body: &str) -> Outcome {
-        let mut last = Outcome::Unknown("nobody was asked".to_owned());
+        let mut last = Outcome::Unknown("no request was sent".to_owned());
         loop {
             for address in &self.addresses {
                 last = Outcome::of(self.ask(address, what, None, body));
@@ -110,7 +110,7 @@ impl Caller {
 }
 
 impl Load {
-    /// Clients whose jobs have a parameter `CELL` of this name.
+    /// Starts the clients. Their jobs have the parameter `CELL` set to `cell`.
     pub(super) fn start(caller: &Caller, cell: &str, seed: u64) -> Self {
         let (notes, is_over) = (Arc::new(Notes::default()), Arc::new(AtomicBool::new(false)));
         let clients = (0..=CLIENTS).map(|number| {
@@ -174,7 +174,7 @@ impl Person {
         }
     }
 
-    /// With a key it is asked for again until it is there.
+    /// Submits a job. With an idempotency key, retries until it is accepted.
     fn submits(&mut self, turn: u64, has_key: bool) {
         let number = format!("{}.{}.{turn}", self.cell, self.number);
         loop {
@@ -186,7 +186,7 @@ impl Person {
         }
     }
 
-    /// Asks once, at some replica, and notes what came of it.
+    /// Sends one request to a random replica and records the outcome.
     fn one(&mut self, ask: Ask, job: Option<JobId>, has_key: bool) -> Outcome {
         let by = self.caller.addresses[self.dice.index(self.caller.addresses.len())].clone();
         let path = job.map_or_else(String::new, |job| format!("/{job}"));
@@ -209,7 +209,7 @@ impl Person {
         outcome
     }
 
-    /// The same for the same number: repetitions have to be the same submission.
+    /// Builds a submission. It is deterministic, because a retry must send the same body.
     fn submission(&self, number: &str) -> String {
         let turn: u64 = number.rsplit('.').next().and_then(|turn| turn.parse().ok()).unwrap_or(0);
         let action = if turn.is_multiple_of(3) { "say" } else { "noop" };
@@ -219,7 +219,7 @@ impl Person {
         )
     }
 
-    /// Follows the output of one job after the other to its end.
+    /// Submits jobs one at a time and follows the output of each to its end.
     fn follows(&mut self) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.expect("a runtime");
@@ -239,12 +239,12 @@ impl Person {
     }
 }
 
-/// Sets the rate of the load, and waits for nothing: without it the clients would take the processor from the replicas.
+/// Returns the delay that limits the load. Without it, the clients would starve the replicas of CPU.
 pub(super) fn pause() -> Duration {
     Duration::from_millis(number("STINT_NEMESIS_PAUSE_MS", PAUSE_MS))
 }
 
-/// All lines of a job, as they came; nothing if it was deleted meanwhile.
+/// Follows a job's output and returns all lines, or `None` if the job was deleted meanwhile.
 async fn lines(client: &Client, id: &str) -> Option<Vec<(u64, String)>> {
     let range = LogRange { follow: true, ..LogRange::default() };
     let mut logs = client.job_logs(id, range);
@@ -253,7 +253,7 @@ async fn lines(client: &Client, id: &str) -> Option<Vec<(u64, String)>> {
         match logs.next().await {
             Ok(Some(line)) => lines.push((line.line_num, line.data)),
             Ok(None) => return Some(lines),
-            // Whether it may be gone is looked at by those who check what was deleted.
+            // The checker for deletions verifies that the job was allowed to disappear.
             Err(_) => return None,
         }
     }

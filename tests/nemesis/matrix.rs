@@ -1,57 +1,57 @@
-//! What can go wrong, to whom, and which of the two together make no sense.
+//! The faults, the targets, and the combinations that do not apply.
 
 use std::fmt;
 
-/// What goes wrong.
+/// A fault. Its lowercase name is part of the cell's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// kill -9.
+    /// SIGKILL.
     Kill,
     /// SIGSTOP.
     Stop,
-    /// kill -9, and the guardians of its runs in the same moment.
+    /// SIGKILL for the process and its guardians at once.
     KillWhole,
-    /// SIGSTOP, and the guardians of its runs with it.
+    /// SIGSTOP for the process and its guardians.
     StopWhole,
     /// Frozen by a cgroup.
     Freeze,
-    /// Neither hears nor is heard by any other replica; clients reach it.
+    /// Cut off from all other replicas in both directions. Clients can still reach it.
     Partition,
-    /// Hears no other replica, and is heard by all.
+    /// Receives nothing from other replicas, but can still send to them.
     OneWay,
-    /// The others hear it and do not hear each other: it is the bridge between them.
+    /// The other replicas can reach the target, but not each other.
     Bridge,
-    /// Of all packets to it 30 % are lost.
+    /// 30% of the packets to the target are dropped.
     Loss,
     /// The wall clock jumps forward, and back again.
     Clock,
     /// The disk is full.
     Full,
-    /// The disk takes nothing and says nothing: whoever writes to it waits.
+    /// Writes to the disk block without an error.
     Hang,
-    /// Nothing reaches the disk any more, and fsync says EIO.
+    /// No writes reach the disk, and fsync fails with EIO.
     Eio,
-    /// The disk is gone, and there is an empty one in its place.
+    /// The disk is replaced by an empty one.
     Wipe,
-    /// The disk goes back to a copy from before the fault.
+    /// The disk is rolled back to a copy from before the fault.
     Back,
-    /// SIGTERM, and a start. Of a worker: it is drained, and resumed.
+    /// SIGTERM and a restart. A worker is drained and resumed instead.
     Restart,
-    /// A burst of jobs that compute without end.
+    /// A burst of CPU-bound jobs that never end.
     Overload,
 }
 
-/// Whom it befalls.
+/// The target of a fault. Its lowercase name is part of the cell's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Target {
     Leader,
     Follower,
-    /// As many as nothing can be agreed on without, the leader among them.
+    /// Enough replicas to break the quorum, including the leader.
     Majority,
     All,
-    /// Of one replica the part that runs jobs: the guardians of its runs.
+    /// The part of one replica that runs jobs: its guardians.
     Worker,
-    /// A worker without a vote. Its bridge is the other replicas, when it is cut from its own.
+    /// A remote worker. For a bridge fault, it is cut off from its current replica only.
     Machine,
 }
 
@@ -87,7 +87,7 @@ pub(super) const TARGETS: [Target; 6] = [
     Target::Machine,
 ];
 
-/// Each fault once, and each target at least once: for each commit.
+/// The cells that CI runs: each fault once, and each target at least once.
 pub(super) const SUBSET: [Cell; 17] = [
     (Fault::Kill, Target::All),
     (Fault::Stop, Target::Worker),
@@ -108,29 +108,29 @@ pub(super) const SUBSET: [Cell; 17] = [
     (Fault::Overload, Target::All),
 ];
 
-/// Why there is no such cell.
+/// Returns why a cell does not apply, or `None` if it does.
 pub(super) fn senseless(cell: Cell) -> Option<&'static str> {
     match cell {
         (Fault::Wipe | Fault::Back, Target::Majority | Target::All) => {
-            Some("what most disks had is gone: no promise is about that")
+            Some("no guarantee covers losing the data of a majority")
         }
         (Fault::Bridge, Target::Majority | Target::All) => {
-            Some("who is a bridge has others to be one between")
+            Some("a bridge needs other replicas to connect")
         }
         (Fault::Partition | Fault::OneWay | Fault::Bridge | Fault::Loss, Target::Worker) => {
-            Some("a worker speaks to no one but its own replica, in one process: see follower")
+            Some("this worker only talks to its replica, in the same process; see follower")
         }
         (Fault::KillWhole | Fault::StopWhole, Target::Worker) => {
-            Some("the guardians without their replica: see kill and stop")
+            Some("kill and stop already target the guardians alone")
         }
         (Fault::Clock, Target::Worker) => {
-            Some("a guardian counts on the boot-time clock, and has no wall clock")
+            Some("a guardian uses the boot-time clock, not the wall clock")
         }
         (Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Back, Target::Worker) => {
-            Some("a worker's notes are on its replica's disk: see follower")
+            Some("this worker's files are on its replica's disk; see follower")
         }
         (Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Back, Target::Machine) => {
-            Some("a machine's disk has nothing of the cluster")
+            Some("a remote worker's disk holds no cluster data")
         }
         (Fault::Overload, target) if target != Target::All => {
             Some("all hosts share the processors of the test machine: see all")
@@ -139,7 +139,7 @@ pub(super) fn senseless(cell: Cell) -> Option<&'static str> {
     }
 }
 
-/// The cell that is called so.
+/// Looks up a cell by name.
 pub(super) fn named(name: &str) -> Option<Cell> {
     let all = FAULTS.iter().flat_map(|fault| TARGETS.map(|target| (*fault, target)));
     all.into_iter().find(|cell| name_of(*cell) == name)

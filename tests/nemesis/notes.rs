@@ -1,4 +1,4 @@
-//! What clients have asked and were told, with the times of both.
+//! Records the clients' requests and responses, with their times.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,24 +11,24 @@ use stint_promises::{Answer, Ask, Call};
 use crate::harness::http;
 use crate::harness::records::shown;
 
-/// What became of a request.
+/// The outcome of a request.
 #[derive(Debug, Clone)]
 pub(super) enum Outcome {
-    /// Done, with the record that came, if any.
+    /// Success, with the returned record, if any.
     Done(Value),
-    /// An answer that says that nothing was changed: the status and the code.
-    Refused(u16, #[expect(dead_code, reason = "shown where a check fails")] String),
-    /// No answer, or one that does not know.
-    Unknown(#[expect(dead_code, reason = "shown where a check fails")] String),
+    /// A definite failure that changed nothing: the status and error code.
+    Refused(u16, #[expect(dead_code, reason = "printed when a check fails")] String),
+    /// No response, or one that reports an unknown outcome.
+    Unknown(#[expect(dead_code, reason = "printed when a check fails")] String),
 }
 
-/// All that the clients of one cell have done.
+/// The history of one cell's clients.
 #[derive(Debug, Default)]
 pub(super) struct Notes {
     calls: Mutex<Vec<Call>>,
-    /// The jobs that are known, which clients may cancel, delete and read.
+    /// The accepted jobs, which clients may cancel, delete and read.
     known: Mutex<Vec<JobId>>,
-    /// The lines that a follower was sent of a job, with their numbers.
+    /// The numbered output lines that a log stream delivered for each job.
     lines: Mutex<BTreeMap<JobId, Vec<(u64, String)>>>,
 }
 
@@ -76,14 +76,14 @@ impl Outcome {
         let Ok(json) = serde_json::from_str::<Value>(&answer.body) else {
             return Self::Unknown(format!("{answer:?}"));
         };
-        // Faults of the replica itself say nothing of what they have changed.
+        // After an internal error, the request may or may not have taken effect.
         if json["errors"][0]["detail"]["outcome"] == "unknown" || answer.status == 500 {
             return Self::Unknown(answer.body);
         }
         Self::Refused(answer.status, answer.error_code())
     }
 
-    /// The same as the checkers know it.
+    /// Converts the outcome for the checkers.
     pub(super) fn brief(&self) -> Answer {
         match self {
             Self::Done(job) => Answer::Done(shown(job)),
@@ -94,7 +94,7 @@ impl Outcome {
     }
 }
 
-/// How many became what, and how long the slowest answer took.
+/// Summarizes the outcomes and the slowest response time.
 pub(super) fn summary(calls: &[Call]) -> String {
     let count = |is: fn(&Answer) -> bool| calls.iter().filter(|call| is(&call.answer)).count();
     let longest = calls.iter().map(|call| call.ended.saturating_sub(call.began)).max();

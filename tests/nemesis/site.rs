@@ -1,5 +1,4 @@
-//! The cluster that the faults befall: replicas with a machine, a clock and a disk each, and two workers
-//! without a vote.
+//! The cluster under test: replicas with their own hosts, clocks and disks, and two remote workers.
 
 use std::path::{Path, PathBuf};
 
@@ -10,12 +9,12 @@ use crate::harness::machine::Machine;
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options};
 
-/// The cluster ends before its disks.
+/// The field order drops the cluster before its disks.
 pub(super) struct Site {
     pub(super) machines: Vec<Machine>,
     pub(super) cluster: Cluster,
     pub(super) options: Options,
-    /// The number of the newest replica: an id is given once.
+    /// The number of the newest replica. IDs are never reused.
     newest: usize,
     pub(super) disks: Vec<Disk>,
 }
@@ -24,7 +23,7 @@ pub(super) struct Site {
 pub(super) const SLOTS: u64 = 4;
 
 impl Site {
-    /// Three replicas, and a place for a fourth.
+    /// Starts three replicas, with a spare host and disk for a fourth.
     pub(super) fn found(beats: &Beats) -> Self {
         let disks: Vec<_> = (0..4).map(|_| Disk::new()).collect();
         let actions = format!(
@@ -55,7 +54,7 @@ impl Site {
         Self { machines, cluster, options, newest: 3, disks }
     }
 
-    /// Which replicas there are, by their places.
+    /// Returns the current number of replicas.
     pub(super) fn count(&self) -> usize {
         self.cluster.replicas.len()
     }
@@ -64,19 +63,19 @@ impl Site {
         self.cluster.ca().expect("it is encrypted")
     }
 
-    /// Whether the replica at this place is one of the first three ever.
+    /// Returns whether replica `i` is one of the three initial members.
     pub(super) fn is_founder(&self, i: usize) -> bool {
         self.cluster.replicas[i].id.as_str() <= "000000000003"
     }
 
-    /// A replica for the fourth place, which has a configuration and is no member yet.
+    /// Writes the configuration of a fourth replica, which has not joined yet.
     pub(super) fn add_outsider(&mut self) {
         self.empty(3);
         let new = self.outsider(3);
         self.cluster.replicas.push(new);
     }
 
-    /// Takes the one at the fourth place out of the cluster, whose others know of it already or will.
+    /// Removes the fourth replica from the cluster and waits for it to exit.
     pub(super) fn remove_fourth(&mut self) {
         self.cluster.remove_soon(0, 3);
         if self.cluster.replicas[3].is_running() {
@@ -85,7 +84,7 @@ impl Site {
         self.cluster.replicas.pop();
     }
 
-    /// Sees the replica at this place refuse an empty disk, and puts a new one there, as the docs say.
+    /// Asserts that replica `i` refuses to start on an empty disk, then replaces it as the docs describe.
     pub(super) fn replace_wiped(&mut self, i: usize) {
         if self.is_founder(i) {
             let config = self.cluster.replicas[i].config.to_str().expect("a path").to_owned();
@@ -104,19 +103,19 @@ impl Site {
         self.cluster.admit(by, i);
     }
 
-    /// Another disk at this place, with nothing on it.
+    /// Replaces disk `i` with an empty one.
     pub(super) fn empty(&self, i: usize) {
         self.disks[i].unmount();
         self.disks[i].replace();
         self.disks[i].mount();
     }
 
-    /// Copies the data of the replica at this place, which does not run.
+    /// Copies the data of replica `i`, which must be stopped.
     pub(super) fn copy_disk(&self, i: usize) {
         copy(&self.cluster.replicas[i].data_dir, &self.copy_of(i));
     }
 
-    /// Puts that copy back.
+    /// Restores that copy.
     pub(super) fn set_disk_back(&self, i: usize) {
         self.empty(i);
         copy(&self.copy_of(i), &self.cluster.replicas[i].data_dir);
@@ -133,7 +132,7 @@ impl Site {
     }
 }
 
-/// Returns the tables of the actions that beat: one without a `disconnect_timeout`, and two with one.
+/// Returns the tables of the heartbeat actions: one without a `disconnect_timeout`, and two with one.
 fn beat_actions(beats: &Beats) -> String {
     let with_timeout = |name: &str, timeout: &str| {
         let table = beats.action().replace("[actions.beat]", &format!("[actions.{name}]"));

@@ -1,4 +1,4 @@
-//! What has to be true of a cell, once the cluster has come to rest: collects the records, and has them judged.
+//! Collects a cell's records once the cluster is idle, and runs the checkers on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,23 +15,23 @@ use crate::harness::{Cluster, wait_for};
 use super::notes::Notes;
 use super::site::SLOTS;
 
-/// Of how many jobs the output is compared on all replicas.
+/// Number of jobs whose output is compared across all replicas.
 const OUTPUTS: usize = 8;
 
-/// The end of a cell.
+/// The observations of a finished cell.
 pub(super) struct Found<'a> {
     pub(super) cluster: &'a Cluster,
-    /// All that was committed since the founding.
+    /// All events since the cluster was created.
     pub(super) told: &'a [Told],
     pub(super) notes: &'a Notes,
-    /// The parameter `CELL` of its jobs.
+    /// The value of its jobs' `CELL` parameter.
     pub(super) name: &'a str,
     /// Whether jobs may end as `error`.
     pub(super) may_fail: bool,
 }
 
 impl Found<'_> {
-    /// All that is wrong with the whole log, and with what the clients of this cell were told.
+    /// Returns all violations in the whole log and in the responses to this cell's clients.
     pub(super) fn judge(&self) -> Vec<String> {
         let events = self.told.iter().filter_map(|(_, event)| event.as_ref());
         let mut wrong = check_order(events.map(|event| (event.index, event.number)));
@@ -56,10 +56,10 @@ impl Found<'_> {
         (0..self.cluster.replicas.len()).map(|i| format!("replica {i}"))
     }
 
-    /// What every replica says of all jobs of this cell, with the lines of some.
+    /// Fetches the final state of this cell's jobs from every replica, with the output of some.
     fn finals(&self) -> Vec<Final> {
-        // Replicas apply one after the other; in the end all have the same.
-        let listed = wait_for("all replicas to have the same", || {
+        // Replicas apply entries at different times, but must converge.
+        let listed = wait_for("all replicas to converge", || {
             let of = |i| self.cluster.list(i, &format!("text={}", self.name));
             let all: Vec<_> = (0..self.cluster.replicas.len()).map(of).collect::<Result<_, _>>()?;
             if all.iter().all(|one| one == &all[0]) { Ok(all) } else { Err(differences(&all)) }
@@ -85,7 +85,7 @@ impl Found<'_> {
         finals
     }
 
-    /// The job as replica `i` shows it; no more than its id, if there is none.
+    /// Fetches a job from replica `i`. A missing job is returned as just its ID.
     fn look(&self, i: usize, id: JobId) -> Value {
         wait_for("a job", || {
             let answer = self.cluster.get(i, &format!("/api/v0/jobs/{id}"))?;
@@ -97,7 +97,7 @@ impl Found<'_> {
         })
     }
 
-    /// The output of a job, as replica `i` has it.
+    /// Fetches a job's output from replica `i`.
     fn lines(&self, i: usize, id: JobId) -> Vec<(u64, String)> {
         let lines = wait_for("output", || {
             let answer = self.cluster.get(i, &format!("/api/v0/jobs/{id}/logs"))?;
@@ -111,7 +111,7 @@ impl Found<'_> {
     }
 }
 
-/// What befell the jobs of a cell, from the first one on.
+/// Filters the log down to the events of this cell's jobs.
 fn of_cell(entries: &BTreeMap<u64, Entry>, name: &str) -> BTreeMap<u64, Entry> {
     let (mut own, mut found) = (BTreeSet::new(), BTreeMap::new());
     for (index, entry) in entries {
@@ -131,7 +131,7 @@ fn of_cell(entries: &BTreeMap<u64, Entry>, name: &str) -> BTreeMap<u64, Entry> {
     found
 }
 
-/// Where the lists of replicas differ.
+/// Describes where the replicas' job lists differ.
 fn differences(all: &[Vec<Value>]) -> String {
     let lengths: Vec<_> = all.iter().map(Vec::len).collect();
     let other = all.iter().find(|one| *one != &all[0]);

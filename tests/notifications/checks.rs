@@ -1,4 +1,4 @@
-//! Alarms that another worker or another run must not hide, and what clients of healthchecks.io send.
+//! Alarms that another worker or run must not hide, and compatibility with healthchecks.io clients.
 
 use std::fs;
 use std::process::Command;
@@ -50,7 +50,7 @@ fn a_short_run_does_not_hide_a_hanging_one() {
         .args(["--address", &cluster.addresses(), "check", "feed", "--", "/bin/sh", "-c", &script])
         .spawn()
         .expect("a process");
-    wait_for("its start", || Some(status(&cluster)).filter(|it| it != "new").ok_or("new"));
+    wait_for("the check to start", || Some(status(&cluster)).filter(|it| it != "new").ok_or("new"));
     assert_eq!(run(&cluster, &["check", "feed", "--", "/bin/true"]).code, Some(0));
     ops.titled(&["feed is slow"]);
     fs::write(end, "").expect("a file");

@@ -1,4 +1,4 @@
-//! `[cluster]`: alerts about replicas, workers, certificates and the majority, and the heartbeat.
+//! `[cluster]`: alerts about replicas, workers, certificates and the quorum, and the heartbeat.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ fn a_lost_replica_and_a_lost_majority_are_reported() {
     cluster.kill(leader);
     ops.titled(&["Cluster alert", "no working majority"]);
     let beats = heart.requests(0).len();
-    // The survivor still owes the end of the outage after a restart.
+    // The survivor must still report the end of the outage after a restart.
     crate::harness::wait_for("the alert to be remembered", || {
         std::fs::metadata(cluster.replicas[survivor].data_dir.join("outage-reported"))
     });

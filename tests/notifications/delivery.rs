@@ -1,4 +1,4 @@
-//! Which failures to send are retried, and on which worker.
+//! Which delivery failures are retried, and on which worker.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -7,7 +7,7 @@ use std::net::TcpListener;
 use super::servers::Receiver;
 use super::{apply, cluster, give_secret, output, sent_by, submit, text};
 
-/// Starts a mail server that refuses every login and repeats it. Returns its address.
+/// Starts a mail server that rejects every login and echoes it in the reply. Returns its address.
 fn without_basic_auth() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
@@ -75,7 +75,7 @@ fn retries_take_turns_among_the_workers_of_where() {
         down.url
     );
     apply(&cluster, &file);
-    crate::harness::wait_for("both workers to offer it", || {
+    crate::harness::wait_for("both workers to offer the notifier", || {
         let all = cluster.get(0, "/api/v0/notifiers")?.body;
         if [0, 2].iter().all(|i| all.contains(&cluster.replicas[*i].id)) {
             Ok(())

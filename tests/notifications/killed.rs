@@ -1,8 +1,8 @@
-//! Two hundred failures under limits, while the leader is killed ten times.
+//! Runs 200 failing jobs under concurrency limits while the leader is killed ten times.
 //!
-//! A worker that dies between sending and recording it sends again, which nobody can prevent. So one replica sends
-//! and is spared: when it leads, it hands over to the one that is killed then. With `STINT_SENDERS=all` every
-//! replica sends and none is spared.
+//! If a worker dies between sending a message and recording that, the message is unavoidably sent again. So
+//! only one replica sends, and it is never killed: when it leads, it first transfers leadership to the
+//! victim. With `STINT_SENDERS=all`, every replica sends and any may be killed.
 
 use std::collections::BTreeMap;
 
@@ -17,9 +17,9 @@ const KILLS: usize = 10;
 const FAILURES_PER_KILL: usize = 20;
 
 #[test]
-#[ignore = "needs python3-aiosmtpd, and a minute"]
-#[expect(clippy::print_stdout, reason = "docs/notifications.md quotes what it has counted")]
-fn each_failure_is_told_once_and_limits_hold_while_the_leader_is_killed() {
+#[ignore = "takes a minute; needs python3-aiosmtpd"]
+#[expect(clippy::print_stdout, reason = "docs/notifications.md quotes these counts")]
+fn leader_kills_keep_limits_and_notify_exactly_once() {
     let do_all_send = std::env::var("STINT_SENDERS").is_ok_and(|which| which == "all");
     let other = format!("declared_actions = true\nnotifiers = {do_all_send}");
     let mut cluster = cluster(&["declared_actions = true", &other, &other]);
@@ -37,7 +37,7 @@ fn each_failure_is_told_once_and_limits_hold_while_the_leader_is_killed() {
             let job = json!({"action": action, "parameters": {"key": (i % 2).to_string()}});
             ids.push(cluster.submit(i % 3, &job.to_string()));
         }
-        // Jobs wait, run and are told of when it dies, each time at another point.
+        // Kill the leader while jobs wait, run and notify, at a different point in each round.
         receiver.requests(before + 1 + round);
         let leader = victim(&cluster, do_all_send);
         cluster.kill(leader);
@@ -49,7 +49,7 @@ fn each_failure_is_told_once_and_limits_hold_while_the_leader_is_killed() {
     let jobs: Vec<_> = ids.iter().map(|id| cluster.wait_for_status(0, id, "error")).collect();
     let [by_mail, by_hook] = ["mail", "hook"].map(|name| {
         sent_by(&cluster, name, "done", ids.len());
-        wait_for("all its jobs", || cluster.list(0, &format!("action=notify%20{name}")))
+        wait_for("the notifier's jobs", || cluster.list(0, &format!("action=notify%20{name}")))
     });
     let (mails, requests) = (server.mails(), receiver.requests(0));
     let mails = mails.iter().map(|mail| (&text(&mail["message-id"])[1..37], text(&mail["text"])));
@@ -61,7 +61,7 @@ fn each_failure_is_told_once_and_limits_hold_while_the_leader_is_killed() {
     println!(
         "repeated mails, requests: {repeated:?}; lost runs of jobs, mails, requests: {lost:?}"
     );
-    println!("at once by records, by processes: {at_once:?}");
+    println!("peak concurrency by records and by processes: {at_once:?}");
 }
 
 fn notifiers(server: &MailServer, receiver: &Receiver) -> String {
@@ -74,7 +74,7 @@ fn notifiers(server: &MailServer, receiver: &Receiver) -> String {
     )
 }
 
-/// The leader, once it is one that may be killed.
+/// Returns the leader, first moving leadership off the sender if it must be spared.
 fn victim(cluster: &Cluster, do_all_send: bool) -> usize {
     wait_for("a leader that does not send", || match cluster.leader() {
         0 if !do_all_send => {
@@ -84,8 +84,8 @@ fn victim(cluster: &Cluster, do_all_send: bool) -> usize {
     })
 }
 
-/// Asserts that each failure has one job that tells it and one message, as an id and a text, and more only
-/// under the same id and for an attempt that lost its worker. Returns how many more there are.
+/// Asserts that each failure has one notification job and one message, given as an ID and a text. Duplicates
+/// must have the same ID and stem from an attempt that lost its worker. Returns the number of duplicates.
 fn repetitions<'a>(
     failed: &[String],
     telling: &[Value],

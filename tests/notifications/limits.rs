@@ -1,5 +1,5 @@
-//! Actions that fail under each kind of limit, and two witnesses of whether the limits held: the records of
-//! their jobs, and a file to which their processes append for as long as they live.
+//! Failing actions under each kind of limit, and two independent checks that the limits held: the job
+//! records, and a file that the processes append to while they run.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,18 +21,18 @@ const POOL: usize = 3;
 const BURST: u64 = 2;
 const PACE_MS: u64 = 500;
 
-/// One attempt, by one of the witnesses.
+/// One attempt, according to one of the two sources.
 #[derive(Debug)]
 struct Run<'a> {
     job: &'a Value,
-    /// When it began and ended, in whatever the witness counts.
+    /// Start and end, in the source's own unit.
     from: u64,
     to: u64,
-    /// It was given its turn between these two instants.
+    /// Bounds on the time at which the rate limit admitted the attempt.
     turn_ms: (u64, u64),
 }
 
-/// The actions, whose processes write to `file`.
+/// Returns the declarations of the actions, whose processes write to `file`.
 pub(super) fn declarations(file: &Path) -> String {
     let script = format!(
         "at=$(date +%s%3N); beat() {{ echo $STINT_LEASE $at >> {}; }}; \
@@ -44,7 +44,7 @@ pub(super) fn declarations(file: &Path) -> String {
     format!("[limits.database]\nmax_running = {POOL}\n{}", actions.concat())
 }
 
-/// Asserts that no limit was exceeded, and returns how many ran at once under each, by either witness.
+/// Asserts that no limit was exceeded, and returns the peak concurrency under each limit from both sources.
 pub(super) fn have_held(jobs: &[Value], file: &Path) -> [BTreeMap<String, usize>; 2] {
     let mut recorded = BTreeMap::new();
     for job in jobs {

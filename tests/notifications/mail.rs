@@ -1,4 +1,5 @@
-//! Mail to a real server: encrypted as it is declared or not sent, and late if the server is down.
+//! Mail to a real server is encrypted as configured or not sent at all, and is retried while the server is
+//! down.
 
 use serde_json::json;
 
@@ -10,7 +11,7 @@ const TO: &str = "to = 'ops@example.org'";
 
 #[test]
 #[ignore = "needs python3-aiosmtpd"]
-fn mail_is_sent_as_it_is_declared_or_its_job_says_why_not() {
+fn mail_is_sent_as_configured_or_fails_with_a_reason() {
     let cluster = cluster(&["declared_actions = true"]);
     let [strict, implicit, plain] = [(2587, "starttls"), (2465, "implicit"), (2025, "none")]
         .map(|(port, tls)| MailServer::new(&cluster, port, tls).start());
@@ -50,7 +51,7 @@ fn mail_is_sent_as_it_is_declared_or_its_job_says_why_not() {
 
 #[test]
 #[ignore = "needs python3-aiosmtpd"]
-fn a_mail_server_that_is_down_delays_and_then_is_a_failed_job() {
+fn mail_is_retried_until_its_retries_run_out() {
     let cluster = cluster(&["declared_actions = true"]);
     let server = MailServer::new(&cluster, 2025, "none");
     let keys = format!("{TO}, tls = 'none'");

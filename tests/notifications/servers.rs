@@ -1,4 +1,4 @@
-//! Those who get the messages. Both keep all that arrives, repetitions too.
+//! A webhook receiver and a mail server. Both record every message, including duplicates.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,7 +16,7 @@ use crate::harness::{Cluster, wait_for};
 
 pub(super) const PASSWORD: &str = "correct horse";
 
-/// A receiver of webhooks.
+/// A webhook receiver.
 pub(crate) struct Receiver {
     pub(crate) url: String,
     requests: Arc<Mutex<Vec<Request>>>,
@@ -29,14 +29,16 @@ pub(crate) struct Request {
 }
 
 impl Receiver {
-    /// One that refuses so many requests first, and repeats their heads as a careless server does.
+    /// Starts a receiver that rejects the first `refusals` requests. It echoes the request headers, as a
+    /// careless server might.
     pub(crate) fn start(refusals: usize) -> Self {
         Self::answering(move |count, head| {
             (if count < refusals { "503 Busy" } else { "200 OK" }, head)
         })
     }
 
-    /// Starts one that gets its status and body from the number of earlier requests and the request's head.
+    /// Starts a receiver whose status and body depend on the number of earlier requests and on the request
+    /// headers.
     pub(super) fn answering(
         answer: impl Fn(usize, String) -> (&'static str, String) + Send + 'static,
     ) -> Self {
@@ -74,7 +76,7 @@ impl Receiver {
         all.iter().filter_map(|request| request.body["title"].as_str().map(str::to_owned)).collect()
     }
 
-    /// All requests, once there are so many.
+    /// Waits for at least `count` requests, and returns all of them.
     pub(crate) fn requests(&self, count: usize) -> Vec<Request> {
         wait_for(&format!("{count} requests"), || {
             let all = self.requests.lock().expect("nobody has panicked");
@@ -83,7 +85,7 @@ impl Receiver {
     }
 }
 
-/// A request and its head; nothing if its sender died on the way.
+/// Reads a request and its raw headers. Returns `None` if the sender disconnected midway.
 fn read(stream: &TcpStream) -> Option<(String, Request)> {
     let (mut stream, mut head) = (BufReader::new(stream), String::new());
     while !head.ends_with("\r\n\r\n") {
@@ -99,7 +101,8 @@ fn read(stream: &TcpStream) -> Option<(String, Request)> {
     Some((head, Request { headers, body }))
 }
 
-/// Debian's aiosmtpd, at an address of the cluster: nobody else takes its port while it is down.
+/// Debian's aiosmtpd. It listens on the cluster's own address, so that no other test takes its port while it
+/// is down.
 pub(super) struct MailServer {
     host: String,
     port: u16,
@@ -110,7 +113,7 @@ pub(super) struct MailServer {
 }
 
 impl MailServer {
-    /// One that is down. With `starttls` it takes no mail without that and a password.
+    /// Prepares a server without starting it. With `starttls`, it requires STARTTLS and a password.
     pub(super) fn new(cluster: &Cluster, port: u16, tls: &'static str) -> Self {
         let (host, _) = cluster.replicas[0].address.split_once(':').expect("a port");
         let (authority, stem) = (Authority::new(cluster.dir()), cluster.dir().join(tls));
@@ -131,7 +134,7 @@ impl MailServer {
         self
     }
 
-    /// The table of a notifier that sends here, with more keys in `mail`.
+    /// Returns the table of a notifier that sends to this server, with `more` added to `mail`.
     pub(super) fn notifier(&self, name: &str, more: &str) -> String {
         let Self { host, port, .. } = self;
         let from = "Zoë at stint <stint@example.org>";

@@ -1,4 +1,4 @@
-//! How checks, notifiers and what needs somebody are asked.
+//! Examples for checks, notifiers and attention items.
 
 use serde_json::json;
 
@@ -14,14 +14,14 @@ pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
     wait_for_newest_level(cluster);
     let declared = cluster.post(0, "/api/v0/declarations", &json!({"text": DECLARED}).to_string());
     assert!(declared.as_ref().is_ok_and(|answer| answer.status == 200), "{declared:?}");
-    // Its notifications are to stay as they are between two looks.
+    // Keep the notification jobs from changing between the two calls.
     cluster.post(0, "/api/v0/queues/sleep/pause", "").expect("an answer");
     let failed = cluster.submit(0, r#"{"action":"false"}"#);
     cluster.wait_for_status(0, &failed, "error");
     let report = |body| same(about("backup").with_body(body));
     let times = &["at", "lastSuccess", "expectedBy", "startedAt", "failures"];
     match operation {
-        // A warning may have a figure in it, such as the room on the disk.
+        // A warning may contain a changing number, such as the free disk space.
         "GetAttention" => vec![same(plain()).but(&["at", "description"])],
         "ListChecks" => {
             vec![same(plain()), same(query([("after", "backup")])), same(query([("limit", "1")]))]

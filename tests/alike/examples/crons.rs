@@ -1,4 +1,4 @@
-//! How crons, action configs and actions are asked.
+//! Examples for crons, action configs and actions.
 
 use serde_json::{Value, json};
 
@@ -131,17 +131,17 @@ fn of_configs(operation: &str, cluster: &Cluster) -> Vec<Example> {
     }
 }
 
-/// A cron of `noop` that has this name.
+/// Builds a request for the `noop` cron with this name.
 fn named(name: &'static str) -> Asked {
     about("noop").with_query([("name", name)])
 }
 
-/// Two that have one, once the cluster knows of names.
+/// Creates two named crons, retrying until the feature level supports names.
 fn put_named(cluster: &Cluster) {
     for name in ["daily", "weekly"] {
         let mut cron = json!({"action": "noop", "schedule": "@yearly", "name": name});
         cron["capacityMap"] = json!({"none": 1});
-        wait_for("a cron with a name", || {
+        wait_for("a named cron to be accepted", || {
             let answer = cluster.post(0, "/api/v0/crons", &cron.to_string())?;
             if answer.status == 202 { Ok(()) } else { Err(format!("{answer:?}")) }
         });

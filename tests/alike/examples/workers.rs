@@ -1,4 +1,4 @@
-//! How workers are listed, invited and revoked.
+//! Examples for listing, inviting and revoking workers.
 
 use serde_json::json;
 
