@@ -110,7 +110,7 @@ fn a_worker_without_declared_actions_sends_only_where_its_operator_allows() {
     );
     for notifier in ["other", "mail"] {
         let why = output(&cluster, &sent_by(&cluster, notifier, "error", 1)[0]);
-        assert!(why.contains("unless `allow` in [webhook]"), "{why}");
+        assert!(why.contains("add it to `allow` in the worker's [webhook]"), "{why}");
     }
     assert!(other.requests(0).is_empty());
 }

@@ -29,7 +29,7 @@ fn the_newest_stay_whole_and_of_the_others_nothing_is_left() {
     let (gc, lines) = compact(&cluster);
     assert_eq!(lines[0], "the settings keep at most 10 jobs");
     // 39 jobs and the first compaction with its two lines.
-    let removed = "removed 30 jobs with 60 lines of output, and what was left of 0 deleted jobs";
+    let removed = "removed 30 jobs with 60 lines of output, and 0 tombstones of deleted jobs";
     assert!(lines[1].starts_with(removed), "{lines:?}");
     let left: Vec<_> = list_of_all(&cluster).iter().map(|job| job["id"].clone()).collect();
     // The first compaction is among the ten, and the second has ended after its own end.
@@ -97,7 +97,7 @@ fn a_job_goes_when_its_end_is_too_long_ago_and_its_schedule_does_not_matter() {
     let id = cluster.submit(0, r#"{"action":"noop","scheduledAt":"2001-01-01T00:00:00Z"}"#);
     cluster.wait_for_status(0, &id, "done");
     let (_, lines) = compact(&cluster);
-    assert_eq!(lines[0], "the settings keep each for 86400 s after its end");
+    assert_eq!(lines[0], "the settings keep each for 86400 s after it finishes");
     assert!(lines[1].starts_with("removed 0 jobs"), "{lines:?}");
     settings(&cluster, r#"{"jobHistoryMaxAge":"1ms"}"#);
     let (_, lines) = compact(&cluster);

@@ -70,7 +70,7 @@ impl Rule {
 fn may_be_contained(rule: &Rule, action: &Action) -> Result<(), String> {
     if rule.directories.is_some() {
         return Err(
-            "it runs in a container, and this worker allows programs of its own directories only"
+            "it runs in a container, but this worker allows only programs in its listed directories"
                 .to_owned(),
         );
     }
@@ -82,8 +82,8 @@ fn may_be_contained(rule: &Rule, action: &Action) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "it runs in a container, so `user` and `group` must be the numbers that one of {} has on \
-         this machine",
+        "it runs in a container, so `user` and `group` must be the numeric IDs of one of these \
+         users: {}",
         users.join(", ")
     ))
 }
@@ -93,8 +93,8 @@ fn is_one_of(users: &[String], action: &Action) -> Result<(), String> {
     let confinement = &action.confinement;
     if let Some(group) = &confinement.group {
         return Err(format!(
-            "it asks for the group \"{group}\", and this worker lets declared actions have only the groups \
-             of their user"
+            "it sets the group \"{group}\", but this worker allows declared actions only the groups of \
+             their user"
         ));
     }
     let wanted = account::number(confinement.user.as_deref())?;
@@ -201,7 +201,7 @@ mod tests {
         };
         let mut action = action(Path::new("/bin/sh"));
         let own = nix::unistd::Uid::effective().to_string();
-        assert_eq!(users(&[&own]).judge(&action), Ok(()), "it runs as the worker, who is listed");
+        assert_eq!(users(&[&own]).judge(&action), Ok(()), "the worker's user is listed");
         assert!(users(&["4321"]).judge(&action).unwrap_err().contains("names no user"));
         action.confinement.user = Some("0".to_owned());
         assert_eq!(users(&["4321", "root"]).judge(&action), Ok(()), "a number and its name");

@@ -68,7 +68,7 @@ pub(crate) async fn give(
 ) -> Given {
     let mut secret = [0; SECRET_BYTES];
     if let Err(error) = getrandom::fill(&mut secret) {
-        return Given::Failed(format!("the system gives no randomness for its token: {error}"));
+        return Given::Failed(format!("cannot generate the run token: {error}"));
     }
     let digit = |bits| char::from_digit(u32::from(bits), 16).expect("four bits are a digit");
     let digits: String =
@@ -89,11 +89,11 @@ pub(crate) async fn give(
         match answer {
             Ok(Ok(_)) => break,
             Ok(Err(refusal)) => {
-                tracing::debug!(%job, %refusal, "a run gets no token");
+                tracing::debug!(%job, %refusal, "the run token was refused");
                 return Given::Lost;
             }
             Err(Error::ReplicaStopped) => return Given::Lost,
-            Err(error) => tracing::debug!(%job, %error, "a run has no token yet; trying again"),
+            Err(error) => tracing::debug!(%job, %error, "cannot register the run token; retrying"),
         }
         tokio::select! {
             () = tokio::time::sleep(PAUSE_MIN) => {}

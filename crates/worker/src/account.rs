@@ -81,7 +81,7 @@ fn account(
         (Some(group), _) => find_group(group)?,
         (None, Some((_, Some(user)))) => user.gid,
         (None, Some((uid, None))) => {
-            return Err(format!("user {uid} is not in the user database: say its group, too"));
+            return Err(format!("user {uid} is not in the user database: set `group` too"));
         }
         (None, None) => own.1,
     };
@@ -161,7 +161,7 @@ mod tests {
     fn who_is_named_is_found_and_who_is_not_there_is_said() {
         assert_eq!(resolved(None, None), Ok(None));
         let own = (Uid::effective().to_string(), Gid::effective().to_string());
-        assert_eq!(resolved(Some(&own.0), Some(&own.1)), Ok(None), "it becomes who it is");
+        assert_eq!(resolved(Some(&own.0), Some(&own.1)), Ok(None), "no switch is needed");
         let nobody = resolved(Some("nobody"), None).unwrap().unwrap();
         assert_eq!(nobody.label, "user \"nobody\"");
         assert!(nobody.groups.contains(&nobody.gid), "{nobody:?}");
@@ -173,7 +173,7 @@ mod tests {
         for (user, group, expected) in [
             (Some("no-such"), None, "there is no user \"no-such\""),
             (None, Some("no-such"), "there is no group \"no-such\""),
-            (Some("4000000"), None, "user 4000000 is not in the user database: say its group, too"),
+            (Some("4000000"), None, "user 4000000 is not in the user database: set `group` too"),
         ] {
             assert_eq!(resolved(user, group).unwrap_err(), expected);
         }

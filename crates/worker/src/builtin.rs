@@ -33,13 +33,13 @@ pub(crate) fn offers() -> BTreeMap<String, ActionOffer> {
 
 fn offer(name: &str) -> ActionOffer {
     let (description, parameters) = match name {
-        "sleep" => ("Does nothing for a while.", vec![("seconds", "How long; 60 if left out.")]),
-        "false" => ("Fails at once.", Vec::new()),
-        "noop" => ("Succeeds at once.", Vec::new()),
-        "webhook" => return webhook::offer(),
-        COMPACTION_ACTION => {
-            ("Removes from the history what the settings do not keep.", Vec::new())
+        "sleep" => {
+            ("Sleeps for the given time.", vec![("seconds", "Seconds to sleep (default 60).")])
         }
+        "false" => ("Fails immediately.", Vec::new()),
+        "noop" => ("Succeeds immediately.", Vec::new()),
+        "webhook" => return webhook::offer(),
+        COMPACTION_ACTION => ("Removes old jobs according to the retention settings.", Vec::new()),
         _ => ("", Vec::new()),
     };
     let declared = parameters.into_iter().map(|(name, description): (&str, &str)| {

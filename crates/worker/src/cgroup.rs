@@ -59,7 +59,7 @@ impl Cgroups {
         let mounts = match Mounts::read() {
             Ok(mounts) => mounts,
             Err(error) => {
-                tracing::warn!(%error, "it cannot be told which cgroups there are; none is used");
+                tracing::warn!(%error, "cannot read the cgroup mounts; running without cgroups");
                 return Self::default();
             }
         };
@@ -73,7 +73,7 @@ impl Cgroups {
         };
         let (memory, pids, cpu) = (limits("memory"), limits("pids"), limits("cpu"));
         let cgroups = Self { all: unified.into_iter().chain(freezer).collect(), memory, pids, cpu };
-        tracing::debug!(?cgroups, "cgroups");
+        tracing::debug!(?cgroups, "prepared cgroups");
         cgroups
     }
 
@@ -178,7 +178,7 @@ impl Tree {
         let tree = Self { dir: own.join(key), is_unified };
         let made = fs::create_dir_all(tree.guardians());
         if let Err(error) = made {
-            tracing::debug!(dir = %tree.dir.display(), %error, "a cgroup cannot be made");
+            tracing::debug!(dir = %tree.dir.display(), %error, "cannot create a cgroup");
             return None;
         }
         // A root cgroup cannot be frozen or limited and may always contain processes, so no move is needed.
@@ -188,7 +188,7 @@ impl Tree {
             !own.join("freezer.state").exists()
         };
         if !is_root && let Err(error) = tree.move_in() {
-            tracing::debug!(dir = %tree.dir.display(), %error, "the worker stays in its cgroup");
+            tracing::debug!(dir = %tree.dir.display(), %error, "cannot move the worker to its own cgroup");
         }
         if is_unified {
             delegation::warn_if_missing(own);
@@ -211,7 +211,7 @@ impl Tree {
             for dir in [own, &self.dir] {
                 if let Err(error) = fs::write(dir.join("cgroup.subtree_control"), controller) {
                     let dir = dir.display();
-                    tracing::debug!(%dir, controller, %error, "a controller is not to be had");
+                    tracing::debug!(%dir, controller, %error, "cannot enable a cgroup controller");
                     break;
                 }
             }

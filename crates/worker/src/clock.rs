@@ -30,7 +30,7 @@ pub(crate) struct Boottime(Duration);
 impl Boottime {
     pub(crate) fn now() -> Self {
         let now = clock_gettime(ClockId::Boottime);
-        Self(now.try_into().expect("the time since the machine started is not negative"))
+        Self(now.try_into().expect("the time since boot is not negative"))
     }
 
     pub(crate) fn plus(self, span: Duration) -> Self {

@@ -85,11 +85,11 @@ impl Run {
         match orders::unless_lost(step, &mut self.orders).await? {
             Ok(step) => Ok(Some(step)),
             Err(Error::Unavailable(why)) => {
-                tracing::warn!(why, "a step of a compaction is not made yet");
+                tracing::warn!(why, "a compaction step failed; retrying");
                 Ok(None)
             }
             Err(error) => {
-                tracing::debug!(%error, "a step of a compaction was refused");
+                tracing::debug!(%error, "a compaction step was refused");
                 Err(Lost)
             }
         }
@@ -108,14 +108,14 @@ impl Run {
 
 fn summary(Removed { jobs, tombstones, lines, bytes }: Removed) -> String {
     format!(
-        "removed {jobs} jobs with {lines} lines of output, and what was left of {tombstones} \
+        "removed {jobs} jobs with {lines} lines of output, and {tombstones} tombstones of \
          deleted jobs: {bytes} bytes of records"
     )
 }
 
 fn told(by: Retention) -> String {
     let count = by.to_keep.map(|count| format!("at most {count} jobs"));
-    let age = by.max_age.map(|age| format!("each for {} s after its end", age.as_ms() / 1_000));
+    let age = by.max_age.map(|age| format!("each for {} s after it finishes", age.as_ms() / 1_000));
     let rules: Vec<_> = count.into_iter().chain(age).collect();
     if rules.is_empty() {
         return "the settings keep all jobs: neither jobHistoryToKeep nor jobHistoryMaxAge is set"
@@ -135,17 +135,17 @@ mod tests {
         let hour = Span::from_ms(3_600_000);
         for (by, text) in [
             (by(Some(10), None), "the settings keep at most 10 jobs"),
-            (by(None, Some(hour)), "the settings keep each for 3600 s after its end"),
+            (by(None, Some(hour)), "the settings keep each for 3600 s after it finishes"),
             (
                 by(Some(10), Some(hour)),
-                "the settings keep at most 10 jobs, each for 3600 s after its end",
+                "the settings keep at most 10 jobs, each for 3600 s after it finishes",
             ),
         ] {
             assert_eq!(told(by), text);
         }
         assert!(told(by(None, None)).contains("keep all jobs"));
         let removed = Removed { jobs: 2, tombstones: 1, lines: 7, bytes: 900 };
-        let text = "removed 2 jobs with 7 lines of output, and what was left of 1 deleted jobs: \
+        let text = "removed 2 jobs with 7 lines of output, and 1 tombstones of deleted jobs: \
                     900 bytes of records";
         assert_eq!(summary(removed), text);
     }

@@ -99,10 +99,10 @@ impl Config {
         let (shortest, longest) = (core_limits::TTL_MIN.as_ms(), core_limits::TTL_MAX.as_ms());
         if ttl_ms < u128::from(shortest) || ttl_ms > u128::from(longest) {
             return Err(Error::Config(format!(
-                "a lease of {ttl_ms} ms is out of range: it is {shortest} ms to {longest} ms"
+                "a lease of {ttl_ms} ms is out of range: it must be {shortest} ms to {longest} ms"
             )));
         }
-        in_range("the number of runs at once", self.runs_max, 1, limits::RUNS_MAX_LIMIT)?;
+        in_range("the number of concurrent runs", self.runs_max, 1, limits::RUNS_MAX_LIMIT)?;
         let mut labels = self.labels.clone();
         for name in ["os", "arch", "host", "engine"] {
             labels.entry(name.to_owned()).or_default();

@@ -306,7 +306,7 @@ async fn end_by_force(context: &Context, mark: Mark) {
             Ok(0) => return,
             Err(error) if !is_told => {
                 is_told = true;
-                tracing::warn!(job = %mark.job, %error, "a job waits for the end of its container");
+                tracing::warn!(job = %mark.job, %error, "cannot remove a job's container; retrying");
             }
             Ok(_) | Err(_) => {}
         }

@@ -32,6 +32,6 @@ pub enum Error {
     #[error("cannot hand the runs over: {0}")]
     Handover(io::Error),
     /// The worker panicked. Its processes have been killed.
-    #[error("the worker ended unexpectedly, which is a bug; its log says more")]
+    #[error("the worker crashed, which is a bug; see its log")]
     Crashed,
 }

@@ -54,10 +54,10 @@ fn can_start(program: &Path) -> Result<(), String> {
     }
     let Ok(found) = fs::metadata(program) else { return Ok(()) };
     if !found.is_file() {
-        return Err(format!("{shown} is no program but a directory or a device"));
+        return Err(format!("{shown} is a directory or a device, not a program"));
     }
     if found.permissions().mode() & 0o111 == 0 {
-        return Err(format!("{shown} may not be run by anybody: chmod +x {shown}"));
+        return Err(format!("{shown} is not executable: chmod +x {shown}"));
     }
     let mut first = Vec::new();
     let read =
@@ -73,8 +73,8 @@ fn interpreter(beginning: &str) -> Result<(), String> {
     let first = beginning.lines().next().unwrap_or_default();
     if first.starts_with("\u{feff}#!") {
         return Err(
-            "a byte-order mark stands before its #!, and so it is no program: save it as UTF-8 \
-                    without one"
+            "a byte-order mark precedes its #! line, so it cannot be executed: save it as UTF-8 \
+             without a BOM"
                 .to_owned(),
         );
     }
@@ -82,13 +82,13 @@ fn interpreter(beginning: &str) -> Result<(), String> {
     // `lines` strips the carriage return, but the kernel does not.
     if beginning.get(first.len()..).is_some_and(|rest| rest.starts_with('\r')) {
         return Err(format!(
-            "its first line ends as Windows ends lines, and so it looks for a program of another name \
-             than{line}: save it with line feeds alone"
+            "its first line has a Windows line ending, so the interpreter {line} is not found: save it \
+             with Unix line endings"
         ));
     }
     let interpreter = PathBuf::from(line.split_whitespace().next().unwrap_or_default());
     if interpreter.is_absolute() && is_missing(&interpreter) {
-        return Err(format!("there is no program {}, which is to run it", interpreter.display()));
+        return Err(format!("its interpreter {} does not exist", interpreter.display()));
     }
     Ok(())
 }
@@ -112,8 +112,8 @@ mod tests {
         for (command, expected) in [
             ("no-such-program", "command: cannot start \"no-such-program\""),
             ("/no/such", "command: there is no program /no/such"),
-            ("/etc", "command: /etc is no program"),
-            ("/etc/passwd", "command: /etc/passwd may not be run by anybody"),
+            ("/etc", "command: /etc is a directory"),
+            ("/etc/passwd", "command: /etc/passwd is not executable"),
         ] {
             let found = missing(command, |_| ());
             assert!(found.starts_with(expected), "{found}");
@@ -134,9 +134,9 @@ mod tests {
             ("#!/bin/sh\necho\n", ""),
             ("#! /bin/sh -e\n", ""),
             ("\u{7f}ELF", ""),
-            ("#!/bin/sh\r\necho\r\n", "as Windows ends lines"),
+            ("#!/bin/sh\r\necho\r\n", "Windows line ending"),
             ("\u{feff}#!/bin/sh\n", "byte-order mark"),
-            ("#!/no/such -e\n", "there is no program /no/such"),
+            ("#!/no/such -e\n", "its interpreter /no/such does not exist"),
         ] {
             fs::write(&file, text).unwrap();
             fs::set_permissions(&file, fs::Permissions::from_mode(0o755)).unwrap();

@@ -73,7 +73,7 @@ pub fn guardian() -> ExitCode {
 }
 
 fn usage() -> ExitCode {
-    let text = b"a worker of stint starts this for each of its runs; nobody else\n";
+    let text = b"this program is started by stint workers; do not run it directly\n";
     rustix::io::write(rustix::stdio::stderr(), text).ok();
     ExitCode::from(64)
 }
@@ -97,7 +97,7 @@ fn let_go_of_files() -> io::Result<()> {
 fn guard(is_small: bool) -> ExitCode {
     let Ok(control) = control() else { return usage() };
     if std::env::args_os().nth(1).is_none_or(|form| form != *program::form()) {
-        let reason = "its guardian is of another build than its worker".to_owned();
+        let reason = "its guardian is from another build than its worker".to_owned();
         wire::put(&control, &Report::Failed(reason).encode(), false).ok();
         return ExitCode::from(65);
     }
@@ -311,7 +311,7 @@ impl Run {
                 _ => return,
             },
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
-            Err(error) => Report::Failed(format!("its start cannot be watched: {error}")),
+            Err(error) => Report::Failed(format!("cannot read its start status: {error}")),
         };
         self.stage = None;
         let has_failed = matches!(report, Report::Failed(_));

@@ -172,7 +172,7 @@ mod tests {
         assert_eq!(found.environment, expected);
         action.environment.insert("HOME".to_owned(), "/srv".to_owned());
         let found = invocation(&action, &[]).unwrap();
-        assert_eq!(found.environment["HOME"], "/srv", "what the operator says stays");
+        assert_eq!(found.environment["HOME"], "/srv", "the action's value wins");
         assert!(found.program.is_absolute(), "{:?}", found.program);
         assert_eq!(found.working_dir, Path::new("/"));
     }

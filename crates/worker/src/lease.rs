@@ -109,7 +109,7 @@ impl Lease {
     /// Begins a new lease. No run of an earlier lease may be left.
     pub(crate) fn begin(&self, until: Boottime) {
         let mut held = lock(&self.held);
-        assert!(held.runs.is_empty(), "a lease begins while {} runs have another", held.runs.len());
+        assert!(held.runs.is_empty(), "{} runs of an earlier lease are left", held.runs.len());
         *held = Held { until: Some(until), ..Held::default() };
         self.arm(until);
     }
@@ -235,7 +235,7 @@ impl Lease {
                 return;
             }
         };
-        guardian::arm(timer.get_ref(), at).expect("a timer that exists can be set to any instant");
+        guardian::arm(timer.get_ref(), at).expect("a timerfd accepts any instant");
     }
 }
 
@@ -294,7 +294,7 @@ mod tests {
     async fn a_guardian_hears_of_the_lease_while_its_run_goes_on() {
         let lease = Lease::new().unwrap();
         let (link, guardian) = link();
-        assert!(lease.guard(MARK, &link, Duration::ZERO).is_none(), "it may run without a lease");
+        assert!(lease.guard(MARK, &link, Duration::ZERO).is_none(), "guarded without a lease");
         let (first, last) = (soon(60_000), soon(120_000));
         lease.begin(first);
         let (guarded, until) = lease.guard(MARK, &link, Duration::ZERO).unwrap();
@@ -319,9 +319,9 @@ mod tests {
         let end = soon(100);
         lease.renew(end);
         lease.lapsed().await;
-        assert!(Boottime::now() >= end, "it ran out before its time");
+        assert!(Boottime::now() >= end, "the lease expired early");
         lease.renew(soon(60_000));
-        assert!(!lease.is_valid(), "a lease came back to life");
+        assert!(!lease.is_valid(), "an expired lease was revived");
         assert_eq!(heard(&guardian), [Order::Renew(end), Order::Kill]);
     }
 
@@ -334,7 +334,7 @@ mod tests {
         lease.renew(end);
         assert!(lease.is_valid());
         wait_until(soon(60)).await;
-        assert!(lease.may_have_killed(), "a guardian may have heard of it too late");
+        assert!(lease.may_have_killed(), "the renewal may have arrived too late");
         lease.renew(end.plus(Duration::from_secs(1)));
         assert!(!lease.may_have_killed(), "this renewal came in time");
     }

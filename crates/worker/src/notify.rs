@@ -71,8 +71,7 @@ pub(crate) async fn send(
         let is_paged = matches!(&sender.destination, Destination::Webhook(to) if matches!(to.form, Form::PagerDuty { .. }));
         if is_paged && known.is_none() {
             return Err(
-                "no replica has answered, and the key of an incident needs the cluster's id"
-                    .to_owned(),
+                "no replica responded with the cluster ID, which the incident key needs".to_owned()
             );
         }
         deliver(outbox, sender, &message, (ids, can_wait)).await
@@ -80,7 +79,7 @@ pub(crate) async fn send(
     let mut answer = match with_grace(sending, &mut stop, &mut orders).await.ok()? {
         Some(answered) => answered.unwrap_or_else(Answer::failure),
         None if stop.cause() == ExitCause::Deadline => {
-            Answer::failure("the server has not answered within the notifier's deadline".to_owned())
+            Answer::failure("the server did not respond within the notifier's deadline".to_owned())
         }
         None => return Some(Exit { cause: stop.cause(), code: 0, signal: None }),
     };
@@ -177,7 +176,7 @@ async fn gather(
             match cluster.notification_context(job.id).await {
                 Ok(background) => known = Some(background),
                 Err(error) => {
-                    tracing::debug!(job = %job.id, %error, "its last lines are not read yet");
+                    tracing::debug!(job = %job.id, %error, "cannot read the job's output yet");
                 }
             }
             if let Some(output) =

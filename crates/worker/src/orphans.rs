@@ -63,13 +63,13 @@ impl Notes {
             move |source| Error::Io { what, path, source }
         };
         fs::create_dir_all(&dir).map_err(cannot("create the directory", &dir))?;
-        let dir = dir.canonicalize().map_err(cannot("look at", &dir))?;
+        let dir = dir.canonicalize().map_err(cannot("access", &dir))?;
         // Results are written here. Failure is harmless: a file system without permissions has no other
         // users.
         fs::set_permissions(&dir, fs::Permissions::from_mode(0o700)).ok();
         let boot_id = proc::boot_id()
             .map_err(cannot("read", Path::new("/proc/sys/kernel/random/boot_id")))?;
-        let key = cgroup::key(&dir).map_err(cannot("look at", &dir))?;
+        let key = cgroup::key(&dir).map_err(cannot("access", &dir))?;
         Ok(Self { dir, boot_id, cgroups: Cgroups::prepare(&key), key, kept: Mutex::default() })
     }
 
@@ -120,7 +120,7 @@ impl Notes {
             && error.kind() != io::ErrorKind::NotFound
         {
             // Harmless: the next start reads the record and finds no processes.
-            tracing::warn!(%lease, %error, "the note of a run cannot be removed");
+            tracing::warn!(%lease, %error, "cannot remove a run record");
         }
     }
 

@@ -41,8 +41,8 @@ impl Preview {
         }
         let marks = [
             ("STINT_JOB_ID", "<the job's id>".to_owned()),
-            ("STINT_LEASE", "<the number of its lease>".to_owned()),
-            ("STINT_ATTEMPT", "<which attempt it is>".to_owned()),
+            ("STINT_LEASE", "<the lease number>".to_owned()),
+            ("STINT_ATTEMPT", "<the attempt number>".to_owned()),
             ("STINT_WORKER_ID", "<the worker's id>".to_owned()),
             ("STINT_ACTION", name.to_owned()),
         ];
@@ -50,7 +50,7 @@ impl Preview {
         let mut invocation = Invocation::of_run(action, &parameters, marks, &secret)?;
         invocation
             .environment
-            .insert(crate::result::VARIABLE.to_owned(), "<the file for its result>".to_owned());
+            .insert(crate::result::VARIABLE.to_owned(), "<the result file>".to_owned());
         if let Some((key, why)) = obstacles(action).into_iter().next() {
             return Err(format!("{key}: {why}"));
         }

@@ -185,7 +185,7 @@ mod tests {
         let found = descendants(&all().unwrap(), me);
         let sleeper = *found.iter().find(|process| process.pid == grandchild).unwrap();
         let another = Stat { started: sleeper.started - 1, ..sleeper };
-        assert!(!signal(&another, Signal::KILL), "another process with its number was signalled");
+        assert!(!signal(&another, Signal::KILL), "signaled a reused PID");
         assert!(signal(&sleeper, Signal::KILL));
         child.kill().unwrap();
         child.wait().unwrap();

@@ -69,7 +69,7 @@ impl Told for Link {
     fn tell(&self, order: &Order) {
         if let Err(error) = wire::put(&self.0, &order.encode(), false) {
             // The task that reads this socket notices if the guardian has died.
-            tracing::debug!(%error, ?order, "a guardian does not listen");
+            tracing::debug!(%error, ?order, "cannot send an order to a guardian");
         }
     }
 }
@@ -198,9 +198,11 @@ pub(crate) fn end_by_force(notes: &Notes, mark: Mark) {
     loop {
         match notes.end_runs(&marks) {
             Ok(0) => return,
-            Ok(count) => tracing::info!(job = %mark.job, count, "killed without their guardian"),
+            Ok(count) => {
+                tracing::info!(job = %mark.job, count, "killed processes without their guardian")
+            }
             Err(error) => {
-                tracing::error!(job = %mark.job, %error, "processes cannot be searched for");
+                tracing::error!(job = %mark.job, %error, "cannot list processes");
             }
         }
         if Instant::now() >= give_up_at {
@@ -244,14 +246,14 @@ fn reap_later(pid: Pid) {
     let wait = move || reap(pid, WaitIdOptions::empty());
     let thread = std::thread::Builder::new().name("stint-reaper".to_owned()).spawn(wait);
     if let Err(error) = thread {
-        tracing::warn!(pid = pid.as_raw_nonzero(), %error, "a guardian stays as a zombie");
+        tracing::warn!(pid = pid.as_raw_nonzero(), %error, "cannot reap a guardian");
     }
 }
 
 #[expect(
     deprecated,
-    reason = "its successor is unsafe, for files that change their number or \
-    close early; an OwnedFd does neither"
+    reason = "its replacement is unsafe because a descriptor could change or \
+              close early, which an OwnedFd rules out"
 )]
 pub(crate) fn watched(file: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
     AsyncFd::with_interest(file, tokio::io::Interest::READABLE)

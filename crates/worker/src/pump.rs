@@ -227,7 +227,7 @@ async fn append(channel: Channel, mut first: u64, lines: Vec<Line>) -> Result<Ap
             Ok(Err(Refusal::TooManyLines { .. })) => return Ok(Appended::TooManyLines),
             Ok(Ok(_) | Err(_)) => return Err(Lost),
             Err(error) => {
-                tracing::debug!(job = %channel.mark.job, %error, "lines are not appended yet");
+                tracing::debug!(job = %channel.mark.job, %error, "cannot append output; retrying");
                 tokio::time::sleep(APPEND_RETRY_PAUSE).await;
                 if error.is_disk_full() {
                     return Ok(Appended::DiskFull);

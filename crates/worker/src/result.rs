@@ -46,7 +46,8 @@ impl Slot {
         account: Option<&Account>,
     ) -> Result<Self, String> {
         let Some(account) = account else { return Ok(Self::here(dir, lease)) };
-        let random = getrandom::u64().map_err(|error| format!("no random number: {error}"))?;
+        let random =
+            getrandom::u64().map_err(|error| format!("cannot generate a file name: {error}"))?;
         let path = std::env::temp_dir().join(format!("stint-result-{lease}-{random:016x}"));
         let link = dir.join(format!("{lease}.{ELSEWHERE}"));
         // Ignore errors: a job without a result still runs, and any other gets an error when it writes.
@@ -114,13 +115,14 @@ impl Slot {
         let path = dir.join(format!("{}-{}", mark.job, mark.lease));
         keep(small.as_slice().chain(file), dir, &path).map_err(|error| {
             fs::remove_file(&path).ok();
-            format!("cannot be kept in {}: {error}", dir.display())
+            format!("cannot be stored in {}: {error}", dir.display())
         })
     }
 
     fn open(&self) -> Result<(File, u64), String> {
-        let foreign =
-            || format!("is not a plain file of the job's user: write to ${VARIABLE} itself");
+        let foreign = || {
+            format!("is not a regular file owned by the job's user: write directly to ${VARIABLE}")
+        };
         // Opening a named pipe would block.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = match rustix::fs::open(&self.path, flags, Mode::empty()) {
@@ -201,7 +203,7 @@ mod tests {
         assert!(!slot.is_used());
         fs::remove_file(&slot.path).unwrap();
         fs::write(&slot.path, "the worker's own").unwrap();
-        assert!(slot.read(None, mark).unwrap_err().contains("of the job's user"));
+        assert!(slot.read(None, mark).unwrap_err().contains("owned by the job's user"));
         remove_leftovers(dir.path());
         assert!(!slot.path.exists());
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);

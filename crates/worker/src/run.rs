@@ -213,8 +213,7 @@ pub(crate) fn exit(finish: Finish, stop: &Stop) -> Exit {
         Finish::Ended(end) => end,
         Finish::Failed(reason) => return could_not_start(reason),
         Finish::Lost if stop.cause() == ExitCause::Own => {
-            let reason =
-                "it was started, but not seen to end: its guardian was killed, and so was it";
+            let reason = "it started, but its exit status is unknown: its guardian was killed, which killed the job";
             return could_not_start(reason.to_owned());
         }
         Finish::Lost => End { how: Ended::Signal(SIGKILL), is_by_order: true, is_lapsed: false },

@@ -29,9 +29,8 @@ impl Secrets {
     /// Looks up a secret. May read a file.
     pub(crate) fn get(&self, name: &str) -> Result<String, String> {
         let missing = |why: &str| format!("the secret \"{name}\" {why}");
-        let text = |bytes: Vec<u8>| {
-            String::from_utf8(bytes).map_err(|_| missing("is no text, which a process can be told"))
-        };
+        let text =
+            |bytes: Vec<u8>| String::from_utf8(bytes).map_err(|_| missing("is not UTF-8 text"));
         if let Some(secret) = self.files.secrets.get(name) {
             return text(secret.bytes().to_vec());
         }
@@ -41,7 +40,9 @@ impl Secrets {
             ));
         };
         if name.starts_with('.') || name.contains('/') {
-            return Err(missing("has a name that is none of a file"));
+            return Err(missing(
+                "has an invalid name: it must not start with \".\" or contain \"/\"",
+            ));
         }
         let file = directory.join(name);
         let bytes = fs::read(&file).map_err(|error| {
@@ -87,10 +88,10 @@ mod tests {
         assert_eq!(secrets.get("key").as_deref(), Ok("0123456789abcdef"));
         assert_eq!(secrets.get("smtp").as_deref(), Ok("pass word"));
         for (name, why) in [
-            ("bytes", "no text"),
+            ("bytes", "not UTF-8"),
             ("other", "cannot be read"),
-            ("../smtp", "none of a file"),
-            ("..", "none of a file"),
+            ("../smtp", "invalid name"),
+            ("..", "invalid name"),
         ] {
             let refused = secrets.get(name).unwrap_err();
             assert!(refused.contains(why), "{name}: {refused}");

@@ -76,7 +76,7 @@ pub(crate) async fn command(
     let (_guarded, until) = context.lease.guard(channel.mark, &Arc::new(Link(tell)), timeout)?;
     let (pipes, output) = match pipes() {
         Ok(pipes) => pipes,
-        Err(error) => return Some(could_not_start(format!("there is no pipe: {error}"))),
+        Err(error) => return Some(could_not_start(format!("cannot create a pipe: {error}"))),
     };
     let lines = match Output::new(pipes, limits, job.line_count) {
         Ok(lines) => lines,

@@ -93,12 +93,12 @@ impl Webhooks {
 /// Returns the offer of the `webhook` action.
 pub(crate) fn offer() -> ActionOffer {
     let declared = [
-        ("url", true, "Where the payload is sent, by https:// or http://."),
-        ("payload", false, "The body; empty if left out."),
-        ("contentType", false, "What the body is; application/json if left out and there is one."),
-        ("headers", false, "More headers, a line like Name: value for each."),
-        ("timeout", false, "How long it may take; 30s if left out, 10m at most."),
-        ("secret", false, "The name of the secret, in the worker's configuration, that signs it."),
+        ("url", true, "The https:// or http:// URL to post to."),
+        ("payload", false, "The request body (default empty)."),
+        ("contentType", false, "The type of the body (default application/json)."),
+        ("headers", false, "Additional headers, one Name: value per line."),
+        ("timeout", false, "The request timeout (default 30s, at most 10m)."),
+        ("secret", false, "The name of the worker's secret that signs the request."),
     ];
     let declared = declared.map(|(name, is_required, description)| {
         let description = description.to_owned();
@@ -110,7 +110,7 @@ pub(crate) fn offer() -> ActionOffer {
     });
     ActionOffer {
         traits: TRAITS,
-        description: "Sends a payload to a URL by POST; a 2xx is success.".to_owned(),
+        description: "Posts a payload to a URL, and succeeds on a 2xx response.".to_owned(),
         declarations: Declarations { parameters: declared.into(), is_closed: false },
         ..ActionOffer::default()
     }
@@ -180,7 +180,7 @@ impl Answer {
 async fn post(delivery: Delivery, webhooks: Arc<Webhooks>) -> Result<Answer, String> {
     let (timeout, shown) = (delivery.timeout, delivery.shown.clone());
     let answer = tokio::time::timeout(timeout, exchange(delivery, webhooks)).await;
-    let late = |_| Err(format!("no whole answer within {timeout:?}"));
+    let late = |_| Err(format!("no complete response within {timeout:?}"));
     let answer = answer.unwrap_or_else(late).map_err(|why| format!("POST {shown}: {why}"))?;
     // The submitter of such a job decides about its retries.
     Ok(Answer { is_refused: false, ..answer })
@@ -198,7 +198,7 @@ pub(crate) async fn exchange(
         let loading = tokio::task::spawn_blocking(move || webhooks.connector()).await;
         let connector = loading.map_err(|error| error.to_string())??;
         let secured = connector.connect(stream, &delivery.host).await;
-        secured.map_err(|error| format!("no encrypted connection: {error}"))?
+        secured.map_err(|error| format!("TLS handshake failed: {error}"))?
     } else {
         ClientStream::Left(stream)
     };
@@ -209,7 +209,7 @@ pub(crate) async fn exchange(
         .map_err(|error| error.to_string())?;
     let talk = async {
         let answer = sender.send_request(delivery.request).await;
-        let answer = answer.map_err(|error| format!("no answer: {error}"))?;
+        let answer = answer.map_err(|error| format!("no response: {error}"))?;
         let status = answer.status();
         let wait = if status.is_success() { None } else { retry_after::of(answer.headers()) };
         // An oversized body is skipped. The status decides the outcome.
@@ -217,7 +217,7 @@ pub(crate) async fn exchange(
         let mut lines =
             vec![Line { stream: Stream::Note, text: format!("POST {}: {status}", delivery.shown) }];
         if let Some(wait) = wait {
-            let text = format!("it asks to wait {} s before a retry", wait.as_secs());
+            let text = format!("the server asks to wait {} s before a retry", wait.as_secs());
             lines.push(Line { stream: Stream::Note, text });
         }
         match body {
@@ -226,7 +226,7 @@ pub(crate) async fn exchange(
                 lines.extend(lines_of(&body, OutputLimits::default().line_bytes_max));
             }
             Err(error) => {
-                let text = format!("the body of the answer is left out: {error}");
+                let text = format!("the response body was skipped: {error}");
                 lines.push(Line { stream: Stream::Note, text });
             }
         }
@@ -259,8 +259,8 @@ pub(crate) async fn reachable(
     match inside.first() {
         _ if !reachable.is_empty() => Ok(reachable),
         Some(address) => Err(format!(
-            "{host} is {}, which is inside and not for webhooks or mail, unless `allow` in [webhook] \
-             of the worker's configuration says so",
+            "{host} resolves to the internal address {}; to use it for webhooks or mail, add it to \
+             `allow` in the worker's [webhook] section",
             address.ip()
         )),
         None => Err(format!("{host} has no address")),

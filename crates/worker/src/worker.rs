@@ -76,7 +76,7 @@ impl Worker {
         let notes = Arc::new(notes);
         let lease = if config.runner.is_some() { Ok(Lease::simulated()) } else { Lease::new() };
         let lease = lease.map_err(|source| Error::Io {
-            what: "have a timer for",
+            what: "create a timer for",
             path: PathBuf::from("the worker's lease"),
             source,
         })?;
@@ -177,22 +177,22 @@ pub(crate) fn warn_of_limits(config: &Config, cgroups: &Cgroups) {
         if lacking.memory {
             tracing::warn!(
                 action = name,
-                "no memory cgroup is to be had: the limit on memory is one on the address space of \
-                 each process"
+                "no memory cgroup is available: the memory limit applies to the address space of each \
+                 process instead"
             );
         }
         if lacking.pids {
             tracing::warn!(
                 action = name,
-                "no pids cgroup is to be had: the limit on processes counts all that the user of \
-                 the job has, and does not hold for root"
+                "no pids cgroup is available: the process limit counts all processes of the job's \
+                 user, and does not apply to root"
             );
         }
         let wants_another = confinement.user.is_some() || confinement.group.is_some();
         if wants_another && !rustix::process::geteuid().is_root() {
             tracing::warn!(
                 action = name,
-                "it is to run as another user or group, for which this worker would have to be root"
+                "the action sets a user or group, but this worker is not root"
             );
         }
     }

@@ -45,7 +45,9 @@ impl Agent {
                 claims.add(epoch).await;
             }
             let result = match place {
-                Ok(()) if is_unfit => Err(Error::Unavailable("its disk hangs".to_owned())),
+                Ok(()) if is_unfit => {
+                    Err(Error::Unavailable("the replica's disk is hung".to_owned()))
+                }
                 Ok(()) => cluster.propose(command).await,
                 Err(why) => Err(Error::Unavailable(why.to_string())),
             };
@@ -123,13 +125,13 @@ impl Agent {
                 if let Reply::Finished(answers) = reply {
                     for refusal in answers.iter().filter_map(|answer| answer.as_ref().err()) {
                         // Either a duplicate after a lost response, or the lease has expired.
-                        tracing::debug!(%refusal, "a result is not wanted");
+                        tracing::debug!(%refusal, "a result was refused");
                     }
                 }
             }
             Ask::Offer => {
                 self.untold.answered(true);
-                tracing::info!(worker = %self.me, "the cluster knows what the worker offers now");
+                tracing::info!(worker = %self.me, "the cluster accepted the worker's offer");
             }
             Ask::Leave => self.left(),
         }
@@ -144,7 +146,7 @@ impl Agent {
             }
             (Ask::Offer, Refusal::OverLimit { .. }) => {
                 self.untold.answered(true);
-                tracing::error!(%refusal, "the cluster does not take what the worker offers now");
+                tracing::error!(%refusal, "the cluster refused the worker's offer");
             }
             (
                 Ask::Confirm
@@ -167,7 +169,7 @@ impl Agent {
             self.hear_stop(error.clone());
             return;
         }
-        tracing::debug!(?ask, %error, "a proposal of the worker failed; trying again");
+        tracing::debug!(?ask, %error, "a worker proposal failed; retrying");
         let now = Instant::now();
         match ask {
             Ask::Renew { .. } | Ask::Reconnect { .. } => {

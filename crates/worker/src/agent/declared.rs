@@ -148,7 +148,7 @@ impl Declared {
         }
         let Some(free_bytes) = REFUSED_ACTIONS_BYTES_MAX.checked_sub(bytes(&refused)) else {
             tracing::error!(
-                "the declared actions that this worker refuses are too many to tell: it runs none"
+                "this worker refuses too many declared actions to report them, so it runs none"
             );
             return None;
         };
@@ -198,11 +198,7 @@ impl Declared {
                     self.accepted.insert(name, Arc::new(action));
                 }
                 Err(reason) => {
-                    tracing::info!(
-                        action = name,
-                        reason,
-                        "this worker does not run a declared action"
-                    );
+                    tracing::info!(action = name, reason, "this worker refuses a declared action");
                     self.accepted.remove(&name);
                     self.unable.remove(&name);
                     self.rechecked.remove(&name);
@@ -223,7 +219,7 @@ impl Declared {
                     action = name,
                     is_sending,
                     reason,
-                    "this worker has judged a notifier"
+                    "this worker's ability to send for a notifier changed"
                 );
             }
             self.refused.extend(reason.map(|reason| (name.clone(), reason)));
@@ -394,8 +390,8 @@ fn warning(hidden: &[String], whose: &str) -> Option<String> {
     };
     (!hidden.is_empty()).then(|| {
         format!(
-            "the cluster declares {}{others}, and this {whose}'s own configuration has actions of the same \
-             name: here its own ones run. Remove them there, or rename them",
+            "the cluster declares {}{others}, but this {whose}'s configuration has actions with the same \
+             names, which take precedence here; remove or rename the local ones",
             names.join(", ")
         )
     })
@@ -431,7 +427,7 @@ mod tests {
     #[test]
     fn what_is_refused_is_told_with_the_reason_or_without_if_there_is_too_much() {
         let mut declared = Declared::default();
-        assert_eq!(declared.offer(), None, "it has not looked");
+        assert_eq!(declared.offer(), None, "no refresh yet");
         declared.take(looked(3, &[("a", Ok(())), ("b", Err("why"))]));
         let offer = declared.offer().unwrap();
         assert_eq!((offer.number, offer.refused["b"].as_str()), (3, "why"));

@@ -39,7 +39,7 @@ impl Agent {
         }
         self.drained_at = None;
         let runs = self.inventory.running().len();
-        tracing::info!(runs, "the time to drain is over: what still runs is stopped");
+        tracing::info!(runs, "the drain deadline has passed; stopping the remaining runs");
         let kill_at = now + self.config.drain_limit;
         self.inventory.order_all(|orders| {
             orders.end_by.get_or_insert(kill_at);
@@ -48,7 +48,7 @@ impl Agent {
 
     pub(super) fn begin_farewell(&mut self) {
         let runs = self.inventory.running().len();
-        tracing::info!(runs, "the worker stops");
+        tracing::info!(runs, "the worker is shutting down");
         self.context.cool();
         let kill_at = Instant::now() + self.config.drain_limit;
         self.inventory.order_all(|orders| orders.end_by = Some(kill_at));

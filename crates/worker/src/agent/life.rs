@@ -88,7 +88,7 @@ impl Agent {
         if let Some(epoch) = self.life.epoch() {
             self.last_epoch = Some(epoch);
             let runs = self.inventory.running().len();
-            tracing::warn!(%epoch, runs, why, "the worker's life is over: it ends what it runs");
+            tracing::warn!(%epoch, runs, why, "the worker's epoch ended; killing its runs");
             self.load.admission.lost_lease();
         }
         self.context.lease.end();
@@ -139,7 +139,7 @@ impl Agent {
                 arrival
             }
             Err(error) => {
-                tracing::error!(%error, "the system gives no random number; trying again");
+                tracing::error!(%error, "cannot generate an incarnation ID; retrying");
                 self.paused_until = now.checked_add(PAUSE_MAX);
                 return;
             }
@@ -170,7 +170,7 @@ impl Agent {
         if is_expected {
             tracing::warn!(%refusal, "waiting for the previous lease to expire");
         } else {
-            tracing::error!(%refusal, "the cluster does not take this worker; trying again");
+            tracing::error!(%refusal, "the cluster refused the registration; retrying");
         }
         self.paused_until = now.checked_add(if is_expected { PAUSE_MAX } else { REFUSED_PAUSE });
     }
@@ -316,7 +316,7 @@ impl Agent {
                 pause
             }
             (search, Err(error)) => {
-                tracing::error!(%error, ?search, "processes cannot be searched for; trying again");
+                tracing::error!(%error, ?search, "cannot list processes; retrying");
                 PAUSE_MAX
             }
         };
@@ -327,7 +327,7 @@ impl Agent {
     fn tell_of_leftovers(&mut self, count: usize, search: &Search) {
         let is_news = self.search_told_at.is_none_or(|at| at.elapsed() >= LEFTOVER_LOG_INTERVAL);
         if is_news {
-            tracing::info!(count, ?search, "processes that should have ended are killed");
+            tracing::info!(count, ?search, "killed leftover processes");
             self.search_told_at = Some(Instant::now());
         }
     }

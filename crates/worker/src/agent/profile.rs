@@ -90,8 +90,8 @@ impl Agent {
             let how = if minutes_ahead > 0 { "ahead of" } else { "behind" };
             let (hours, minutes) = (minutes_ahead.abs() / 60, minutes_ahead.abs() % 60);
             let warning = format!(
-                "its clock is {hours}h{minutes:02}m {how} the cluster's: leases and schedules hold, but its jobs \
-                 see the wrong time; set it, or run NTP"
+                "its clock is {hours}h{minutes:02}m {how} the cluster's: leases and schedules are not affected, \
+                 but its jobs see the wrong time; set the clock, or run NTP"
             );
             tracing::warn!(warning, "the worker's clock is wrong");
             warning

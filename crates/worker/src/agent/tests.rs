@@ -110,7 +110,7 @@ async fn a_lease_is_counted_from_before_its_renewal_was_sent() {
     }
     assert!(!agent.context.lease.is_valid());
     agent.renewed(sent);
-    assert!(!agent.context.lease.is_valid(), "an old renewal gave it a lease");
+    assert!(!agent.context.lease.is_valid(), "an old renewal revived the lease");
 }
 
 #[tokio::test]
@@ -125,9 +125,9 @@ async fn a_run_that_cannot_be_killed_does_not_hold_up_the_farewell() {
     agent.findings = Findings::default();
     let late = Instant::now() + drain_limit + DRAIN_GRACE;
     agent.leave(late);
-    assert!(orders.borrow().is_lost, "what should be over goes on");
+    assert!(orders.borrow().is_lost, "the run was not abandoned");
     assert!(!agent.is_done(late));
-    assert!(agent.next_timer().unwrap() > late, "it would wake at once, again and again");
+    assert!(agent.next_timer().unwrap() > late, "the agent would spin");
     assert!(agent.is_done(late + FAREWELL_MAX));
 }
 

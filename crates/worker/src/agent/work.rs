@@ -223,7 +223,7 @@ impl Agent {
             || standing.status != WorkerStatus::Dead
             || !self.outlives_lease()
         {
-            self.end_life("the cluster says so");
+            self.end_life("the cluster has ended its epoch");
         }
     }
 }

@@ -113,7 +113,7 @@ mod tests {
             "40 30 0:26 /docker/7f /sys/fs/cgroup/pids rw - cgroup cgroup rw,pids\n",
             "8:pids:/elsewhere\n",
         );
-        assert_eq!(outside.controller("pids"), None, "it is in none that it can see");
+        assert_eq!(outside.controller("pids"), None, "the cgroup is outside the mount");
     }
 
     #[test]

@@ -52,7 +52,7 @@ impl Containers {
             Ok((status, _)) => format!("status {status}"),
             Err(error) => error.to_string(),
         };
-        tracing::warn!(socket = %socket.display(), why, "no container engine answers");
+        tracing::warn!(socket = %socket.display(), why, "the container engine does not respond");
         None
     }
 
@@ -68,9 +68,11 @@ impl Containers {
             ));
         }
         if self.keep_images < TIDY_PAUSE {
-            return Err("worker.containers.keep_images: less than 1h, which is how often images \
-                are looked at"
-                .to_owned());
+            return Err(
+                "worker.containers.keep_images: must be at least 1h, the interval between \
+                        image cleanups"
+                    .to_owned(),
+            );
         }
         for allowed in &self.volumes {
             let (source, _) = parts(allowed);
@@ -145,14 +147,14 @@ impl Containers {
             return refused("is not allowed on this worker: add it to worker.containers.volumes");
         }
         if !volume.is_read_only && around.iter().all(|(_, is_read_only)| *is_read_only) {
-            return refused("may only be read on this worker: mount it with \":ro\"");
+            return refused("is read-only on this worker: mount it with \":ro\"");
         }
         // The engine resolves the path again, and by then another container may have replaced it with a
         // symlink.
         if let Some((root, _)) = around.iter().find(|(root, only)| !only && *root != source) {
             return refused(&format!(
-                "is inside {}, where another container could replace it by a link: mount that as a \
-                 whole, or list its parts in its place in worker.containers.volumes",
+                "is inside {}, where another container could replace it with a symlink: mount that whole \
+                 directory, or list its subdirectories instead in worker.containers.volumes",
                 root.display()
             ));
         }
@@ -198,8 +200,8 @@ mod tests {
             ("cache2:/a", "not allowed"),
             ("~/rw-other:/a", "not allowed"),
             ("~/ro/link:/a:ro", "not allowed"),
-            ("~/ro:/a", "only be read"),
-            ("~/rw/sub:/a:ro", "replace it by a link"),
+            ("~/ro:/a", "is read-only"),
+            ("~/rw/sub:/a:ro", "replace it with a symlink"),
             ("~/ro/none:/a:ro", "No such file"),
         ] {
             let found = containers.admit_volume(&Volume::try_from(full(volume)).unwrap());

@@ -22,10 +22,10 @@ pub(crate) struct Api(pub(super) PathBuf);
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
     #[error(
-        "no container engine answers at {0}: {1}; start it, or correct worker.containers.socket"
+        "cannot connect to the container engine at {0}: {1}; start it, or correct worker.containers.socket"
     )]
     Absent(PathBuf, std::io::Error),
-    #[error("the container engine has stopped answering: {0}")]
+    #[error("the container engine stopped responding: {0}")]
     Broken(String),
     #[error("{1}")]
     Refused(StatusCode, String),
@@ -74,7 +74,7 @@ impl Answer {
     /// Appends the next chunk to `bytes`. Returns false at the end of the body.
     pub(super) async fn read(&mut self, bytes: &mut Vec<u8>) -> Result<bool, Error> {
         if bytes.len() > ENGINE_ANSWER_BYTES_MAX {
-            return Err(broken(format!("an answer has more than {ENGINE_ANSWER_BYTES_MAX} bytes")));
+            return Err(broken(format!("a response exceeds {ENGINE_ANSWER_BYTES_MAX} bytes")));
         }
         let Some(frame) = self.body.frame().await else { return Ok(false) };
         bytes.extend_from_slice(&frame.map_err(broken)?.into_data().unwrap_or_default());
@@ -90,7 +90,7 @@ impl Answer {
 }
 
 pub(super) async fn in_time<T>(asking: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    let late = |_| broken(format!("nothing came for {} s", ENGINE_ANSWER_MAX.as_secs()));
+    let late = |_| broken(format!("timed out after {} s", ENGINE_ANSWER_MAX.as_secs()));
     tokio::time::timeout(ENGINE_ANSWER_MAX, Box::pin(asking)).await.map_err(late)?
 }
 

@@ -89,14 +89,14 @@ impl Created {
     }
 
     pub(super) async fn wait(&self) -> Result<Exited, String> {
-        let unseen = |why: &str| format!("it was started, but not seen to end: {why}");
+        let unseen = |why: &str| format!("it started, but its exit status is unknown: {why}");
         let answer = async { self.post("wait").await?.json().await };
         let answer = answer.await.map_err(|error| unseen(&error.to_string()))?;
         if let Some(why) = text(&answer, "/Error/Message").filter(|why| !why.is_empty()) {
             return Err(unseen(why));
         }
         let code = number(&answer, "/StatusCode")
-            .ok_or_else(|| unseen("the engine gives no exit code"))?;
+            .ok_or_else(|| unseen("the engine returned no exit code"))?;
         let is_killed =
             |found: Value| found.pointer("/State/OOMKilled") == Some(&Value::Bool(true));
         Ok(Exited {

@@ -48,14 +48,16 @@ pub(super) async fn provide(
         (Pull::Missing | Pull::Never, Some(id)) => id.clone(),
         (Pull::Never, None) => {
             return Err(format!(
-                "the engine has no image {image}: load it there, or leave out pull = \"never\""
+                "the engine has no image {image}: load the image, or remove pull = \"never\""
             ));
         }
         (Pull::Missing, None) | (Pull::Always, _) => {
             progress.say(&format!("pulling {image}")).await;
             let cannot = |why: &str| format!("cannot pull {image}: {why}{}", advice(why));
             pull(plan, image, progress).await.map_err(|error| cannot(&error.to_string()))?;
-            let id = find(&plan.api, image).await?.ok_or_else(|| cannot("the engine broke off"))?;
+            let id = find(&plan.api, image)
+                .await?
+                .ok_or_else(|| cannot("the engine aborted the pull"))?;
             progress.say(&format!("pulled {image}: {id}")).await;
             id
         }
@@ -128,7 +130,7 @@ impl Layers {
 fn advice(why: &str) -> &'static str {
     let says = |words: &[&str]| words.iter().any(|word| why.contains(word));
     if says(&["no space left"]) {
-        "; make room on the engine's disk, or shorten worker.containers.keep_images"
+        "; free up space on the engine's disk, or shorten worker.containers.keep_images"
     } else if says(&["unauthorized", "denied", "no basic auth"]) {
         "; check the name of the image, and `credentials`"
     } else if says(&["not found", "manifest unknown"]) {

@@ -39,7 +39,7 @@ impl Tidy {
             && (is_new || file.exists())
             && let Err(error) = fs::create_dir_all(&self.dir).and_then(|()| fs::write(file, id))
         {
-            tracing::warn!(id, %error, "cannot note the use of an image");
+            tracing::warn!(id, %error, "cannot record the use of an image");
         }
     }
 
@@ -90,7 +90,7 @@ async fn images(run: &Arc<Run>, api: &Api) -> Result<(), Error> {
     for id in old.await.unwrap_or_default() {
         // Without `force`, the engine keeps an image that is in use or has a second tag.
         if remove(api, format!("/images/{id}")).await? {
-            tracing::info!(id, "removed an image that no job uses");
+            tracing::info!(id, "removed an unused image");
             run.blocking(move |run| fs::remove_file(run.context.tidy.dir.join(id)).ok()).await;
         }
     }

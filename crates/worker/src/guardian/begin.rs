@@ -52,9 +52,11 @@ pub(super) fn hear(
             Some(Order::Terminate | Order::Kill) | None => return Ok(None),
         }
     }
-    let launch = Launch::decode(&bytes).ok_or("its worker has sent nonsense, which is a bug")?;
+    let launch =
+        Launch::decode(&bytes).ok_or("its worker sent an invalid launch, which is a bug")?;
     for (file, put) in files.into_iter().zip([dup2_stdout, dup2_stderr, dup2_stdin]) {
-        put(file).map_err(|error| format!("its guardian cannot take its files: {error}"))?;
+        put(file)
+            .map_err(|error| format!("its guardian cannot set up its standard streams: {error}"))?;
     }
     let until = until.map_or(launch.until, |until| until.max(launch.until));
     Ok(Some((launch, until)))
@@ -86,7 +88,7 @@ pub(super) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Prepare
         heard.add(signal);
     }
     heard.thread_block().map_err(|error| cannot("block signals", error.into()))?;
-    launch.cgroup.create().map_err(|error| cannot("make a cgroup", error))?;
+    launch.cgroup.create().map_err(|error| cannot("create a cgroup", error))?;
     let mounts = launch.has_own_pids.then(pids::Mounts::of_this_process).flatten();
     let fuse = if launch.has_own_pids {
         pids::enter(until, launch.last_pid)?
@@ -97,7 +99,7 @@ pub(super) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Prepare
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))
         .map_err(|error| cannot("become a subreaper", error.into()))?;
     let signals = SignalFd::with_flags(&heard, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
-        .map_err(|error| cannot("hear signals", error.into()))?;
+        .map_err(|error| cannot("create a signalfd", error.into()))?;
     let timer = timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC)
         .and_then(|timer| arm(&timer, until).map(|()| timer))
         .map_err(|error| cannot("set a timer", error.into()))?;
@@ -127,7 +129,7 @@ impl Prepared {
         launch
             .cgroup
             .create()
-            .map_err(|error| format!("its guardian cannot make a cgroup: {error}"))?;
+            .map_err(|error| format!("its guardian cannot create a cgroup: {error}"))?;
         if self.fuse.is_outside() {
             pids::show(launch.last_pid).map_err(|what| format!("its guardian cannot {what}"))?;
         }

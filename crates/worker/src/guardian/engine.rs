@@ -41,5 +41,5 @@ pub(crate) fn ask(socket: &Path, request: &str) -> io::Result<(u16, String)> {
     let read = answer.split_once("\r\n\r\n").and_then(|(head, body)| {
         Some((head.split(' ').nth(1)?.parse().ok()?, body.trim().to_owned()))
     });
-    read.ok_or_else(|| io::Error::other("its answer is not HTTP"))
+    read.ok_or_else(|| io::Error::other("the response is not HTTP"))
 }

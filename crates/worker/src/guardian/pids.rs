@@ -28,7 +28,7 @@ use crate::clock::Boottime;
 /// Forks into a new PID namespace. Returns the kill timer in the child, which is PID 1. In the parent,
 /// returns `None` after the namespace is gone.
 pub(super) fn enter(until: Boottime, number: u32) -> Result<Option<Fuse>, String> {
-    let (outside, inside) = wire::pair().map_err(|error| format!("make sockets: {error}"))?;
+    let (outside, inside) = wire::pair().map_err(|error| format!("create sockets: {error}"))?;
     let fuse = Fuse::killing(until)?;
     unshare(CloneFlags::CLONE_NEWPID).map_err(|error| lacking("PID namespace", error))?;
     match fork().map_err(|error| format!("start a process: {error}"))? {
@@ -42,7 +42,7 @@ pub(super) fn enter(until: Boottime, number: u32) -> Result<Option<Fuse>, String
             std::mem::forget(fuse);
             drop(outside);
             set_parent_process_death_signal(Some(Signal::KILL))
-                .map_err(|error| format!("die with its parent: {error}"))?;
+                .map_err(|error| format!("set its parent death signal: {error}"))?;
             if matches!(wire::take(&inside, false), Ok(None)) {
                 // The parent died before the death signal was set.
                 return Ok(None);
@@ -104,7 +104,7 @@ impl Mounts {
 }
 
 fn lacking(what: &str, error: nix::Error) -> String {
-    format!("make a {what}: {}", io::Error::from(error))
+    format!("create a {what}: {}", io::Error::from(error))
 }
 
 /// Kills all other processes in this namespace atomically, so that none can fork in between.

@@ -74,8 +74,8 @@ impl Program {
                 let path = beside.unwrap_or_default();
                 tracing::warn!(
                     path = %path.display(), %error,
-                    "the small program of guardians cannot be used: this large one is, which takes \
-                     more memory for each run, and may kill too late where a disk hangs"
+                    "cannot use the guardian executable; falling back to the main one, which takes more \
+                     memory per run and may kill jobs late if a disk hangs"
                 );
                 Self::this()
             }
@@ -86,7 +86,7 @@ impl Program {
     fn this() -> Self {
         let mut program = Self { path: THIS.into(), _held: None, lacking: None };
         if let Err(error) = program.check() {
-            tracing::warn!(%error, "this program cannot be tried as a guardian");
+            tracing::warn!(%error, "cannot probe this program as a guardian");
         }
         program
     }
@@ -104,8 +104,8 @@ impl Program {
         if !program.check()? {
             tracing::warn!(
                 limit = ?getrlimit(Resource::Memlock).current,
-                "guardians cannot stay in memory, so that they may kill too late on a machine whose \
-                 disk hangs: raise RLIMIT_MEMLOCK (ulimit -l, LimitMEMLOCK=) to 8 MiB"
+                "guardians cannot lock their memory, so they may kill jobs late if a disk hangs: \
+                 raise RLIMIT_MEMLOCK (ulimit -l, LimitMEMLOCK=) to 8 MiB"
             );
         }
         Ok(program)
@@ -127,22 +127,22 @@ impl Program {
             Err(error) => {
                 child.kill()?;
                 child.wait()?;
-                return Err(io::Error::new(error.kind(), "it does not do what a guardian does"));
+                return Err(io::Error::new(error.kind(), "it does not respond like a guardian"));
             }
         };
         let is_kept = understood(child)?;
         if let Some(Report::Failed(reason)) = said.as_deref().and_then(Report::decode) {
             if !is_supervised() {
                 tracing::warn!(
-                    "processes of a job can outlive a replica that is killed together with their \
-                     guardian, since guardians cannot {reason}: run this replica as root, with `user` \
-                     for its actions, or as a service of systemd"
+                    "a job's processes can outlive a worker that is killed together with their \
+                     guardian, because guardians cannot {reason}: run the worker as a systemd service, \
+                     or as root with `user` set for its actions"
                 );
             }
             self.lacking = Some(reason);
         } else {
             tracing::info!(
-                "jobs see and signal no processes but their own, unless their action says \
+                "jobs run in their own PID namespaces, unless their action sets \
                  private_pids = false"
             );
         }
@@ -178,7 +178,7 @@ fn understood(mut child: Child) -> io::Result<bool> {
     if code == Some(0) || code == Some(NOT_KEPT.into()) {
         return Ok(code == Some(0));
     }
-    Err(io::Error::other("it is of another build than this program"))
+    Err(io::Error::other("it is from another build than this program"))
 }
 
 #[cfg(test)]

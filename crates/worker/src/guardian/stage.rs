@@ -68,7 +68,7 @@ fn prepare(launch: &Launch, guardian: Pid) -> Result<Command, String> {
     }
     // Switching users clears the death signal, so set it afterwards.
     set_parent_process_death_signal(Some(Signal::KILL))
-        .map_err(|error| format!("cannot end with its guardian: {}", words(error)))?;
+        .map_err(|error| format!("cannot set its parent death signal: {}", words(error)))?;
     if getppid() != Some(guardian) {
         return Err("its guardian is gone".to_owned());
     }
@@ -81,7 +81,7 @@ fn prepare(launch: &Launch, guardian: Pid) -> Result<Command, String> {
     // The job must not inherit the guardian's blocked signals.
     SigSet::empty()
         .thread_set_mask()
-        .map_err(|error| format!("cannot let it have signals: {error}"))?;
+        .map_err(|error| format!("cannot unblock signals: {error}"))?;
     if let Some(bytes) = launch.limits.address_space {
         // Set this last, because this process's own allocations may fail from here on.
         bound(Resource::As, bytes, bytes)?;
@@ -97,7 +97,7 @@ fn limit(limits: Limits) -> Result<(), String> {
     if let Some(nice) = nice.and_then(|nice| i32::try_from(nice).ok()) {
         let nice = nice - 20;
         setpriority_process(None, nice)
-            .map_err(|error| format!("cannot have the nice value {nice}: {}", words(error)))?;
+            .map_err(|error| format!("cannot set the nice value {nice}: {}", words(error)))?;
     }
     if let Some(count) = processes {
         bound(Resource::Nproc, count, count)?;
@@ -114,7 +114,7 @@ fn limit(limits: Limits) -> Result<(), String> {
 fn bound(resource: Resource, soft: u64, hard: u64) -> Result<(), String> {
     let limit = Rlimit { current: Some(soft), maximum: Some(hard) };
     setrlimit(resource, limit)
-        .map_err(|error| format!("cannot have the limit {resource:?} of {soft}: {}", words(error)))
+        .map_err(|error| format!("cannot set the limit {resource:?} to {soft}: {}", words(error)))
 }
 
 /// Switches the user and groups of this thread, which `exec` passes on to the program.

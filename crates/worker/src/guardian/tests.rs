@@ -39,7 +39,7 @@ fn guardian(until: Boottime) -> (Run, OwnedFd, OwnedFd) {
 fn a_run_whose_lease_is_over_does_not_begin() {
     let (mut run, _worker, _outside) = guardian(Boottime::now());
     assert!(!run.may_begin());
-    assert!(run.ending.is_none(), "it has seen another reason than the lease");
+    assert!(run.ending.is_none(), "refused for another reason than the lease");
 }
 
 #[test]

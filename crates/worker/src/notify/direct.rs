@@ -49,7 +49,7 @@ impl DirectSender {
         let deadline = Duration::from_millis(sender.deadline().as_ms());
         let ids = RequestIds { job: id, first: id, attempt };
         let sending = Box::pin(deliver(outbox, sender, &message, (ids, false)));
-        let late = |_| Err(format!("the server has not answered within {deadline:?}"));
+        let late = |_| Err(format!("the server did not respond within {deadline:?}"));
         match timeout(deadline, sending).await.unwrap_or_else(late) {
             Ok(answer) if answer.is_success => Ok(()),
             Ok(answer) => Err(NotSent { why: reason(&answer), is_permanent: answer.is_refused }),

@@ -65,7 +65,7 @@ pub(super) async fn send(
     let is_success = refused.is_empty() || message.what.occasion != Occasion::Test;
     let mut lines = Vec::new();
     for Failure { why, .. } in refused {
-        tracing::warn!(notifier = message.what.notifier, why, "a receiver gets no mail");
+        tracing::warn!(notifier = message.what.notifier, why, "a mail recipient was rejected");
         lines.push(Line { stream: Stream::Err, text: of_server(why) });
     }
     lines.push(note(of_server(reply)));
@@ -95,12 +95,12 @@ impl<'a> Session<'a> {
             .map_err(|error| Failure { is_permanent: error.is_permanent(), why: said(error) })?;
         if mail.tls == MailTls::Starttls {
             if !connection.can_starttls() {
-                return Err("it does not offer STARTTLS; tls = \"none\" sends without"
+                return Err("it does not offer STARTTLS; set tls = \"none\" to send unencrypted"
                     .to_owned()
                     .into());
             }
             let secured = connection.starttls(tls().await?, &hello).await;
-            secured.map_err(|error| format!("no encrypted connection: {}", said(error)))?;
+            secured.map_err(|error| format!("TLS handshake failed: {}", said(error)))?;
         }
         Ok(Self { connection, mail, permit })
     }
@@ -155,10 +155,10 @@ impl<'a> Session<'a> {
                 let reply = std::error::Error::source(&error).map(ToString::to_string);
                 let reply =
                     permit.redact(&reply.unwrap_or_default(), &sent.each_ref().map(String::as_str));
-                format!("it answers {code} {reply}; check `user` and {password}")
+                format!("the server replied {code} {reply}; check `user` and {password}")
             }
             None if error.is_client() => "it offers neither AUTH PLAIN nor LOGIN".to_owned(),
-            None => "the connection broke".to_owned(),
+            None => "the connection was lost".to_owned(),
         };
         Err(Failure {
             why: format!("cannot log in as {user}: {why}"),
@@ -183,7 +183,7 @@ impl<'a> Session<'a> {
         if is_good {
             Ok(words)
         } else {
-            Err(Failure { why: format!("{what} is not accepted: {words}"), is_permanent })
+            Err(Failure { why: format!("{what} was rejected: {words}"), is_permanent })
         }
     }
 }
@@ -202,12 +202,12 @@ pub(super) fn letter(mail: &Mail, message: &Message) -> Vec<u8> {
         .header("Auto-Submitted", Raw::new("auto-generated"))
         .text_body(format!("{title}\n\n{}\n", message.text(MESSAGE_BYTES_MAX)))
         .write_to_vec()
-        .expect("memory takes whatever is written")
+        .expect("writing to a Vec cannot fail")
 }
 
 /// Loads CA certificates from a file.
 pub(super) fn authorities(file: &Path) -> Result<Certificate, String> {
-    let wrong = |why: String| format!("the file {} of `ca`: {why}", file.display());
+    let wrong = |why: String| format!("the `ca` file {}: {why}", file.display());
     // Reading a pipe could block forever.
     if !file.is_file() {
         return Err(wrong("this worker has no such file".to_owned()));

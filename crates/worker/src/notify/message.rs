@@ -85,7 +85,7 @@ impl Message {
         let said_if = |is_said: bool, text: &str| if is_said { text } else { "" }.to_owned();
         let is_unnamed = matches!(subject, Subject::Schedule(CronKey { name: None, .. }));
         let exit_code = self.field(Field::ExitCode);
-        let count = format!("{folded} such messages were held back; this is the last of them");
+        let count = format!("{folded} similar messages were suppressed; this is the latest");
         let facts = [
             ("Action", said_if(*occasion != Occasion::Test, &self.field(Field::Action))),
             ("Schedule", self.field(Field::Schedule) + &said_if(is_unnamed, "(unnamed)")),

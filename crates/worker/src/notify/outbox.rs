@@ -75,8 +75,8 @@ impl Outbox {
         let webhooks = &self.secrets.files;
         if self.accepts != Accepts::Everything {
             if sender.ca.is_some() && sender.ca != webhooks.ca {
-                return Err("it names a file in `ca`; a worker that restricts declared actions \
-                            reads only the one in `ca` of its [webhook]"
+                return Err("it sets `ca`, but a worker that restricts declared actions \
+                            trusts only the `ca` in its [webhook] section"
                     .to_owned());
             }
             return Ok(Arc::clone(webhooks));
@@ -92,7 +92,7 @@ impl Outbox {
         let has_programs = matches!(self.accepts, Accepts::Only(Rule { directories: Some(_), .. }));
         if has_programs && self.notifiers.is_none() {
             return Err(format!(
-                "it needs the secret \"{name}\"; a worker that keeps declared actions to some \
+                "it needs the secret \"{name}\"; a worker that restricts declared actions to listed \
                  directories gives secrets to notifiers only with `notifiers = true` in [worker]"
             ));
         }

@@ -92,5 +92,5 @@ fn headers(webhook: &Webhook, permit: &Permit) -> Result<HeaderMap, String> {
 
 fn value(name: &str, text: &str) -> Result<HeaderValue, String> {
     HeaderValue::from_str(text)
-        .map_err(|_| format!("the value of the header {name} is not one line"))
+        .map_err(|_| format!("the value of the header {name} must be a single line"))
 }

@@ -51,7 +51,7 @@ fn a_mail_has_what_one_needs_at_night() {
     let expected = format!(
         "backup (nightly) failed with exit code 3 (the last of 7)\n\n\
          Action: backup\nSchedule: nightly\nWhen: 1970-01-02 00:00:00 UTC\nExit code: 3\n\
-         Count: 7 such messages were held back; this is the last of them\n\
+         Count: 7 similar messages were suppressed; this is the latest\n\
          Job: {job}\nRetry: stint job retry {job}\nPage: https://s/jobs/{job}\n\n\
          Last lines of output:\n| {HARMLESS}\n"
     );
@@ -129,7 +129,7 @@ fn a_notifier_gives_administrators_nothing_that_the_operator_keeps_from_them() {
         (Accepts::Nothing, Some(true), "", "guarded"),
         (some(), None, "", "only with `notifiers = true`"),
         (some(), Some(true), "", "guarded"),
-        (some(), Some(true), "ca = '/no/ca.pem'", "reads only the one"),
+        (some(), Some(true), "ca = '/no/ca.pem'", "trusts only the `ca`"),
     ] {
         let secrets_dir = Some(dir.path().to_owned());
         let config = Config { accepts, notifiers, secrets_dir, ..Config::new("/".into()) };

@@ -62,7 +62,7 @@ async fn a_process_that_nobody_reads_is_slowed_by_its_pipe() {
     }
     let held = output.waiting.len();
     let more = tokio::time::timeout(std::time::Duration::from_millis(50), output.read());
-    assert!(more.await.is_err(), "it read on without room");
+    assert!(more.await.is_err(), "read into a full buffer");
     assert_eq!(output.waiting.len(), held);
     assert!(output.waiting_bytes <= BATCH_BYTES_MAX + READ_BYTES, "{}", output.waiting_bytes);
     drop(process);
@@ -96,7 +96,7 @@ async fn what_is_in_the_pipes_at_the_end_is_read_though_somebody_holds_them_open
     let expected: Vec<_> = (0..2_000).map(|i| format!("line {i}")).collect();
     assert_eq!(texts(&lines, Stream::Out), expected);
     let escaped = texts(&lines, Stream::Err).first().and_then(|pid| pid.parse().ok());
-    let escaped = escaped.and_then(rustix::process::Pid::from_raw).expect("its number");
+    let escaped = escaped.and_then(rustix::process::Pid::from_raw).expect("a PID");
     rustix::process::kill_process(escaped, rustix::process::Signal::KILL).unwrap();
 }
 

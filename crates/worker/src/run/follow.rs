@@ -69,8 +69,7 @@ impl Followed<'_> {
                 left = lines.during(clear(guardian.process, rest, Arc::clone(notes), mark)).await;
             }
         }
-        let left =
-            left.map(|names| format!("killed what the job had left behind when it ended: {names}"));
+        let left = left.map(|names| format!("killed processes that the job left running: {names}"));
         // A kill at lease expiry is not the job's result.
         if !finished.is_ours || finished.is_lapsed {
             return None;

@@ -112,7 +112,7 @@ pub(crate) fn guard(
         .map_err(io::Error::from)
         .and_then(|()| notes.begin(mark))
         .and_then(|()| launch.container.iter().try_for_each(|named| notes.contained(mark, named)))
-        .map_err(|error| failed("its worker cannot note that it runs", error))?;
+        .map_err(|error| failed("its worker cannot record the run", error))?;
     let process = failpoint!("worker::run::guardian")
         .map_err(io::Error::from)
         .and_then(|()| spare_or_new(&run.context, &launch, disconnect_timeout))
@@ -120,7 +120,7 @@ pub(crate) fn guard(
     // After a crash, this lets the worker find whatever the guardian has started.
     notes
         .guarded(mark, process.guardian())
-        .map_err(|error| failed("its worker cannot note its guardian", error))?;
+        .map_err(|error| failed("its worker cannot record its guardian", error))?;
     let (guarded, until) =
         lease.guard(mark, process.link(), disconnect_timeout).ok_or(NotStarted::TooLate)?;
     launch.until = until;
@@ -128,7 +128,7 @@ pub(crate) fn guard(
     failpoint!("worker::run::launch")
         .map_err(io::Error::from)
         .and_then(|()| process.launch(&launch, files))
-        .map_err(|error| failed("its guardian does not listen", error))?;
+        .map_err(|error| failed("its guardian does not respond", error))?;
     Ok(Guardian {
         process,
         mark,

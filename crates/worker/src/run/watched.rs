@@ -80,7 +80,7 @@ impl<'a> Watched<'a> {
                 },
                 () = sleep_until(dead_by), if dead_by.is_some() => {
                     let job = self.mark.job;
-                    tracing::warn!(%job, "a guardian does not obey; its run is killed without it");
+                    tracing::warn!(%job, "a guardian is unresponsive; killing its run directly");
                     return Ok((is_ours, Finish::Lost));
                 }
                 new = orders::next(orders) => {
@@ -232,7 +232,7 @@ impl<'a> Watched<'a> {
                 let noted = pid.map_or(Ok(()), |pid| self.notes.started(self.mark, pid));
                 if let Err(error) = noted {
                     // The process can still be found by its guardian and its run ID.
-                    tracing::warn!(job = %self.mark.job, %error, "cannot note which process runs");
+                    tracing::warn!(job = %self.mark.job, %error, "cannot record a run's PID");
                 }
                 None
             }

@@ -132,14 +132,14 @@ impl Url {
         if url.len() > WEBHOOK_URL_BYTES_MAX {
             return Err(format!("has more than {WEBHOOK_URL_BYTES_MAX} bytes"));
         }
-        let uri: Uri = url.parse().map_err(|error| format!("is no URL: {error}"))?;
+        let uri: Uri = url.parse().map_err(|error| format!("is not a valid URL: {error}"))?;
         let is_encrypted = match uri.scheme_str() {
             Some("https") => true,
             Some("http") => false,
             Some(_) | None => return Err("does not begin with https:// or http://".to_owned()),
         };
         if uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
-            return Err("has a user in it, which is not sent".to_owned());
+            return Err("must not contain credentials".to_owned());
         }
         let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']');
         let host = host.to_ascii_lowercase();
@@ -152,7 +152,8 @@ impl Url {
 }
 
 fn value(name: &str, text: &str) -> Result<HeaderValue, String> {
-    HeaderValue::from_str(text).map_err(|_| format!("the parameter \"{name}\" cannot be a header"))
+    HeaderValue::from_str(text)
+        .map_err(|_| format!("the parameter \"{name}\" is not a valid header value"))
 }
 
 fn timeout(text: Option<&str>) -> Result<Duration, String> {
@@ -163,7 +164,7 @@ fn timeout(text: Option<&str>) -> Result<Duration, String> {
     if timeout.is_zero() || timeout > WEBHOOK_TIMEOUT_MAX {
         let most = WEBHOOK_TIMEOUT_MAX.as_secs();
         return Err(format!(
-            "the parameter \"timeout\" is {text}: it is more than nothing and at most {most}s"
+            "the parameter \"timeout\" is {text}: it must be positive and at most {most}s"
         ));
     }
     Ok(timeout)
@@ -178,13 +179,14 @@ fn custom_headers(text: &str) -> Result<HeaderMap, String> {
             format!("the parameter \"headers\": {shown:?} {why}")
         };
         let (name, value) =
-            line.split_once(':').ok_or_else(|| wrong("is no line like Name: value"))?;
-        let name: HeaderName = name.trim().parse().map_err(|_| wrong("has no name of a header"))?;
+            line.split_once(':').ok_or_else(|| wrong("is not in the form Name: value"))?;
+        let name: HeaderName =
+            name.trim().parse().map_err(|_| wrong("has an invalid header name"))?;
         if is_reserved_header(name.as_str()) {
-            return Err(wrong("is not a job's to set"));
+            return Err(wrong("is a reserved header"));
         }
-        let value =
-            HeaderValue::from_str(value.trim()).map_err(|_| wrong("has no value of a header"))?;
+        let value = HeaderValue::from_str(value.trim())
+            .map_err(|_| wrong("has an invalid header value"))?;
         if headers.len() >= WEBHOOK_HEADERS_MAX {
             return Err(format!(
                 "the parameter \"headers\" has more than {WEBHOOK_HEADERS_MAX} lines"
@@ -265,7 +267,7 @@ mod tests {
             (sent.host.as_str(), sent.port, sent.is_encrypted),
             ("hooks.example", 8443, true)
         );
-        assert_eq!(sent.shown, "https://Hooks.example:8443/a/b", "what follows may be a secret");
+        assert_eq!(sent.shown, "https://Hooks.example:8443/a/b", "the query may be secret");
         assert_eq!(sent.timeout, Duration::from_secs(5));
         assert_eq!(sent.request.uri(), "/a/b?token=x");
         let header = |name: &str| header(&sent, name).unwrap();
@@ -286,19 +288,19 @@ mod tests {
             (&[("url", "")], "\"url\" is missing"),
             (&[("url", "ftp://a")], "does not begin with https://"),
             (&[("url", "/path")], "does not begin with https://"),
-            (&[("url", "https://user:secret@a/")], "has a user in it"),
-            (&[("url", "https://a b/")], "is no URL"),
+            (&[("url", "https://user:secret@a/")], "must not contain credentials"),
+            (&[("url", "https://a b/")], "is not a valid URL"),
             (&[url, ("timeout", "11m")], "at most 600s"),
             (&[url, ("timeout", "0s")], "at most 600s"),
             (&[url, ("timeout", "soon")], "\"soon\" is not a duration"),
             (&[url, ("secret", "other")], "no secret called \"other\""),
-            (&[url, ("headers", "Host: b")], "is not a job's to set"),
-            (&[url, ("headers", "Content-Length: 0")], "is not a job's to set"),
-            (&[url, ("headers", "Stint-Signature: t=1")], "is not a job's to set"),
-            (&[url, ("headers", "X")], "is no line like"),
-            (&[url, ("headers", "X Y: 1")], "has no name of a header"),
-            (&[url, ("headers", "X: a\u{7}b")], "has no value of a header"),
-            (&[url, ("contentType", "a\nb")], "\"contentType\" cannot be a header"),
+            (&[url, ("headers", "Host: b")], "is a reserved header"),
+            (&[url, ("headers", "Content-Length: 0")], "is a reserved header"),
+            (&[url, ("headers", "Stint-Signature: t=1")], "is a reserved header"),
+            (&[url, ("headers", "X")], "is not in the form"),
+            (&[url, ("headers", "X Y: 1")], "has an invalid header name"),
+            (&[url, ("headers", "X: a\u{7}b")], "has an invalid header value"),
+            (&[url, ("contentType", "a\nb")], "\"contentType\" is not a valid header value"),
         ] {
             let error = delivery(parameters).unwrap_err();
             assert!(error.contains(complaint), "{complaint}: {error}");

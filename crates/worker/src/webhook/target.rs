@@ -22,7 +22,7 @@ impl FromStr for Allowed {
     fn from_str(text: &str) -> Result<Self, String> {
         let wrong = || {
             format!(
-                "\"{text}\" is no place: write a network like 10.0.0.0/8, an address like \
+                "invalid destination \"{text}\": use a network like 10.0.0.0/8, an address like \
                  10.0.0.1, or a host and a port like hooks.internal:8080"
             )
         };

@@ -12,8 +12,8 @@ use crate::harness::{Bench, Site, eventually, id, over, shell, spec, stop, submi
 async fn declare(replica: &Replica, name: &str, says: &str) {
     let action = says_in(says);
     let is_known = || async { replica.with_state(|s| s.level() >= Level::THIRD).then_some(()) };
-    eventually("the level of the cluster", is_known).await;
-    eventually("what is declared", || async {
+    eventually("the feature level", is_known).await;
+    eventually("the declaration commits", || async {
         replica.barrier().await.ok()?;
         let put = DeclaredChange::PutAction {
             name: name.to_owned(),
@@ -76,7 +76,7 @@ async fn an_action_of_the_replicas_own_file_wins_and_the_status_says_so() {
         warnings.into_iter().find(|warning| warning.contains("\"report\""))
     };
     let warning = eventually("a warning", warned).await;
-    assert!(warning.contains("its own ones run"), "{warning}");
+    assert!(warning.contains("take precedence here"), "{warning}");
 
     // Without the local action, the declared one runs in the same epoch.
     worker.reloader().reload(accepting(&bench.site)).expect("a configuration");

@@ -56,7 +56,7 @@ async fn a_job_that_ignores_sigterm_is_killed_after_its_stop_timeout() {
     cancel(&bench, job).await;
     let job = over(&bench.replica, job).await;
     let took = asked.elapsed();
-    assert!(took >= Duration::from_secs(3), "it had not its whole stop timeout, but {took:?}");
+    assert!(took >= Duration::from_secs(3), "killed before its stop timeout, after {took:?}");
     assert_eq!((job.status, end(&job)), (Status::Cancel, AttemptEnd::Canceled));
     assert_eq!(texts(&bench.replica, &job).await, ["up", "no"]);
     stop(worker).await;
@@ -98,7 +98,7 @@ async fn what_has_left_its_group_its_session_and_its_environment_ends_with_its_j
     let escaped = pid_in(&file).await;
     let job = over(&bench.replica, job).await;
     assert_eq!(end(&job), AttemptEnd::Exited(0));
-    assert!(!runs(escaped), "the job was over before it");
+    assert!(!runs(escaped), "a process outlived the job");
     assert!(notes(&bench.site).is_empty());
     stop(worker).await;
 }
@@ -121,7 +121,8 @@ async fn a_run_whose_guardian_is_killed_is_ended_without_it() {
     let AttemptEnd::CouldNotStart(reason) = end(&job) else { panic!("{job:?}") };
     assert!(reason.contains("its guardian was killed"), "{reason}");
     gone(pid_in(&escaped).await).await;
-    eventually("the note is gone", || async { notes(&bench.site).is_empty().then_some(()) }).await;
+    eventually("the record is gone", || async { notes(&bench.site).is_empty().then_some(()) })
+        .await;
     stop(worker).await;
 }
 
@@ -138,7 +139,8 @@ async fn a_guardian_that_is_stopped_does_not_hold_up_a_cancel() {
     let job = over(&bench.replica, job).await;
     assert_eq!((job.status, end(&job)), (Status::Cancel, AttemptEnd::Canceled));
     assert!(!runs(pid));
-    eventually("the note is gone", || async { notes(&bench.site).is_empty().then_some(()) }).await;
+    eventually("the record is gone", || async { notes(&bench.site).is_empty().then_some(()) })
+        .await;
     stop(worker).await;
 }
 
@@ -162,7 +164,8 @@ async fn nothing_that_a_job_forked_outlives_it_for_long() {
     assert_eq!(end(&job), AttemptEnd::Exited(0));
     gone(pid_in(&member).await).await;
     gone(pid_in(&escaped).await).await;
-    eventually("the note is gone", || async { notes(&bench.site).is_empty().then_some(()) }).await;
+    eventually("the record is gone", || async { notes(&bench.site).is_empty().then_some(()) })
+        .await;
     stop(worker).await;
 }
 
@@ -253,7 +256,7 @@ async fn a_run_has_a_cgroup_of_its_own_and_its_guardian_another() {
     stop(worker).await;
     let mounts = std::fs::read_to_string("/proc/mounts").expect("mounts");
     let mount = mounts.lines().find(|line| line.contains(" cgroup2 ")).expect("cgroup2");
-    let root = mount.split(' ').nth(1).expect("its place");
+    let root = mount.split(' ').nth(1).expect("a mount point");
     let left = std::path::Path::new(root).join(key.trim_start_matches('/'));
     assert!(!left.join(lease.to_string()).exists(), "{left:?} is left");
 }

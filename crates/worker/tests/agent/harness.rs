@@ -160,7 +160,7 @@ pub(crate) fn in_file(file: &Path, rest: &str) -> String {
 
 /// Waits for a replica's next events, grouped by log entry.
 pub(crate) async fn next(events: &mut Events) -> Vec<EntryEvents> {
-    let next = tokio::time::timeout(PATIENCE, events.next()).await.expect("nothing happens");
+    let next = tokio::time::timeout(PATIENCE, events.next()).await.expect("an event");
     next.expect("none missed")
 }
 
@@ -218,7 +218,7 @@ pub(crate) async fn job_when(
         {
             return Arc::clone(job);
         }
-        assert!(Instant::now() < deadline, "the job stays as {job:?}");
+        assert!(Instant::now() < deadline, "the job is stuck: {job:?}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
@@ -299,7 +299,7 @@ pub(crate) async fn eventually<T, F: Future<Output = Option<T>>>(
         if let Some(found) = look().await {
             return found;
         }
-        assert!(Instant::now() < deadline, "still not so: {what}");
+        assert!(Instant::now() < deadline, "timed out waiting for: {what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

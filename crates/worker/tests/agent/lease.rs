@@ -38,14 +38,14 @@ async fn a_worker_that_cannot_renew_kills_its_jobs_and_comes_back() {
     drop(other);
     gone(pid).await;
     let last_seen = replica.with_state(|state| state.job(job).map(|job| job.status));
-    assert_eq!(last_seen, Some(Status::Running), "nobody could decide anything");
+    assert_eq!(last_seen, Some(Status::Running), "no commit without a quorum");
 
     let other = other_site.start_again().await;
     let found = over(&replica, job).await;
     assert_eq!((found.status, found.attempt_count), (Status::Done, 2), "{found:?}");
     let first = found.attempts.first().and_then(|attempt| attempt.end.clone());
     let first = first.map(|(_, end)| end);
-    assert_eq!(first, Some(AttemptEnd::WorkerDead), "it was reported though its lease was over");
+    assert_eq!(first, Some(AttemptEnd::WorkerDead), "reported after its lease expired");
     let leases: Vec<_> = found.attempts.iter().map(|attempt| attempt.lease).collect();
     assert!(leases.is_sorted() && leases.first() < leases.last(), "{leases:?}");
     stop(worker).await;
@@ -85,7 +85,7 @@ async fn a_worker_whose_epoch_is_over_kills_its_jobs_and_begins_another() {
 /// PID to `escaped`.
 fn leave_over(bench: &Bench, lease: u64, escaped: &Path) -> Child {
     let notes = bench.site.worker_dir().join("runs");
-    std::fs::create_dir_all(&notes).expect("the directory of the notes");
+    std::fs::create_dir_all(&notes).expect("the records directory");
     let job = JobId::from_bytes([8; 16]);
     let script = format!(
         "trap '' TERM; (setsid sh -c '{}' > /dev/null 2>&1 &); sleep 600 & wait",
@@ -120,7 +120,7 @@ async fn leftovers_of_a_former_life_are_gone_before_it_registers() {
     let is_it = |happening: &EntryEvents| happening.events.iter().any(is_registered);
     while !next(&mut events).await.iter().any(is_it) {}
     assert!(!runs(pid), "it registered while its leftover ran");
-    assert!(!runs(escaped), "it registered while what had escaped ran");
+    assert!(!runs(escaped), "it registered while an escaped process ran");
     assert!(notes(&bench.site).is_empty());
     leftover.wait().expect("its end");
     stop(worker).await;
@@ -135,7 +135,7 @@ async fn a_worker_ends_with_its_replica() {
     job_when(&bench.replica, job, |job| job.status == Status::Running).await;
     let pid = pid_in(&file).await;
     bench.replica.shutdown().await.expect("a shutdown");
-    let failure = tokio::time::timeout(PATIENCE, worker.failed()).await.expect("it goes on");
+    let failure = tokio::time::timeout(PATIENCE, worker.failed()).await.expect("a failure");
     assert!(matches!(failure, Error::Stopped(stint_work::Error::ReplicaStopped)), "{failure}");
     assert!(!runs(pid));
     assert!(notes(&bench.site).is_empty());
@@ -201,7 +201,7 @@ async fn a_guardian_waits_for_no_disk_as_all_of_it_stays_in_memory_and_its_job_i
         if n > heap && line.contains("[heap]") {
             continue;
         }
-        let why = "is not in memory for ever; if RLIMIT_MEMLOCK is below 8 MiB: ulimit -l 8192";
+        let why = "is not locked in memory; if RLIMIT_MEMLOCK is below 8 MiB: ulimit -l 8192";
         assert!(is_kept && there == size, "{there} of {size} KiB ({is_kept}) of {line} {why}");
     }
     std::fs::write(&pipe, "go\n").expect("a pipe");

@@ -32,7 +32,7 @@ impl Yard {
     async fn new() -> Self {
         let bench = Bench::new().await;
         let replica = &bench.replica;
-        eventually("the level", || async {
+        eventually("the feature level", || async {
             (replica.with_state(State::level) >= Level::FIFTH).then_some(())
         })
         .await;

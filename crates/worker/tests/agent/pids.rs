@@ -64,7 +64,7 @@ async fn a_run_whose_guardian_was_killed_is_over_with_all_that_it_forked() {
     let killed = std::process::Command::new("kill").args(["-9", &guardian]).status();
     assert!(killed.expect("kill").success());
     let read = tokio::task::spawn_blocking(move || std::io::read_to_string(held));
-    let read = tokio::time::timeout(crate::harness::PATIENCE, read).await.expect("it lives");
+    let read = tokio::time::timeout(crate::harness::PATIENCE, read).await.expect("the run's end");
     assert_eq!(read.expect("no panic").expect("a pipe"), "");
     let job = over(&bench.replica, job).await;
     let AttemptEnd::CouldNotStart(reason) = end(&job) else { panic!("{job:?}") };
@@ -144,10 +144,10 @@ async fn a_namespace_costs_less_than_half_a_run() {
         }
     }
     let [open, private] = ticks.map(|ticks| ticks * TICK_MS * 1_000 / (TURNS * RUNS));
-    #[expect(clippy::print_stdout, reason = "the figures are what this is for")]
+    #[expect(clippy::print_stdout, reason = "the test reports measurements")]
     {
-        println!("a run: {open} us of a processor, with a namespace {private} us");
+        println!("a run: {open} us of CPU time, with a namespace {private} us");
     }
-    assert!(private < open * 3 / 2, "{private} us in place of {open} us");
+    assert!(private < open * 3 / 2, "{private} us instead of {open} us");
     stop(worker).await;
 }

@@ -69,7 +69,7 @@ async fn a_failure_is_an_error_and_is_retried() {
     assert_eq!((first.status, end(&first)), (Status::Error, AttemptEnd::Exited(3)));
     let filter = stint_core::Filter { action: Some("fail".to_owned()), ..Default::default() };
     let all = stint_consensus::List { filter, limit: 10, ..Default::default() };
-    let retry = eventually("the retry is over", || async {
+    let retry = eventually("the retry has finished", || async {
         let (jobs, _) = bench.replica.list_jobs(&all).await.expect("a list");
         jobs.into_iter().find(|job| job.id != first.id && job.status == Status::Error)
     });

@@ -27,12 +27,12 @@ enum Ends {
 /// command line.
 const ZOO: &[(&str, Ends, &str)] = &[
     (
-        "it forks twice, so that its last process is nobody's child",
+        "it double-forks an orphan",
         Ends::With(0),
         r#"perl -e 'exit if fork; exit if fork; sleep 600' "$ZOO"; echo ready"#,
     ),
     (
-        "it makes a session, and a session from there",
+        "it starts two nested sessions",
         Ends::With(0),
         r#"perl -MPOSIX -e 'for (1, 2) { exit if fork; POSIX::setsid() } sleep 600' "$ZOO"
            echo ready"#,
@@ -71,7 +71,7 @@ const ZOO: &[(&str, Ends, &str)] = &[
         r#"for i in 1 2 3 4 5; do sh -c 'sleep 600 & sleep 600 & wait' "$ZOO" & done; echo ready"#,
     ),
     (
-        "it forks and exits for ever, so that it is never where it was",
+        "it keeps changing its PID by forking",
         Ends::Canceled,
         r#"perl -MPOSIX -e 'while (1) { exit if fork; POSIX::setsid(); select undef, undef, undef, 0.01 }' "$ZOO" &
            echo ready; sleep 600"#,
@@ -159,11 +159,11 @@ async fn visit(private_pids: Option<bool>) {
         let left = marked(&mark(name));
         assert!(
             left.is_empty(),
-            "{name}: it is over, and {left:?} run after {:?}",
+            "{name}: finished, but {left:?} still run after {:?}",
             asked.elapsed()
         );
         let took = asked.elapsed().saturating_sub(stalls().saturating_sub(stalled));
-        assert!(took <= stop_timeout + GRACE, "{name}: something of it ran for {took:?} more");
+        assert!(took <= stop_timeout + GRACE, "{name}: took {took:?} to end");
         match ends {
             Ends::With(code) => assert_eq!(end(&job), AttemptEnd::Exited(*code), "{name}"),
             Ends::Canceled => assert_eq!(end(&job), AttemptEnd::Canceled, "{name}"),
@@ -176,7 +176,8 @@ async fn visit(private_pids: Option<bool>) {
         let (said, told) = texts.split_at(1);
         assert_eq!(said, ["ready"], "{name}");
         // Each job that exits on its own leaves processes, and its output must say so.
-        let is_told = told.iter().all(|line| line.starts_with("killed what the job had left"));
+        let is_told =
+            told.iter().all(|line| line.starts_with("killed processes that the job left"));
         let is_due = matches!(ends, Ends::With(_));
         assert!(is_told && (told.len() == 1 || !is_due && told.is_empty()), "{name}: {told:?}");
     }
@@ -266,7 +267,7 @@ async fn a_process_is_confined_as_its_action_says() {
     expected[3..8].clone_from_slice(&["0027", "7", "33", "3", "4"].map(str::to_owned));
     let texts = texts(&bench.replica, &job).await;
     assert_eq!(texts, expected, "{job:?}");
-    assert!(plain.iter().any(|line| line == "1000"), "a replica may be ended before it: {plain:?}");
+    assert!(plain.iter().any(|line| line == "1000"), "wrong oom_score_adj: {plain:?}");
     // The job does not inherit the guardian's blocked signals.
     let blocked = plain.iter().find(|line| line.starts_with("SigBlk")).map(String::as_str);
     assert_eq!(blocked, Some("SigBlk:\t0000000000000000"));
@@ -298,7 +299,7 @@ async fn a_limit_that_cannot_be_kept_says_why() {
     };
     for (name, expected) in [
         ("stranger", "cannot start \"sh\": there is no user \"no-such-user\""),
-        ("files", "cannot have the limit Nofile of 9223372036854775807: Operation not permitted"),
+        ("files", "cannot set the limit Nofile to 9223372036854775807: Operation not permitted"),
         ("place", "cannot start in /nonexistent: there is no such directory"),
         ("nobody", nobody),
     ] {
