@@ -57,7 +57,6 @@ impl State {
         Outcome { reply, events }
     }
 
-    #[expect(clippy::too_many_lines, reason = "one arm for each command")]
     #[expect(clippy::too_many_lines, reason = "one arm per command")]
     fn execute(&mut self, command: Command, events: &mut Events) -> Answer {
         match command {
