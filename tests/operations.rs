@@ -1,4 +1,4 @@
-//! What operators do with a cluster: configure it, watch it, install it.
+//! Operating a cluster: configuration, monitoring and installation.
 
 mod bounded;
 mod bundle;

@@ -39,7 +39,7 @@ fn jobs(cluster: &Cluster, action: &str, status: &str) -> Vec<Value> {
     })
 }
 
-/// Waits until a job of the action blames saturation, and returns that job.
+/// Waits until a job of the action waits because workers are saturated, and returns that job.
 fn held_back(cluster: &Cluster, action: &str) -> Value {
     wait_for("a job to be held back", || {
         let job = jobs(cluster, action, "waiting").into_iter().next().unwrap_or_default();
@@ -163,6 +163,6 @@ fn large_jobs_wait_for_memory_while_small_ones_run() {
     cluster.wait_for_status(0, &small, "done");
     let running = jobs(&cluster, "fill", "running").len();
     assert!((2..10).contains(&running), "{running} jobs of 100 MB run in 1 GB");
-    assert_eq!(jobs(&cluster, "fill", "waiting").len(), 100 - running, "none has failed");
+    assert_eq!(jobs(&cluster, "fill", "waiting").len(), 100 - running, "no job should fail");
     assert_eq!(cluster.stop(0), Some(0));
 }

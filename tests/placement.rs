@@ -1,4 +1,4 @@
-//! Where jobs run: by the labels of workers, or on each of them.
+//! Job placement by worker labels, and crons that run on every worker.
 
 use std::fs;
 use std::process::{Child, Command, Stdio};
@@ -16,7 +16,7 @@ where = "zone == eu"
 prefer = "spread"
 "#;
 
-/// Workers tell their labels once the cluster has risen to a level that knows them.
+/// Waits until all workers have reported their labels, which needs a feature level that supports them.
 pub(crate) fn wait_for_labels(cluster: &Cluster) {
     wait_for("the labels of all workers", || {
         let list = cluster.get(0, "/api/v0/workers?where=os&limit=1")?.json();
@@ -49,7 +49,7 @@ fn ask(cluster: &Cluster, args: &[&str]) -> Value {
 }
 
 #[test]
-fn labels_choose_the_workers_of_lists_of_jobs_and_of_ticks() {
+fn labels_select_workers_for_lists_jobs_and_ticks() {
     let cluster = labeled(&["zone = 'eu'", "zone = 'us', gpu = 'a100'", "zone = 'eu', spot = ''"]);
     let [one, two, three] = [0, 1, 2].map(|i| cluster.replicas[i].id.as_str());
     let page = run(&cluster, &["worker", "list", "--where", "zone == eu", "--limit=1"]);
@@ -73,7 +73,7 @@ fn labels_choose_the_workers_of_lists_of_jobs_and_of_ticks() {
             ask(&cluster, &["job", "submit", action, "--where", among, "--prefer=pack", "--wait"]);
         assert_eq!([&job["workerID"], &job["where"], &job["prefer"]], [worker, among, "pack"]);
     }
-    // A job narrows what its action says, and cannot widen it.
+    // A job can narrow its action's selector, but not widen it.
     let job = ask(&cluster, &["job", "submit", "dump", "--where", "os && gpu"]);
     assert_eq!(job["waitDetail"], json!({"kind": "label", "label": "gpu", "where": "os && gpu"}));
 
@@ -102,7 +102,7 @@ impl Drop for Running {
 }
 
 #[test]
-fn the_command_that_an_invitation_prints_brings_the_worker_that_a_job_waits_for() {
+fn invited_worker_runs_the_job_that_waits_for_its_label() {
     let cluster = labeled(&[""]);
     let job = cluster.submit(0, r#"{"action":"noop","where":"gpu && zone == eu"}"#);
     let printed = run(&cluster, &["worker", "invite", "--labels", "gpu,zone=eu"]).out;
@@ -120,7 +120,7 @@ fn the_command_that_an_invitation_prints_brings_the_worker_that_a_job_waits_for(
     assert_eq!([&worker["id"], &worker["kind"]], [id, "machine"]);
 
     let _uninvited = start("second");
-    wait_for("the second to be listed as refused", || {
+    wait_for("the second worker to be listed as rejected", || {
         let list = run(&cluster, &["worker", "list"]);
         if list.err.contains("used up") { Ok(()) } else { Err(list) }
     });

@@ -1,5 +1,4 @@
-//! What a submitter may want beside a run: one at a time, in time, and sooner than others. On real
-//! replicas, while those die.
+//! Unique keys, expiry and priorities, on real replicas that are killed meanwhile.
 
 mod expiry;
 mod fairness;

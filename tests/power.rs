@@ -1,9 +1,9 @@
-//! What was accepted outlives the simultaneous loss of power of all replicas, whenever it comes: from
-//! 50 ms after their first start on, under load, in the middle of an election or of a repair.
+//! Accepted jobs survive a simultaneous power loss on all replicas at any time: from 50 ms after the first
+//! start, under load, and during an election or a repair.
 //!
-//! Each replica is on a file system of its own that is shut down without its journal being written;
-//! all of them within 5 ms. Then the processes are killed, the file systems are checked and mounted,
-//! and the replicas start again on what is left. Takes root, loop devices, `mkfs.ext4`, `perl`.
+//! Each replica has its own file system, and all are shut down within 5 ms without flushing their journals.
+//! The test then kills the processes, checks and mounts the file systems, and restarts the replicas on what
+//! is left. Needs root, loop devices, `mkfs.ext4` and `perl`.
 
 mod house;
 mod ledger;
@@ -17,27 +17,27 @@ use crate::harness::number;
 
 use self::house::{House, Trouble};
 
-/// How many cuts, unless the environment says otherwise.
+/// Default number of power cuts.
 const CUTS: usize = 60;
 
-/// How many cuts one cluster lives through: its first is before or while it forms.
+/// Number of cuts per cluster. The first comes before or during its bootstrap.
 const CUTS_OF_A_LIFE: usize = 10;
 
-/// Clusters side by side.
+/// Number of clusters that run in parallel.
 const LIVES_AT_ONCE: usize = 3;
 
-/// How many times as many clusters may live as are needed where each cut counts.
+/// Limit on the number of clusters, as a multiple of the number needed if every cut counts.
 const LIVES_MAX_TIMES: usize = 3;
 
-/// What a cut of all disks may take to count as one.
+/// A cut counts as simultaneous if all disks are shut down within this time.
 const AT_ONCE: Duration = Duration::from_millis(5);
 
 #[test]
-#[ignore = "takes minutes, root and loop devices"]
-fn no_accepted_job_is_lost_when_all_replicas_lose_their_power_at_once() {
+#[ignore = "takes minutes; needs root and loop devices"]
+fn simultaneous_power_loss_loses_no_accepted_job() {
     let wanted = number("STINT_POWER_CUTS", CUTS);
     let seed = number("STINT_POWER_SEED", usize::try_from(std::process::id()).unwrap_or(1));
-    // A cut that took too long is one more to do, and not a failure; but there is an end to it.
+    // A cut that took too long is repeated instead of failing the test, up to a limit.
     let lives_max = LIVES_MAX_TIMES * wanted.div_ceil(CUTS_OF_A_LIFE);
     let (lives, cuts) = (AtomicUsize::new(0), AtomicUsize::new(0));
     let (accepted, troubles) = (AtomicUsize::new(0), AtomicUsize::new(0));
@@ -63,21 +63,21 @@ fn no_accepted_job_is_lost_when_all_replicas_lose_their_power_at_once() {
     let lives = lives.into_inner().min(lives_max);
     say(&format!(
         "{cuts} cuts of all replicas within {AT_ONCE:?} in {lives} clusters, {troubles} disks wiped or \
-         damaged meanwhile: all of {} accepted jobs are there",
+         damaged meanwhile: all {} accepted jobs survived",
         accepted.into_inner()
     ));
     assert!(cuts >= wanted, "only {cuts} of {wanted} cuts were within {AT_ONCE:?}");
     assert!(troubles >= wanted / 10, "only {troubles} disks were wiped or damaged");
 }
 
-/// What became of one cluster.
+/// The counts from one cluster.
 struct Life {
     cuts: usize,
     accepted: usize,
     troubles: usize,
 }
 
-/// A cluster from its founding on, and all its cuts.
+/// Creates a cluster and runs all its power cuts.
 fn live(seed: usize) -> Life {
     let mut dice = Dice::new(u64::try_from(seed).expect("a seed"));
     let mut house = House::found();
@@ -85,7 +85,7 @@ fn live(seed: usize) -> Life {
     for number in 0..CUTS_OF_A_LIFE {
         house.start();
         let is_first = number == 0;
-        // Some come before anything is known of what the one before has left.
+        // Some cuts come before the recovery from the previous one has been checked.
         let is_early = is_first || dice.below(5) == 0 && house.trouble == Trouble::None;
         if !is_early {
             life.troubles += usize::from(house.trouble != Trouble::None);
@@ -101,7 +101,7 @@ fn live(seed: usize) -> Life {
         life.cuts += usize::from(took <= AT_ONCE);
         say(&format!(
             "seed {seed}, cut {number}: {after} ms after {}, within {took:?}, {} jobs accepted",
-            if is_early { "the start" } else { "all was found" },
+            if is_early { "the start" } else { "the last check" },
             house.accepted()
         ));
         let last = number + 1 == CUTS_OF_A_LIFE;
@@ -118,7 +118,7 @@ fn live(seed: usize) -> Life {
     life
 }
 
-#[expect(clippy::print_stderr, reason = "a long check says what it has seen")]
+#[expect(clippy::print_stderr, reason = "a long test prints its progress")]
 fn say(text: &str) {
     eprintln!("power: {text}");
 }

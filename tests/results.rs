@@ -1,4 +1,4 @@
-//! What a job leaves for whoever asked for it.
+//! Fetching job results.
 
 use std::fs;
 
@@ -32,7 +32,7 @@ fn submit(cluster: &Cluster, script: &str) -> String {
 }
 
 #[test]
-fn a_script_gets_the_result_as_it_was_written_and_never_a_traceback_in_its_place() {
+fn result_command_prints_only_successful_results() {
     let cluster = cluster();
     let job = |args: &[&str]| stint(&[&["--address", &cluster.addresses(), "job"], args].concat());
     let small = submit(&cluster, r"printf 'grün\n\t7'");
@@ -60,7 +60,7 @@ fn a_script_gets_the_result_as_it_was_written_and_never_a_traceback_in_its_place
 }
 
 #[test]
-fn jobs_with_the_largest_results_are_listed_in_pages_that_any_client_takes() {
+fn pages_of_large_results_fit_the_grpc_size_limit() {
     let cluster = cluster();
     let ids: Vec<_> = (0..66).map(|_| submit(&cluster, "printf %65536s ''")).collect();
     for id in &ids {

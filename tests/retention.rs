@@ -1,4 +1,4 @@
-//! The history of jobs is as short as the settings say, on every replica alike, and the rest is gone.
+//! History compaction keeps what the settings say, identically on every replica, and removes the rest.
 
 mod alike;
 mod fires;
@@ -14,7 +14,7 @@ use crate::harness::{Cluster, wait_for};
 
 const PATH: &str = "/api/v0/meta/settings";
 
-/// Prints what nothing else does.
+/// An action whose output is unique to each job.
 const ACTIONS: &str = r#"
 [actions.say]
 command = ["sh", "-c", "echo the mark of $STINT_PARAM_N.; echo and more"]
@@ -25,14 +25,14 @@ fn settings(cluster: &Cluster, body: &str) {
     assert_eq!(answer.status, 202, "{answer:?}");
 }
 
-/// Has the history compacted, and gives the job that did it and the lines of its output.
+/// Runs a compaction, and returns its job and output.
 fn compact(cluster: &Cluster) -> (Value, Vec<String>) {
     let id = cluster.submit(0, r#"{"action":"onlinegc_joblogs"}"#);
     let job = cluster.wait_for_status(0, &id, "done");
     (job, lines(cluster, 0, &id))
 }
 
-/// The first page of a list, byte for byte.
+/// Fetches the raw first page of the job list.
 fn list(cluster: &Cluster, i: usize) -> String {
     wait_for("a list", || {
         let answer = cluster.get(i, "/api/v0/jobs?limit=0")?;
@@ -40,17 +40,17 @@ fn list(cluster: &Cluster, i: usize) -> String {
     })
 }
 
-/// The jobs of a list, which every replica has.
+/// Asserts that all replicas return the same list, and returns its jobs.
 fn list_of_all(cluster: &Cluster) -> Vec<Value> {
     let first = list(cluster, 0);
     for i in 1..cluster.replicas.len() {
-        assert_eq!(list(cluster, i), first, "replica {i} has another list");
+        assert_eq!(list(cluster, i), first, "replica {i} has a different list");
     }
     let json: Value = serde_json::from_str(&first).expect("JSON");
     json["jobs"].as_array().expect("jobs").clone()
 }
 
-/// Whether a file below `dir` has these bytes.
+/// Returns whether any file under `dir` contains these bytes.
 fn is_on_disk(dir: &Path, bytes: &[u8]) -> bool {
     let Ok(entries) = std::fs::read_dir(dir) else { return false };
     entries.flatten().any(|entry| {
@@ -58,7 +58,7 @@ fn is_on_disk(dir: &Path, bytes: &[u8]) -> bool {
         if path.is_dir() {
             return is_on_disk(&path, bytes);
         }
-        // One that is removed meanwhile has nothing.
+        // The file may have been removed meanwhile.
         let file = std::fs::read(&path).unwrap_or_default();
         file.windows(bytes.len()).any(|window| window == bytes)
     })

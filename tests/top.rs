@@ -1,4 +1,4 @@
-//! `stint top` in a terminal: a real pseudo-terminal, keys that are pressed, a screen that is read.
+//! Drives `stint top` with key presses on a real pseudo-terminal, and reads its screen.
 
 use std::io::{Read as _, Write as _};
 use std::num::NonZeroU16;
@@ -21,10 +21,10 @@ const ACTIONS: &str = r#"
 command = ["sh", "-c", "for i in $(seq 0 $1); do echo word $i; sleep 0.05; done", "--", "{param:N}"]
 "#;
 
-/// A terminal in which `stint top` runs.
+/// A terminal that runs `stint top`.
 struct Terminal {
     pty: Arc<Pty>,
-    /// Held open, so that what the program leaves behind can be looked at.
+    /// Held open, so that the terminal's state can be inspected after the program exits.
     _pts: Pts,
     before: String,
     child: Child,
@@ -32,7 +32,7 @@ struct Terminal {
     reader: Option<JoinHandle<()>>,
 }
 
-/// The screen, and all that was ever said in its line of notes.
+/// The screen, and every message that has appeared in its status line.
 struct Seen {
     parser: Parser,
     notes: Vec<String>,
@@ -81,15 +81,16 @@ impl Terminal {
         self.until(words, |screen| screen.contains(words));
     }
 
-    /// Waits for its end, and looks whether the terminal is as it was.
+    /// Waits for the program to exit, and checks that it restored the terminal.
     fn end(mut self) {
-        let code = wait_for("its end", || match self.child.try_wait().expect("a child") {
-            Some(status) => Ok(status.code()),
-            None => Err(self.screen()),
-        });
+        let code =
+            wait_for("the program to exit", || match self.child.try_wait().expect("a child") {
+                Some(status) => Ok(status.code()),
+                None => Err(self.screen()),
+            });
         assert_eq!(code, Some(0), "{}", self.screen());
-        assert_eq!(modes(&self.pty), self.before, "the terminal is as it was");
-        wait_for("the screen to be given back", || {
+        assert_eq!(modes(&self.pty), self.before, "the terminal modes were not restored");
+        wait_for("the screen to be restored", || {
             let seen = self.seen();
             let screen = seen.parser.screen();
             let left = (screen.alternate_screen(), screen.hide_cursor());
@@ -100,7 +101,7 @@ impl Terminal {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        // The reader ends when nobody has the other side any more; it is not waited for.
+        // The reader exits once the other side is closed, so it is not joined.
         drop(self.child.kill());
         drop(self.child.wait());
         drop(self.reader.take());
@@ -123,23 +124,23 @@ fn read(mut pty: &Pty, seen: &Mutex<Seen>) {
     }
 }
 
-/// How the terminal treats what is typed and what is written.
+/// Returns the terminal's input, output and local modes.
 fn modes(pty: &Pty) -> String {
     let Termios { input_modes, output_modes, local_modes, .. } =
         rustix::termios::tcgetattr(pty).expect("its modes");
     format!("{input_modes:?} {output_modes:?} {local_modes:?}")
 }
 
-/// What is shown of an id.
+/// Returns the prefix of an ID that `stint top` shows.
 fn shown_of(id: &str) -> &str {
     &id[..18]
 }
 
 #[test]
-fn a_job_is_seen_and_canceled_by_keys_and_the_death_of_the_leader_is_said_and_survived() {
+fn keys_cancel_a_job_and_the_view_survives_failover() {
     let mut cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     let leader = cluster.leader();
-    // Only the leader is named: the others are found by what it says of its members.
+    // Pass only the leader's address. `stint top` discovers the others from its member list.
     let terminal = Terminal::open(&["--address", &cluster.replicas[leader].address], &[]);
     terminal.until_said("no jobs");
     terminal.until_said(&format!("via {}", cluster.replicas[leader].id));
@@ -150,10 +151,14 @@ fn a_job_is_seen_and_canceled_by_keys_and_the_death_of_the_leader_is_said_and_su
     });
     terminal.press("c");
     terminal.until_said("cancel job");
-    assert_eq!(cluster.job(leader, &job)["status"], "running", "not before the yes");
+    assert_eq!(
+        cluster.job(leader, &job)["status"],
+        "running",
+        "the job was canceled before the confirmation"
+    );
     terminal.press("y");
     cluster.wait_for_status(leader, &job, "cancel");
-    terminal.until("its end", |screen| {
+    terminal.until("the job to be shown as canceled", |screen| {
         screen.lines().any(|line| line.contains(shown_of(&job)) && line.contains(" cancel "))
     });
 
@@ -162,13 +167,13 @@ fn a_job_is_seen_and_canceled_by_keys_and_the_death_of_the_leader_is_said_and_su
     terminal.press("l");
     terminal.until_said("word 20");
     cluster.kill(leader);
-    terminal.until("another to be asked, and another to lead", |screen| {
+    terminal.until("a new connection and a new leader", |screen| {
         let dead = &cluster.replicas[leader].id;
         screen.contains("voters 3")
             && screen.contains("via ")
             && !screen.lines().next().is_some_and(|head| head.contains(dead))
     });
-    // All of the output comes, from whoever runs it in the end.
+    // All output arrives, whichever worker finishes the job.
     terminal.until_said("word 300");
     terminal.until_said("lines; complete");
     let notes = terminal.seen().notes.clone();
@@ -187,7 +192,7 @@ fn a_job_is_seen_and_canceled_by_keys_and_the_death_of_the_leader_is_said_and_su
 }
 
 #[test]
-fn a_viewer_is_offered_no_change_and_signals_give_the_terminal_back() {
+fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
     let cluster = Cluster::start(&Options { replicas: 1, is_closed: true, ..Options::default() });
     let address = cluster.addresses();
     let admin = cluster.admin.clone().expect("a token");
@@ -214,7 +219,7 @@ fn a_viewer_is_offered_no_change_and_signals_give_the_terminal_back() {
     terminal.until_said(shown_of(&job));
     terminal.until_said("ann (read-only)");
     terminal.press("cdr");
-    // The help comes after what the keys before it have done.
+    // Keys are handled in order, so the help appears after the earlier keys took effect.
     terminal.press("?");
     let help = terminal.until("the help", |screen| screen.contains("show this help"));
     assert!(!help.contains("cancel"), "{help}");
@@ -240,7 +245,7 @@ fn a_viewer_is_offered_no_change_and_signals_give_the_terminal_back() {
 }
 
 #[test]
-fn without_a_terminal_there_is_one_picture_or_a_clear_no() {
+fn without_a_terminal_only_once_mode_works() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     let address = cluster.addresses();
     let run = |args: &[&str]| stint(&[&["--address", address.as_str()], args].concat());
@@ -254,7 +259,7 @@ fn without_a_terminal_there_is_one_picture_or_a_clear_no() {
     }
     assert!(!picture.out.contains('\u{1b}'), "{}", picture.out);
     let found = run(&["job", "get", shown_of(&job)]);
-    assert!(found.out.contains(&job), "what it shows finds the job: {found:?}");
+    assert!(found.out.contains(&job), "the shown prefix should find the job: {found:?}");
     let live = run(&["top"]);
     assert_eq!(live.code, Some(2), "{live:?}");
     assert!(live.err.contains("--once"), "{live:?}");

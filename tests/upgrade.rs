@@ -1,4 +1,4 @@
-//! A cluster gets another version, one replica after the other, while clients go on.
+//! Upgrades a cluster one replica at a time while clients keep working.
 
 mod client_api;
 mod formats;
@@ -14,13 +14,13 @@ use std::time::Duration;
 
 use crate::harness::{Cluster, wait_for};
 
-/// What the replicas of these tests can run, beside what is built in.
+/// Actions in addition to the built-in ones.
 const ACTIONS: &str = "\
     [actions.talk]\ncommand = [\"sh\", \"-c\", \"for i in 1 2 3 4 5 6; do echo line $i; sleep 0.3; done\"]\n\
     [actions.tick]\ncommand = [\"true\"]\n";
 
-/// A planned restart of replica `i` as another program, as its supervisor does it: SIGTERM, and the
-/// next replica only when this one is ready.
+/// Restarts replica `i` with another program, as a supervisor would: sends SIGTERM, starts the program and
+/// waits until it is ready.
 fn restart_as(cluster: &mut Cluster, i: usize, program: &Path) {
     assert_eq!(cluster.stop(i), Some(0), "{}", cluster.log_tail(i));
     program.clone_into(&mut cluster.replicas[i].program);
@@ -39,12 +39,13 @@ fn wait_until_ready(cluster: &Cluster, i: usize) {
     });
 }
 
-/// The replicas, the one that leads last.
+/// Returns the replica indexes, with the leader last.
 fn leader_last(cluster: &Cluster) -> Vec<usize> {
     let leader = cluster.leader();
     let others = (0..cluster.replicas.len()).filter(|i| *i != leader);
     others.chain([leader]).collect()
 }
 
-/// Time for something to happen that must not: some looks of a leader at the versions.
+/// Long enough for the leader to check the versions several times. Used to show that something does not
+/// happen.
 const A_WHILE: Duration = Duration::from_secs(3);

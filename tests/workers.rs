@@ -1,4 +1,4 @@
-//! Workers without a vote, from their invitation to their end. The replicas here run no jobs.
+//! Remote workers, from invitation to removal. The replicas in these tests run no jobs.
 
 pub(crate) mod abilities;
 mod configuration;
@@ -12,18 +12,18 @@ use serde_json::Value;
 
 use crate::harness::{Cluster, Options, wait_for};
 
-/// One replica, where more would show nothing more.
+/// Starts a cluster of one replica, for tests that need no more.
 fn small() -> Cluster {
     Cluster::for_machines(Options { replicas: 1, ..Options::default() }).started()
 }
 
-/// Submits a job, and gives it when it has this status.
+/// Submits a job and returns it once it has this status.
 fn job_that_is(cluster: &Cluster, status: &str, job: &Value) -> Value {
     let id = cluster.submit(cluster.any(), &job.to_string());
     cluster.wait_for_status(cluster.any(), &id, status)
 }
 
-/// Waits until `stint worker list` says this.
+/// Waits until the output of `stint worker list` contains `words`.
 fn list_says(cluster: &Cluster, words: &str) {
     wait_for(words, || {
         let run = cluster.stint(&["worker", "list"]);
@@ -31,14 +31,14 @@ fn list_says(cluster: &Cluster, words: &str) {
     });
 }
 
-/// Waits until so many workers may run this action.
+/// Waits until `count` workers offer this action.
 fn is_offered(cluster: &Cluster, action: &str, count: usize) {
-    wait_for("workers to offer it", || {
+    wait_for("workers to offer the action", || {
         let answer = cluster.get(0, &format!("/api/v0/actions/{action}"))?;
         if answer.json()["workerCount"] == count { Ok(()) } else { Err(answer.body) }
     });
 }
 
 fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_else(|| panic!("{value} is no text"))
+    value.as_str().unwrap_or_else(|| panic!("{value} is not a string"))
 }

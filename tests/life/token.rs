@@ -1,4 +1,4 @@
-//! What the token of a run opens, and for how long.
+//! The scope and lifetime of a run's token.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +9,7 @@ use super::over;
 use crate::harness::http::{self, Answer};
 use crate::harness::{Cluster, Options, wait_for};
 
-/// Each run of `tell` writes its token to a file of its job's name, and goes on.
+/// Starts a cluster whose action `tell` writes its token to a file named after the job, and keeps running.
 fn cluster(dir: &Path, is_closed: bool) -> Cluster {
     let dir = dir.display();
     let actions = format!(
@@ -22,7 +22,7 @@ exec sleep 600
     Cluster::start(&Options { actions, is_closed, capacity: "{ scan = 1 }", ..Options::default() })
 }
 
-/// The token of the run of a job.
+/// Waits for the token of a job's run.
 fn token(dir: &Path, job: &str) -> String {
     let text = wait_for("the token of a run", || fs::read_to_string(dir.join(job)));
     text.trim().to_owned()
@@ -37,7 +37,7 @@ fn ask(cluster: &Cluster, i: usize, token: &str, (method, path): (&str, &str)) -
 }
 
 #[test]
-fn a_runs_token_opens_what_descends_from_its_job_and_nothing_else() {
+fn run_token_is_limited_to_its_descendants() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     for is_closed in [false, true] {
         let cluster = cluster(dir.path(), is_closed);
@@ -71,42 +71,46 @@ fn a_runs_token_opens_what_descends_from_its_job_and_nothing_else() {
         }
         let mute = cluster.submit(0, r#"{"action":"mute"}"#);
         cluster.wait_for_status(0, &mute, "done");
-        assert_eq!(super::lines(&cluster, 0, &mute), ["", ""], "nobody else has one");
+        assert_eq!(super::lines(&cluster, 0, &mute), ["", ""], "other actions get no token");
     }
 }
 
 #[test]
-fn a_runs_token_is_worth_nothing_when_the_run_is_over_whoever_has_kept_it() {
+fn run_token_expires_with_its_run() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut cluster = cluster(dir.path(), false);
     let ids: Vec<_> = (0..2).map(|_| cluster.submit(0, r#"{"action":"tell"}"#)).collect();
     let tokens: Vec<_> = ids.iter().map(|id| token(dir.path(), id)).collect();
     let submit =
         |cluster: &Cluster, i: usize, token: &str| ask(cluster, i, token, ("POST", "/jobs"));
-    // One is canceled.
+    // Cancel the first job.
     cluster.post(0, &format!("/api/v0/jobs/{}/cancel", ids[0]), "").expect("an answer");
     over(&cluster, 0, &ids[0]);
     for i in 0..3 {
         let answer = submit(&cluster, i, &tokens[0]);
         assert_eq!((answer.status, answer.error_code().as_str()), (401, "NOT_AUTHENTICATED"));
     }
-    // The other's worker is frozen, and so loses its lease.
+    // Pause the second job's worker, so that it loses its lease.
     let runs_on = cluster.job(0, &ids[1])["workerID"].clone();
     let frozen = cluster.replicas.iter().position(|replica| runs_on == replica.id.as_str());
     let frozen = frozen.expect("a worker of ours");
     let other = (frozen + 1) % 3;
-    assert_eq!(submit(&cluster, other, &tokens[1]).status, 202, "until then it is good");
+    assert_eq!(
+        submit(&cluster, other, &tokens[1]).status,
+        202,
+        "the token is valid while the lease lasts"
+    );
     fs::remove_file(dir.path().join(&ids[1])).expect("the file of the first token");
     cluster.pause(frozen);
     let next = token(dir.path(), &ids[1]);
-    assert_ne!(next, tokens[1], "the next run has its own");
+    assert_ne!(next, tokens[1], "the next run should get a new token");
     assert_eq!(submit(&cluster, other, &tokens[1]).status, 401);
     assert_eq!(submit(&cluster, other, &next).status, 202);
     cluster.kill(frozen);
 }
 
 #[test]
-fn a_runs_token_learns_nothing_about_foreign_jobs() {
+fn run_token_reveals_nothing_about_other_jobs() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let cluster = cluster(dir.path(), true);
     let parent = cluster.submit(0, r#"{"action":"tell"}"#);

@@ -1,4 +1,4 @@
-//! Storms never hide the state of a subject.
+//! Storm limiting never hides the current state of a subject.
 
 use std::collections::BTreeSet;
 use std::fs;

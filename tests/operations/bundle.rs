@@ -1,4 +1,4 @@
-//! `stint debug bundle`: all that helps to find out what is wrong, and nothing that is a secret.
+//! `stint debug bundle` collects diagnostics and leaves out secrets.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -8,11 +8,11 @@ use std::path::Path;
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// What must be in no archive: a password in an environment, one on a command line, and one that a job
-/// is told.
+/// Passwords that must not appear in a bundle: in an environment variable, on a command line and in a job
+/// parameter.
 const SECRETS: [&str; 3] = ["tango-environment", "tango-command", "tango-parameter"];
 
-/// The files of an archive, by their names below its directory.
+/// Reads an archive's files, keyed by their paths under its top directory.
 fn read(path: &Path) -> BTreeMap<String, String> {
     let file = File::open(path).expect("the archive");
     let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(file));
@@ -37,7 +37,7 @@ fn options() -> Options {
     }
 }
 
-/// The bodies of all keys in the files of a cluster.
+/// Returns a line from each private key of the cluster.
 fn keys(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).expect("the directory of the cluster");
     let paths = entries.map(|entry| entry.expect("an entry").path());
@@ -86,7 +86,7 @@ fn has_all_of_a_cluster(files: &BTreeMap<String, String>) {
 }
 
 #[test]
-fn a_bundle_has_what_each_replica_knows_names_who_is_dead_and_has_no_secret() {
+fn bundle_covers_all_replicas_and_has_no_secrets() {
     let mut cluster = Cluster::start(&options());
     let admin = cluster.admin.clone().expect("a token");
     let body = r#"{"user":"bob","role":"operator"}"#;
@@ -103,7 +103,7 @@ fn a_bundle_has_what_each_replica_knows_names_who_is_dead_and_has_no_secret() {
     let dead = (cluster.leader() + 1) % 3;
     cluster.kill(dead);
     let leader = cluster.leader();
-    wait_for("the leader to miss it", || {
+    wait_for("the leader to notice the dead replica", || {
         let status = cluster.get(leader, "/api/v0/meta/cluster_status")?.json();
         let is_missed = status["clusterWarnings"].to_string().contains("one more loss");
         if is_missed { Ok(()) } else { Err(status.to_string()) }
@@ -134,7 +134,7 @@ fn a_bundle_has_what_each_replica_knows_names_who_is_dead_and_has_no_secret() {
     has_all_of_a_cluster(&files);
 
     let mut secrets = keys(cluster.dir());
-    assert!(secrets.len() >= 6, "two keys of each replica");
+    assert!(secrets.len() >= 6, "expected two keys per replica");
     secrets.extend(SECRETS.map(str::to_owned));
     secrets.extend([admin.clone(), bob.clone(), invitation]);
     secrets.push("PRIVATE KEY".to_owned());
@@ -143,7 +143,7 @@ fn a_bundle_has_what_each_replica_knows_names_who_is_dead_and_has_no_secret() {
         assert!(found.is_empty(), "{name} has {found:?}: {text}");
     }
 
-    // An archive takes no file's place; and who is no administrator is told what that costs.
+    // A bundle never overwrites a file. A non-admin gets a partial bundle that says what is missing.
     let again = call(&admin, &path);
     assert_eq!(again.code, Some(1), "{again:?}");
     let path = cluster.dir().join("bob.tar.gz");
@@ -156,7 +156,7 @@ fn a_bundle_has_what_each_replica_knows_names_who_is_dead_and_has_no_secret() {
 }
 
 #[test]
-fn a_bundle_of_nobody_is_none_and_says_where_to_look() {
+fn bundle_fails_with_advice_if_no_replica_responds() {
     let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
     let path = cluster.dir().join("bundle.tar.gz");
     let (address, path) = (cluster.addresses(), path.to_str().expect("text").to_owned());

@@ -1,11 +1,11 @@
-//! The layers of a configuration, as the program itself takes them.
+//! How the program layers its configuration file, environment and flags.
 
 use std::process::{Command, Stdio};
 
 use crate::harness::program::STINT;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// Runs `stint ARGS` with these variables: the exit code, standard output, standard error.
+/// Runs `stint ARGS` with these environment variables, and returns the exit code, stdout and stderr.
 fn stint(args: &[&str], variables: &[(&str, &str)]) -> (Option<i32>, String, String) {
     let run = Command::new(STINT)
         .args(args)
@@ -18,7 +18,7 @@ fn stint(args: &[&str], variables: &[(&str, &str)]) -> (Option<i32>, String, Str
 }
 
 #[test]
-fn a_replica_is_told_by_its_file_its_environment_and_its_command_line() {
+fn file_environment_and_flags_are_layered() {
     let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
     let file = cluster.replicas[0].config.to_str().expect("a path");
     let variables = [("STINT_CONFIG", file), ("STINT_LOG__FORMAT", "json"), ("STINT_LOG", "info")];
@@ -34,14 +34,14 @@ fn a_replica_is_told_by_its_file_its_environment_and_its_command_line() {
         let line = out.lines().find(|line| line.starts_with(key));
         assert!(line.is_some_and(|line| line.contains(origin)), "{key}{origin}: {out}");
     }
-    // The same layers hold for `serve`: standard input ends at once, and with it the replica.
+    // `serve` uses the same layers. Its stdin is empty, so it exits at once.
     let (code, _, log) = stint(&["serve", "--stop-on-stdin-eof"], &variables);
     assert_eq!(code, Some(0), "{log}");
     assert!(log.lines().count() > 0 && log.lines().all(|line| line.starts_with('{')), "{log}");
 }
 
 #[test]
-fn a_wrong_layer_is_named_and_nothing_starts() {
+fn invalid_setting_is_reported_with_its_source() {
     let cluster = Cluster::prepare(&Options { replicas: 2, ..Options::default() });
     let file = cluster.replicas[0].config.to_str().expect("a path");
     let flags = ["--set", "raft.election_max=1ms"];
@@ -57,7 +57,7 @@ fn a_wrong_layer_is_named_and_nothing_starts() {
 }
 
 #[test]
-fn a_check_refuses_what_can_never_work_and_a_replica_starts_with_it() {
+fn check_rejects_unusable_actions_but_serve_starts() {
     let actions = "[actions.who]\ncommand = [\"/usr/bin/id\"]\nuser = \"nosuchuser\"\n";
     let cluster = Cluster::start(&Options { replicas: 1, actions, ..Options::default() });
     let config = ["--config", cluster.replicas[0].config.to_str().expect("a path")];
@@ -66,7 +66,7 @@ fn a_check_refuses_what_can_never_work_and_a_replica_starts_with_it() {
         assert_eq!(code, Some(2), "{verb:?}: {err}");
         assert!(err.contains("there is no user \"nosuchuser\""), "{verb:?}: {err}");
     }
-    wait_for("the replica to say so", || {
+    wait_for("the replica to log the problem", || {
         let log = cluster.log(0);
         if log.contains("there is no user") { Ok(()) } else { Err(log) }
     });
@@ -81,7 +81,7 @@ fn a_check_refuses_what_can_never_work_and_a_replica_starts_with_it() {
 }
 
 #[test]
-fn a_check_sees_what_a_start_would_fail_of() {
+fn check_detects_what_would_fail_at_startup() {
     let cluster = Cluster::prepare(&Options { replicas: 2, tls: true, ..Options::default() });
     let [ours, other] = &cluster.replicas[..] else { panic!("two replicas") };
     let file = ours.config.to_str().expect("a path");
@@ -97,7 +97,7 @@ fn a_check_sees_what_a_start_would_fail_of() {
     let (code, _, err) = check("replica.data_dir=not-there");
     assert_eq!(code, Some(0), "{err}");
     assert!(err.contains("not initialized") && err.contains("stint init"), "{err}");
-    // Without members it is one that joins, and founds nothing.
+    // A replica without `cluster.members` joins a cluster instead of creating one.
     let sets = [
         "replica.data_dir=not-there".to_owned(),
         "cluster.members=[]".to_owned(),

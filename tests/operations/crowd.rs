@@ -1,4 +1,4 @@
-//! What one client among others feels of one that takes all that it can get.
+//! Measures how one client that floods the cluster affects the latency of another.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,38 +12,38 @@ use tokio::task::JoinSet;
 
 use crate::harness::{Cluster, Options};
 
-/// Rounds of the quiet client: a submission, a look at the job, and a list, one after the other.
+/// Number of rounds of the quiet client. A round submits a job, fetches it and lists jobs.
 const ROUNDS: usize = 200;
 
-/// So many are enough where they take long; the 99th of a hundred is then the longest of them.
+/// Minimum number of rounds if they are slow. The p99 is then the slowest round.
 const ROUNDS_MIN: usize = 50;
 
-/// What the shouting one has under way at a time.
+/// Number of concurrent requests of the flooding client.
 const SHOUTS: usize = 500;
 
-/// Jobs that lists are of.
+/// Number of jobs that exist before the measurement.
 const JOBS: usize = 1_000;
 
-/// By how much the 99th of a hundred rounds may take longer under any flood. The floods and the
-/// measurement share the processors with the three replicas.
+/// Maximum factor by which any flood may increase the p99 latency. The flood and the measurement share the
+/// CPUs with the three replicas.
 const FACTOR_MAX: u32 = 20;
 
-/// And what is fast enough in any case: a factor of nearly nothing says nothing.
+/// A p99 below this always passes, because a ratio of tiny latencies is meaningless.
 const FAST: Duration = Duration::from_millis(100);
 
-/// How many entries before the latest one a flood of watches begins.
+/// How many entries back the flood's watches start.
 const LOOK_BACK: u64 = 1_000;
 
-/// By when a flood has to have begun, and for how long it is measured if rounds take long.
+/// Timeout for a flood to start, and the measurement time if rounds are slow.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Flood {
     Submissions,
     Lists,
-    /// Watches that begin anew again and again.
+    /// Watches that are restarted continuously.
     Streams,
-    /// Watches that go on, and are told of all that anybody does.
+    /// Long-lived watches that receive every event.
     Listeners,
     LargeBodies,
 }
@@ -51,7 +51,7 @@ enum Flood {
 const FLOODS: [Flood; 5] =
     [Flood::Submissions, Flood::Lists, Flood::Streams, Flood::Listeners, Flood::LargeBodies];
 
-/// How long rounds took, and each of their three steps.
+/// The sorted latencies of the rounds and of each of their three steps.
 struct Figures {
     round: Vec<Duration>,
     steps: [Vec<Duration>; 3],
@@ -78,7 +78,7 @@ impl fmt::Display for Figures {
     }
 }
 
-/// Where somebody asks, and who that is.
+/// A replica's address and a user's token.
 #[derive(Clone)]
 struct Way {
     address: String,
@@ -96,7 +96,7 @@ fn noop() -> v0::SubmitJobRequest {
     v0::SubmitJobRequest { action: "noop".to_owned(), ..Default::default() }
 }
 
-/// Gives a user a token.
+/// Creates a token for a user.
 fn give(cluster: &Cluster, user: &str) -> String {
     let body = format!(r#"{{"user":"{user}","role":"operator"}}"#);
     let answer = cluster.post(0, "/api/v0/tokens", &body).expect("an answer");
@@ -104,8 +104,8 @@ fn give(cluster: &Cluster, user: &str) -> String {
     answer.json()["secret"].as_str().expect("a secret").to_owned()
 }
 
-/// How long the rounds of the quiet client take. It has a thread of its own, as a client elsewhere has:
-/// among the tasks of the flood it would wait for what those do with their answers.
+/// Measures the quiet client's rounds. It runs on its own thread, like a remote client would, so that it does
+/// not queue behind the flood's tasks.
 async fn rounds(way: &Way) -> Figures {
     let way = way.clone();
     let alone = tokio::task::spawn_blocking(move || {
@@ -140,13 +140,13 @@ async fn rounds_here(way: &Way) -> Figures {
     Figures { round, steps }
 }
 
-/// The index of the entry that comes next.
+/// Returns the index of the next log entry.
 async fn next_index(client: &Client) -> Result<u64, Error> {
     let mut watch = client.watch(WatchRange { from: None, kinds: Vec::new() });
     watch.next().await.map(|message| message.next)
 }
 
-/// One of many that shout, until it is over. Counts what it has been given.
+/// Runs one task of the flood until it is stopped, and counts the successful requests.
 async fn shout(flood: Flood, way: Way, is_over: Arc<AtomicBool>, given: Arc<AtomicU64>) {
     let client = way.client();
     let mut from = 0;
@@ -162,7 +162,7 @@ async fn shout(flood: Flood, way: Way, is_over: Arc<AtomicBool>, given: Arc<Atom
                 let range = WatchRange { from: Some(from), kinds: Vec::new() };
                 client.watch(range).next().await.map(drop)
             }
-            // Each begins with a bookmark, and another one comes if nobody does anything.
+            // Each watch starts with a bookmark, and gets another when the cluster is idle.
             Flood::Listeners => listener.next().await.map(drop),
             Flood::LargeBodies => {
                 large_body(&way).await;
@@ -171,13 +171,13 @@ async fn shout(flood: Flood, way: Way, is_over: Arc<AtomicBool>, given: Arc<Atom
         };
         match outcome {
             Ok(()) => given.fetch_add(1, Ordering::Relaxed),
-            // What it begins with is forgotten while others go on.
+            // The starting index has been compacted meanwhile.
             Err(Error::Refused { code: Code::Compacted, .. }) => {
                 from =
                     next_index(&client).await.map_or(from, |next| next.saturating_sub(LOOK_BACK));
                 0
             }
-            // That it is refused is what it has to expect.
+            // The flooding client is expected to be rejected.
             Err(Error::Refused { code: Code::TooManyRequests, .. } | Error::Unreachable { .. }) => {
                 0
             }
@@ -186,7 +186,7 @@ async fn shout(flood: Flood, way: Way, is_over: Arc<AtomicBool>, given: Arc<Atom
     }
 }
 
-/// A submission of nearly a megabyte that means nothing, whatever becomes of it.
+/// Sends a submission with nearly a megabyte of ignored data, and discards the outcome.
 async fn large_body(way: &Way) {
     static BODY: LazyLock<String> =
         LazyLock::new(|| format!("{{\"action\":\"noop\",\"x\":[{}0]}}", "0,".repeat(450_000)));
@@ -205,9 +205,9 @@ async fn large_body(way: &Way) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "it measures: for an idle machine, with --release and --nocapture"]
-#[expect(clippy::print_stdout, reason = "the figures are what it is for")]
-async fn no_flood_of_one_client_makes_others_wait_twenty_times_as_long() {
+#[ignore = "a measurement; run it on an idle machine with --release and --nocapture"]
+#[expect(clippy::print_stdout, reason = "prints the measurements")]
+async fn flooding_client_does_not_starve_others() {
     let cluster = Cluster::start(&Options { is_closed: true, ..Options::default() });
     let (ann, bob) = (give(&cluster, "ann"), give(&cluster, "bob"));
     let way = |i: usize, token: &String| Way {
@@ -218,7 +218,7 @@ async fn no_flood_of_one_client_makes_others_wait_twenty_times_as_long() {
     for _ in 0..JOBS {
         client.submit_job(noop()).await.expect("a job");
     }
-    // The replica that leads is where most comes together.
+    // Use the leader, which has the most work.
     let leader = cluster.leader();
     let (loud, quiet) = (way(leader, &ann), way(leader, &bob));
     let alone = rounds(&quiet).await;
@@ -246,7 +246,7 @@ async fn no_flood_of_one_client_makes_others_wait_twenty_times_as_long() {
             outcome.expect("a flood");
         }
         let factor = among.p99().as_secs_f64() / alone.p99().as_secs_f64();
-        println!("{:11} {factor:5.1} times  {rate:6}/s given  {among}", format!("{flood:?}"));
+        println!("{:11} {factor:5.1} times  {rate:6}/s served  {among}", format!("{flood:?}"));
         if among.p99() > FAST.max(alone.p99() * FACTOR_MAX) {
             slow.push(format!("{flood:?}: {among}, alone {alone}"));
         }

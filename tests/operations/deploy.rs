@@ -1,4 +1,5 @@
-//! The configurations in deploy/ are such that a replica can start with them, told as they are told.
+//! A replica or worker can start with each configuration in deploy/, given the environment that its
+//! deployment sets.
 
 use std::fs;
 use std::path::Path;
@@ -17,8 +18,8 @@ fn read(file: &str) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// What `stint config check` says of this configuration, told by these variables, with certificates
-/// for this replica where they are looked for.
+/// Asserts that `stint config check` accepts this configuration and environment. Creates the replica's
+/// certificates where the configuration expects them.
 fn check(text: &str, variables: &[(String, String)], id: &str) {
     let dir = TempDir::new().expect("a directory");
     let authority = Authority::new(dir.path());
@@ -46,14 +47,14 @@ fn check(text: &str, variables: &[(String, String)], id: &str) {
 }
 
 #[test]
-fn the_replicas_of_the_compose_file_can_start() {
+fn compose_replicas_can_start() {
     for id in ["00000000000a", "00000000000b", "00000000000c"] {
         let variable = ("STINT_REPLICA__ID".to_owned(), id.to_owned());
         check(&read("deploy/docker/config/stint.toml"), &[variable], id);
     }
 }
 
-/// The variables of the first container in a manifest that are written out, for pod `number`.
+/// Extracts the literal environment variables of a manifest's first container, for pod `number`.
 fn variables(manifest: &str, number: usize) -> Vec<(String, String)> {
     let lines = manifest.lines().filter_map(|line| {
         let line = line.trim().strip_prefix("- { name: ")?.strip_suffix("\" }")?;
@@ -64,7 +65,7 @@ fn variables(manifest: &str, number: usize) -> Vec<(String, String)> {
 }
 
 #[test]
-fn the_pods_of_kubernetes_can_start() {
+fn kubernetes_replicas_can_start() {
     let map = read("deploy/kubernetes/base/configuration.yaml");
     let (_, text) = map.split_once("stint.toml: |\n").expect("the configuration");
     let text: Vec<_> = text.lines().map(|line| line.strip_prefix("    ").unwrap_or(line)).collect();
@@ -82,13 +83,13 @@ fn the_pods_of_kubernetes_can_start() {
 }
 
 #[test]
-fn the_workers_of_kubernetes_can_start() {
+fn kubernetes_workers_can_start() {
     let dir = TempDir::new().expect("a directory");
     let authority = Authority::new(dir.path());
     for kind in ["workers", "nodes"] {
         let file = dir.path().join("worker.toml");
         let text = read(&format!("deploy/kubernetes/{kind}/worker.toml"));
-        // Only a cluster makes an invitation.
+        // An invitation needs a running cluster, so leave it out.
         fs::write(&file, text.replace("invitation_file", "# invitation_file")).expect("a file");
         let manifest = read(&format!("deploy/kubernetes/{kind}/workers.yaml"));
         let labels = manifest.lines().find_map(|line| line.trim().strip_prefix("value: "));
@@ -105,10 +106,10 @@ fn the_workers_of_kubernetes_can_start() {
     }
 }
 
-/// Kubernetes gives the processes of a pod that may take more than it has asked for nearly the `oom_score_adj` of
-/// jobs. `tests/foreign/pods` sees what comes of it.
+/// If a pod's limits exceed its requests, Kubernetes gives its processes nearly the same `oom_score_adj` as
+/// jobs. `tests/foreign/pods` tests the effect.
 #[test]
-fn in_kubernetes_no_job_is_beside_a_replica_and_workers_have_all_that_they_may_take() {
+fn kubernetes_runs_jobs_only_in_guaranteed_worker_pods() {
     let map = read("deploy/kubernetes/base/configuration.yaml");
     let (_, text) = map.split_once("stint.toml: |\n").expect("the configuration");
     let config: toml::Table = text.parse().expect("TOML");

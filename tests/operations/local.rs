@@ -1,4 +1,4 @@
-//! The script that shows how a cluster of configured replicas is made.
+//! The example script that starts a local cluster from configuration files.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use crate::harness::program::{STINT, stint};
 use crate::harness::wait_for;
 
-/// Ports that no other test has: each cluster of the harness has addresses of its own.
+/// No other test uses these ports, because harness clusters have their own addresses.
 const PORT: u16 = 28_310;
 
 fn start(dir: &Path) -> Child {
@@ -26,7 +26,7 @@ fn start(dir: &Path) -> Child {
         .expect("the script starts")
 }
 
-/// Waits until it says that the cluster runs.
+/// Waits until the script reports that the cluster is running.
 fn wait_until_it_runs(script: &mut Child) {
     let out = script.stdout.take().expect("a pipe");
     let mut lines = BufReader::new(out).lines().map(|line| line.expect("a line"));
@@ -39,11 +39,11 @@ fn wait_until_it_runs(script: &mut Child) {
 fn stop(mut script: Child) {
     let pid = Pid::from_child(&script);
     kill_process(pid, Signal::TERM).expect("a signal can be sent");
-    assert!(script.wait().expect("an end").success(), "the script ends as it was asked to");
+    assert!(script.wait().expect("an end").success(), "the script should exit cleanly on SIGTERM");
 }
 
 #[test]
-fn the_script_makes_a_cluster_of_three_that_goes_on_when_it_is_run_again() {
+fn local_cluster_script_keeps_its_data_across_runs() {
     let dir = TempDir::new().expect("a directory");
     let addresses: Vec<_> = (0..3).map(|i| format!("127.0.0.1:{}", PORT + i)).collect();
     let addresses = addresses.join(",");
@@ -64,7 +64,7 @@ fn the_script_makes_a_cluster_of_three_that_goes_on_when_it_is_run_again() {
 
     let mut script = start(dir.path());
     wait_until_it_runs(&mut script);
-    let logs = wait_for("the output to be there", || {
+    let logs = wait_for("the job's output", || {
         let run = call(&["job", "logs", &id]);
         if run.code == Some(0) { Ok(run.out) } else { Err(run) }
     });

@@ -1,4 +1,4 @@
-//! The log of a replica, as people and as machines read it.
+//! A replica's log in text and JSON format.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use crate::harness::{Cluster, Options, wait_for};
 
-/// A replica that logs what it answers, in this format, after it was asked to do a job, and told how
-/// this request is called. With the job's id.
+/// Starts a replica that logs requests in this format, and submits a job with a request ID. Returns the
+/// cluster and the job ID.
 fn logged(format: &str) -> (Cluster, String) {
     let mut cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
     let table = format!("\n[log]\nlevel = \"info,stint_gateway=debug\"\nformat = \"{format}\"\n");
@@ -26,15 +26,15 @@ fn logged(format: &str) -> (Cluster, String) {
 }
 
 #[test]
-fn a_line_of_json_has_the_request_and_the_job_that_it_is_about_and_so_have_all_of_them_one_form() {
+fn json_log_lines_have_the_request_and_job_ids() {
     let (cluster, job) = logged("json");
-    let answered = wait_for("the line of the request", || {
+    let answered = wait_for("the request's log line", || {
         let log = cluster.log(0);
-        // The last one may not be whole yet.
+        // The last line may be incomplete.
         let whole = log.rsplit_once('\n').map_or("", |(whole, _)| whole);
         let lines: Vec<Value> = whole
             .lines()
-            .map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("no JSON: {line}")))
+            .map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("not JSON: {line}")))
             .collect();
         assert!(
             lines.iter().all(|line| line["level"].is_string() && line["timestamp"].is_string())
@@ -48,9 +48,9 @@ fn a_line_of_json_has_the_request_and_the_job_that_it_is_about_and_so_have_all_o
 }
 
 #[test]
-fn a_line_of_text_has_the_request_and_the_job_that_it_is_about() {
+fn text_log_lines_have_the_request_and_job_ids() {
     let (cluster, job) = logged("text");
-    let line = wait_for("the line of the request", || {
+    let line = wait_for("the request's log line", || {
         let log = cluster.log(0);
         log.lines().find(|line| line.contains("id=\"called-so\"")).map(str::to_owned).ok_or(log)
     });

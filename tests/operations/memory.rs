@@ -1,17 +1,17 @@
-//! What a cluster does whose memory runs short.
+//! A cluster that runs low on memory.
 
 use std::fs;
 
 use crate::harness::memory::own_kib;
 use crate::harness::{Cluster, Options, http::Answer, wait_for};
 
-/// The most jobs that are tried: their parameters alone are more than the replica may have.
+/// Maximum number of jobs to try. Their parameters alone exceed the replica's memory limit.
 const JOBS_MAX: usize = 1_000;
 
-/// What the replica may have.
+/// The replica's memory limit.
 const MEMORY_MIB: u64 = 96;
 
-/// A job that waits, with a parameter of 100 KiB.
+/// Returns a job that stays waiting and has a 100 KiB parameter.
 fn large() -> String {
     let text = "x".repeat(100 * 1024);
     format!(
@@ -19,7 +19,7 @@ fn large() -> String {
     )
 }
 
-/// Whether there is no memory for it, at replica `id`. While the cluster cannot agree, nobody knows.
+/// Returns whether a submission was rejected because replica `id` is low on memory. A 503 is inconclusive.
 fn is_refused(answer: &Answer, id: &str) -> bool {
     if [202, 503].contains(&answer.status) {
         return false;
@@ -29,10 +29,9 @@ fn is_refused(answer: &Answer, id: &str) -> bool {
     true
 }
 
-/// With its state each replica has what all others have: so one that cannot take more speaks for all.
+/// All replicas hold the same state, so the cluster rejects new jobs when any one of them runs low.
 #[test]
-fn new_jobs_are_refused_before_the_memory_of_any_replica_is_used_up_and_taken_when_others_are_gone()
-{
+fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
     let mut cluster = Cluster::prepare(&Options::default());
     let short = 2;
     let config = &cluster.replicas[short].config;
@@ -52,8 +51,8 @@ fn new_jobs_are_refused_before_the_memory_of_any_replica_is_used_up_and_taken_wh
     let accepted = (0..JOBS_MAX).take_while(|n| !is_refused(&submit(n % 3), &id)).count();
     assert!((100..JOBS_MAX).contains(&accepted), "{accepted} jobs were accepted");
     let had = own_kib(cluster.pid(short)).expect("it runs");
-    assert!(had < MEMORY_MIB * 1024, "it has {had} KiB");
-    // Each replica knows it, whenever it has not just given some back, and says so before it refuses.
+    assert!(had < MEMORY_MIB * 1024, "the replica uses {had} KiB");
+    // Every replica rejects jobs, unless memory was just freed, and the status warns about it.
     for i in 0..3 {
         wait_for("a refusal", || {
             let answer = submit(i);
@@ -63,13 +62,13 @@ fn new_jobs_are_refused_before_the_memory_of_any_replica_is_used_up_and_taken_wh
     let status = cluster.get(short, "/api/v0/meta/cluster_status").expect("an answer").body;
     let is_told = status.contains("MiB of memory") && status.contains("new jobs are refused");
     assert!(is_told, "{status}");
-    // What is there goes on.
+    // Operations on existing jobs still work.
     assert_eq!(
         cluster.post(1, &format!("/api/v0/jobs/{first}/cancel"), "").expect("one").status,
         204
     );
 
-    // It would be of no use to stay within the memory if a start needed more.
+    // A restart must also fit within the limit.
     cluster.kill(short);
     cluster.spawn(short);
     cluster.wait_until_whole();
@@ -81,7 +80,7 @@ fn new_jobs_are_refused_before_the_memory_of_any_replica_is_used_up_and_taken_wh
         let done = cluster.post(1, "/api/v0/jobs/bulk", bulk)?.json();
         if done["matched"] == 0 { Ok(()) } else { Err(done) }
     });
-    wait_for("room for jobs", || {
+    wait_for("jobs to be accepted again", || {
         let answer = cluster.post(0, "/api/v0/jobs", small)?;
         if answer.status == 202 { Ok(()) } else { Err(format!("{answer:?}")) }
     });

@@ -1,4 +1,4 @@
-//! `/metrics`: what a real cluster has done is on the pages of its replicas, once.
+//! `/metrics` counts each event of a real cluster exactly once across its replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,10 +9,10 @@ use crate::harness::{Cluster, Options, http, wait_for};
 const ACTIONS: &str = "[actions.fine]\ncommand = [\"echo\", \"one\"]\n\
                        [actions.bad]\ncommand = [\"false\"]\n";
 
-/// The numbers of a page, by name with labels.
+/// The samples of a metrics page, keyed by name and labels.
 type Page = BTreeMap<String, f64>;
 
-/// The text of the page of replica `i`.
+/// Fetches the metrics page of replica `i`.
 pub(super) fn text(cluster: &Cluster, i: usize) -> String {
     let answer = cluster.get(i, "/metrics").expect("an answer");
     assert_eq!(answer.status, 200, "{answer:?}");
@@ -22,7 +22,7 @@ pub(super) fn text(cluster: &Cluster, i: usize) -> String {
     answer.body
 }
 
-/// Reads a page as Prometheus does, and checks that it is one.
+/// Parses and validates a page in the Prometheus text format.
 fn parse(text: &str) -> Page {
     let mut page = Page::new();
     let mut families = BTreeSet::new();
@@ -30,7 +30,7 @@ fn parse(text: &str) -> Page {
         if let Some(line) = line.strip_prefix("# TYPE ") {
             let (name, kind) = line.split_once(' ').expect("a name and a type");
             assert!(["gauge", "counter", "histogram"].contains(&kind), "{line}");
-            assert!(families.insert(name.to_owned()), "{name} is there twice");
+            assert!(families.insert(name.to_owned()), "duplicate metric {name}");
         } else if !line.starts_with('#') {
             let (name, value) = line.rsplit_once(' ').expect("a name and a value");
             let family = name.split('{').next().expect("a name");
@@ -40,13 +40,13 @@ fn parse(text: &str) -> Page {
                 .unwrap_or(family);
             assert!(families.contains(family), "{line} has no type");
             let value = value.parse().expect(line);
-            assert_eq!(page.insert(name.to_owned(), value), None, "{line} is there twice");
+            assert_eq!(page.insert(name.to_owned(), value), None, "duplicate sample {line}");
         }
     }
     page
 }
 
-/// The sum of a number over all replicas.
+/// Sums a metric over all replicas.
 fn sum(pages: &[Page], name: &str) -> f64 {
     pages.iter().filter_map(|page| page.get(name)).sum()
 }
@@ -55,9 +55,9 @@ fn pages(cluster: &Cluster) -> Vec<Page> {
     (0..cluster.replicas.len()).map(|i| parse(&text(cluster, i))).collect()
 }
 
-/// Waits until the replicas have counted all this, added up.
+/// Waits until the sums over all replicas match `expected`.
 fn wait_for_sums(cluster: &Cluster, expected: &[(&str, f64)]) -> Vec<Page> {
-    wait_for("the numbers to add up", || {
+    wait_for("the metrics to add up", || {
         let pages = pages(cluster);
         let wrong = expected.iter().find(|(name, value)| (sum(&pages, name) - value).abs() > 1e-9);
         match wrong {
@@ -70,7 +70,7 @@ fn wait_for_sums(cluster: &Cluster, expected: &[(&str, f64)]) -> Vec<Page> {
 }
 
 #[test]
-fn what_the_cluster_has_done_is_counted_once_over_all_replicas() {
+fn events_are_counted_once_across_replicas() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     let fine: Vec<_> = (0..6).map(|i| cluster.submit(i % 3, r#"{"action":"fine"}"#)).collect();
     let bad = cluster.submit(1, r#"{"action":"bad","retries":1}"#);
@@ -120,7 +120,7 @@ fn what_the_cluster_has_done_is_counted_once_over_all_replicas() {
 }
 
 #[test]
-fn a_queue_is_seen_with_its_age_and_a_dead_worker_by_who_leads_then() {
+fn queue_age_and_lost_runs_are_reported() {
     let mut cluster = Cluster::start(&Options { capacity: "{ a = 1 }", ..Options::default() });
     let long = r#"{"action":"sleep","parameters":{"seconds":"600"},"capacityMap":{"a":1}}"#;
     let running: Vec<_> = (0..3).map(|_| cluster.submit(0, long)).collect();
@@ -157,7 +157,7 @@ fn a_queue_is_seen_with_its_age_and_a_dead_worker_by_who_leads_then() {
 }
 
 #[test]
-fn ticks_of_crons_are_counted_as_their_crons_count_them() {
+fn tick_metrics_match_the_crons_counters() {
     let cluster = Cluster::start(&Options::default());
     let form = r#"{"action":"sleep","schedule":"@every 1s","overlap":"skip","parameters":{"seconds":"600"}}"#;
     assert_eq!(cluster.post(1, "/api/v0/crons", form).expect("an answer").status, 202);
@@ -184,7 +184,7 @@ fn ticks_of_crons_are_counted_as_their_crons_count_them() {
 }
 
 #[test]
-fn a_closed_cluster_shows_its_numbers_to_whoever_has_a_token() {
+fn metrics_require_a_token() {
     let cluster = Cluster::start(&Options { replicas: 1, is_closed: true, ..Options::default() });
     let stranger = http::get(&cluster.replicas[0].address, "/metrics").expect("an answer");
     assert_eq!((stranger.status, stranger.error_code().as_str()), (401, "NOT_AUTHENTICATED"));

@@ -1,4 +1,4 @@
-//! Alerts, dashboard and documentation speak of metrics that exist, and the documentation of all.
+//! Alerts, the dashboard and the docs use only metrics that exist, and the docs cover every metric.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,14 +12,14 @@ fn read(file: &str) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The names of metrics in a text.
+/// Returns the metric names in a text.
 fn names_in(text: &str) -> BTreeSet<String> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let is_name = |word: &&str| word.starts_with("stint_") || word.starts_with("process_");
     words.filter(is_name).map(str::to_owned).collect()
 }
 
-/// The names that the page has, as queries use them.
+/// Returns the metric families on a page, and all names that a query can use.
 fn names_on_page(page: &str) -> (BTreeSet<String>, BTreeSet<String>) {
     let types = page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
     let families: BTreeSet<_> = types.clone().map(|(name, _)| name.to_owned()).collect();
@@ -30,7 +30,7 @@ fn names_on_page(page: &str) -> (BTreeSet<String>, BTreeSet<String>) {
 }
 
 #[test]
-fn alerts_dashboard_and_documentation_name_metrics_that_exist() {
+fn alerts_dashboard_and_docs_use_existing_metrics() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     let (families, queryable) = names_on_page(&text(&cluster, 0));
     let documentation = read("docs/operations/monitoring.md");
@@ -42,7 +42,7 @@ fn alerts_dashboard_and_documentation_name_metrics_that_exist() {
     ] {
         let named = names_in(&read(file));
         let unknown: Vec<_> = named.difference(&queryable).collect();
-        assert!(unknown.is_empty(), "{file} names what is not on the page: {unknown:?}");
+        assert!(unknown.is_empty(), "{file} uses unknown metrics: {unknown:?}");
         assert!(named.len() >= at_least, "{file} names only {named:?}");
     }
     let silent: Vec<_> = families.difference(&documented).collect();
@@ -50,7 +50,7 @@ fn alerts_dashboard_and_documentation_name_metrics_that_exist() {
 }
 
 #[test]
-fn the_dashboard_is_one() {
+fn dashboard_is_well_formed() {
     let dashboard: serde_json::Value =
         serde_json::from_str(&read("deploy/grafana/stint.json")).expect("JSON");
     let panels = dashboard["panels"].as_array().expect("panels");
@@ -65,5 +65,5 @@ fn the_dashboard_is_one() {
         }
     }
     let ids: BTreeSet<_> = panels.iter().map(|panel| panel["id"].to_string()).collect();
-    assert_eq!(ids.len(), panels.len(), "ids are there twice");
+    assert_eq!(ids.len(), panels.len(), "duplicate panel IDs");
 }

@@ -1,24 +1,24 @@
-//! `/readyz`: whether a replica can serve, and if not, why, in words.
+//! `/readyz` reports whether a replica can serve, and why not.
 
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// What a replica says, with its status.
+/// Returns the status and body of a replica's `/readyz`.
 fn readiness(cluster: &Cluster, i: usize) -> Result<(u16, String), String> {
     let answer = cluster.get(i, "/readyz")?;
     Ok((answer.status, answer.body.trim().to_owned()))
 }
 
-/// Waits until the replica says this.
+/// Waits until `/readyz` returns this status and body.
 fn says(cluster: &Cluster, i: usize, expected: (u16, &str)) {
-    wait_for(&format!("replica {i} to say {expected:?}"), || {
+    wait_for(&format!("replica {i} to respond with {expected:?}"), || {
         let said = readiness(cluster, i)?;
         if (said.0, said.1.as_str()) == expected { Ok(()) } else { Err(format!("{said:?}")) }
     });
 }
 
 #[test]
-fn a_replica_that_stops_is_not_ready_while_its_jobs_end_and_answers_all_the_same() {
+fn stopping_replica_is_not_ready_but_still_responds() {
     let options = Options {
         replicas: 1,
         actions: r#"
@@ -30,7 +30,7 @@ stop_timeout = "30s"
     };
     let cluster = Cluster::start(&options);
     let job = cluster.submit(0, r#"{"action":"stubborn"}"#);
-    wait_for("a job that hears no SIGTERM", || {
+    wait_for("the job to ignore SIGTERM", || {
         let said = cluster.get(0, &format!("/api/v0/jobs/{job}/logs"))?.body;
         if said.contains("deaf") { Ok(()) } else { Err(said) }
     });
@@ -41,7 +41,7 @@ stop_timeout = "30s"
 }
 
 #[test]
-fn a_machine_can_ask_its_replica_how_it_is_encrypted_or_not() {
+fn health_command_works_with_and_without_tls() {
     for tls in [false, true] {
         let mut cluster = Cluster::start(&Options { replicas: 1, tls, ..Options::default() });
         let address = cluster.replicas[0].address.clone();

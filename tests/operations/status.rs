@@ -1,4 +1,4 @@
-//! `stint cluster status`: each replica by what it says of itself.
+//! `stint cluster status` shows each replica's own report.
 
 use std::fs;
 
@@ -8,7 +8,7 @@ use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, wait_for};
 
 #[test]
-fn the_status_of_a_cluster_has_each_replica_with_its_disk_and_lease_and_says_what_is_wrong() {
+fn status_shows_each_replica_and_its_problems() {
     let mut cluster = Cluster::start(&Options::default());
     let addresses = cluster.addresses();
     let ids: Vec<_> = cluster.replicas.iter().map(|replica| replica.id.clone()).collect();
@@ -21,7 +21,7 @@ fn the_status_of_a_cluster_has_each_replica_with_its_disk_and_lease_and_says_wha
     let row = |shown: &str, id: &str| {
         shown.lines().find(|line| line.starts_with(id)).unwrap_or_default().to_owned()
     };
-    wait_for("all replicas to be well", || {
+    wait_for("all replicas to be healthy", || {
         let shown = look(&[]).map_err(|run| format!("{run:?}"))?;
         if ids.iter().all(|id| is_well(&row(&shown, id))) { Ok(()) } else { Err(shown) }
     });
@@ -32,10 +32,10 @@ fn the_status_of_a_cluster_has_each_replica_with_its_disk_and_lease_and_says_wha
 
     let dead = cluster.leader();
     cluster.kill(dead);
-    wait_for("the dead replica to be told of", || {
+    wait_for("the dead replica to be reported", || {
         let shown = look(&[]).map_err(|run| format!("{run:?}"))?;
         let told = format!("\n{}: not responding", ids[dead]);
-        // The one that leads now may have heard of it before.
+        // The new leader may have had contact with it before, so the rest of the line varies.
         let since = format!("\nreplica {} has been unreachable ", ids[dead]);
         let margin =
             "only 2 of 3 voters are reachable and 2 are needed: one more loss stops all writes";
@@ -49,7 +49,7 @@ fn the_status_of_a_cluster_has_each_replica_with_its_disk_and_lease_and_says_wha
 }
 
 #[test]
-fn work_that_cannot_go_on_is_warned_of_by_each_protocol() {
+fn blocked_work_causes_warnings_on_both_protocols() {
     let options = Options {
         replicas: 1,
         capacity: "{ scan = 1 }",
@@ -89,7 +89,7 @@ fn work_that_cannot_go_on_is_warned_of_by_each_protocol() {
 }
 
 #[test]
-fn an_action_that_a_cron_needs_and_nobody_offers_any_more_is_warned_of() {
+fn cron_without_a_worker_for_its_action_causes_a_warning() {
     let action = "[actions.report]\ncommand = [\"true\"]\n";
     let cluster = Cluster::start(&Options { replicas: 1, actions: action, ..Options::default() });
     let cron = r#"{"action":"report","schedule":"@yearly"}"#;

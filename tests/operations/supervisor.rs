@@ -1,4 +1,4 @@
-//! systemd as a replica sees it: a socket to which it says how it is.
+//! The systemd notification protocol, with a socket standing in for systemd.
 
 use std::os::unix::net::UnixDatagram;
 use std::process::{Child, Command, Stdio};
@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::harness::program::STINT;
 use crate::harness::{Cluster, Options, PATIENCE};
 
-/// How long a replica may be silent before it is taken for dead.
+/// The watchdog timeout.
 const WATCHDOG: Duration = Duration::from_secs(1);
 
 struct Systemd {
@@ -33,7 +33,7 @@ impl Systemd {
         Self { socket, replica }
     }
 
-    /// The next thing it says, if it says one in time.
+    /// Returns the replica's next message, or `None` on timeout.
     fn hears(&self, within: Duration) -> Option<String> {
         self.socket.set_read_timeout(Some(within)).expect("a timeout");
         let mut bytes = [0; 1_024];
@@ -41,7 +41,7 @@ impl Systemd {
         Some(String::from_utf8_lossy(&bytes[..length]).into_owned())
     }
 
-    /// Waits until it says this.
+    /// Waits for a message that contains `word`.
     fn waits_for(&self, word: &str) -> String {
         let end = Instant::now() + PATIENCE;
         while Instant::now() < end {
@@ -49,7 +49,7 @@ impl Systemd {
                 return said;
             }
         }
-        panic!("the replica did not say {word}");
+        panic!("the replica did not send {word}");
     }
 
     fn sends(&self, signal: Signal) {
@@ -67,7 +67,7 @@ impl Drop for Systemd {
 }
 
 #[test]
-fn systemd_is_told_when_a_replica_is_ready_alive_and_stopping() {
+fn systemd_gets_ready_watchdog_and_stopping() {
     let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
     let systemd = Systemd::start(&cluster);
     systemd.waits_for("READY=1");
@@ -80,15 +80,15 @@ fn systemd_is_told_when_a_replica_is_ready_alive_and_stopping() {
 }
 
 #[test]
-fn a_replica_that_hangs_gives_no_sign_of_life_and_one_that_goes_on_does() {
+fn watchdog_messages_stop_while_the_replica_hangs() {
     let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
     let systemd = Systemd::start(&cluster);
     systemd.waits_for("WATCHDOG=1");
     systemd.sends(Signal::STOP);
-    // What was sent before is still in the socket; after that there is silence.
+    // Earlier messages are still in the socket. After them, nothing arrives.
     let silent =
         std::iter::repeat_with(|| systemd.hears(2 * WATCHDOG)).take(100).any(|said| said.is_none());
-    assert!(silent, "a stopped process still speaks");
+    assert!(silent, "a paused process still sends messages");
     systemd.sends(Signal::CONT);
     systemd.waits_for("WATCHDOG=1");
 }

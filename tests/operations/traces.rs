@@ -1,4 +1,4 @@
-//! Traces: what a collector of OpenTelemetry gets to know.
+//! The traces that an OpenTelemetry collector receives.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status};
 use crate::harness::cluster::Replica;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// Takes what it is sent.
+/// A collector that stores all spans.
 #[derive(Debug, Clone, Default)]
 struct Collector(Arc<Mutex<Vec<Span>>>);
 
@@ -37,10 +37,10 @@ impl TraceService for Collector {
 }
 
 impl Collector {
-    /// Serves at this address until what it returns is dropped, with all connections.
+    /// Serves on this address. Dropping the returned runtime closes the listener and all connections.
     fn serve(&self, address: SocketAddr) -> (tokio::runtime::Runtime, SocketAddr) {
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-        let listener = wait_for("the place of the collector", || {
+        let listener = wait_for("the collector's address to be free", || {
             runtime.block_on(tokio::net::TcpListener::bind(address))
         });
         let address = listener.local_addr().expect("an address");
@@ -52,13 +52,13 @@ impl Collector {
         (runtime, address)
     }
 
-    /// The spans of a trace.
+    /// Returns the spans of a trace.
     fn trace(&self, id: &str) -> Vec<Span> {
         let spans = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         spans.iter().filter(|span| hex(&span.trace_id) == id).cloned().collect()
     }
 
-    /// Waits until a job has been told to its end, and gives its spans by their beginnings.
+    /// Waits until a job's trace is complete, and returns its spans ordered by start time.
     fn job(&self, job: &str) -> Vec<Span> {
         let trace = job.replace('-', "");
         wait_for("the trace of a job", || {
@@ -100,7 +100,7 @@ fn start(collector: SocketAddr) -> Cluster {
 }
 
 #[test]
-fn the_trace_of_a_job_tells_its_life_and_the_request_stands_in_that_of_its_client() {
+fn job_has_its_own_trace_linked_to_the_request() {
     let collector = Collector::default();
     let (_runtime, address) = collector.serve(([127, 0, 0, 1], 0).into());
     let cluster = start(address);
@@ -118,7 +118,7 @@ fn the_trace_of_a_job_tells_its_life_and_the_request_stands_in_that_of_its_clien
     let spans = collector.job(job);
     assert_eq!(names(&spans), ["job fine", "run", "wait"], "{spans:#?}");
     let whole = spans.iter().find(|span| span.name == "job fine").expect("the job");
-    assert!(whole.parent_span_id.iter().all(|byte| *byte == 0), "it is the first of its trace");
+    assert!(whole.parent_span_id.iter().all(|byte| *byte == 0), "the job span should be the root");
     assert_eq!(text(whole, "stint.job.status").as_deref(), Some("done"));
     for part in spans.iter().filter(|span| span.name != "job fine") {
         assert_eq!(part.parent_span_id, whole.span_id);
@@ -139,7 +139,7 @@ fn the_trace_of_a_job_tells_its_life_and_the_request_stands_in_that_of_its_clien
 }
 
 #[test]
-fn traces_go_on_after_the_death_of_a_worker_and_of_the_collector() {
+fn traces_continue_after_worker_and_collector_failures() {
     let collector = Collector::default();
     let (runtime, address) = collector.serve(([127, 0, 0, 1], 0).into());
     let mut cluster = start(address);
@@ -160,17 +160,17 @@ fn traces_go_on_after_the_death_of_a_worker_and_of_the_collector() {
     let spans = collector.job(&job);
     let runs: Vec<_> = spans.iter().filter(|span| span.name == "run").collect();
     let [first, second] = runs.as_slice() else { panic!("{spans:#?}") };
-    assert!(is_error(first), "its worker died: {first:?}");
-    assert!(!is_error(second), "it was canceled: {second:?}");
+    assert!(is_error(first), "a lost run should be an error: {first:?}");
+    assert!(!is_error(second), "a canceled run should not be an error: {second:?}");
     assert!(first.end_time_unix_nano <= second.start_time_unix_nano);
 
     drop(runtime);
     let unseen = cluster.submit(other, "{\"action\":\"bad\"}");
     cluster.wait_for_status(other, &unseen, "error");
     let (_runtime, _) = collector.serve(address);
-    // What is sent while a connection breaks may be lost with it: nothing waits for traces.
+    // Spans sent while the connection breaks may be lost, because nothing waits for traces.
     let mut sent = Vec::new();
-    wait_for("a job to be told again", || {
+    wait_for("traces to arrive again", || {
         let job = cluster.submit(other, "{\"action\":\"bad\"}");
         cluster.wait_for_status(other, &job, "error");
         sent.push(job.replace('-', ""));

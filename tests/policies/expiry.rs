@@ -1,4 +1,4 @@
-//! A job whose time is over while nobody leads ends, and does not run when somebody does again.
+//! A job that expires while there is no leader ends, and does not run once there is one again.
 
 use std::fs;
 use std::path::Path;
@@ -15,7 +15,7 @@ fn after(time: Duration) -> (SystemTime, String) {
     (at, DateTime::<Utc>::from(at).to_rfc3339_opts(SecondsFormat::Millis, true))
 }
 
-/// Each run adds a line to a file of its job.
+/// Returns the actions. Each run appends a line to a file named after its job.
 fn actions(out: &Path) -> &'static str {
     let run = |name: &str, seconds: u32| {
         format!(
@@ -30,15 +30,15 @@ fn runs(out: &Path, id: &str) -> usize {
     fs::read_to_string(out.join(id)).map_or(0, |text| text.lines().count())
 }
 
-/// A job whose process runs, and that expires; when that is, and which replica's worker has it. A
-/// machine that was too slow to start one in time gets more.
+/// Starts a job with an expiry time. Returns its ID, that time and the index of its replica. Retries with
+/// more time if the machine was too slow to start it.
 fn running_until_it_expires(cluster: &Cluster, out: &Path) -> (String, SystemTime, usize) {
     for seconds in [6, 12, 25, 50] {
         let (at, text) = after(Duration::from_secs(seconds));
         let id = cluster.submit(0, &format!(r#"{{"action":"long","expiresAt":"{text}"}}"#));
         let job = wait_for("the job to run, or to expire", || {
             let job = cluster.job(0, &id);
-            // It is running before its process is.
+            // The status is `running` before the process starts.
             let has_begun = job["status"] == "running" && runs(out, &id) == 1;
             if has_begun || job["status"] == "cancel" { Ok(job) } else { Err(job) }
         });
@@ -49,7 +49,7 @@ fn running_until_it_expires(cluster: &Cluster, out: &Path) -> (String, SystemTim
         }
         cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("an answer");
     }
-    panic!("no job began within its time");
+    panic!("no job started before it expired");
 }
 
 fn is_expired(job: &Value) -> bool {
@@ -57,7 +57,7 @@ fn is_expired(job: &Value) -> bool {
 }
 
 #[test]
-fn what_expires_while_nobody_leads_ends_then_and_never_runs_afterwards() {
+fn job_that_expires_during_an_outage_never_runs_again() {
     let out = tempfile::TempDir::new().expect("a temporary directory");
     let mut cluster =
         Cluster::start(&Options { actions: actions(out.path()), ..Options::default() });
@@ -71,33 +71,33 @@ fn what_expires_while_nobody_leads_ends_then_and_never_runs_afterwards() {
     let useless = of("short", &format!(r#","expiresAt":"{text}""#));
     let useful = of("short", r#","expiresAt":"2099-01-01T00:00:00Z""#);
     let leader = cluster.leader();
-    // The one that runs the job goes, and so many that nobody can lead.
+    // Kill the job's worker and one more replica, so that there is no quorum.
     let other = if leader == worker { (leader + 1) % 3 } else { leader };
     cluster.kill(worker);
     cluster.kill(other);
 
     let end = expires.max(late);
-    wait_for("both times to be over", || {
+    wait_for("both expiry times to pass", || {
         let left = end.duration_since(SystemTime::now());
         if left.is_err() { Ok(()) } else { Err(left) }
     });
     let third = 3 - worker - other;
     let answer = cluster.get(third, &format!("/api/v0/jobs/{lost}")).expect("an answer");
-    assert_eq!(answer.status, 503, "somebody leads: {answer:?}");
+    assert_eq!(answer.status, 503, "the cluster still has a leader: {answer:?}");
     cluster.spawn(worker);
     cluster.spawn(other);
     cluster.wait_until_whole();
 
     let id_of = |answer: &http::Answer| answer.json()["id"].as_str().expect("an id").to_owned();
-    // On a slow machine it was refused.
+    // On a slow machine, the submission may have been rejected as expired.
     let mut expiring = vec![lost.clone()];
     expiring.extend((useless.status == 202).then(|| id_of(&useless)));
     for (i, id) in (0..3).flat_map(|i| expiring.iter().map(move |id| (i, id))) {
-        let job = wait_for("the job to be over", || {
+        let job = wait_for("the job to finish", || {
             let job = cluster.job(i, id);
             if job["status"] == "cancel" || job["status"] == "done" { Ok(job) } else { Err(job) }
         });
-        // On a slow machine it has run before the kill.
+        // On a slow machine, the job may have run before the kill.
         assert!(is_expired(&job) || (job["status"] == "done" && *id != lost), "{job}");
         let expires_ms = job["expiresAt"].as_str().map(ms_of).expect("a time");
         for attempt in job["attempts"].as_array().expect("attempts") {
@@ -105,12 +105,12 @@ fn what_expires_while_nobody_leads_ends_then_and_never_runs_afterwards() {
             assert!(began_ms < expires_ms, "an attempt began too late: {job}");
         }
     }
-    // Whoever would run what has expired would have run it before this one.
+    // If an expired job were going to run, it would have run before this one.
     let useful = id_of(&useful);
     cluster.wait_for_status(third, &useful, "done");
     for id in expiring.iter().chain([&useful]) {
         let job = cluster.job(third, id);
-        // An attempt that was claimed just before the kill has not run.
+        // An attempt that was claimed just before the kill may not have run.
         let attempts = job["attempts"].as_array().expect("attempts").len();
         let at_least = usize::from(job["status"] == "done" || *id == lost);
         assert!((at_least..=attempts).contains(&runs(out.path(), id)), "{job}");

@@ -1,4 +1,4 @@
-//! A stream of more urgent jobs, endless for all that anybody knows, keeps no other from its turn.
+//! An endless stream of higher-priority jobs does not starve a lower-priority one.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -9,13 +9,13 @@ use serde_json::Value;
 use crate::harness::records::ms_of;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// What one level of priority is worth.
+/// The head start that one level of priority gives.
 const STEP_MS: u64 = 36_000;
 
-/// Long after the last that may pass the other has come.
+/// Much longer than the period in which urgent jobs may overtake the other job.
 const PATIENCE: Duration = Duration::from_mins(10);
 
-/// Less than a run takes, so that there is always one that waits.
+/// Poll interval. It is shorter than a run, so that the queue never empties.
 const LOOK: Duration = Duration::from_millis(100);
 
 const ACTIONS: &str = "[actions.work]\ncommand = [\"sleep\", \"0.2\"]\n";
@@ -25,24 +25,24 @@ fn submit(cluster: &Cluster, priority: u32) -> String {
     cluster.submit(0, &body)
 }
 
-/// When its first attempt began, if it did.
+/// Returns the start time of a job's first attempt, if any.
 fn started_ms(job: &Value) -> Option<u64> {
     job.pointer("/attempts/0/startedAt").and_then(Value::as_str).map(ms_of)
 }
 
-/// Has more wait at any time than can run, and says how many there were.
+/// Keeps more urgent jobs queued than can run, and returns their IDs.
 fn flood(cluster: &Cluster, is_over: &AtomicBool) -> Vec<String> {
     let mut ids: Vec<String> = Vec::new();
     let mut next_waits = 0;
     while !is_over.load(Ordering::Acquire) {
-        // The oldest that has not begun; if that is far from the newest, there are enough.
+        // Find the oldest job that has not started. If it is far from the newest, enough are queued.
         while next_waits < ids.len() && cluster.job(0, &ids[next_waits])["attempt"] != 0 {
             next_waits += 1;
         }
         if ids.len() - next_waits < 5 {
             ids.push(submit(cluster, 1));
         } else {
-            // Between two looks: enough wait already, and their runs need the processor.
+            // Enough jobs are queued, and their runs need the CPU.
             thread::sleep(LOOK);
         }
     }
@@ -50,7 +50,7 @@ fn flood(cluster: &Cluster, is_over: &AtomicBool) -> Vec<String> {
 }
 
 #[test]
-fn a_stream_of_urgent_jobs_passes_another_for_as_long_as_its_head_start_and_no_longer() {
+fn urgent_jobs_overtake_only_within_their_head_start() {
     let cluster = Cluster::start(&Options {
         replicas: 1,
         capacity: "{ a = 1 }",
@@ -61,7 +61,7 @@ fn a_stream_of_urgent_jobs_passes_another_for_as_long_as_its_head_start_and_no_l
     let end = Instant::now() + PATIENCE;
     let (low, urgent) = thread::scope(|scope| {
         let flooding = scope.spawn(|| flood(&cluster, &is_over));
-        // It comes when there is more to do than can be done.
+        // Submit the low-priority job once there is a backlog.
         wait_for("urgent jobs to wait", || {
             let waiting = cluster.list(0, "status=waiting")?;
             if waiting.len() >= 3 { Ok(()) } else { Err(format!("{waiting:?}")) }
@@ -77,7 +77,7 @@ fn a_stream_of_urgent_jobs_passes_another_for_as_long_as_its_head_start_and_no_l
         is_over.store(true, Ordering::Release);
         (job, flooding.join().expect("all are accepted"))
     });
-    assert_eq!(low["status"], "done", "it starves: {low}");
+    assert_eq!(low["status"], "done", "the job starved: {low}");
     let came_ms = low["scheduledAt"].as_str().map(ms_of).expect("a time");
     let began_ms = started_ms(&low).expect("it ran");
     let mut passed = 0;
@@ -86,9 +86,15 @@ fn a_stream_of_urgent_jobs_passes_another_for_as_long_as_its_head_start_and_no_l
         let job_came_ms = job["scheduledAt"].as_str().map(ms_of).expect("a time");
         let is_before = started_ms(&job).is_some_and(|at| at < began_ms);
         let is_behind = started_ms(&job).is_none_or(|at| at > began_ms);
-        assert!(!is_before || job_came_ms < came_ms + STEP_MS, "it has passed {low}: {job}");
-        assert!(!is_behind || job_came_ms >= came_ms + STEP_MS, "it was passed by {low}: {job}");
+        assert!(
+            !is_before || job_came_ms < came_ms + STEP_MS,
+            "a late urgent job overtook {low}: {job}"
+        );
+        assert!(
+            !is_behind || job_came_ms >= came_ms + STEP_MS,
+            "an early urgent job was overtaken by {low}: {job}"
+        );
         passed += usize::from(is_before && job_came_ms > came_ms);
     }
-    assert!(passed > 20, "only {passed} of {} have passed it", urgent.len());
+    assert!(passed > 20, "only {passed} of {} urgent jobs overtook it", urgent.len());
 }

@@ -1,4 +1,4 @@
-//! One unique key is one live job, whoever is asked and whoever dies.
+//! A unique key has at most one unfinished job, across all replicas and leader changes.
 
 use std::collections::BTreeSet;
 use std::thread;
@@ -7,10 +7,10 @@ use serde_json::Value;
 
 use crate::harness::{Cluster, Options, http, wait_for};
 
-/// Submissions of each client in a round.
+/// Submissions per client and round.
 const EACH: usize = 15;
 
-/// Submits until it is accepted, at one replica after the other, and gives the answer.
+/// Submits to the replicas in turn until one accepts, and returns the response.
 fn submit(addresses: &[String], first: usize, body: &str) -> Value {
     let mut at = first;
     wait_for("a submission to be accepted", || {
@@ -25,8 +25,8 @@ fn submit(addresses: &[String], first: usize, body: &str) -> Value {
     })
 }
 
-/// Three clients at each of three replicas submit with one key at once, while `trouble` is made; the
-/// jobs that they were answered with.
+/// Submits the same job from three clients per replica at once while a fault is injected, and returns the
+/// responses.
 fn submit_at_once(
     cluster: &mut Cluster,
     body: &str,
@@ -52,7 +52,7 @@ fn ids(answers: &[Value]) -> BTreeSet<&str> {
 }
 
 #[test]
-fn one_unique_key_is_one_job_though_all_replicas_are_asked_at_once_and_leaders_die() {
+fn unique_key_holds_under_concurrency_and_failover() {
     let mut cluster = Cluster::start(&Options::default());
     for round in 0..3 {
         let body = format!(
@@ -66,9 +66,9 @@ fn one_unique_key_is_one_job_though_all_replicas_are_asked_at_once_and_leaders_d
         });
         assert_eq!(answers.len(), 9 * EACH);
         assert_eq!(ids(&answers).len(), 1, "{answers:#?}");
-        // Whoever has created it may have died before it could say so.
+        // The replica that created the job may have died before it responded.
         let new = answers.iter().filter(|job| job["existing"] != true).count();
-        assert!(new <= 1 && (new == 1 || round > 0), "{new} were told that theirs is the first");
+        assert!(new <= 1 && (new == 1 || round > 0), "{new} responses reported a new job");
         if round > 0 {
             cluster.spawn(leader);
             cluster.wait_until_whole();
@@ -83,6 +83,6 @@ fn one_unique_key_is_one_job_though_all_replicas_are_asked_at_once_and_leaders_d
         let path = format!("/api/v0/jobs/{id}/cancel");
         assert_eq!(cluster.post(1, &path, "").expect("an answer").status, 204);
         let next = cluster.submit(2, &body);
-        assert_ne!(next, id, "it is over, and its key is free");
+        assert_ne!(next, id, "the key of a finished job should be free");
     }
 }

@@ -1,4 +1,4 @@
-//! Three replicas, each on a disk of its own, and what can befall all of them at once.
+//! Three replicas, each on its own disk, that can all lose power at once.
 
 use std::fs;
 use std::path::PathBuf;
@@ -16,20 +16,20 @@ use crate::harness::{Cluster, Options};
 
 use super::ledger::Ledger;
 
-/// What is found again in a log, to be damaged there.
+/// A marker that locates the entries to corrupt in a log.
 const MARK: &str = "uniform-in-the-log";
 
-/// What one disk has suffered beyond the loss of its power.
+/// A fault of one disk in addition to the power loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Trouble {
     None,
-    /// It is empty, and was prepared anew under the id of its replica.
+    /// The disk is empty, and may have been initialized again with the same replica ID.
     Wiped(usize),
-    /// Bits of its log are other than they were.
+    /// Bits in the log are flipped.
     Damaged(usize),
 }
 
-/// The cluster ends before its disks.
+/// The field order drops the cluster before its disks.
 pub(super) struct House {
     cluster: Cluster,
     load: Load,
@@ -50,7 +50,7 @@ fn options(disks: &[Disk]) -> Options {
     }
 }
 
-/// Of four jobs one is a process, one waits for ever, and two are over at once.
+/// Of every four jobs, one runs a process, one waits forever and two finish at once.
 fn body(key: &str, turn: u64) -> String {
     let (action, later) = match turn % 4 {
         0 => ("say", ""),
@@ -65,7 +65,7 @@ fn data_dir(disk: &Disk) -> PathBuf {
 }
 
 impl House {
-    /// Prepares everything, and starts no replica.
+    /// Prepares the disks, the cluster and the load, without starting any replica.
     pub(super) fn found() -> Self {
         let disks: Vec<_> = (0..3).map(|_| Disk::new()).collect();
         let cluster = Cluster::prepare(&options(&disks));
@@ -81,21 +81,22 @@ impl House {
         }
     }
 
-    /// Cuts the power of all disks, and ends what ran on it; how far apart the first and the last were.
+    /// Cuts the power of all disks and kills the replicas. Returns the time between the first and the last
+    /// cut.
     pub(super) fn cut(&mut self) -> Duration {
         let took = cut_power(&self.disks);
         for i in 0..self.disks.len() {
             self.cluster.kill(i);
         }
         for disk in &self.disks {
-            // Guardians end a moment after their worker, and hold its notes until then.
+            // Guardians outlive their worker briefly and keep its run files open.
             disk.unmount();
             disk.recover();
         }
         took
     }
 
-    /// Does this to one of the disks, while no replica runs.
+    /// Injects a disk fault while all replicas are down.
     pub(super) fn befall(&mut self, trouble: Trouble) {
         self.trouble = trouble;
         match trouble {
@@ -113,14 +114,14 @@ impl House {
             Trouble::Damaged(i) => {
                 let log = data_dir(&self.disks[i]).join("log");
                 if flip_in_each(&log, MARK) == 0 {
-                    // Nothing was written to it since it was purged.
+                    // The log has no marked entry since its last purge.
                     self.trouble = Trouble::None;
                 }
             }
         }
     }
 
-    /// Sees the replica of the bad disk refuse, and puts another one in its place, as the docs say.
+    /// Asserts that the replica with the bad disk refuses to start, then replaces it as the docs describe.
     pub(super) fn mend(&mut self) {
         let (i, words) = match self.trouble {
             Trouble::None => return,
@@ -149,7 +150,8 @@ impl House {
         self.trouble = Trouble::None;
     }
 
-    /// Finds all that was accepted, and that writes go on. The last time, really all.
+    /// Checks that writes have resumed and that accepted jobs survived. The last check covers every job, not
+    /// a sample.
     pub(super) fn check(&mut self, dice: &mut Dice, is_last: bool) {
         self.ledger.is_written_on(&self.cluster, &self.load);
         self.ledger.put_crons(&self.cluster);
@@ -164,8 +166,9 @@ impl House {
         self.load.accepted().len()
     }
 
-    /// A founder whose disk is new is prepared as it was once, by an operator who has not read on. Another
-    /// founder knows better; if none is left, nobody in its configuration does, and it only waits.
+    /// Returns whether to run `stint init` on the wiped disk, as a careless operator might. That needs
+    /// another initial member to detect it. If none is left, the replica reaches no configured peer and just
+    /// waits.
     fn is_prepared_anew(&self, i: usize) -> bool {
         let is_founder = |id: &str| id <= "000000000003";
         let replicas = &self.cluster.replicas;

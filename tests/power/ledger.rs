@@ -1,4 +1,4 @@
-//! What has to be true after a cut: what was accepted is there, and what was over is as it was.
+//! The invariants after a power cut: accepted jobs exist, and finished jobs are unchanged.
 
 use serde_json::Value;
 use stint_promises::{Call, Final, History, KEPT, judge};
@@ -9,33 +9,33 @@ use crate::harness::load::{Accepted, Load};
 use crate::harness::records::{accepted, end};
 use crate::harness::{Cluster, http, wait_for};
 
-/// How many jobs of earlier rounds are looked at again after a cut.
+/// Number of jobs from earlier rounds that are checked again after a cut.
 const SAMPLE: usize = 25;
 
-/// How many jobs are submitted once more.
+/// Number of jobs that are resubmitted with their idempotency keys.
 const AGAIN: usize = 8;
 
 const CRONS: [(&str, &str); 2] = [("tick", "all"), ("tock", "one")];
 
-/// What was seen before, and has to stay so.
+/// Earlier observations that must stay valid.
 #[derive(Default)]
 pub(super) struct Ledger {
-    /// How many of the accepted jobs were looked at.
+    /// Number of accepted jobs that have been checked.
     seen: usize,
-    /// What was shown of them.
+    /// The records that replicas returned for them.
     shown: Vec<Final>,
-    /// The submissions that were accepted once more.
+    /// The accepted resubmissions.
     again: Vec<Call>,
-    /// Each cron as it was when it was put.
+    /// The response to each cron's creation.
     crons: Vec<Value>,
-    /// How many jobs the clients had when writes went on last.
+    /// Number of accepted jobs when writes last resumed.
     accepted: usize,
 }
 
 impl Ledger {
-    /// Waits until the clients have something accepted since the last cut.
+    /// Waits until the clients get a job accepted after the last cut.
     pub(super) fn is_written_on(&mut self, cluster: &Cluster, load: &Load) {
-        self.accepted = wait_for("writes to go on", || {
+        self.accepted = wait_for("writes to resume", || {
             let now = load.accepted().len();
             let said = || (0..3).map(|i| cluster.log_tail(i)).collect::<Vec<_>>();
             if now > self.accepted { Ok(now) } else { Err(said()) }
@@ -49,7 +49,8 @@ impl Ledger {
         self.crons = CRONS.map(|(action, missed)| put_every_second(cluster, action, missed)).into();
     }
 
-    /// All jobs since the last look, some older ones (the last time all), each at some replica.
+    /// Checks all new jobs and a sample of older ones, each on a random replica. The last check covers all
+    /// jobs.
     pub(super) fn is_kept(
         &mut self,
         cluster: &Cluster,
@@ -87,10 +88,10 @@ impl Ledger {
     }
 }
 
-/// The job of the same submission under the same key.
+/// Resubmits a job with its idempotency key, and returns the job ID.
 fn submit_again(cluster: &Cluster, accepted: &Accepted, by: usize) -> String {
     let address = &cluster.replicas[by].address;
-    let answer = wait_for("a submission to be answered", || {
+    let answer = wait_for("a definite response", || {
         let answer = http::submit_once(address, &accepted.key, &accepted.body)?;
         if answer.status == 503 { Err(format!("{answer:?}")) } else { Ok(answer) }
     });

@@ -1,11 +1,11 @@
-//! The cron of the compaction fires by itself.
+//! The compaction cron fires without manual action.
 
 use crate::harness::{Cluster, Options, wait_for};
 
 use super::settings;
 
 #[test]
-fn the_built_in_cron_compacts_by_itself_on_real_replicas() {
+fn built_in_cron_compacts_history() {
     let mut cluster = Cluster::start(&Options::default());
     let ids: Vec<_> = (0..30).map(|i| cluster.submit(i % 3, r#"{"action":"noop"}"#)).collect();
     for id in &ids {
@@ -14,18 +14,18 @@ fn the_built_in_cron_compacts_by_itself_on_real_replicas() {
     settings(&cluster, r#"{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":5}"#);
     let cron = || cluster.get(1, "/api/v0/crons/onlinegc_joblogs").expect("an answer").json();
     assert_eq!(cron()["schedule"], "0 30 3 * * *");
-    // What it does at night, at another time.
+    // Move the nightly schedule to every two seconds.
     let soon = r#"{"action":"onlinegc_joblogs","schedule":"*/2 * * * * *","overlap":"skip"}"#;
     assert_eq!(cluster.post(2, "/api/v0/crons", soon).expect("an answer").status, 202);
     has_compacted(&cluster, &ids);
-    // Also when another one leads.
+    // It keeps firing after a leader change.
     let more: Vec<_> = (0..30).map(|i| cluster.submit(i % 3, r#"{"action":"noop"}"#)).collect();
     let leader = cluster.leader();
     cluster.kill(leader);
     cluster.spawn(leader);
     cluster.wait_until_whole();
     for id in &more {
-        wait_for("a job to be over, or gone already", || {
+        wait_for("the job to finish or be removed", || {
             let answer = cluster.get(0, &format!("/api/v0/jobs/{id}"))?;
             let is_over =
                 answer.status == 404 || answer.status == 200 && answer.json()["status"] == "done";
@@ -35,18 +35,18 @@ fn the_built_in_cron_compacts_by_itself_on_real_replicas() {
     has_compacted(&cluster, &more);
 }
 
-/// Waits until of these jobs at most those are left that are to be kept, at each replica, and until
-/// it was a tick that did that.
+/// Waits until each replica keeps at most the configured number of these jobs, and a cron tick has run a
+/// compaction.
 fn has_compacted(cluster: &Cluster, ids: &[String]) {
     for i in 0..3 {
-        wait_for(&format!("the history of replica {i} to be short"), || {
+        wait_for(&format!("the history of replica {i} to be compacted"), || {
             let list = cluster.get(i, "/api/v0/jobs?action=noop&limit=0")?.json();
             let jobs = list["jobs"].as_array().ok_or("no jobs")?;
             let left = jobs.iter().filter(|job| ids.iter().any(|id| job["id"] == id.as_str()));
             let left = left.count();
             if left <= 5 { Ok(()) } else { Err(format!("{left} of {} are left", ids.len())) }
         });
-        wait_for("a compaction that a tick began", || {
+        wait_for("a compaction started by the cron", || {
             let path = "/api/v0/jobs?action=onlinegc_joblogs&limit=0";
             let list = cluster.get(i, path)?.json();
             let jobs = list["jobs"].as_array().ok_or("no jobs")?;

@@ -1,4 +1,4 @@
-//! kill -9 in the middle of a compaction.
+//! Kills replicas in the middle of a compaction.
 
 use serde_json::json;
 
@@ -6,18 +6,18 @@ use crate::harness::{Cluster, Options, wait_for};
 
 use super::{list_of_all, settings};
 
-/// Enough for several steps.
+/// Enough jobs for a compaction to take several steps.
 const JOBS: usize = 1_200;
 
-/// How many of all are to be left.
+/// Number of jobs to keep.
 const KEPT: usize = 20;
 
-/// A test that is kept waiting by a busy machine can miss the moment.
+/// Number of tries, because on a busy machine the test can miss the running compaction.
 const CLUSTERS_MAX: usize = 8;
 
 fn submit_all(cluster: &Cluster) {
     cluster.submit_many(JOBS, &json!({"action": "noop"}));
-    wait_for("all jobs to be over", || {
+    wait_for("all jobs to finish", || {
         let answer = cluster.get(0, &format!("/api/v0/jobs?start={}&limit=1", JOBS - 1))?;
         let running = cluster.get(0, "/api/v0/jobs?running=true")?;
         let job = &answer.json()["jobs"][0];
@@ -27,18 +27,19 @@ fn submit_all(cluster: &Cluster) {
 }
 
 #[test]
-fn kills_of_its_worker_and_of_the_leader_do_not_keep_it_from_its_end() {
+fn compaction_survives_worker_and_leader_kills() {
     assert!(
         (0..CLUSTERS_MAX).any(|_| outlasts_kills()),
-        "it was always over before the first kill"
+        "the compaction always finished before the first kill"
     );
 }
 
-/// Has a compaction end rightly in spite of two kills, and says whether the first came while it ran.
+/// Asserts that a compaction finishes correctly despite two kills. Returns whether the first kill interrupted
+/// it.
 fn outlasts_kills() -> bool {
     let mut cluster = Cluster::start(&Options { lease_ttl: "2s", ..Options::default() });
     submit_all(&cluster);
-    // One after the other, so that those that were scheduled last have also ended last.
+    // Run them one at a time, so that the jobs scheduled last also finish last.
     let mut newest = Vec::new();
     for _ in 0..KEPT {
         let id = cluster.submit(0, r#"{"action":"noop"}"#);
@@ -65,7 +66,7 @@ fn outlasts_kills() -> bool {
         cluster.kill(victim);
         killed = vec![victim];
         if round == 0 {
-            // It starts again while another one goes on.
+            // Restart the replica while another worker continues the compaction.
             cluster.spawn(victim);
             killed.clear();
         }

@@ -1,4 +1,4 @@
-//! A replica that comes with an empty disk after a compaction.
+//! A replica that joins with an empty disk after a compaction.
 
 use serde_json::Value;
 
@@ -6,7 +6,7 @@ use crate::harness::{Cluster, Options, wait_for};
 
 use super::{ACTIONS, compact, list, settings};
 
-/// What a replica says of all that is kept: bytes, so that nothing is overlooked.
+/// Fetches everything that a replica stores, as raw bodies so that no difference is missed.
 fn all_of(cluster: &Cluster, i: usize, ids: &[String]) -> Vec<(String, String)> {
     let mut paths: Vec<_> = ["jobs?limit=0", "crons", "meta/settings", "action_configs"]
         .iter()
@@ -22,7 +22,7 @@ fn all_of(cluster: &Cluster, i: usize, ids: &[String]) -> Vec<(String, String)> 
             let is_answer = answer.status == 200 || answer.status == 404;
             if is_answer { Ok(answer) } else { Err(format!("{answer:?}")) }
         });
-        // Settings end with who tells them.
+        // Strip the `replicaID` at the end of the settings.
         let body = answer.body.split(",\"replicaID\"").next().unwrap_or_default().to_owned();
         (path, body)
     };
@@ -30,7 +30,7 @@ fn all_of(cluster: &Cluster, i: usize, ids: &[String]) -> Vec<(String, String)> 
 }
 
 #[test]
-fn one_that_joins_with_an_empty_disk_has_what_was_kept_and_nothing_of_what_is_gone() {
+fn new_replica_gets_only_the_compacted_history() {
     let options = Options { actions: ACTIONS, ..Options::default() };
     let mut cluster = Cluster::start(&options);
     let ids: Vec<_> = (0..40)
@@ -51,7 +51,7 @@ fn one_that_joins_with_an_empty_disk_has_what_was_kept_and_nothing_of_what_is_go
     let gone = if leader == 1 { 2 } else { 1 };
     let (by, other) = (0, 3 - gone);
     cluster.kill(gone);
-    wait_for("the dead one to be removed", || {
+    wait_for("the dead replica to be removed", || {
         let answer = cluster.remove(by, gone);
         if answer.status == 204 { Ok(()) } else { Err(format!("{answer:?}")) }
     });
@@ -60,17 +60,17 @@ fn one_that_joins_with_an_empty_disk_has_what_was_kept_and_nothing_of_what_is_go
     let expected = all_of(&cluster, by, &ids);
     let jobs: Value = serde_json::from_str(&expected[0].1).expect("JSON");
     let left = jobs["jobs"].as_array().expect("jobs");
-    // The compaction itself has ended after it has looked.
+    // The compaction job finished after it had counted, so it is kept in addition.
     assert_eq!(left.len(), 11, "{jobs}");
-    assert_eq!(all_of(&cluster, new, &ids), expected, "the one with the empty disk");
-    assert_eq!(all_of(&cluster, other, &ids), expected, "one of the first");
+    assert_eq!(all_of(&cluster, new, &ids), expected, "the new replica differs");
+    assert_eq!(all_of(&cluster, other, &ids), expected, "an original replica differs");
     for (path, body) in &expected {
         let is_of_kept = left.iter().any(|job| path.contains(job["id"].as_str().expect("an id")));
         let is_missing = body.contains("NO_SUCH_JOB");
         let is_list = path.contains('?') || !path.contains("/jobs/");
         assert!(is_list || is_of_kept != is_missing || path.contains(deleted), "{path}: {body}");
     }
-    // And it compacts as the others do.
+    // The new replica compacts like the others.
     settings(&cluster, r#"{"jobHistoryToKeep":3}"#);
     compact(&cluster);
     let expected = all_of(&cluster, by, &ids);

@@ -1,4 +1,4 @@
-//! What a later version has written is refused before anything is touched, with what to do about it.
+//! Data from a later version is rejected with instructions, before anything is modified.
 
 use std::fs;
 
@@ -10,7 +10,8 @@ fn one() -> Cluster {
     Cluster::prepare(&Options { replicas: 1, ..Options::default() })
 }
 
-/// Starts the replica on a `format.toml` in which `from` has become `to`: it must not start, and say this.
+/// Replaces `from` with `to` in `format.toml`, and asserts that the replica refuses to start with these
+/// messages.
 fn is_refused(from: &str, to: &str, said: &[&str]) {
     let mut cluster = one();
     let dir = cluster.replicas[0].data_dir.clone();
@@ -29,26 +30,26 @@ fn is_refused(from: &str, to: &str, said: &[&str]) {
     assert_eq!(
         fs::read(dir.join("log/0000000001.seg")).expect("a log"),
         log,
-        "nothing was touched"
+        "the log was modified"
     );
     let check = stint(&["config", "check", "--config", path(&cluster.replicas[0].config)]);
     assert!(check.code != Some(0) && check.err.contains(said[0]), "{check:?}");
 }
 
 #[test]
-fn a_directory_of_a_later_format_is_refused() {
+fn newer_format_is_rejected() {
     is_refused("format = 2", "format = 3", &["format 3 is newer than 2", "run the version"]);
 }
 
 #[test]
-fn a_directory_of_a_later_feature_level_is_refused() {
+fn newer_feature_level_is_rejected() {
     let level = "format = 2\nlevel = 99";
     let known = format!("supports levels up to {}", stint_core::Level::NEWEST.get());
     is_refused("format = 2", level, &["feature level 99 is needed", &known, "run"]);
 }
 
 #[test]
-fn a_directory_goes_back_to_the_former_format_until_the_level_has_risen() {
+fn downgrade_works_until_the_feature_level_rises() {
     let mut cluster = one();
     let (dir, config) = (cluster.replicas[0].data_dir.clone(), cluster.replicas[0].config.clone());
     let downgrade = || stint(&["repair", "--downgrade", "--config", path(&config)]);
@@ -59,7 +60,9 @@ fn a_directory_goes_back_to_the_former_format_until_the_level_has_risen() {
 
     cluster.spawn(0);
     cluster.wait_until_whole();
-    wait_for("the level", || if identity().contains("level") { Ok(()) } else { Err(identity()) });
+    wait_for("the feature level to be recorded", || {
+        if identity().contains("level") { Ok(()) } else { Err(identity()) }
+    });
     cluster.stop(0);
     let run = downgrade();
     assert!(run.code == Some(1) && run.err.contains("the feature level has risen"), "{run:?}");

@@ -45,7 +45,7 @@ fn script(cluster: &Cluster, action: &str, script: &str) -> String {
     begin(cluster, &json!({"action": action, "parameters": {"script": script}}))
 }
 
-/// Waits for the end of a job, which must have had this status after one attempt.
+/// Waits for a job to finish, and asserts that it has this status after one attempt.
 #[track_caller]
 fn ends_as(cluster: &Cluster, id: &str, status: &str) -> Over {
     let over = over(cluster, id);
@@ -53,7 +53,7 @@ fn ends_as(cluster: &Cluster, id: &str, status: &str) -> Over {
     over
 }
 
-/// Upgrades process `pid` twice while it runs jobs of every kind, and checks that they notice nothing.
+/// Upgrades process `pid` twice while it runs jobs of every kind, and checks that they are unaffected.
 fn keeps_its_jobs(cluster: &Cluster, installation: &Installation, pid: u32) {
     let (until_end, end) = (installation.shell_wait("end"), installation.file("end"));
     let counting = format!(
@@ -114,7 +114,7 @@ fn keeps_its_jobs(cluster: &Cluster, installation: &Installation, pid: u32) {
     let background = ends_as(cluster, &background, "error");
     assert_eq!(background.job["attempts"][0]["exitCode"], 4);
     assert_eq!(background.out, ["a", "b"]);
-    wait_for("no child, not even a zombie", || {
+    wait_for("all child processes to be reaped", || {
         let tasks = fs::read_dir(format!("/proc/{pid}/task")).expect("the process").flatten();
         let children =
             tasks.filter_map(|task| fs::read_to_string(task.path().join("children")).ok());
@@ -207,7 +207,7 @@ fn a_bad_program_leaves_the_old_one_running() {
         ("exit 0", "it gave no answer"),
         ("kill -KILL $$", "SIGKILL"),
         (r#"sed 's/"format":/&99/' | "$REAL" "$@""#, "handover format 99"),
-        // This one passes the check, and is gone when it is to be executed.
+        // This program passes the check, but is gone when it should be executed.
         (r#"rm "$0"; exec "$REAL" "$@""#, "No such file"),
     ] {
         installation.install(script);
@@ -262,7 +262,7 @@ fn hold_lock(cluster: &Cluster, installation: &Installation) -> String {
 
 fn wait_until_unlocked(installation: &Installation) {
     let lock = fs::File::open(installation.file("lock")).expect("a file");
-    wait_for("the end of the run", || lock.try_lock());
+    wait_for("the run to be killed", || lock.try_lock());
 }
 
 #[test]

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use crate::harness::program::{Run, stint, under_test};
 use crate::harness::wait_for;
 
-/// A directory whose `stint` is a link to the program under test at first.
+/// A directory whose `stint` starts out as a link to the program under test.
 pub(crate) struct Installation(TempDir);
 
 impl Installation {
@@ -45,7 +45,7 @@ impl Installation {
     /// Replaces the program with a shell script, in which `$REAL` is the program under test.
     pub(crate) fn install(&self, script: &str) {
         let text = format!("#!/bin/sh\nREAL='{}'\n{script}\n", under_test().display());
-        // A file that this process had open for writing could be busy in the fork of another test.
+        // Write it from a child process. Another test's fork could inherit our open file and make it busy.
         let written = Command::new("sh")
             .args(["-ec", r#"printf %s "$1" > "$0.new"; chmod +x "$0.new"; mv "$0.new" "$0""#])
             .arg(self.program())

@@ -1,4 +1,4 @@
-//! Clients of all kinds, by the client crate, which note whatever it does not retry away.
+//! A mixed load that uses the client crate, and records every error that its retries do not hide.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,10 +13,10 @@ use tokio::task::JoinHandle;
 use crate::harness::load::longest_gap;
 use crate::harness::{Cluster, records, wait_for};
 
-/// How long a client waits before its next job.
+/// Delay between the jobs of one client.
 const PACE: Duration = Duration::from_millis(20);
 
-/// Clients at work.
+/// The running clients.
 pub(super) struct Load {
     runtime: Runtime,
     seen: Arc<Mutex<Seen>>,
@@ -26,24 +26,24 @@ pub(super) struct Load {
     began: Instant,
 }
 
-/// What they saw.
+/// The clients' observations.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
-    /// The ids of accepted jobs, by action.
+    /// The IDs of accepted jobs, by action.
     noops: BTreeSet<String>,
     others: BTreeSet<String>,
     /// When each of `noops` was accepted.
     accepted: Vec<Instant>,
-    /// What no client should see.
+    /// Errors that reached a client.
     errors: Vec<String>,
-    /// The most lines of one job that were followed to its end.
+    /// The largest number of lines in a completely followed log.
     lines: usize,
     watched: usize,
 }
 
-/// Figures of a load that has ended well.
+/// The measurements of a successful load.
 #[derive(Debug)]
-#[expect(dead_code, reason = "they are for people, who see them printed")]
+#[expect(dead_code, reason = "only printed")]
 pub(super) struct Figures {
     accepted: usize,
     pub(super) longest_gap: Duration,
@@ -73,7 +73,7 @@ impl Load {
         Self { runtime, seen, is_over, clients, client, began: Instant::now() }
     }
 
-    /// Waits until so many more jobs were accepted.
+    /// Waits until `count` more jobs were accepted.
     pub(super) fn wait_for_more(&self, count: usize) {
         let accepted = || self.seen.lock().unwrap_or_else(PoisonError::into_inner).accepted.len();
         let before = accepted();
@@ -83,8 +83,8 @@ impl Load {
         });
     }
 
-    /// Ends it, and makes sure that everything that was accepted has ended once and well, and that
-    /// nobody saw an error.
+    /// Stops the load, and asserts that every accepted job is done exactly once and that no client saw an
+    /// error.
     pub(super) fn end(self) -> Figures {
         let Self { runtime, seen, is_over, clients, client, began } = self;
         is_over.store(true, Ordering::Relaxed);
@@ -114,7 +114,7 @@ async fn put_cron(client: &Client) {
     client.put_cron(cron).await.expect("a cron");
 }
 
-/// Each job that was accepted is there once, and is done; so is what the cron has made.
+/// Asserts that each accepted job exists once and is done, and so are the cron's jobs.
 async fn all_are_done(client: &Client, seen: &Seen) {
     let (mut accepted, mut found) = (Vec::new(), Vec::new());
     for id in seen.noops.iter().chain(&seen.others) {
@@ -152,7 +152,7 @@ fn new(action: &str, key: Option<String>) -> v0::SubmitJobRequest {
     }
 }
 
-/// Submits, with a key of its own or without.
+/// Submits jobs, with idempotency keys if a prefix is given.
 async fn submit((client, seen, is_over): Shared, keys: Option<&str>) {
     for number in 0.. {
         if is_over.load(Ordering::Relaxed) {
@@ -170,7 +170,7 @@ async fn submit((client, seen, is_over): Shared, keys: Option<&str>) {
     }
 }
 
-/// Submits jobs that take a while, so that some run where a replica is restarted, and waits for each.
+/// Submits slow jobs, so that some are running during a restart, and waits for each.
 async fn wait((client, seen, is_over): Shared) {
     while !is_over.load(Ordering::Relaxed) {
         let mut job = new("sleep", None);
@@ -189,7 +189,7 @@ async fn wait((client, seen, is_over): Shared) {
     }
 }
 
-/// Submits jobs that print, and follows each to its end.
+/// Submits jobs that print, and follows each log to its end.
 async fn follow((client, seen, is_over): Shared) {
     while !is_over.load(Ordering::Relaxed) {
         let followed = async {
@@ -210,7 +210,7 @@ async fn follow((client, seen, is_over): Shared) {
     }
 }
 
-/// Watches the ends of jobs.
+/// Watches job events.
 async fn watch((client, seen, is_over): Shared) {
     let range = WatchRange { from: None, kinds: vec!["jobs".to_owned()] };
     let mut watch = client.watch(range);

@@ -1,4 +1,5 @@
-//! What each release has written opens in this version, which says the same of it. `record` makes the fixtures.
+//! This version opens the data of each release and returns the same responses. The `record` script creates
+//! the fixtures.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -11,14 +12,14 @@ use crate::harness::cluster::path;
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// The administrator of all fixtures.
+/// The admin token of all fixtures.
 const TOKEN: &str = "stint_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
-/// Where they were recorded.
+/// The address at which the fixtures were recorded.
 const HOST: &str = "127.15.0.1";
 
 #[test]
-fn the_configuration_and_the_data_of_each_release_open() {
+fn data_and_configuration_of_each_release_open() {
     for release in releases() {
         let cluster = Cluster::prepare(&one());
         let replica = &cluster.replicas[0];
@@ -32,7 +33,7 @@ fn the_configuration_and_the_data_of_each_release_open() {
 }
 
 #[test]
-fn the_backup_of_each_release_is_restored() {
+fn backup_of_each_release_restores() {
     for release in releases() {
         let options = Options { backup: Some(release.join("backup")), ..one() };
         goes_on(Cluster::prepare(&options), &release);
@@ -48,7 +49,7 @@ fn releases() -> Vec<PathBuf> {
     fs::read_dir(dir).expect("fixtures").map(|entry| entry.expect("a release").path()).collect()
 }
 
-/// It says what the release said, also of what it has written back, and runs what waited.
+/// Asserts that the cluster returns the recorded responses, also after a restart, and runs the waiting job.
 fn goes_on(mut cluster: Cluster, release: &Path) {
     let said = fs::read(release.join("said.json")).expect("what the release said");
     let said: Value = serde_json::from_slice(&said).expect("JSON");
@@ -73,7 +74,10 @@ fn goes_on(mut cluster: Cluster, release: &Path) {
         run.out.trim().to_owned()
     };
     let keyed = call(&["job", "submit", "noop", "--idempotency-key", "kept"]);
-    assert!(said.get(format!("jobs/{keyed}")).is_some(), "the key has made another job: {keyed}");
+    assert!(
+        said.get(format!("jobs/{keyed}")).is_some(),
+        "the idempotency key created a new job: {keyed}"
+    );
     call(&["queue", "resume", "sleep"]);
     let waited = get(&cluster, "jobs?action=sleep");
     cluster.wait_for_status(0, waited["jobs"][0]["id"].as_str().expect("an id"), "done");
@@ -86,12 +90,12 @@ fn get(cluster: &Cluster, route: &str) -> Value {
     })
 }
 
-/// Objects may have gained fields, and nothing else may differ.
+/// Asserts that `now` equals `then`, except that objects may have gained fields.
 fn assert_kept(then: &Value, now: &Value, place: &str) {
     match (then, now) {
         (Value::Object(then), Value::Object(now)) => {
             for (key, then) in then {
-                let now = now.get(key).unwrap_or_else(|| panic!("{place}.{key} is gone"));
+                let now = now.get(key).unwrap_or_else(|| panic!("{place}.{key} is missing"));
                 assert_kept(then, now, &format!("{place}.{key}"));
             }
         }

@@ -1,4 +1,4 @@
-//! All replicas are restarted, one after the other, under load.
+//! Restarts all replicas one at a time under load.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,12 +11,12 @@ use crate::harness::{Cluster, Options, cluster, wait_for};
 use super::load::Load;
 use super::{ACTIONS, leader_last, restart_as, wait_until_ready};
 
-/// Far more than a hand-over takes on a machine that has other things to do; a client that found
-/// nobody for so long would say so.
+/// Far longer than a leadership transfer takes on a busy machine. A client would report an outage of this
+/// length.
 const GAP_MAX: Duration = Duration::from_secs(10);
 
 #[test]
-fn rolling_restarts_fail_no_job_and_no_client_sees_them() {
+fn rolling_restarts_are_invisible_to_clients() {
     let options = Options { actions: ACTIONS, lease_ttl: "5s", ..Options::default() };
     let mut cluster = Cluster::start(&options);
     let load = Load::start(&cluster);
@@ -28,7 +28,7 @@ fn rolling_restarts_fail_no_job_and_no_client_sees_them() {
     }
     let figures = load.end();
     assert!(figures.longest_gap < GAP_MAX, "{figures:?}");
-    #[expect(clippy::print_stderr, reason = "a figure that people look at")]
+    #[expect(clippy::print_stderr, reason = "prints the measurements")]
     {
         eprintln!("two rolling restarts, leader last: {figures:?}");
     }
@@ -45,7 +45,7 @@ fn released_programs() -> Vec<PathBuf> {
     std::env::split_paths(&paths.expect("STINT_RELEASED names released programs")).collect()
 }
 
-/// Prepares three founders, of which the first `count` run the released program.
+/// Prepares three initial members, of which the first `count` run the released program.
 fn founders(released: &Path, count: usize) -> Cluster {
     let mut cluster = Cluster::prepare(&Options { actions: ACTIONS, ..Options::default() });
     for replica in cluster.replicas.iter_mut().take(count) {
@@ -81,7 +81,7 @@ fn released_versions_upgrade_under_load() {
         load.wait_for_more(100);
         let figures = load.end();
         assert!(figures.longest_gap < GAP_MAX, "{figures:?}");
-        #[expect(clippy::print_stderr, reason = "a figure that people look at")]
+        #[expect(clippy::print_stderr, reason = "prints the measurements")]
         {
             eprintln!("upgrade from {}: {figures:?}", released.display());
         }

@@ -1,6 +1,6 @@
-//! Two programs that differ by a feature level, the newer of which has something that needs it.
+//! Two builds that differ by one feature level. The newer one has a feature that needs that level.
 //!
-//! `tests/upgrade/build` makes the newer one.
+//! `tests/upgrade/build` builds the newer one.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,7 +14,7 @@ use crate::harness::{Cluster, Options, wait_for};
 use super::load::Load;
 use super::{A_WHILE, ACTIONS, leader_last, restart_as, wait_until_ready};
 
-/// The newer program. Its absence is a failure, and not a reason to test less.
+/// Returns the newer program. If it is missing, the test fails instead of being skipped.
 fn newer() -> PathBuf {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/next-level/stint");
     assert!(path.is_file(), "{}: run tests/upgrade/build first", path.display());
@@ -35,7 +35,7 @@ fn warnings(status: &Value) -> String {
     status["clusterWarnings"].to_string()
 }
 
-/// Waits until replica `i` warns of this.
+/// Waits until the warnings of replica `i` contain `text`.
 fn wait_for_warning(cluster: &Cluster, i: usize, text: &str) -> Value {
     wait_for(&format!("replica {i} to warn: {text}"), || {
         let status = status(cluster, i);
@@ -50,7 +50,7 @@ fn wait_for_level(cluster: &Cluster, i: usize, level: u64) {
     });
 }
 
-/// What a data directory holds, by name, and when it was last written.
+/// Returns the size and modification time of every file in a data directory.
 fn files(dir: &Path) -> BTreeMap<PathBuf, (u64, std::time::SystemTime)> {
     let mut all = BTreeMap::new();
     let mut left = vec![dir.to_owned()];
@@ -76,7 +76,7 @@ fn notches(cluster: &Cluster, i: usize) -> u64 {
     answer.json()["notches"].as_u64().unwrap_or_else(|| panic!("{answer:?}"))
 }
 
-/// What needs the level is refused with the reason, wherever it is asked for.
+/// Asserts that replica `i` rejects the new feature and gives the reason.
 fn is_refused(cluster: &Cluster, i: usize) {
     let answer = cluster.post(i, NOTCHES, "").expect("an answer");
     assert_eq!(answer.status, 503, "{answer:?}");
@@ -85,7 +85,7 @@ fn is_refused(cluster: &Cluster, i: usize) {
 
 #[test]
 #[ignore = "needs the program that tests/upgrade/build makes"]
-fn a_cluster_rises_to_a_new_level_once_all_replicas_run_the_version_that_knows_it() {
+fn feature_level_rises_once_all_replicas_support_it() {
     let (old, new) = (PathBuf::from(STINT), newer());
     let options = Options { actions: ACTIONS, lease_ttl: "5s", ..Options::default() };
     let mut cluster = Cluster::start(&options);
@@ -104,7 +104,7 @@ fn a_cluster_rises_to_a_new_level_once_all_replicas_run_the_version_that_knows_i
     wait_for_warning(&cluster, leader, "replicas run different versions");
     is_refused(&cluster, first);
 
-    // The newer version leads while an older one is there: the level has to wait for that one.
+    // The newer version leads while an older replica remains, so the level must not rise.
     restart_as(&mut cluster, second, &new);
     let first_id = cluster.replicas[first].id.clone();
     let transfer = format!("/api/v0/meta/members/{first_id}/lead");
@@ -117,7 +117,7 @@ fn a_cluster_rises_to_a_new_level_once_all_replicas_run_the_version_that_knows_i
     is_refused(&cluster, first);
     is_refused(&cluster, second);
 
-    // Away is not the same as gone.
+    // A stopped replica is still a member, and still holds the level back.
     assert_eq!(cluster.stop(leader), Some(0));
     std::thread::sleep(A_WHILE);
     wait_for_warning(&cluster, first, "is available: replica");
@@ -133,13 +133,13 @@ fn a_cluster_rises_to_a_new_level_once_all_replicas_run_the_version_that_knows_i
     }
     for i in [first, second, leader] {
         assert_eq!(notches(&cluster, i), 3);
-        wait_for("no warning of versions", || {
+        wait_for("the version warnings to clear", || {
             let said = warnings(&status(&cluster, i));
             if said.contains("version") { Err(said) } else { Ok(()) }
         });
     }
     let figures = load.end();
-    #[expect(clippy::print_stderr, reason = "a figure that people look at")]
+    #[expect(clippy::print_stderr, reason = "prints the measurements")]
     {
         eprintln!("upgrade by one level: {figures:?}");
     }
@@ -149,7 +149,7 @@ fn a_cluster_rises_to_a_new_level_once_all_replicas_run_the_version_that_knows_i
     everything_stays_after_a_restart(&mut cluster);
 }
 
-/// On the data directory of a newer one.
+/// Asserts that the older version refuses a data directory of the newer one.
 fn the_older_version_is_refused(cluster: &mut Cluster, i: usize, (old, new): (&Path, &Path)) {
     assert_eq!(cluster.stop(i), Some(0));
     let dir = cluster.replicas[i].data_dir.clone();
@@ -160,7 +160,7 @@ fn the_older_version_is_refused(cluster: &mut Cluster, i: usize, (old, new): (&P
     let log = cluster.log_tail(i);
     assert!(code != Some(0) && log.contains("feature level 7 is needed"), "{code:?} {log}");
     assert!(log.contains("supports levels up to 6"), "{log}");
-    assert_eq!(files(&dir), left, "nothing in it was touched");
+    assert_eq!(files(&dir), left, "the data directory was modified");
 
     new.clone_into(&mut cluster.replicas[i].program);
     cluster.spawn(i);
@@ -181,10 +181,10 @@ fn an_older_newcomer_is_refused(
     assert!(run.code != Some(0) && run.err.contains("the cluster has feature level 7"), "{run:?}");
     assert!(run.err.contains("supports levels up to 6"), "{run:?}");
     let is_told = (0..3).any(|i| cluster.log(i).contains("the new replica's version is too old"));
-    assert!(is_told, "the member that refused it says so, too");
+    assert!(is_told, "the rejecting member should log the reason");
     assert_eq!(cluster.members(by).expect("members").len(), 3);
 
-    // The same invitation serves the newer version.
+    // The same invitation works with the newer version.
     new.clone_into(&mut cluster.replicas[newcomer].program);
     let run = cluster.join(newcomer, &invitation);
     assert_eq!(run.code, Some(0), "{run:?}");
@@ -217,7 +217,7 @@ fn an_older_version_restores_no_newer_backup(
     let args = ["restore", "--config", config.to_str().expect("a name"), name];
     let run = stint_of(old, &args);
     assert!(run.code != Some(0) && run.err.contains("feature level 7 is needed"), "{run:?}");
-    assert!(!dir.join("format.toml").exists(), "nothing was made");
+    assert!(!dir.join("format.toml").exists(), "no data directory should be created");
     let run = stint_of(new, &args);
     assert_eq!(run.code, Some(0), "{run:?}");
     let format = fs::read_to_string(dir.join("format.toml")).expect("an identity");

@@ -16,7 +16,8 @@ const UNPRIVILEGED: u32 = 54_329;
 
 const ACCEPTS_ALL: &str = "[worker]\ndeclared_actions = true\n";
 
-/// Starts a worker that is not root. If the tests are, it has this group and the right to read their files.
+/// Starts a worker that is not root. If the tests run as root, it gets this group and permission to read
+/// their files.
 pub(crate) fn unprivileged(cluster: &Cluster, config: &str, group: u32) -> Machine {
     let mut machine = Machine::new(cluster, config);
     if geteuid().is_root() {
@@ -25,7 +26,7 @@ pub(crate) fn unprivileged(cluster: &Cluster, config: &str, group: u32) -> Machi
              --inh-caps=+dac_read_search --ambient-caps=+dac_read_search '{}' \"$@\"\n",
             machine.program.display()
         );
-        // Another thread's child could hold a file that this process writes, and it could not be run then.
+        // Copy the script with `install`. Another test's fork could inherit our open file and make it busy.
         machine.write("source", &script);
         let mut install = std::process::Command::new("install");
         let installed = install.args([machine.file("source"), machine.file("stint")]).status();

@@ -1,4 +1,4 @@
-//! A machine's file, and what its supervisor hears.
+//! A remote worker's configuration file and its systemd notifications.
 
 use std::os::unix::net::UnixDatagram;
 
@@ -12,7 +12,7 @@ use crate::harness::machine::Machine;
 use crate::harness::program::stint;
 
 #[test]
-fn a_file_is_checked_and_each_mistake_has_its_line() {
+fn configuration_errors_have_line_numbers() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("worker.toml");
     let config = |verb: &str, text: &str| {
@@ -46,7 +46,7 @@ fn a_file_is_checked_and_each_mistake_has_its_line() {
 }
 
 #[test]
-fn a_missing_program_is_told_and_a_reload_mends_it_under_the_same_lease() {
+fn reload_fixes_a_missing_program_in_the_same_epoch() {
     let cluster = small();
     let file = |program: &str, zone: &str| {
         format!(
@@ -64,12 +64,13 @@ fn a_missing_program_is_told_and_a_reload_mends_it_under_the_same_lease() {
     machine.write("worker.toml", &file("true", "us"));
     machine.signal(Signal::HUP);
     job_that_is(&cluster, "done", &json!({"action": "own", "where": "zone == us"}));
-    let worker = machine.wait_for(&cluster, "no warning", |worker| worker["warnings"][0].is_null());
+    let worker = machine
+        .wait_for(&cluster, "no warning", |worker| worker["the warning to clear"][0].is_null());
     assert_eq!(worker["epoch"], epoch);
 }
 
 #[test]
-fn systemd_hears_that_a_machine_is_ready_and_alive_and_stops() {
+fn systemd_gets_ready_watchdog_and_stopping() {
     let cluster = small();
     let mut machine = Machine::told(&["--set=log.format=json"]);
     let socket = UnixDatagram::bind(machine.file("notify")).unwrap();

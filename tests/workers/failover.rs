@@ -1,4 +1,4 @@
-//! A machine whose replica goes.
+//! A remote worker whose replica goes down.
 
 use serde_json::json;
 
@@ -15,10 +15,10 @@ shell = 'i=0; until [ -e enough ]; do i=$((i + 1)); echo $i; sleep 0.1; done; ec
 "#;
 
 #[test]
-fn a_machine_finds_the_other_replicas_and_moves_without_losing_a_job_or_a_line() {
+fn worker_switches_replicas_without_losing_jobs_or_output() {
     let mut cluster = Cluster::for_machines(Options { tls: true, ..Options::default() }).started();
     let mut machine = Machine::new(&cluster, COUNTER);
-    // It knows the first replica only, which is not there yet.
+    // The worker knows only the first replica, which is down.
     let first = machine.args[1].find(',').expect("several addresses");
     machine.args[1].truncate(first);
     cluster.kill(0);
@@ -35,7 +35,9 @@ fn a_machine_finds_the_other_replicas_and_moves_without_losing_a_job_or_a_line()
             "pause" => cluster.pause(own),
             _ => assert_eq!(cluster.stop(own), Some(0)),
         }
-        wait_for("it to move", || (machine.replica(&cluster) != own).then_some(()).ok_or(how));
+        wait_for("the worker to switch replicas", || {
+            (machine.replica(&cluster) != own).then_some(()).ok_or(how)
+        });
         if how == "pause" {
             cluster.resume(own);
         } else {

@@ -1,8 +1,8 @@
-//! Forty machines, each in a network namespace of its own, run the jobs of an applied file while they and the
-//! replicas are killed, stopped and cut off.
+//! Forty remote workers, each in its own network namespace, run the jobs of an applied file while they and
+//! the replicas are killed, paused and partitioned.
 //!
-//! `STINT_FLEET_SECONDS` says for how long, `STINT_FLEET_SEED` with which dice. Nothing here asks the cluster
-//! while faults last, or depends on how fast it is.
+//! `STINT_FLEET_SECONDS` sets the duration and `STINT_FLEET_SEED` the random seed. The test sends no requests
+//! during the faults, and does not depend on the cluster's speed.
 
 mod verdict;
 
@@ -21,13 +21,13 @@ use crate::harness::{Cluster, Options, PATIENCE, number, wait_for};
 
 const MACHINES: usize = 40;
 
-/// Each step brings one machine a mishap.
+/// Each step injects a fault into one worker.
 const STEP: Duration = Duration::from_secs(2);
 
-/// Steps that a mishap lasts at most: some end within the lease of five steps, some after it.
+/// Maximum duration of a fault in steps. Some end within the lease of five steps, and some after it.
 const MISHAP_STEPS_MAX: u64 = 10;
 
-/// One replica is killed or cut off in so many steps, for three of them.
+/// Once in this many steps, a replica is killed or partitioned for three steps.
 const REPLICA_STEPS: u64 = 8;
 
 const MISHAPS: [Mishap; 11] = [
@@ -44,11 +44,11 @@ const MISHAPS: [Mishap; 11] = [
     Mishap::Lossy,
 ];
 
-/// An action with its schedule.
+/// An action and its schedule.
 struct Planned {
     action: &'static str,
     period_seconds: u64,
-    /// Of a first attempt, two seconds each.
+    /// Number of heartbeats of a first attempt, two seconds apart.
     beats: u32,
     placement: &'static str,
     is_everywhere: bool,
@@ -62,7 +62,7 @@ const PLAN: [Planned; 3] = [
         placement: "where = 'zone != 0'",
         is_everywhere: false,
     },
-    // Longer than a lease, so that a run which is not fenced meets the next.
+    // Longer than a lease, so that an unfenced run would overlap the next attempt.
     Planned {
         action: "long",
         period_seconds: 2,
@@ -73,7 +73,8 @@ const PLAN: [Planned; 3] = [
     Planned { action: "each", period_seconds: 30, beats: 1, placement: "", is_everywhere: true },
 ];
 
-/// All processes of a run hold the lock of its job, which the kernel gives to no other while one is left.
+/// All processes of a run hold their job's file lock, so another run cannot take it while any of them is
+/// alive.
 const SCRIPT: &str = r#"
 say() { echo "$STINT_JOB_ID $STINT_LEASE $STINT_WORKER_ID $1" >> written; }
 exec 9>> "$STINT_JOB_ID.lock"
@@ -86,8 +87,8 @@ say ends
 "#;
 
 #[test]
-#[ignore = "takes a minute or an hour, root and network namespaces"]
-fn forty_machines_under_kills_and_cuts_run_each_tick_as_one_job_and_one_run_at_a_time() {
+#[ignore = "takes a minute by default; needs root and network namespaces"]
+fn forty_workers_run_each_tick_once_under_faults() {
     let length = Duration::from_secs(number("STINT_FLEET_SECONDS", 30));
     let seed = number("STINT_FLEET_SEED", u64::from(std::process::id()));
     say(&format!("{length:?}, STINT_FLEET_SEED={seed}"));
@@ -116,15 +117,15 @@ fn forty_machines_under_kills_and_cuts_run_each_tick_as_one_job_and_one_run_at_a
     }
     let mut jobs = Vec::new();
     for Planned { action, .. } in &PLAN {
-        jobs.extend(wait_for("all jobs to be over", || {
-            // An hour's list is too dear to be asked for without a pause.
+        jobs.extend(wait_for("all jobs to finish", || {
+            // Listing an hour's jobs is too expensive to repeat without a pause.
             std::thread::sleep(STEP / 4);
             let jobs = cluster.list(0, &format!("action={action}"))?;
             jobs.iter().find(|job| !is_over(job)).map(ToString::to_string).map_or(Ok(jobs), Err)
         }));
     }
     let marker = cluster.submit(0, r#"{"action":"noop"}"#);
-    wait_for("the watch to have come as far", || {
+    wait_for("the watch to catch up", || {
         let told = watcher.told();
         let mut events = told.iter().rev().filter_map(|(_, event)| event.as_ref());
         events.any(|event| event.name == marker).then_some(()).ok_or(told.len())
@@ -132,7 +133,7 @@ fn forty_machines_under_kills_and_cuts_run_each_tick_as_one_job_and_one_run_at_a
     let wrong = verdict::judge(cluster.dir(), &jobs, &watcher.told(), from + 1..until);
     watcher.end();
     let shown = wrong[..wrong.len().min(30)].join("\n");
-    assert!(wrong.is_empty(), "{} things are wrong:\n{shown}", wrong.len());
+    assert!(wrong.is_empty(), "{} violations:\n{shown}", wrong.len());
 }
 
 fn file(dir: &Path, has_schedules: bool) -> String {
@@ -150,7 +151,7 @@ fn file(dir: &Path, has_schedules: bool) -> String {
     PLAN.map(one).concat()
 }
 
-/// All machines, by one invitation.
+/// Starts all workers with one invitation.
 fn gather(cluster: &Cluster) -> Vec<Machine> {
     let invited = cluster.invite_workers(&["--uses", &MACHINES.to_string()]);
     let mut machines: Vec<_> = (0..MACHINES).map(|i| Machine::told(&invited).on(3 + i)).collect();
@@ -162,7 +163,7 @@ fn gather(cluster: &Cluster) -> Vec<Machine> {
     machines
 }
 
-/// Makes faults for so long, and leaves none.
+/// Injects faults for the given time, and heals all of them before returning.
 fn harass(
     cluster: &mut Cluster,
     machines: &mut [Machine],
@@ -179,10 +180,10 @@ fn harass(
         for (i, (_, befallen)) in ill.extract_if(.., |_, (end, _)| *end <= step || is_over) {
             befallen.heal(&mut machines[i], cluster);
         }
-        assert!((0..3).all(|i| !cluster.has_ended(i)), "a replica has ended by itself");
+        assert!((0..3).all(|i| !cluster.has_ended(i)), "a replica exited unexpectedly");
         if is_over {
             let rounds = step.div_ceil(REPLICA_STEPS);
-            return say(&format!("{step} faults of machines, {rounds} of replicas"));
+            return say(&format!("{step} worker faults, {rounds} replica faults"));
         }
         let busy = ids.iter().position(|id| Some(id) == last_to_claim(watcher).as_ref());
         let drawn = dice.index(MACHINES);
@@ -205,7 +206,7 @@ fn harass(
     }
 }
 
-/// The worker that has most likely just begun a long job.
+/// Returns the worker that most likely just started a long job.
 fn last_to_claim(watcher: &Watcher) -> Option<String> {
     let told = watcher.told();
     let mut jobs = told.iter().rev().filter_map(|(_, event)| event.as_ref()?.job.as_ref());
@@ -213,7 +214,7 @@ fn last_to_claim(watcher: &Watcher) -> Option<String> {
     job.map(|job| job.worker_id.clone())
 }
 
-/// Pauses a schedule once its ticks until then are decided.
+/// Pauses a schedule once its ticks up to `until` are decided.
 fn pause_after(cluster: &Cluster, planned: &Planned, until: u64) {
     let path = format!("/api/v0/crons/{}", planned.action);
     wait_for("the last tick", || {
@@ -223,7 +224,7 @@ fn pause_after(cluster: &Cluster, planned: &Planned, until: u64) {
     cluster.tell(&["cron", "pause", planned.action]);
 }
 
-#[expect(clippy::print_stderr, reason = "a long check says what it has seen")]
+#[expect(clippy::print_stderr, reason = "a long test prints its progress")]
 fn say(text: &str) {
     eprintln!("fleet: {text}");
 }

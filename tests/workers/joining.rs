@@ -1,4 +1,4 @@
-//! Who gets in, and what the others are told.
+//! Which remote workers can join, and the errors that the others get.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -13,7 +13,7 @@ use crate::harness::records::{lines, now_ms};
 use crate::harness::{Cluster, Options, http, wait_for};
 
 #[test]
-fn the_printed_command_makes_a_worker_that_stays_the_same_and_is_no_user() {
+fn invited_worker_keeps_its_id_and_has_no_api_access() {
     let cluster = small();
     cluster.apply("[actions.hello]\nshell = 'echo hello from $STINT_WORKER_ID'\n");
     let mut machine = Machine::told(&cluster.invite_workers(&["--labels", "zone=eu"]));
@@ -36,7 +36,7 @@ fn the_printed_command_makes_a_worker_that_stays_the_same_and_is_no_user() {
     assert_eq!(answer.unwrap().status, 401);
     assert!(!machine.read("log").contains(text(&saved["token"])));
 
-    // As if the answer to its join had been lost; then without any invitation.
+    // Restart as if the join response had been lost, and then without any invitation.
     machine.stop();
     machine.write(file, &machine.read(file).replace("joined", "joining"));
     for _ in 0..2 {
@@ -49,7 +49,7 @@ fn the_printed_command_makes_a_worker_that_stays_the_same_and_is_no_user() {
 }
 
 #[test]
-fn a_bad_invitation_or_id_is_told_on_the_machine_and_in_the_list() {
+fn join_errors_appear_on_the_worker_and_in_the_list() {
     let cluster = small();
     let (brief, invited_at) = (cluster.invite_workers(&["--expires", "2s"]), now_ms());
     let used = cluster.invite_workers(&[]);
@@ -57,7 +57,9 @@ fn a_bad_invitation_or_id_is_told_on_the_machine_and_in_the_list() {
     let good = cluster.invite_workers(&[]);
     let foreign: Vec<_> = good.iter().map(|word| word.replace("/0001", "/ffff")).collect();
     let under = |id: &str| [good.clone(), vec![format!("--set=machine.id={id}")]].concat();
-    wait_for("one to expire", || (now_ms() > invited_at + 2_000).then_some(()).ok_or("not yet"));
+    wait_for("the invitation to expire", || {
+        (now_ms() > invited_at + 2_000).then_some(()).ok_or("not yet")
+    });
     let mut second = Machine::told(&good);
     for (args, words) in [
         (used, "used up".to_owned()),
@@ -70,7 +72,7 @@ fn a_bad_invitation_or_id_is_told_on_the_machine_and_in_the_list() {
         second.is_refused(&cluster, &words);
         list_says(&cluster, &words);
     }
-    // None of that has spoiled the directory or the invitation.
+    // None of these failures has spoiled the data directory or the invitation.
     second.args = good;
     let mut second = second.start(&cluster);
     second.stop();
@@ -89,7 +91,7 @@ fn a_bad_invitation_or_id_is_told_on_the_machine_and_in_the_list() {
 }
 
 #[test]
-fn a_copy_of_a_machine_does_not_take_over_while_the_original_runs() {
+fn copied_identity_cannot_displace_a_running_worker() {
     let cluster = small();
     let first = Machine::new(&cluster, "worker.lease_ttl = '1m'").start(&cluster);
     let epoch = first.wait_until(&cluster, "running")["epoch"].clone();
@@ -103,7 +105,7 @@ fn a_copy_of_a_machine_does_not_take_over_while_the_original_runs() {
 }
 
 #[test]
-fn where_certificates_are_asked_for_an_invitation_alone_is_not_enough() {
+fn workers_ca_requires_a_client_certificate() {
     let cluster = Cluster::for_machines(Options { replicas: 1, tls: true, ..Options::default() });
     let (ours, other) = (Authority::new(cluster.dir()), Authority::new(cluster.dir()));
     let file = &cluster.replicas[0].config;

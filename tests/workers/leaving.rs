@@ -1,4 +1,4 @@
-//! Machines that are drained, stopped, revoked and forgotten.
+//! Remote workers that are drained, stopped, revoked or forgotten.
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use crate::fencing::beats::Beats;
 use crate::harness::machine::Machine;
 
 #[test]
-fn what_a_drained_or_stopped_or_revoked_machine_ran_runs_elsewhere_and_never_twice_at_once() {
+fn jobs_of_a_departing_worker_move_without_overlap() {
     let cluster = small();
     let beats = Beats::new(cluster.dir());
     cluster.apply(&format!("{}stop_timeout = '1s'\n", beats.action()));
@@ -40,7 +40,7 @@ fn what_a_drained_or_stopped_or_revoked_machine_ran_runs_elsewhere_and_never_twi
 }
 
 #[test]
-fn a_machine_that_is_revoked_while_it_is_away_needs_another_invitation() {
+fn worker_revoked_while_offline_needs_a_new_invitation() {
     let cluster = small();
     let mut machine = Machine::told(&cluster.invite_workers(&["--uses", "9"])).start(&cluster);
     for starts_in_vain in [2, 0] {
@@ -57,7 +57,7 @@ fn a_machine_that_is_revoked_while_it_is_away_needs_another_invitation() {
 }
 
 #[test]
-fn a_machine_that_is_gone_for_long_is_forgotten_and_joins_anew_if_it_is_invited() {
+fn forgotten_worker_rejoins_only_with_an_invitation() {
     let cluster = small();
     let forget_after = |time| cluster.tell(&["settings", "set", "--forget-workers-after", time]);
     let printed = cluster.tell(&["worker", "invite", "--uses", "9"]);
@@ -71,8 +71,8 @@ fn a_machine_that_is_gone_for_long_is_forgotten_and_joins_anew_if_it_is_invited(
     without.kill();
     std::fs::remove_file(without.file("invited")).unwrap();
     forget_after("1s");
-    with.wait_for(&cluster, "it to be forgotten", Value::is_null);
-    without.wait_for(&cluster, "it to be forgotten", Value::is_null);
+    with.wait_for(&cluster, "the worker to be forgotten", Value::is_null);
+    without.wait_for(&cluster, "the worker to be forgotten", Value::is_null);
     forget_after("1h");
 
     without.is_refused(&cluster, "forgotten");

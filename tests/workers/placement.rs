@@ -1,4 +1,4 @@
-//! `where`, `prefer` and `everywhere`, on real machines.
+//! `where`, `prefer` and `everywhere` with real remote workers.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ fn labeled(cluster: &Cluster, labels: &str) -> Machine {
 }
 
 #[test]
-fn a_job_waits_for_its_label_and_runs_where_action_and_job_both_allow() {
+fn job_runs_only_where_both_selectors_match() {
     let cluster = small();
     cluster.apply("[actions.train]\ncommand = ['true']\nwhere = 'gpu'\n");
     let _plain = labeled(&cluster, "zone=eu");
@@ -33,14 +33,14 @@ fn a_job_waits_for_its_label_and_runs_where_action_and_job_both_allow() {
 }
 
 #[test]
-fn jobs_are_spread_or_packed_or_stay_on_the_same_machine() {
+fn prefer_spreads_packs_or_reuses_workers() {
     let cluster = small();
     let _machines = ["a=1", "b=1", "c=1"].map(|labels| labeled(&cluster, labels));
     for (prefer, expected) in [("spread", 3), ("pack", 1), ("same", 1)] {
         let job = json!({"action": "sleep", "parameters": {"seconds": "600"}, "prefer": prefer});
         let jobs = [(); 3].map(|()| job_that_is(&cluster, "running", &job));
         let workers: BTreeSet<_> = jobs.iter().map(|job| text(&job["workerID"])).collect();
-        // A preference holds for two seconds, which a busy machine may stand still.
+        // A preference applies for only two seconds, and a busy machine may stall for that long.
         let is_late = jobs.iter().any(|job| {
             ms_of(text(&job["attempts"][0]["startedAt"]))
                 >= ms_of(text(&job["scheduledAt"])) + 2_000
@@ -50,7 +50,7 @@ fn jobs_are_spread_or_packed_or_stay_on_the_same_machine() {
 }
 
 #[test]
-fn a_tick_of_everywhere_gives_each_matching_machine_a_job_or_a_reason() {
+fn everywhere_gives_each_worker_a_job_or_a_skip_reason() {
     let cluster = small();
     let action = "[actions.rotate]\ncommand = ['true']\nwhere = 'role == web'\n";
     cluster.apply(action);

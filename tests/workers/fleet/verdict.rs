@@ -1,4 +1,4 @@
-//! Three witnesses that have to agree: the watch, the list of jobs, and what the processes have written.
+//! Cross-checks three sources: the watch, the job list and the lines that the processes wrote.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -15,14 +15,14 @@ use crate::harness::records::{end, entries, ms_of, tick};
 use crate::harness::watcher::Told;
 use crate::workers::text;
 
-/// A line that a run has written.
+/// A line that a run wrote.
 struct Written<'a> {
     lease: u64,
     worker: &'a str,
     word: &'a str,
 }
 
-/// All that is wrong. The schedules were in force for at least `span_ms`.
+/// Returns all violations. The schedules were active for at least `span_ms`.
 pub(super) fn judge(dir: &Path, jobs: &[Value], told: &[Told], span_ms: Range<u64>) -> Vec<String> {
     let events = told.iter().filter_map(|(_, event)| event.as_ref());
     let mut wrong = check_order(events.map(|event| (event.index, event.number)));
@@ -41,7 +41,7 @@ pub(super) fn judge(dir: &Path, jobs: &[Value], told: &[Told], span_ms: Range<u6
     let mut of_job: BTreeMap<&str, Vec<Written<'_>>> = BTreeMap::new();
     for line in written.lines() {
         let [job, lease, worker, word] = line.split(' ').collect::<Vec<_>>()[..] else {
-            panic!("no run writes this: {line}")
+            panic!("malformed line: {line}")
         };
         let lease = lease.parse().expect("a lease");
         of_job.entry(job).or_default().push(Written { lease, worker, word });
@@ -51,14 +51,14 @@ pub(super) fn judge(dir: &Path, jobs: &[Value], told: &[Told], span_ms: Range<u6
         let lines = of_job.remove(text(&job["id"])).unwrap_or_default();
         wrong.extend(check_runs(dir, job, &lines).iter().map(|what| format!("{what}: {job}")));
     }
-    wrong.extend(of_job.keys().map(|job| format!("job {job} has run, and is in no list")));
+    wrong.extend(of_job.keys().map(|job| format!("job {job} ran but is not listed")));
     let runs = written.matches("begins").count();
     let broken = runs - written.matches("ends").count();
     if broken == 0 {
-        wrong.push("no fault has met a run".to_owned());
+        wrong.push("no fault interrupted a run".to_owned());
     }
     say(&format!(
-        "{ticks} ticks, {} jobs, {runs} runs on {} machines, {broken} of them broken off, {} events with {} gaps",
+        "{ticks} ticks, {} jobs, {runs} runs on {} workers, {broken} of them interrupted, {} events with {} gaps",
         jobs.len(),
         workers.len(),
         told.len(),
@@ -67,7 +67,8 @@ pub(super) fn judge(dir: &Path, jobs: &[Value], told: &[Told], span_ms: Range<u6
     wrong
 }
 
-/// Each tick is one job; with `everywhere`, one job or one reason for each machine. Says how many there were.
+/// Checks that each tick has one job or, with `everywhere`, one job or skip reason per worker. Returns the
+/// number of ticks.
 fn check_ticks(
     planned: &Planned,
     jobs: &[Value],
@@ -87,7 +88,7 @@ fn check_ticks(
     for skipped in records.filter(|it| !it.skip_reason.is_empty() && !it.worker_id.is_empty()) {
         served.entry(tick(skipped).last.as_ms()).or_default().push(&skipped.worker_id);
     }
-    // Reasons are known from the watch alone.
+    // Skip reasons come only from the watch, so a gap can hide some.
     let has_gap = told.iter().any(|(_, event)| event.is_none());
     let most = if planned.is_everywhere { MACHINES } else { 1 };
     let expected = if has_gap { 1..=most } else { most..=most };
@@ -99,11 +100,13 @@ fn check_ticks(
             wrong.push(format!("{action}: tick {at} has {} jobs or reasons: {all:?}", all.len()));
         }
     }
-    wrong.extend(served.range(span_ms.clone()).map(|(at, _)| format!("{action}: {at} is no tick")));
+    wrong.extend(
+        served.range(span_ms.clone()).map(|(at, _)| format!("{action}: {at} is not a tick")),
+    );
     ticks.count()
 }
 
-/// The runs of one job: one after the other, each under a lease of its own, the last one to its end.
+/// Checks that a job's runs do not overlap, that each has its own lease, and that the last one finished.
 fn check_runs(dir: &Path, job: &Value, lines: &[Written<'_>]) -> Vec<String> {
     let attempts = job["attempts"].as_array().cloned().unwrap_or_default();
     let is_of =
@@ -115,16 +118,22 @@ fn check_runs(dir: &Path, job: &Value, lines: &[Written<'_>]) -> Vec<String> {
     let is_free =
         lock.is_ok_and(|lock| flock(lock, FlockOperation::NonBlockingLockExclusive).is_ok());
     let facts = [
-        (job["status"] == "done", "it is not done"),
-        (lines.iter().all(|line| line.word != "overlaps"), "a run met a process of another"),
+        (job["status"] == "done", "the job is not done"),
+        (
+            lines.iter().all(|line| line.word != "overlaps"),
+            "a run overlapped a process of another run",
+        ),
         (lines.iter().all(|line| attempts.iter().any(|it| is_of(line, it))), "a run had no lease"),
         (begun.is_sorted_by(|one, next| one < next), "a lease was run twice"),
-        (pinned.is_empty() || lines.iter().all(|line| line.worker == pinned), "it ran elsewhere"),
+        (
+            pinned.is_empty() || lines.iter().all(|line| line.worker == pinned),
+            "the job ran on the wrong worker",
+        ),
         (
             last.is_some_and(|(line, it)| line.word == "ends" && is_of(line, it)),
-            "its last run has no end",
+            "the last run did not finish",
         ),
-        (is_free, "a process is left, or none began"),
+        (is_free, "a process is still alive, or none started"),
     ];
     let mut wrong = check_beats(&lines.iter().map(|line| LeaseId(line.lease)).collect::<Vec<_>>());
     wrong.extend(facts.into_iter().filter(|(holds, _)| !holds).map(|(_, what)| what.to_owned()));
