@@ -14,7 +14,7 @@ fn closed(replicas: usize) -> Cluster {
 }
 
 fn admin(cluster: &Cluster) -> &str {
-    cluster.admin.as_deref().expect("a first token")
+    cluster.admin.as_deref().expect("no token")
 }
 
 /// Sends a request with this token to replica `i`, and returns the status and the error code, if any.
@@ -23,7 +23,7 @@ fn status(cluster: &Cluster, i: usize, method: &str, path: &str, token: &str) ->
     let authorization = Some(bearer.as_str()).filter(|_| !token.is_empty());
     let body = (method == "POST").then_some(r#"{"action":"noop"}"#);
     let answer = http::ask(&cluster.replicas[i].address, method, path, authorization, body);
-    let answer = answer.expect("an answer");
+    let answer = answer.expect("request failed");
     let code = if answer.status < 400 { String::new() } else { answer.error_code() };
     (answer.status, code)
 }
@@ -47,14 +47,15 @@ fn give(cluster: &Cluster, i: usize, user: &str, role: &str) -> (String, String)
         "json",
     ]);
     assert_eq!(run.code, Some(0), "{run:?}");
-    let created: Value = serde_json::from_str(&run.out).expect("JSON");
-    let text = |value: &Value| value.as_str().expect("a text").to_owned();
+    let created: Value = serde_json::from_str(&run.out).expect("invalid JSON");
+    let text = |value: &Value| value.as_str().expect("not a string").to_owned();
     (text(&created["token"]["id"]), text(&created["secret"]))
 }
 
 /// Returns the files under `dir` that contain `text`.
 fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
-    let grep = Command::new("grep").args(["-rlF", "-e", text]).arg(dir).output().expect("grep");
+    let grep =
+        Command::new("grep").args(["-rlF", "-e", text]).arg(dir).output().expect("grep failed");
     assert!(grep.stderr.is_empty(), "{grep:?}");
     String::from_utf8_lossy(&grep.stdout).lines().map(PathBuf::from).collect()
 }
@@ -66,7 +67,7 @@ fn token_works_on_every_replica_until_revoked() {
     for i in 0..3 {
         assert_eq!(status(&cluster, i, "GET", "/api/v0/jobs", ""), refused);
         assert_eq!(status(&cluster, i, "GET", "/api/v0/jobs", admin(&cluster)).0, 200);
-        let probe = http::get(&cluster.replicas[i].address, "/readyz").expect("an answer");
+        let probe = http::get(&cluster.replicas[i].address, "/readyz").expect("request failed");
         assert_eq!(probe.status, 200, "a probe needs no token");
     }
 
@@ -94,7 +95,7 @@ fn token_works_on_every_replica_until_revoked() {
     assert_eq!(status(&cluster, 1, "GET", "/api/v0/jobs", &ann).0, 200);
     assert_eq!(status(&cluster, 1, "GET", "/api/v0/jobs", ""), refused);
 
-    let revoked = cluster.delete(2, &format!("/api/v0/tokens/{id}")).expect("an answer");
+    let revoked = cluster.delete(2, &format!("/api/v0/tokens/{id}")).expect("request failed");
     assert_eq!(revoked.status, 204, "{revoked:?}");
     assert_eq!(status(&cluster, 2, "GET", "/api/v0/jobs", &ann), refused);
     for i in 0..2 {
@@ -114,10 +115,10 @@ fn cli_takes_a_token_from_a_file_or_an_argument() {
     let cluster = closed(1);
     let address = cluster.addresses();
     let file = cluster.dir().join("token");
-    fs::write(&file, format!("{}\n", admin(&cluster))).expect("a file");
+    fs::write(&file, format!("{}\n", admin(&cluster))).expect("I/O error");
     let run = |more: &[&str]| stint(&[&["token", "list", "--address", &address], more].concat());
 
-    let by_file = run(&["--token-file", file.to_str().expect("a path")]);
+    let by_file = run(&["--token-file", file.to_str().expect("invalid path")]);
     assert_eq!(by_file.code, Some(0), "{by_file:?}");
     assert!(by_file.out.contains("the first token of the cluster"), "{by_file:?}");
     assert_eq!(run(&["--token", admin(&cluster)]).code, Some(0));
@@ -143,21 +144,22 @@ fn initial_token_file_is_private_and_not_overwritten() {
 
     let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
     let replica = &cluster.replicas[0];
-    fs::remove_dir_all(&replica.data_dir).expect("a directory");
+    fs::remove_dir_all(&replica.data_dir).expect("I/O error");
     let file = cluster.dir().join("first");
-    let config = replica.config.to_str().expect("a path");
-    let args = ["init", "--config", config, "--admin-token-file", file.to_str().expect("a path")];
+    let config = replica.config.to_str().expect("invalid path");
+    let args =
+        ["init", "--config", config, "--admin-token-file", file.to_str().expect("invalid path")];
     assert_eq!(stint(&args).code, Some(0));
-    let token = fs::read_to_string(&file).expect("a token");
+    let token = fs::read_to_string(&file).expect("no token");
     assert!(token.starts_with("stint_"), "{token}");
-    let mode = fs::metadata(&file).expect("a file").permissions().mode();
+    let mode = fs::metadata(&file).expect("I/O error").permissions().mode();
     assert_eq!(mode & 0o077, 0, "{mode:o}");
-    let kept = fs::read_to_string(replica.data_dir.join("admin_token_hash")).expect("a hash");
+    let kept = fs::read_to_string(replica.data_dir.join("admin_token_hash")).expect("I/O error");
     assert_eq!(kept.trim().len(), 64);
 
     let again = stint(&args);
     assert_eq!(again.code, Some(1), "{again:?}");
-    assert_eq!(fs::read_to_string(&file).expect("a token"), token);
+    assert_eq!(fs::read_to_string(&file).expect("no token"), token);
 }
 
 /// `sha256sum FILE` includes the file's trailing newline in the hash.
@@ -166,9 +168,10 @@ fn hash_of_a_token_file_is_accepted() {
     let options = Options { replicas: 1, is_closed: true, ..Options::default() };
     let mut cluster = Cluster::prepare(&options);
     let file = cluster.dir().join("admin.token");
-    fs::write(&file, format!("{}\n", admin(&cluster))).expect("a file");
+    fs::write(&file, format!("{}\n", admin(&cluster))).expect("I/O error");
     let sum = Command::new("sha256sum").arg(&file).output().expect("sha256sum");
-    fs::write(cluster.replicas[0].data_dir.join("admin_token_hash"), sum.stdout).expect("a hash");
+    fs::write(cluster.replicas[0].data_dir.join("admin_token_hash"), sum.stdout)
+        .expect("I/O error");
     cluster.spawn(0);
     wait_for("the token to be known", || match cluster.get(0, "/api/v0/tokens") {
         Ok(answer) if answer.status == 200 => Ok(()),
@@ -181,16 +184,16 @@ fn audit_log_is_replicated_and_survives_a_restart() {
     let mut cluster = closed(3);
     let (id, ann) = give(&cluster, 0, "ann", "operator");
     assert_eq!(status(&cluster, 1, "POST", "/api/v0/jobs", &ann).0, 202);
-    cluster.delete(2, &format!("/api/v0/tokens/{id}")).expect("an answer");
+    cluster.delete(2, &format!("/api/v0/tokens/{id}")).expect("request failed");
     let audit = |cluster: &Cluster, i: usize| {
-        let answer = cluster.get(i, "/api/v0/audit?limit=0").expect("an answer");
+        let answer = cluster.get(i, "/api/v0/audit?limit=0").expect("request failed");
         assert_eq!(answer.status, 200, "{answer:?}");
         answer.json()["records"].clone()
     };
     let before = audit(&cluster, 0);
     let changes: Vec<_> = before
         .as_array()
-        .expect("records")
+        .expect("no records")
         .iter()
         .map(|record| ["user", "operation", "object"].map(|name| record[name].as_str()))
         .collect();
@@ -211,12 +214,12 @@ fn audit_log_is_replicated_and_survives_a_restart() {
         let args = ["audit", "--address", &address, "--token", token, "--output", "json"];
         let run = stint(&[&args, more].concat());
         assert_eq!(run.code, Some(0), "{run:?}");
-        serde_json::from_str::<Value>(&run.out).expect("JSON")["records"].clone()
+        serde_json::from_str::<Value>(&run.out).expect("invalid JSON")["records"].clone()
     };
     assert_eq!(printed(&["--since", "1h"]), before, "the CLI uses the API's field names");
     assert_eq!(printed(&["--limit", "1", "--start", "1"]), serde_json::json!([before[1]]));
     assert_eq!(printed(&["--user", "ann"]), serde_json::json!([before[1]]));
-    let since = before[1]["at"].as_str().expect("a time");
+    let since = before[1]["at"].as_str().expect("invalid time");
     assert_eq!(printed(&["--since", since]), serde_json::json!([before[0], before[1]]));
     assert_eq!(printed(&["--since", "2199-01-01T00:00:00Z"]), serde_json::json!([]));
     let table = stint(&["audit", "--address", &address, "--token", token]);
@@ -230,16 +233,16 @@ fn reset_admin_recovers_from_lost_admin_tokens() {
     let mut cluster = closed(3);
     let lost = admin(&cluster).to_owned();
     let refused = (401, "NOT_AUTHENTICATED".to_owned());
-    let config = cluster.replicas[2].config.to_str().expect("a path").to_owned();
+    let config = cluster.replicas[2].config.to_str().expect("invalid path").to_owned();
     let file = cluster.dir().join("found");
     let args = ["token", "reset-admin", "--config", &config, "--admin-token-file"];
-    let reset = || stint(&[&args[..], &[file.to_str().expect("a path")]].concat());
+    let reset = || stint(&[&args[..], &[file.to_str().expect("invalid path")]].concat());
     let drawn = reset();
     assert_eq!(drawn.code, Some(0), "{drawn:?}");
     let beside = cluster.replicas[2].data_dir.join("admin_token_reset");
-    let hash = fs::read(&beside).expect("a hash");
+    let hash = fs::read(&beside).expect("I/O error");
     assert!(drawn.err.contains("restart replica 000000000003"), "{drawn:?}");
-    let found = fs::read_to_string(&file).expect("a token").trim().to_owned();
+    let found = fs::read_to_string(&file).expect("no token").trim().to_owned();
     assert_eq!(
         status(&cluster, 2, "GET", "/api/v0/tokens", &found),
         refused,
@@ -256,14 +259,14 @@ fn reset_admin_recovers_from_lost_admin_tokens() {
         });
     }
     cluster.admin = Some(found.clone());
-    let audit = cluster.get(0, "/api/v0/audit").expect("an answer").json();
+    let audit = cluster.get(0, "/api/v0/audit").expect("request failed").json();
     let record = &audit["records"][0];
     assert_eq!(record["operation"], "ResetAdmin", "{audit}");
     assert_eq!(record["remote"], "replica 000000000003");
-    let tokens = cluster.get(0, "/api/v0/tokens").expect("an answer").json();
+    let tokens = cluster.get(0, "/api/v0/tokens").expect("request failed").json();
     assert_eq!(tokens["tokens"].as_array().map(Vec::len), Some(2), "{tokens}");
-    let first = tokens["tokens"][0]["id"].as_str().expect("an id");
-    let revoked = cluster.delete(1, &format!("/api/v0/tokens/{first}")).expect("an answer");
+    let first = tokens["tokens"][0]["id"].as_str().expect("no ID");
+    let revoked = cluster.delete(1, &format!("/api/v0/tokens/{first}")).expect("request failed");
     assert_eq!(revoked.status, 204, "the lost token is no longer the last permanent admin token");
     assert_eq!(status(&cluster, 1, "GET", "/api/v0/tokens", &lost), refused);
 
@@ -272,11 +275,11 @@ fn reset_admin_recovers_from_lost_admin_tokens() {
     assert!(!beside.exists(), "the hash file should be deleted");
     let (_, other) = give(&cluster, 0, "ann", "admin");
     cluster.admin = Some(other);
-    let found_id = tokens["tokens"][1]["id"].as_str().expect("an id");
-    let revoked = cluster.delete(0, &format!("/api/v0/tokens/{found_id}")).expect("an answer");
+    let found_id = tokens["tokens"][1]["id"].as_str().expect("no ID");
+    let revoked = cluster.delete(0, &format!("/api/v0/tokens/{found_id}")).expect("request failed");
     assert_eq!(revoked.status, 204);
     cluster.stop(2);
-    fs::write(&beside, &hash).expect("a hash");
+    fs::write(&beside, &hash).expect("I/O error");
     cluster.spawn(2);
     cluster.wait_until_whole();
     wait_for("the hash file to be deleted", || {
@@ -290,13 +293,13 @@ fn reset_admin_recovers_from_lost_admin_tokens() {
 fn reset_admin_requires_the_replicas_own_data() {
     let cluster = Cluster::prepare(&Options { replicas: 2, ..Options::default() });
     let replica = &cluster.replicas[0];
-    let config = replica.config.to_str().expect("a path");
+    let config = replica.config.to_str().expect("invalid path");
     let reset = || stint(&["token", "reset-admin", "--config", config]);
-    fs::remove_dir_all(&replica.data_dir).expect("a directory");
+    fs::remove_dir_all(&replica.data_dir).expect("I/O error");
     let missing = reset();
     assert_eq!(missing.code, Some(1), "{missing:?}");
     assert!(missing.err.contains("there is no data of replica 000000000001"), "{missing:?}");
-    fs::rename(&cluster.replicas[1].data_dir, &replica.data_dir).expect("a directory");
+    fs::rename(&cluster.replicas[1].data_dir, &replica.data_dir).expect("I/O error");
     let other = reset();
     assert_eq!(other.code, Some(1), "{other:?}");
     assert!(other.err.contains("the data of replica 000000000002"), "{other:?}");

@@ -135,7 +135,7 @@ fn alarms_survive_cron_deletion_and_failover() {
         needs(&cluster, other, &[&["draining", "failing backup nightly"], &alarms[..]].concat());
     let events = brief(told(&cluster, other).iter(), &["event", "action", "schedule"]);
     assert_eq!(events, [&["failure backup nightly"], &alarms[..]].concat());
-    let failed = items[0]["jobID"].as_str().expect("the job that failed");
+    let failed = items[0]["jobID"].as_str().expect("no failed job");
     let (status, retry) = (run(&cluster, &["status"]), format!("job retry {failed}"));
     assert_eq!(status.code, Some(1), "{status:?}");
     for said in ["exit code 3", &retry, "was deleted", "stint cron resume backup --name paused"] {
@@ -145,7 +145,7 @@ fn alarms_survive_cron_deletion_and_failover() {
     assert!(crons.contains("error, exit 3") && crons.contains("1x since"), "{crons}");
     let of_job = done(&cluster, &format!("job notifications {failed}"));
     assert!(of_job.lines().count() == 2 && of_job.contains("failure"), "{of_job}");
-    let page = cluster.get(other, "/metrics").expect("an answer").body;
+    let page = cluster.get(other, "/metrics").expect("request failed").body;
     let lines: BTreeSet<_> = page.lines().collect();
     for line in [
         r#"stint_consecutive_failures{kind="schedule",action="backup",schedule="nightly"} 1.0"#,
@@ -156,7 +156,7 @@ fn alarms_survive_cron_deletion_and_failover() {
         assert!(lines.contains(line), "{line}: {page}");
     }
 
-    std::fs::write(cluster.dir().join("mended"), "").expect("a file");
+    std::fs::write(cluster.dir().join("mended"), "").expect("I/O error");
     done(&cluster, &retry);
     done(&cluster, "job cancel --action long");
     needs(&cluster, other, &["draining", "missing backup deleted", "missing backup paused"]);

@@ -66,7 +66,7 @@ fn both_protocols_return_the_same_responses() {
 
 /// Returns the latest audit record.
 fn latest(cluster: &Cluster) -> Value {
-    let answer = cluster.get(0, "/api/v0/audit?limit=1").expect("an answer").json();
+    let answer = cluster.get(0, "/api/v0/audit?limit=1").expect("request failed").json();
     answer["records"][0].clone()
 }
 
@@ -77,7 +77,7 @@ fn of_change(operation: &str, cluster: &Cluster) -> Vec<examples::Example> {
     if operation == "PutCron" {
         // Putting an identical cron again would change nothing.
         examples.truncate(1);
-        let body = examples[0].by_grpc.body.as_mut().expect("a cron");
+        let body = examples[0].by_grpc.body.as_mut().expect("no cron");
         body["schedule"] = json!("@monthly");
     }
     if operation == "Declare" {

@@ -12,7 +12,7 @@ use crate::harness::{Cluster, Options, wait_for};
 /// Starts a cluster in which one worker has one `scan` and one `scanCheck`. Each job runs until the test
 /// creates its gate file.
 fn cluster() -> (Cluster, std::path::PathBuf) {
-    let gates = tempfile::tempdir().expect("a temporary directory").keep();
+    let gates = tempfile::tempdir().expect("no temp dir").keep();
     // As in the example, only one worker has capacity. The other replicas only replicate.
     let actions = format!(
         "[actions.gated]\ncommand = [\"sh\", \"-c\", \"until [ -e {}/$1 ]; do sleep 0.02; done\", \"--\", \"{{param:GATE}}\"]\n",
@@ -27,7 +27,7 @@ fn cluster() -> (Cluster, std::path::PathBuf) {
     let cluster = Cluster::start(&options);
     for replica in &cluster.replicas[1..] {
         let path = format!("/api/v0/workers/{}/capacity", replica.id);
-        let answer = cluster.post(0, &path, r#"{"capacityMap":{}}"#).expect("an answer");
+        let answer = cluster.post(0, &path, r#"{"capacityMap":{}}"#).expect("request failed");
         assert_eq!(answer.status, 202, "{answer:?}");
     }
     (cluster, gates)
@@ -63,21 +63,21 @@ fn job_waits_until_its_capacity_is_free() {
     assert_eq!(waiting["status"], "waiting", "{waiting}");
     assert_eq!(waiting["workerID"], "", "{waiting}");
     assert_eq!(waiting["waitReason"], "the capacity scan: 1 is in use", "{waiting}");
-    let answer = cluster.get(1, "/api/v0/jobs?running=true").expect("an answer");
+    let answer = cluster.get(1, "/api/v0/jobs?running=true").expect("request failed");
     let running = answer.json();
     assert_eq!(running["jobs"].as_array().map(Vec::len), Some(2), "{running}");
 
-    fs::write(gates.join("0"), "").expect("a gate opens");
+    fs::write(gates.join("0"), "").expect("I/O error");
     cluster.wait_for_status(1, &jobs[0], "done");
     cluster.wait_for_status(1, &jobs[1], "running");
     for gate in ["1", "2"] {
-        fs::write(gates.join(gate), "").expect("a gate opens");
+        fs::write(gates.join(gate), "").expect("I/O error");
     }
     for id in &jobs {
         let job = cluster.wait_for_status(0, id, "done");
         assert_eq!(job["workerID"], worker.as_str(), "{job}");
     }
-    fs::remove_dir_all(gates).expect("the gates go");
+    fs::remove_dir_all(gates).expect("I/O error");
 }
 
 #[test]
@@ -90,16 +90,16 @@ fn unplaceable_job_says_why_and_blocks_no_other() {
     assert_eq!(job["status"], "waiting", "{job}");
     assert_eq!(job["waitReason"], "no live worker has the capacity gpu: 1", "{job}");
     let path = format!("/api/v0/workers/{}/capacity/", cluster.replicas[2].id);
-    cluster.post(0, &path, r#"{"capacityMap":{"gpu":1}}"#).expect("an answer");
-    fs::write(gates.join("never"), "").expect("a gate opens");
+    cluster.post(0, &path, r#"{"capacityMap":{"gpu":1}}"#).expect("request failed");
+    fs::write(gates.join("never"), "").expect("I/O error");
     let job = cluster.wait_for_status(0, &stuck, "done");
     assert_eq!(job["workerID"], cluster.replicas[2].id.as_str(), "{job}");
-    fs::write(gates.join("next"), "").expect("a gate opens");
+    fs::write(gates.join("next"), "").expect("I/O error");
     wait_for("the other job to finish", || {
         let job = cluster.job(1, &next);
         if job["status"] == "done" { Ok(()) } else { Err(job) }
     });
-    fs::remove_dir_all(gates).expect("the gates go");
+    fs::remove_dir_all(gates).expect("I/O error");
 }
 
 #[test]

@@ -47,7 +47,7 @@ fn batch_is_atomic_and_shares_keys_with_single_jobs() {
         let old = json!({"action": "noop", "idempotencyKey": "old"});
         let new = json!({"action": "scan", "idempotencyKey": "new", "uniqueKey": "one"});
         let batch = json!({"jobs": [old, new, {"action": "scan"}, new, last]});
-        cluster.post(0, "/api/v0/jobs/batch", &batch.to_string()).expect("an answer")
+        cluster.post(0, "/api/v0/jobs/batch", &batch.to_string()).expect("request failed")
     };
     for (last, status, words) in [
         (json!({"action": "unheard-of"}), 404, "jobs[4]: action"),
@@ -60,7 +60,7 @@ fn batch_is_atomic_and_shares_keys_with_single_jobs() {
         assert!(answer.status == status && answer.body.contains(words), "{last}: {answer:?}");
     }
     let other = r#"{"jobs":[{"action":"scan"},{"action":"scan","idempotencyKey":"old"}]}"#;
-    let answer = cluster.post(0, "/api/v0/jobs/batch", other).expect("an answer");
+    let answer = cluster.post(0, "/api/v0/jobs/batch", other).expect("request failed");
     assert!(answer.status == 409 && answer.body.contains(&over), "{answer:?}");
     assert_eq!(scans(&cluster, 0), 0);
 
@@ -75,16 +75,16 @@ fn batch_is_atomic_and_shares_keys_with_single_jobs() {
 #[test]
 fn batch_key_returns_the_same_jobs_after_failover() {
     let mut cluster = cluster(3);
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let runtime = tokio::runtime::Runtime::new().expect("no runtime");
     let client = Client::builder()
         .endpoints(cluster.endpoints())
         .deadline(PATIENCE)
         .build()
-        .expect("a client");
+        .expect("client failed");
     let submit = |key: &str| -> Vec<String> {
         let jobs = vec![v0::SubmitJobRequest { action: "scan".into(), ..Default::default() }; 300];
         let batch = client.submit_jobs(v0::SubmitJobsRequest { jobs, idempotency_key: key.into() });
-        runtime.block_on(batch).expect("ids").into_iter().map(|job| job.id).collect()
+        runtime.block_on(batch).expect("no IDs").into_iter().map(|job| job.id).collect()
     };
     let first = submit("monday");
     let leader = cluster.leader();
@@ -103,7 +103,7 @@ fn resubmitting_a_corrected_file_creates_no_duplicates() {
         let lines =
             (0..10_000).map(|n| json!({"parameters": {"N": (n / 2).to_string()}}).to_string());
         let lines = lines.collect::<Vec<_>>().join("\r\n");
-        fs::write(&file, format!("\u{feff}{first}\r\n{lines}\r\n{last}")).expect("a file");
+        fs::write(&file, format!("\u{feff}{first}\r\n{lines}\r\n{last}")).expect("I/O error");
         stint(&[
             "job",
             "submit",
@@ -126,6 +126,6 @@ fn resubmitting_a_corrected_file_creates_no_duplicates() {
     let run = submit(r#"{"priority":1}"#, r#"{"action":"scan"}"#);
     assert_eq!((run.code, run.out.lines().count()), (Some(0), 10_002), "{}", run.err);
     assert_eq!(scans(&cluster, 0), 10_002);
-    let tenth = cluster.job(0, run.out.lines().nth(9).expect("an id"));
+    let tenth = cluster.job(0, run.out.lines().nth(9).expect("no ID"));
     assert_eq!(tenth["parameters"]["N"], "4");
 }

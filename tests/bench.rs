@@ -72,8 +72,8 @@ fn every_workload_reports_throughput_and_cost() {
 
 /// Counts the jobs, excluding those that the cluster creates itself.
 fn jobs_left(cluster: &Cluster) -> usize {
-    let all = cluster.get(0, "/api/v0/jobs?limit=0").expect("an answer").json();
-    let all = all["jobs"].as_array().expect("a list").clone();
+    let all = cluster.get(0, "/api/v0/jobs?limit=0").expect("request failed").json();
+    let all = all["jobs"].as_array().expect("no list").clone();
     all.iter()
         .filter(|job| ["noop", "process", "lines"].map(Value::from).contains(&job["action"]))
         .count()
@@ -137,8 +137,8 @@ fn batch_and_worker_workloads_clean_up() {
 #[test]
 fn comparison_fails_on_a_regression() {
     let cluster = cluster();
-    let dir = tempfile::tempdir().expect("a directory");
-    let path = |name: &str| dir.path().join(name).to_str().expect("a text").to_owned();
+    let dir = tempfile::tempdir().expect("I/O error");
+    let path = |name: &str| dir.path().join(name).to_str().expect("not a string").to_owned();
     let saved = path("saved.json");
     let submit = ["submit", "--clients", "2", "--seconds", "1"];
     let with = |more: &[&str]| {
@@ -169,9 +169,9 @@ fn comparison_fails_on_a_regression() {
 
 /// Copies a saved run, multiplying one figure.
 fn multiply(from: &Path, to: &Path, name: &str, times: f64) {
-    let text = fs::read_to_string(from).expect("a saved run");
-    let mut saved: Value = serde_json::from_str(&text).expect("JSON");
+    let text = fs::read_to_string(from).expect("I/O error");
+    let mut saved: Value = serde_json::from_str(&text).expect("invalid JSON");
     let figure = &mut saved["figures"][name];
-    *figure = (figure.as_f64().expect("a number") * times).into();
-    fs::write(to, saved.to_string()).expect("a file");
+    *figure = (figure.as_f64().expect("invalid number") * times).into();
+    fs::write(to, saved.to_string()).expect("I/O error");
 }

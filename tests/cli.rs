@@ -26,8 +26,8 @@ fn job_lifecycle_from_submit_to_delete() {
     let submitted =
         run(&["--output", "json", "job", "submit", "say", "-p", "N=5", "--retries", "1"]);
     assert_eq!(submitted.code, Some(0), "{submitted:?}");
-    let job: Value = serde_json::from_str(&submitted.out).expect("JSON");
-    let id = job["id"].as_str().expect("an id").to_owned();
+    let job: Value = serde_json::from_str(&submitted.out).expect("invalid JSON");
+    let id = job["id"].as_str().expect("no ID").to_owned();
     assert_eq!(job["retriesTotal"], 1, "{job}");
 
     let waited = run(&["job", "wait", &id]);
@@ -42,7 +42,7 @@ fn job_lifecycle_from_submit_to_delete() {
     cluster.kill(dead);
     let got = run(&["--output", "json", "job", "get", &id]);
     assert_eq!(got.code, Some(0), "{got:?}");
-    let got: Value = serde_json::from_str(&got.out).expect("JSON");
+    let got: Value = serde_json::from_str(&got.out).expect("invalid JSON");
     assert_eq!(got["status"], "done", "{got}");
     let table = run(&["job", "list"]);
     assert!(table.out.contains(&id) && table.out.contains("done"), "{table:?}");
@@ -58,8 +58,8 @@ fn job_lifecycle_from_submit_to_delete() {
     let deleted = run(&["job", "delete", &id]);
     assert_eq!(deleted.code, Some(0), "{deleted:?}");
     let canceled = run(&["--output", "json", "job", "submit", "sleep"]);
-    let canceled: Value = serde_json::from_str(&canceled.out).expect("JSON");
-    let canceled = canceled["id"].as_str().expect("an id");
+    let canceled: Value = serde_json::from_str(&canceled.out).expect("invalid JSON");
+    let canceled = canceled["id"].as_str().expect("no ID");
     assert_eq!(run(&["job", "cancel", canceled]).code, Some(0));
     assert_eq!(run(&["job", "wait", canceled]).code, Some(3));
 }
@@ -70,7 +70,7 @@ fn followed_log_has_each_line_once_across_failover() {
     let id = cluster.submit(0, r#"{"action":"say","parameters":{"N":"250"}}"#);
     let worker = cluster.wait_for_status(0, &id, "running")["workerID"].clone();
     let victim = cluster.replicas.iter().position(|replica| worker != replica.id.as_str());
-    let victim = victim.expect("a replica that does not run it");
+    let victim = victim.expect("no other replica");
     // Make it the leader, so that its death forces an election.
     let (id_of_victim, addresses) = (&cluster.replicas[victim].id, cluster.addresses());
     let run = stint(&["cluster", "transfer-leader", id_of_victim, "--address", &addresses]);
@@ -83,16 +83,16 @@ fn followed_log_has_each_line_once_across_failover() {
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()
-        .expect("the follower starts");
-    let out = BufReader::new(follower.stdout.take().expect("a pipe"));
+        .expect("spawn failed");
+    let out = BufReader::new(follower.stdout.take().expect("no pipe"));
     let mut lines = Vec::new();
     for line in out.lines() {
-        lines.push(line.expect("a line"));
+        lines.push(line.expect("no line"));
         if lines.len() == 20 {
             cluster.kill(victim);
         }
     }
-    assert!(follower.wait().expect("an exit").success());
+    assert!(follower.wait().expect("wait failed").success());
     let expected: Vec<_> = (0..=250).map(|i| format!("word {i}")).collect();
     assert_eq!(lines, expected);
 }
@@ -107,7 +107,7 @@ fn crons_action_configs_and_settings() {
         run.out
     };
     let json = |args: &[&str]| -> Value {
-        serde_json::from_str(&run(&[&["--output", "json"], args].concat())).expect("JSON")
+        serde_json::from_str(&run(&[&["--output", "json"], args].concat())).expect("invalid JSON")
     };
     let cron =
         json(&["cron", "put", "say", "0 0 3 * * *", "-p", "N=2", "--time-zone", "Asia/Tokyo"]);
@@ -116,7 +116,7 @@ fn crons_action_configs_and_settings() {
     assert_eq!(json(&["cron", "get", "say"]), cron);
     assert_eq!(json(&["cron", "list"])["crons"][0], cron);
     // HTTP returns the same objects.
-    assert_eq!(cluster.get(0, "/api/v0/crons/say").expect("an answer").json(), cron);
+    assert_eq!(cluster.get(0, "/api/v0/crons/say").expect("request failed").json(), cron);
     let table = run(&["cron", "list"]);
     assert!(table.contains("say") && table.contains("0 0 3 * * *"), "{table}");
     assert!(run(&["cron", "get", "say"]).contains("Asia/Tokyo"));
@@ -204,10 +204,10 @@ fn queries_change_nothing_and_accept_any_id_spelling() {
 fn completions_and_man_pages_are_generated() {
     assert!(stint(&["completion", "bash"]).out.contains("transfer-leader"));
     assert!(stint(&["man"]).out.contains(".TH stint 1"));
-    let dir = tempfile::tempdir().expect("a directory");
-    let run = stint(&["man", dir.path().to_str().expect("a path")]);
+    let dir = tempfile::tempdir().expect("I/O error");
+    let run = stint(&["man", dir.path().to_str().expect("invalid path")]);
     assert_eq!(run.code, Some(0), "{run:?}");
-    let page = std::fs::read_to_string(dir.path().join("stint-job-submit.1")).expect("a page");
+    let page = std::fs::read_to_string(dir.path().join("stint-job-submit.1")).expect("page failed");
     assert!(page.contains("priority"), "{page}");
 }
 
@@ -237,33 +237,33 @@ fn watch_replays_events_and_exits_on_a_closed_pipe() {
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()
-            .expect("stint watch starts");
-        let out = BufReader::new(watch.stdout.take().expect("its output"));
+            .expect("spawn failed");
+        let out = BufReader::new(watch.stdout.take().expect("no pipe"));
         let mut lines = out.lines().map_while(Result::ok);
-        let line = lines.find(|line| line.contains(ended)).expect("the end of the job");
+        let line = lines.find(|line| line.contains(ended)).expect("no end event");
         assert!(line.contains(&id), "{line}");
         drop(lines);
         // Writing the next event to the closed pipe ends the command.
         cluster.submit(0, r#"{"action":"noop"}"#);
-        let code = watch.wait().expect("it ends").code();
+        let code = watch.wait().expect("wait failed").code();
         assert_eq!(code, Some(0), "{format}");
     }
 }
 
 #[test]
 fn dev_starts_a_cluster_that_exits_with_it() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
+    let dir = tempfile::tempdir().expect("no temp dir");
     let data = dir.path().join("data");
     let base = 20_000 + std::process::id() % 10_000;
     let (client, peer) = (base.to_string(), (base + 3).to_string());
     let mut dev = Command::new(STINT)
-        .args(["dev", "--data-dir", data.to_str().expect("a path")])
+        .args(["dev", "--data-dir", data.to_str().expect("invalid path")])
         .args(["--client-port", &client, "--peer-port", &peer])
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()
-        .expect("stint dev starts");
+        .expect("spawn failed");
     let addresses: Vec<_> = (0..3).map(|i| format!("127.0.0.1:{}", base + i)).collect();
     let id = wait_for("the cluster to accept a job", || {
         let answer = crate::harness::http::post(
@@ -272,13 +272,13 @@ fn dev_starts_a_cluster_that_exits_with_it() {
             r#"{"action":"noop","retries":0}"#,
         )?;
         match answer.status {
-            202 => Ok(answer.json()["id"].as_str().expect("an id").to_owned()),
+            202 => Ok(answer.json()["id"].as_str().expect("no ID").to_owned()),
             _ => Err(format!("{answer:?}")),
         }
     });
     let waited = stint(&["--address", &addresses.join(","), "job", "wait", &id]);
     assert_eq!(waited.code, Some(0), "{waited:?}");
-    let said = BufReader::new(dev.stdout.take().expect("a pipe"));
+    let said = BufReader::new(dev.stdout.take().expect("no pipe"));
     let (found, is_open) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         let mut lines = said.lines().map_while(Result::ok);
@@ -290,11 +290,11 @@ fn dev_starts_a_cluster_that_exits_with_it() {
         // Keep reading, so that its later output does not hit a closed pipe.
         lines.for_each(drop);
     });
-    is_open.recv_timeout(PATIENCE).expect("that the cluster is open is said");
+    is_open.recv_timeout(PATIENCE).expect("no notice that the cluster is open");
 
     // Its replicas exit even if it is killed without a chance to clean up.
-    dev.kill().expect("a signal can be sent");
-    dev.wait().expect("a killed process ends");
+    dev.kill().expect("kill failed");
+    dev.wait().expect("wait failed");
     wait_for("all replicas to exit", || {
         let alive: Vec<_> = addresses
             .iter()

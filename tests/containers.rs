@@ -33,7 +33,7 @@ impl Engine {
     }
 
     fn at(host: &str, image: &'static str) -> Self {
-        let socket = host.strip_prefix("unix://").expect("the path of a socket").to_owned();
+        let socket = host.strip_prefix("unix://").expect("not a unix socket").to_owned();
         let engine = Self { socket, image };
         engine.shell(IMPORT);
         engine
@@ -48,7 +48,7 @@ impl Engine {
     /// Starts a cluster whose workers use this engine, may mount `dir` and read their secrets from it.
     /// Substitutes `$IMAGE` and `$DIR` in the actions.
     fn cluster(&self, dir: &Path, options: &Options) -> Cluster {
-        let (socket, dir) = (&self.socket, dir.to_str().expect("a path"));
+        let (socket, dir) = (&self.socket, dir.to_str().expect("invalid path"));
         let worker = format!(
             "secrets_dir = '{dir}'\n\
              containers = {{ socket = '{socket}', volumes = ['{dir}'], networks = ['bridge'] }}"
@@ -77,7 +77,7 @@ impl Engine {
 }
 
 fn printed(command: &mut Command) -> String {
-    let output = command.output().expect("a program");
+    let output = command.output().expect("spawn failed");
     assert!(output.status.success(), "{command:?}: {output:?}");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }

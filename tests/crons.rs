@@ -32,7 +32,7 @@ fn each_tick_is_accounted_for_when_leaders_are_killed() {
 }
 
 fn check(time: Duration, with_all_troubles: bool) {
-    let out = tempfile::TempDir::new().expect("a temporary directory");
+    let out = tempfile::TempDir::new().expect("no temp dir");
     let crons = plan::crons();
     let mut cluster = Cluster::start(&Options {
         actions: Box::leak(plan::actions(&crons, out.path()).into_boxed_str()),

@@ -38,8 +38,8 @@ fn cluster() -> Cluster {
     let worker = "declared_actions = true";
     let mut cluster = Cluster::prepare(&Options { worker, ..Options::default() });
     let config = &cluster.replicas[2].config;
-    let text = fs::read_to_string(config).expect("a configuration");
-    fs::write(config, text.replace(worker, "declared_actions = false")).expect("it is written");
+    let text = fs::read_to_string(config).expect("config I/O failed");
+    fs::write(config, text.replace(worker, "declared_actions = false")).expect("I/O error");
     (0..3).for_each(|i| cluster.spawn(i));
     cluster.wait_until_whole();
     wait_for_newest_level(&cluster);
@@ -49,7 +49,7 @@ fn cluster() -> Cluster {
 /// Runs `stint apply` on this text.
 fn apply(cluster: &Cluster, text: &str, options: &[&str]) -> Run {
     let file = cluster.dir().join("jobs.toml");
-    fs::write(&file, text).expect("a file");
+    fs::write(&file, text).expect("I/O error");
     let addresses = cluster.addresses();
     stint(&[&["--address", &addresses, "apply", path(&file)], options].concat())
 }
@@ -59,7 +59,7 @@ fn greeted(cluster: &Cluster, words: &str) -> Value {
     wait_for(&format!("a job that prints {words}"), || {
         let jobs = cluster.list(0, "action=greet&status=done")?;
         let found = jobs.iter().find(|job| {
-            let id = job["id"].as_str().expect("an id");
+            let id = job["id"].as_str().expect("no ID");
             lines(cluster, 0, id) == [words]
         });
         found.cloned().ok_or_else(|| format!("{jobs:?}"))
@@ -106,12 +106,12 @@ fn a_file_is_applied_runs_is_changed_and_pruned() {
     let gone = apply(&cluster, "set = 'shop'", &["--prune"]);
     assert_eq!(gone.code, Some(0), "{gone:?}");
     assert!(!exported().contains('['));
-    let refused = cluster.post(1, "/api/v0/jobs", r#"{"action":"greet"}"#).expect("an answer");
+    let refused = cluster.post(1, "/api/v0/jobs", r#"{"action":"greet"}"#).expect("request failed");
     assert_eq!(refused.error_code(), "NO_SUCH_ACTION");
 
     // The last replica does not allow declared actions.
     let other = json!(cluster.replicas[2].id);
-    let jobs = cluster.list(0, "action=greet").expect("a list");
+    let jobs = cluster.list(0, "action=greet").expect("no list");
     assert!(jobs.iter().all(|job| job["workerID"] != other), "{jobs:#?}");
 }
 
@@ -120,9 +120,9 @@ fn errors_name_their_file_and_change_nothing() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     wait_for_newest_level(&cluster);
     let dir = cluster.dir().join("jobs");
-    fs::create_dir(&dir).expect("a directory");
-    fs::write(dir.join("a.toml"), "[actions.a]\nshall = 'a'\n").expect("a file");
-    fs::write(dir.join("b.toml"), "[actions.b]\nshell = 'b'\nretries = -1\n").expect("a file");
+    fs::create_dir(&dir).expect("I/O error");
+    fs::write(dir.join("a.toml"), "[actions.a]\nshall = 'a'\n").expect("I/O error");
+    fs::write(dir.join("b.toml"), "[actions.b]\nshell = 'b'\nretries = -1\n").expect("I/O error");
     let apply = |place: &Path| stint(&["apply", path(place), "--address", &cluster.addresses()]);
     let wrong = apply(&dir);
     assert_eq!((wrong.code, wrong.out.as_str()), (Some(1), ""), "{wrong:?}");
@@ -130,11 +130,11 @@ fn errors_name_their_file_and_change_nothing() {
         assert!(wrong.err.lines().any(|line| line.starts_with(path(&place))), "{wrong:?}");
     }
     fs::write(dir.join("a.toml"), "[[actions.b.schedules]]\nschedule = '@daily'\n")
-        .expect("a file");
-    fs::write(dir.join("b.toml"), "[actions.b]\nshell = 'b'\n").expect("a file");
+        .expect("I/O error");
+    fs::write(dir.join("b.toml"), "[actions.b]\nshell = 'b'\n").expect("I/O error");
     let applied = apply(&dir);
     assert_eq!(applied.code, Some(0), "{applied:?}");
-    let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("an answer").json();
+    let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
     let warnings = status["clusterWarnings"].to_string();
     assert!(warnings.contains("Enable declared_actions on a worker"), "{warnings}");
 }
@@ -166,7 +166,7 @@ fn calendar_days_skip_ticks_with_a_reason() {
             day(first),
             day(end),
         );
-        fs::write(cluster.dir().join("closed.ics"), event).expect("a file");
+        fs::write(cluster.dir().join("closed.ics"), event).expect("I/O error");
     };
     save(-1, 2);
     let applied = apply(&cluster, CLOSED, &[]);
@@ -183,14 +183,15 @@ fn calendar_days_skip_ticks_with_a_reason() {
     };
     let open = wait("open", &|cron| cron["skipped"]["calendar"].as_u64() >= Some(2));
     assert_eq!((&open["fired"], &open["except"]), (&json!(0), &json!(["closed"])));
-    let next: DateTime<Utc> = open["nextRun"].as_str().expect("a time").parse().expect("one");
+    let next: DateTime<Utc> =
+        open["nextRun"].as_str().expect("invalid time").parse().expect("request failed");
     assert!(next > Utc::now() + TimeDelta::hours(23), "{next} is on an excluded day");
     let closed = wait("closed", &|cron| cron["fired"].as_u64() >= Some(2));
     assert_eq!(closed["skipped"], json!({}));
 
     let history = stint(&["cron", "history", "noop", "--name", "open", "--address", &addresses]);
     assert!(history.out.contains("nothing: its calendars exclude that day"), "{history:?}");
-    let foretold = get("/api/v0/schedules/next?action=noop&name=open&n=1").expect("an answer");
+    let foretold = get("/api/v0/schedules/next?action=noop&name=open&n=1").expect("request failed");
     assert_eq!(foretold["ticks"], json!([open["nextRun"]]));
 
     // The export is complete, and changing a calendar affects its crons.

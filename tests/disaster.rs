@@ -24,7 +24,7 @@ fn options() -> Options {
 }
 
 fn text(path: &Path) -> &str {
-    path.to_str().expect("a path that is text")
+    path.to_str().expect("invalid path")
 }
 
 /// Takes a backup with the CLI.

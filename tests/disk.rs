@@ -64,10 +64,10 @@ impl House {
         for (replica, disk) in cluster.replicas.iter_mut().zip(&disks) {
             let there = disk.mount.join("data");
             move_to(&replica.data_dir, &there);
-            let config = fs::read_to_string(&replica.config).expect("the configuration");
+            let config = fs::read_to_string(&replica.config).expect("config I/O failed");
             let (from, to) = (replica.data_dir.display(), there.display());
             let config = config.replace(&format!("\"{from}\""), &format!("\"{to}\""));
-            fs::write(&replica.config, config).expect("the configuration");
+            fs::write(&replica.config, config).expect("config I/O failed");
             replica.data_dir = there;
         }
         Self { cluster, disks }
@@ -86,7 +86,7 @@ impl House {
         let id = wait_for("a job to be accepted", || {
             let answer = self.cluster.post(through, "/api/v0/jobs", r#"{"action":"say"}"#)?;
             match answer.status {
-                202 => Ok(answer.json()["id"].as_str().expect("an id").to_owned()),
+                202 => Ok(answer.json()["id"].as_str().expect("no ID").to_owned()),
                 _ => Err(format!("{answer:?}")),
             }
         });

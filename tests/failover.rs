@@ -16,7 +16,7 @@ use crate::harness::PATIENCE;
 
 fn client(addresses: &[String]) -> Client {
     let builder = Client::builder().endpoints(addresses.iter().cloned());
-    builder.deadline(Duration::from_mins(1)).build().expect("a client")
+    builder.deadline(Duration::from_mins(1)).build().expect("client failed")
 }
 
 fn watch(addresses: &[String], from: u64) -> Watch {
@@ -31,7 +31,7 @@ async fn until_ended(watch: &mut Watch, count: usize) -> Vec<v0::WatchResponse> 
     while ended < count {
         let next = timeout(PATIENCE, watch.next()).await;
         let event = next.unwrap_or_else(|_| panic!("{ended} of {count} jobs ended: {seen:?}"));
-        let event = event.expect("a replica answers");
+        let event = event.expect("request failed");
         ended += usize::from(event.kind == "job_ended");
         seen.extend(Some(event).filter(|event| event.kind != "bookmark"));
     }

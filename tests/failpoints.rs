@@ -23,7 +23,7 @@ use places::{OF_JOIN, OF_LEVEL, OF_RESTORE, PLACES, Part, Place};
 fn failing() -> PathBuf {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/next-level/stint");
     assert!(path.is_file(), "{}: run tests/upgrade/build first", path.display());
-    path.canonicalize().expect("a path")
+    path.canonicalize().expect("invalid path")
 }
 
 /// Returns the name of every failpoint in the source code, once per occurrence.
@@ -32,12 +32,12 @@ fn names_in_code() -> Vec<String> {
     let mut names = Vec::new();
     let mut left = vec![crates];
     while let Some(dir) = left.pop() {
-        for entry in fs::read_dir(&dir).expect("a directory") {
-            let path = entry.expect("an entry").path();
+        for entry in fs::read_dir(&dir).expect("I/O error") {
+            let path = entry.expect("I/O error").path();
             if path.is_dir() && !path.ends_with("failpoint") {
                 left.push(path);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
-                let text = fs::read_to_string(&path).expect("a source");
+                let text = fs::read_to_string(&path).expect("I/O error");
                 let found = text.split("failpoint!(\"").skip(1);
                 names.extend(found.filter_map(|rest| Some(rest.split_once('"')?.0.to_owned())));
             }
@@ -78,7 +78,7 @@ fn names_in(program: &Path) -> BTreeSet<String> {
     let names = format!("(stint_)?({}|STINT_FAILPOINTS_FILE)", names_in_list().join("|"));
     let grep =
         Command::new("grep").env("LC_ALL", "C").args(["-aohE", &names]).arg(program).output();
-    let grep = grep.expect("grep");
+    let grep = grep.expect("grep failed");
     assert!(grep.stderr.is_empty(), "{grep:?}");
     let found = String::from_utf8_lossy(&grep.stdout);
     assert!(!found.is_empty(), "the search found no symbols at all in {}", program.display());
@@ -91,7 +91,7 @@ fn normal_build_has_no_failpoints() {
 }
 
 #[test]
-#[ignore = "needs the program that tests/upgrade/build makes"]
+#[ignore = "needs the program from tests/upgrade/build"]
 fn failpoint_build_has_all_failpoints() {
     let found = names_in(&failing());
     for name in names_in_list() {
@@ -126,43 +126,43 @@ fn of(part: Part) -> impl Iterator<Item = &'static Place> {
 }
 
 #[test]
-#[ignore = "needs the program that tests/upgrade/build makes"]
+#[ignore = "needs the program from tests/upgrade/build"]
 fn storage_log_failures_lose_nothing() {
     reach_all(Part::Log);
 }
 
 #[test]
-#[ignore = "needs the program that tests/upgrade/build makes"]
+#[ignore = "needs the program from tests/upgrade/build"]
 fn storage_state_and_output_failures_lose_nothing() {
     reach_all(Part::State);
 }
 
 #[test]
-#[ignore = "needs the program that tests/upgrade/build makes"]
+#[ignore = "needs the program from tests/upgrade/build"]
 fn consensus_failures_lose_nothing() {
     reach_all(Part::Consensus);
 }
 
 #[test]
-#[ignore = "needs the program that tests/upgrade/build makes"]
+#[ignore = "needs the program from tests/upgrade/build"]
 fn worker_and_gateway_failures_lose_nothing() {
     reach_all(Part::Edge);
 }
 
 #[test]
-#[ignore = "needs the program that tests/upgrade/build makes"]
+#[ignore = "needs the program from tests/upgrade/build"]
 fn snapshot_failures_lose_nothing() {
     reach_all(Part::Snapshot);
 }
 
 #[test]
-#[ignore = "needs the program that tests/upgrade/build makes"]
+#[ignore = "needs the program from tests/upgrade/build"]
 fn membership_change_failures_lose_nothing() {
     reach_all(Part::Members);
 }
 
 #[test]
-#[ignore = "needs the program that tests/upgrade/build makes"]
+#[ignore = "needs the program from tests/upgrade/build"]
 fn failed_restore_or_join_leaves_no_partial_replica() {
     let mut cluster = Cluster::start(&options());
     for _ in 0..5 {
@@ -170,7 +170,7 @@ fn failed_restore_or_join_leaves_no_partial_replica() {
         cluster.wait_for_status(0, &id, "done");
     }
     let file = cluster.dir().join("stint.backup");
-    let name = file.to_str().expect("a name");
+    let name = file.to_str().expect("invalid name");
     let run = stint_of(&failing(), &["backup", name, "--address", &cluster.replicas[0].address]);
     assert_eq!(run.code, Some(0), "{run:?}");
     for place in OF_RESTORE {
@@ -183,7 +183,7 @@ fn failed_restore_or_join_leaves_no_partial_replica() {
 }
 
 #[test]
-#[ignore = "needs the program that tests/upgrade/build makes"]
+#[ignore = "needs the program from tests/upgrade/build"]
 fn compaction_failures_stop_no_replica() {
     let mut drive = Drive::start(options());
     for place in of(Part::Sweep) {
@@ -193,7 +193,7 @@ fn compaction_failures_stop_no_replica() {
 }
 
 #[test]
-#[ignore = "needs the program that tests/upgrade/build makes"]
+#[ignore = "needs the program from tests/upgrade/build"]
 fn failed_feature_level_rise_is_retried() {
     Drive::prepare(options()).rise(OF_LEVEL);
 }

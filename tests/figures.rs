@@ -44,7 +44,8 @@ fn fill(cluster: &Cluster, count: usize) -> usize {
     let mut done = 0;
     while done < count {
         let figures = bench(cluster, &["life", "--keep", "--clients", "32", "--seconds", seconds]);
-        done += usize::try_from(figures["done"].as_u64().expect("a count")).expect("not so many");
+        done += usize::try_from(figures["done"].as_u64().expect("invalid number"))
+            .expect("out of range");
     }
     done
 }
@@ -59,10 +60,11 @@ fn cpu_ms(cluster: &Cluster) -> u64 {
     let ticks_a_second = rustix::param::clock_ticks_per_second();
     let of = |i: usize| {
         let path = format!("/proc/{}/stat", cluster.pid(i));
-        let stat = fs::read_to_string(path).expect("the replica runs");
+        let stat = fs::read_to_string(path).expect("not running");
         let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
         // proc(5) numbers the fields from 1, and the first field after the name is number 3.
-        let times = fields.skip(14 - 3).take(2).map(|time| time.parse::<u64>().expect("a number"));
+        let times =
+            fields.skip(14 - 3).take(2).map(|time| time.parse::<u64>().expect("invalid number"));
         times.sum::<u64>() * 1_000 / ticks_a_second
     };
     (0..cluster.replicas.len()).map(of).sum()

@@ -18,16 +18,16 @@ use crate::harness::{Cluster, wait_for};
 
 /// Fetches a worker from replica `i`.
 fn worker(cluster: &Cluster, i: usize, id: &str) -> Value {
-    let answer = cluster.get(i, "/api/v0/workers").expect("an answer");
+    let answer = cluster.get(i, "/api/v0/workers").expect("request failed");
     let json = answer.json();
-    let workers = json["workers"].as_array().expect("workers");
-    workers.iter().find(|worker| worker["id"] == id).expect("the worker").clone()
+    let workers = json["workers"].as_array().expect("no workers");
+    workers.iter().find(|worker| worker["id"] == id).expect("no worker").clone()
 }
 
 /// Returns how each attempt of a job ended, in order.
 fn ends(job: &Value) -> Vec<&str> {
-    let attempts = job["attempts"].as_array().expect("attempts");
-    attempts.iter().map(|attempt| attempt["end"].as_str().expect("an end")).collect()
+    let attempts = job["attempts"].as_array().expect("no attempts");
+    attempts.iter().map(|attempt| attempt["end"].as_str().expect("no end")).collect()
 }
 
 /// Runs the CLI against the cluster.

@@ -41,7 +41,7 @@ fn invariants_hold_under_every_fault() {
             scope.spawn(|| stage(&queue, seed, &results));
         }
     });
-    let results = results.into_inner().expect("nobody panics with it");
+    let results = results.into_inner().expect("lock poisoned");
     say(&table(&results));
     let failed: Vec<_> = results.iter().filter(|(_, result)| result.is_err()).collect();
     assert!(failed.is_empty(), "{} of {} cells failed", failed.len(), results.len());
@@ -66,9 +66,9 @@ fn wanted() -> Vec<Cell> {
 fn stage(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, results: &Results) {
     let mut stage = None;
     loop {
-        let next = queue.lock().expect("nobody panics with it").next();
+        let next = queue.lock().expect("lock poisoned").next();
         let Some((number, cell)) = next else { break };
-        let seed = seed + u64::try_from(number).expect("few");
+        let seed = seed + u64::try_from(number).expect("out of range");
         let (name, began) = (name_of(cell), Instant::now());
         let played = catch_unwind(AssertUnwindSafe(|| {
             stage.get_or_insert_with(Stage::new).play(cell, seed)
@@ -87,7 +87,7 @@ fn stage(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, results:
                 load::pause().as_millis()
             )),
         }
-        results.lock().expect("nobody panics with it").push((cell, result));
+        results.lock().expect("lock poisoned").push((cell, result));
     }
     if let Some(stage) = stage {
         stage.end();
@@ -110,12 +110,12 @@ fn table(results: &[(Cell, Result<String, String>)]) -> String {
     );
     for fault in FAULTS {
         let row = TARGETS.map(|target| of((fault, target)));
-        writeln!(text, "| {fault} | {} |", row.join(" | ")).expect("a string takes all");
+        writeln!(text, "| {fault} | {} |", row.join(" | ")).expect("format failed");
     }
     let all = FAULTS.iter().flat_map(|fault| TARGETS.map(|target| (*fault, target)));
     for cell in all {
         if let Some(why) = senseless(cell) {
-            writeln!(text, "{}: {why}", name_of(cell)).expect("a string takes all");
+            writeln!(text, "{}: {why}", name_of(cell)).expect("format failed");
         }
     }
     text

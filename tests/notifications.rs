@@ -28,8 +28,8 @@ fn cluster(workers: &[&str]) -> Cluster {
     let mut cluster = Cluster::prepare(&options);
     for (i, more) in workers.iter().enumerate() {
         let config = &cluster.replicas[i].config;
-        let text = fs::read_to_string(config).expect("a configuration");
-        fs::write(config, text + more).expect("it is written");
+        let text = fs::read_to_string(config).expect("config I/O failed");
+        fs::write(config, text + more).expect("I/O error");
         cluster.spawn(i);
     }
     cluster.wait_until_whole();
@@ -40,8 +40,8 @@ fn cluster(workers: &[&str]) -> Cluster {
 /// Writes a secret atomically.
 fn give_secret(cluster: &Cluster, name: &str, value: &str) {
     let new = cluster.dir().join("new");
-    fs::write(&new, format!("{value}\n")).expect("a file");
-    fs::rename(new, cluster.dir().join(name)).expect("a file");
+    fs::write(&new, format!("{value}\n")).expect("I/O error");
+    fs::rename(new, cluster.dir().join(name)).expect("I/O error");
 }
 
 fn run(cluster: &Cluster, args: &[&str]) -> Run {
@@ -50,7 +50,7 @@ fn run(cluster: &Cluster, args: &[&str]) -> Run {
 
 fn apply(cluster: &Cluster, text: &str) {
     let file = cluster.dir().join("jobs.toml");
-    fs::write(&file, text).expect("a file");
+    fs::write(&file, text).expect("I/O error");
     let applied = run(cluster, &["apply", "--yes", path(&file)]);
     assert_eq!(applied.code, Some(0), "{applied:?}");
 }

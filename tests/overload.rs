@@ -58,7 +58,7 @@ fn survives_a_burst(cluster: &Cluster) -> Value {
         let done = jobs(cluster, "spin", "done").len();
         if done >= 2 { Ok(()) } else { Err(done) }
     });
-    let workers = cluster.get(0, "/api/v0/workers").expect("an answer").json();
+    let workers = cluster.get(0, "/api/v0/workers").expect("request failed").json();
     assert_eq!(workers["workers"][0]["epoch"], 1, "{workers}");
     assert_eq!(waiting["waitDetail"]["workerIDs"], json!([workers["workers"][0]["id"]]));
     waiting
@@ -97,8 +97,8 @@ fn wrapped(script: &str) -> Cluster {
     let mut cluster = Cluster::prepare(&one_replica());
     let wrapper = cluster.dir().join("wrapper");
     let script = format!("#!/bin/sh\n{script} '{}' \"$@\"\n", under_test().display());
-    fs::write(&wrapper, script).expect("the script is written");
-    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).expect("the mode is set");
+    fs::write(&wrapper, script).expect("I/O error");
+    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).expect("I/O error");
     cluster.replicas[0].program = wrapper;
     cluster.spawn(0);
     cluster.wait_until_whole();
@@ -132,8 +132,8 @@ impl MemoryLimit {
             ("/sys/fs/cgroup", "memory.max")
         };
         let dir = Path::new(root).join(format!("overload-{}", std::process::id()));
-        fs::create_dir(&dir).expect("root can create a cgroup");
-        fs::write(dir.join(file), limit).expect("the cgroup can limit memory");
+        fs::create_dir(&dir).expect("needs root");
+        fs::write(dir.join(file), limit).expect("cannot limit memory");
         Self(dir)
     }
 }

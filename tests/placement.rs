@@ -30,8 +30,8 @@ fn labeled(labels: &[&str]) -> Cluster {
     for (i, labels) in labels.iter().enumerate() {
         let (config, worker) =
             (&cluster.replicas[i].config, format!("[worker]\nlabels = {{ {labels} }}\n"));
-        let text = fs::read_to_string(config).expect("a file").replace("[worker]\n", &worker);
-        fs::write(config, text).expect("a file");
+        let text = fs::read_to_string(config).expect("I/O error").replace("[worker]\n", &worker);
+        fs::write(config, text).expect("I/O error");
         cluster.spawn(i);
     }
     wait_for_labels(&cluster);
@@ -45,7 +45,8 @@ fn run(cluster: &Cluster, args: &[&str]) -> Run {
 }
 
 fn ask(cluster: &Cluster, args: &[&str]) -> Value {
-    serde_json::from_str(&run(cluster, &[args, &["--output=json"]].concat()).out).expect("JSON")
+    serde_json::from_str(&run(cluster, &[args, &["--output=json"]].concat()).out)
+        .expect("invalid JSON")
 }
 
 #[test]
@@ -63,7 +64,7 @@ fn labels_select_workers_for_lists_jobs_and_ticks() {
         "{page:?}"
     );
 
-    let action = cluster.get(0, "/api/v0/actions/dump").expect("an answer").json();
+    let action = cluster.get(0, "/api/v0/actions/dump").expect("request failed").json();
     let shown = ["where", "prefer", "workers", "workerCount"].map(|field| &action[field]);
     assert_eq!(json!(shown), json!(["zone == eu", "spread", [one, three], 2]));
     for (action, among, worker) in
@@ -87,7 +88,7 @@ fn labels_select_workers_for_lists_jobs_and_ticks() {
         of(one).zip(of(three)).ok_or(answer.to_string())
     });
     assert_eq!(skipped["skipReason"], "worker_draining");
-    let job = cluster.wait_for_status(0, fired["jobID"].as_str().expect("a job"), "done");
+    let job = cluster.wait_for_status(0, fired["jobID"].as_str().expect("no job"), "done");
     assert_eq!([&job["workerID"], &job["pinnedWorkerID"]], [one; 2]);
     let history = run(&cluster, &["cron", "history", "dump"]).out;
     assert!(history.contains(&format!("nothing on worker {three}: ")), "{history}");
@@ -107,15 +108,15 @@ fn invited_worker_runs_the_job_that_waits_for_its_label() {
     let job = cluster.submit(0, r#"{"action":"noop","where":"gpu && zone == eu"}"#);
     let printed = run(&cluster, &["worker", "invite", "--labels", "gpu,zone=eu"]).out;
     let start = |name: &str| {
-        let args = printed.trim().strip_prefix("stint ").expect("a command");
+        let args = printed.trim().strip_prefix("stint ").expect("no command");
         let script = format!("exec \"$0\" {args} --data-dir \"$1\"");
         let mut shell = Command::new("sh");
         shell.args(["-c", &script, STINT, path(&cluster.dir().join(name))]);
-        Running(shell.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("a shell"))
+        Running(shell.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("spawn failed"))
     };
     let _invited = start("first");
     let job = cluster.wait_for_status(0, &job, "done");
-    let id = job["workerID"].as_str().expect("a worker");
+    let id = job["workerID"].as_str().expect("no worker");
     let worker = &ask(&cluster, &["worker", "list", "--where=gpu"])["workers"][0];
     assert_eq!([&worker["id"], &worker["kind"]], [id, "machine"]);
 

@@ -56,7 +56,7 @@ fn simultaneous_power_loss_loses_no_accepted_job() {
     thread::scope(|scope| {
         let all: Vec<_> = (0..LIVES_AT_ONCE).map(|_| scope.spawn(one_after_the_other)).collect();
         for one in all {
-            one.join().expect("nothing was lost");
+            one.join().expect("thread panicked");
         }
     });
     let (cuts, troubles) = (cuts.into_inner(), troubles.into_inner());
@@ -79,7 +79,7 @@ struct Life {
 
 /// Creates a cluster and runs all its power cuts.
 fn live(seed: usize) -> Life {
-    let mut dice = Dice::new(u64::try_from(seed).expect("a seed"));
+    let mut dice = Dice::new(u64::try_from(seed).expect("out of range"));
     let mut house = House::found();
     let mut life = Life { cuts: 0, accepted: 0, troubles: 0 };
     for number in 0..CUTS_OF_A_LIFE {

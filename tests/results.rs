@@ -18,10 +18,10 @@ fn cluster() -> Cluster {
     let mut cluster =
         Cluster::prepare(&Options { replicas: 1, actions: ACTIONS, ..Options::default() });
     let (config, results) = (&cluster.replicas[0].config, cluster.dir().join("results"));
-    fs::create_dir(&results).expect("a directory");
+    fs::create_dir(&results).expect("I/O error");
     let worker = format!("[worker]\nresults_dir = '{}'\n", results.display());
-    let text = fs::read_to_string(config).expect("a file").replace("[worker]\n", &worker);
-    fs::write(config, text).expect("a file");
+    let text = fs::read_to_string(config).expect("I/O error").replace("[worker]\n", &worker);
+    fs::write(config, text).expect("I/O error");
     cluster.spawn(0);
     wait_for_labels(&cluster);
     cluster
@@ -49,9 +49,9 @@ fn result_command_prints_only_successful_results() {
     let large = submit(&cluster, "printf %70000s ''");
     assert_eq!(job(&["result", &large, "--wait"]).out.len(), 70_000);
     let record = cluster.job(0, &large);
-    let file = record["resultReference"]["location"].as_str().expect("a path");
-    fs::remove_file(file).expect("a file");
-    fs::write(file, "x".repeat(70_000)).expect("a file");
+    let file = record["resultReference"]["location"].as_str().expect("invalid path");
+    fs::remove_file(file).expect("I/O error");
+    fs::write(file, "x".repeat(70_000)).expect("I/O error");
     let run = job(&["result", &large]);
     assert!(run.code == Some(1) && run.out.is_empty() && run.err.contains(file), "{run:?}");
 
@@ -66,11 +66,11 @@ fn pages_of_large_results_fit_the_grpc_size_limit() {
     for id in &ids {
         cluster.wait_for_status(0, id, "done");
     }
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let client = Client::builder().endpoints(cluster.endpoints()).build().expect("a client");
+    let runtime = tokio::runtime::Runtime::new().expect("no runtime");
+    let client = Client::builder().endpoints(cluster.endpoints()).build().expect("client failed");
     let which = v0::ListJobsRequest { limit: Some(0), ..Default::default() };
-    let page = runtime.block_on(client.page_jobs(which.clone())).expect("a page");
+    let page = runtime.block_on(client.page_jobs(which.clone())).expect("page failed");
     assert!(prost::Message::encoded_len(&page) <= 4 << 20);
-    let all = runtime.block_on(client.list_jobs(which)).expect("a list");
+    let all = runtime.block_on(client.list_jobs(which)).expect("no list");
     assert_eq!(all.iter().map(|job| job.result().len()).collect::<Vec<_>>(), [65_536; 66]);
 }

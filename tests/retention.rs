@@ -21,7 +21,7 @@ command = ["sh", "-c", "echo the mark of $STINT_PARAM_N.; echo and more"]
 "#;
 
 fn settings(cluster: &Cluster, body: &str) {
-    let answer = cluster.post(0, PATH, body).expect("an answer");
+    let answer = cluster.post(0, PATH, body).expect("request failed");
     assert_eq!(answer.status, 202, "{answer:?}");
 }
 
@@ -46,8 +46,8 @@ fn list_of_all(cluster: &Cluster) -> Vec<Value> {
     for i in 1..cluster.replicas.len() {
         assert_eq!(list(cluster, i), first, "replica {i} has a different list");
     }
-    let json: Value = serde_json::from_str(&first).expect("JSON");
-    json["jobs"].as_array().expect("jobs").clone()
+    let json: Value = serde_json::from_str(&first).expect("invalid JSON");
+    json["jobs"].as_array().expect("no jobs").clone()
 }
 
 /// Returns whether any file under `dir` contains these bytes.

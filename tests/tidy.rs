@@ -113,7 +113,7 @@ const FOLDERS: &[(&str, &[&str])] = &[
 const FILE_LINES_MAX: usize = 500;
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace").to_owned()
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("no workspace root").to_owned()
 }
 
 fn manifest(dir: &str) -> toml::Table {
@@ -153,8 +153,8 @@ fn crates_have_only_allowed_dependencies() {
 #[test]
 fn dependency_table_lists_every_crate() {
     let dirs: BTreeSet<_> = fs::read_dir(root().join("crates"))
-        .expect("crates")
-        .map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned())
+        .expect("I/O error")
+        .map(|entry| entry.expect("I/O error").file_name().to_string_lossy().into_owned())
         .collect();
     let table: BTreeSet<_> = HOUSE.iter().map(|room| room.dir.to_owned()).collect();
     assert_eq!(dirs, table);
@@ -164,14 +164,15 @@ fn dependency_table_lists_every_crate() {
 fn modules_import_only_lower_layers() {
     for (room, folders) in FOLDERS {
         let src = root().join("crates").join(room).join("src");
-        let exported = exported(&fs::read_to_string(src.join("lib.rs")).expect("a source"));
+        let exported = exported(&fs::read_to_string(src.join("lib.rs")).expect("I/O error"));
         let place = |name: &str| folders.iter().position(|folder| *folder == name);
         let mut imports = 0;
         for path in sources(&src) {
-            let inside = path.strip_prefix(&src).expect("a source");
-            let first = inside.components().next().expect("a name").as_os_str().to_string_lossy();
+            let inside = path.strip_prefix(&src).expect("I/O error");
+            let first =
+                inside.components().next().expect("invalid name").as_os_str().to_string_lossy();
             let Some(own) = place(first.trim_end_matches(".rs")) else { continue };
-            for name in imported(&fs::read_to_string(&path).expect("a source")) {
+            for name in imported(&fs::read_to_string(&path).expect("I/O error")) {
                 // A name that lib.rs re-exports counts as an import of the module that defines it.
                 let home = exported.get(&name).or_else(|| exported.get("*"));
                 let other = place(&name).or_else(|| home.and_then(|folder| place(folder)));
@@ -244,7 +245,7 @@ fn sled_is_confined_to_one_file() {
     // redb's errors and tables are used throughout the store, but sled stays in one module.
     let sled: Vec<_> = sources(&root().join("crates/storage/src"))
         .into_iter()
-        .filter(|path| fs::read_to_string(path).expect("a source").contains("sled::"))
+        .filter(|path| fs::read_to_string(path).expect("I/O error").contains("sled::"))
         .collect();
     assert!(sled.len() <= 1, "sled is used in {sled:?}");
     assert!(!sled.is_empty(), "sled is not used at all");
@@ -261,7 +262,7 @@ fn core_is_pure() {
         );
     }
     for path in sources(&root().join("crates/core/src")) {
-        let text = fs::read_to_string(&path).expect("a source");
+        let text = fs::read_to_string(&path).expect("I/O error");
         let code = text.split("#[cfg(test)]").next().unwrap_or_default();
         for word in [
             "std::fs",
@@ -311,7 +312,7 @@ fn source_files_are_short_and_have_a_header() {
     all.extend(sources(&root().join("tests")));
     assert!(all.len() > 100, "only {} sources were found", all.len());
     for path in all {
-        let text = fs::read_to_string(&path).expect("a source");
+        let text = fs::read_to_string(&path).expect("I/O error");
         let lines = text.lines().count();
         assert!(lines <= FILE_LINES_MAX, "{path:?} has {lines} lines, more than {FILE_LINES_MAX}");
         assert!(!path.ends_with("mod.rs"), "{path:?}: modules are foo.rs and foo/");
@@ -327,7 +328,7 @@ const NO_CALLS: &[&str] = &["next"];
 fn every_client_call_has_an_example() {
     let mut calls = 0;
     for path in sources(&root().join("crates/client/src")) {
-        let text = fs::read_to_string(&path).expect("a source");
+        let text = fs::read_to_string(&path).expect("I/O error");
         let mut has_example = false;
         for line in text.lines().map(str::trim) {
             if let Some((name, _)) =
@@ -351,7 +352,7 @@ fn every_client_call_has_an_example() {
 fn sources(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).unwrap_or_else(|error| panic!("{}: {error}", dir.display())) {
-        let path = entry.expect("an entry").path();
+        let path = entry.expect("I/O error").path();
         if path.is_dir() {
             found.extend(sources(&path));
         } else if path.extension().is_some_and(|extension| extension == "rs") {

@@ -40,16 +40,16 @@ struct Seen {
 
 impl Terminal {
     fn open(args: &[&str], variables: &[(&str, &str)]) -> Self {
-        let (pty, pts) = pty_process::blocking::open().expect("a pseudo-terminal");
-        pty.resize(Size::new(ROWS, COLUMNS)).expect("a size");
+        let (pty, pts) = pty_process::blocking::open().expect("no pty");
+        pty.resize(Size::new(ROWS, COLUMNS)).expect("I/O error");
         let before = modes(&pty);
         let mut command = Command::new(STINT).args(args).arg("top").env("TERM", "xterm-256color");
         for variable in ["STINT_ADDRESS", "STINT_CA", "STINT_TOKEN", "NO_COLOR"] {
             command = command.env_remove(variable);
         }
         let child =
-            command.envs(variables.iter().copied()).spawn_borrowed(&pts).expect("it starts");
-        let size = |n| NonZeroU16::new(n).expect("some");
+            command.envs(variables.iter().copied()).spawn_borrowed(&pts).expect("spawn failed");
+        let size = |n| NonZeroU16::new(n).expect("out of range");
         let parser = Parser::new(size(ROWS), size(COLUMNS), 0);
         let seen = Arc::new(Mutex::new(Seen { parser, notes: Vec::new() }));
         let pty = Arc::new(pty);
@@ -63,7 +63,7 @@ impl Terminal {
     }
 
     fn press(&self, keys: &str) {
-        (&*self.pty).write_all(keys.as_bytes()).expect("keys");
+        (&*self.pty).write_all(keys.as_bytes()).expect("I/O error");
     }
 
     fn screen(&self) -> String {
@@ -84,7 +84,7 @@ impl Terminal {
     /// Waits for the program to exit, and checks that it restored the terminal.
     fn end(mut self) {
         let code =
-            wait_for("the program to exit", || match self.child.try_wait().expect("a child") {
+            wait_for("the program to exit", || match self.child.try_wait().expect("wait failed") {
                 Some(status) => Ok(status.code()),
                 None => Err(self.screen()),
             });
@@ -127,7 +127,7 @@ fn read(mut pty: &Pty, seen: &Mutex<Seen>) {
 /// Returns the terminal's input, output and local modes.
 fn modes(pty: &Pty) -> String {
     let Termios { input_modes, output_modes, local_modes, .. } =
-        rustix::termios::tcgetattr(pty).expect("its modes");
+        rustix::termios::tcgetattr(pty).expect("I/O error");
     format!("{input_modes:?} {output_modes:?} {local_modes:?}")
 }
 
@@ -195,7 +195,7 @@ fn keys_cancel_a_job_and_the_view_survives_failover() {
 fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
     let cluster = Cluster::start(&Options { replicas: 1, is_closed: true, ..Options::default() });
     let address = cluster.addresses();
-    let admin = cluster.admin.clone().expect("a token");
+    let admin = cluster.admin.clone().expect("no token");
     let given = stint(&[
         "--address",
         &address,
@@ -235,8 +235,8 @@ fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
     );
     drop(seen);
     let pid = i32::try_from(terminal.child.id()).ok().and_then(rustix::process::Pid::from_raw);
-    rustix::process::kill_process(pid.expect("a pid"), rustix::process::Signal::TERM)
-        .expect("a signal");
+    rustix::process::kill_process(pid.expect("invalid PID"), rustix::process::Signal::TERM)
+        .expect("kill failed");
     terminal.end();
 
     let nobody = stint(&["--address", &address, "top", "--once"]);
@@ -269,7 +269,7 @@ fn without_a_terminal_only_once_mode_works() {
     let table = run(&["cluster", "statistics"]);
     assert_eq!(table.code, Some(0), "{table:?}");
     let lately = run(&["--output", "json", "cluster", "statistics", "--since", "1h"]);
-    let lately: serde_json::Value = serde_json::from_str(&lately.out).expect("JSON");
+    let lately: serde_json::Value = serde_json::from_str(&lately.out).expect("invalid JSON");
     assert_eq!(
         (&lately["intervalSeconds"], lately["samples"].is_array()),
         (&30.into(), true),

@@ -32,7 +32,7 @@ fn cluster() -> Cluster {
 #[test]
 fn jobs_inherit_their_actions_defaults() {
     let cluster = cluster();
-    let submit = |body: &str| cluster.post(0, "/api/v0/jobs", body).expect("an answer").json();
+    let submit = |body: &str| cluster.post(0, "/api/v0/jobs", body).expect("request failed").json();
     let bare = submit(r#"{"action":"scan","parameters":{"image":"alpine:3"}}"#);
     for (field, expected) in [
         ("deadline", json!("1h")),
@@ -55,7 +55,7 @@ fn jobs_inherit_their_actions_defaults() {
     ] {
         assert_eq!(own[field], expected, "{field}: {own}");
     }
-    let id = own["id"].as_str().expect("an id");
+    let id = own["id"].as_str().expect("no ID");
     // A zero deadline means no deadline, so the job is not killed at once.
     cluster.wait_for_status(0, id, "done");
     assert_eq!(lines(&cluster, 0, id)[..2], ["a", "--depth=9"]);
@@ -86,12 +86,12 @@ fn invalid_parameters_are_rejected_with_the_reason() {
         ),
     ] {
         let body = json!({"action": "scan", "parameters": parameters}).to_string();
-        let answer = cluster.post(0, "/api/v0/jobs", &body).expect("an answer");
+        let answer = cluster.post(0, "/api/v0/jobs", &body).expect("request failed");
         assert_eq!(answer.status, 400, "{body}: {answer:?}");
         let error = &answer.json()["errors"][0];
         assert_eq!(error["code"], "INVALID_PARAMETERS", "{error}");
         assert_eq!(error["detail"]["field"], field, "{error}");
-        let told = error["detail"]["problem"].as_str().expect("a text");
+        let told = error["detail"]["problem"].as_str().expect("not a string");
         assert!(told.contains(problem) && told.contains("\"scan\""), "{problem}: {told}");
     }
 }
@@ -118,7 +118,7 @@ fn parameters_cannot_inject_options_or_variables() {
 #[test]
 fn action_details_do_not_expose_the_command() {
     let cluster = cluster();
-    let one = cluster.get(0, "/api/v0/actions/scan/").expect("an answer").json();
+    let one = cluster.get(0, "/api/v0/actions/scan/").expect("request failed").json();
     let expected = json!({
         "name": "scan",
         "description": "Looks into an image.",
@@ -143,11 +143,11 @@ fn action_details_do_not_expose_the_command() {
         "children": false,
     });
     assert_eq!(one, expected);
-    let all = cluster.get(0, "/api/v0/actions").expect("an answer").json();
-    let names: Vec<_> = all["actions"].as_array().expect("a list").iter().map(name).collect();
+    let all = cluster.get(0, "/api/v0/actions").expect("request failed").json();
+    let names: Vec<_> = all["actions"].as_array().expect("no list").iter().map(name).collect();
     assert!(["false", "noop", "plain", "scan", "sleep"].iter().all(|n| names.contains(n)));
     assert!(!all.to_string().contains("printf"), "{all}");
-    let none = cluster.get(0, "/api/v0/actions/unknown").expect("an answer");
+    let none = cluster.get(0, "/api/v0/actions/unknown").expect("request failed");
     assert_eq!(
         (none.status, none.json()["errors"][0]["code"].clone()),
         (404, "NO_SUCH_ACTION".into())
@@ -155,24 +155,24 @@ fn action_details_do_not_expose_the_command() {
     // The CLI prints the same JSON.
     let addresses = cluster.addresses();
     let run = stint(&["--address", &addresses, "--output", "json", "action", "show", "scan"]);
-    assert_eq!(serde_json::from_str::<Value>(&run.out).expect("JSON"), expected, "{run:?}");
+    assert_eq!(serde_json::from_str::<Value>(&run.out).expect("invalid JSON"), expected, "{run:?}");
     let run = stint(&["--address", &addresses, "action", "list"]);
     assert!(run.out.contains("scan") && run.out.contains("Looks into an image."), "{run:?}");
 }
 
 fn name(action: &Value) -> &str {
-    action["name"].as_str().expect("a name")
+    action["name"].as_str().expect("invalid name")
 }
 
 #[test]
 fn action_check_works_without_a_cluster() {
     let cluster = Cluster::prepare(&Options { actions: ACTIONS, ..Options::default() });
-    let file = cluster.replicas[0].config.to_str().expect("a path");
+    let file = cluster.replicas[0].config.to_str().expect("invalid path");
     let check = |args: &[&str]| stint(&[&["action", "check", "--config", file], args].concat());
     assert!(check(&[]).out.contains("2 actions: plain, scan"), "{:?}", check(&[]));
     let run = check(&["scan", "-p", "image=alpine:3", "--output", "json"]);
-    let shown: Value = serde_json::from_str(&run.out).expect("JSON");
-    let arguments = shown["arguments"].as_array().expect("a list");
+    let shown: Value = serde_json::from_str(&run.out).expect("invalid JSON");
+    let arguments = shown["arguments"].as_array().expect("no list");
     assert_eq!(arguments[arguments.len() - 2..], ["alpine:3", "--depth=3"], "{shown}");
     assert_eq!(shown["environment"]["STINT_PARAM_IMAGE"], "alpine:3", "{shown}");
     for (args, complaint) in [
@@ -183,7 +183,7 @@ fn action_check_works_without_a_cluster() {
         let run = check(args);
         assert!(run.code == Some(2) && run.err.contains(complaint), "{args:?}: {run:?}");
     }
-    std::fs::write(file, "[actions.scan]\ncommand = [\"sh\"]\nretires = 1\n").expect("a file");
+    std::fs::write(file, "[actions.scan]\ncommand = [\"sh\"]\nretires = 1\n").expect("I/O error");
     let run = check(&["scan"]);
     assert!(run.err.contains(&format!("{file}:3:1: unknown key \"retires\"")), "{run:?}");
 }

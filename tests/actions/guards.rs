@@ -23,11 +23,11 @@ nice = { command = ["$DIR/allowed/ok"], nice = -20 }
 "#;
 
 fn mode(path: &Path) -> String {
-    format!("{:o}", fs::metadata(path).expect("a file").permissions().mode() & 0o777)
+    format!("{:o}", fs::metadata(path).expect("I/O error").permissions().mode() & 0o777)
 }
 
 fn set_mode(path: &Path, mode: u32) {
-    fs::set_permissions(path, Permissions::from_mode(mode)).expect("a file");
+    fs::set_permissions(path, Permissions::from_mode(mode)).expect("I/O error");
 }
 
 #[test]

@@ -26,16 +26,16 @@ command = ["echo", "second"]
 
 fn rewrite(cluster: &Cluster, from: &str, to: &str) {
     for (i, replica) in cluster.replicas.iter().enumerate() {
-        let text = fs::read_to_string(&replica.config).expect("a config");
+        let text = fs::read_to_string(&replica.config).expect("config I/O failed");
         assert!(text.contains(from), "{from}");
-        fs::write(&replica.config, text.replace(from, to)).expect("a config");
+        fs::write(&replica.config, text.replace(from, to)).expect("config I/O failed");
         cluster.hang_up(i);
     }
 }
 
 fn workers(cluster: &Cluster) -> Vec<Value> {
-    let answer = cluster.get(0, "/api/v0/workers").expect("an answer").json();
-    answer["workers"].as_array().expect("a list").clone()
+    let answer = cluster.get(0, "/api/v0/workers").expect("request failed").json();
+    answer["workers"].as_array().expect("no list").clone()
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn reload_applies_changes_and_keeps_running_jobs() {
     wait_for("all workers to offer the new action", || {
         let all = workers(&cluster);
         let has = |worker: &Value| {
-            let actions = worker["actions"].as_array().expect("a list");
+            let actions = worker["actions"].as_array().expect("no list");
             actions.contains(&json!("new")) && !actions.contains(&json!("old"))
         };
         if all.iter().all(has) { Ok(()) } else { Err(all) }
@@ -65,7 +65,7 @@ fn reload_applies_changes_and_keeps_running_jobs() {
         let has = |worker: &Value| worker["capacityMap"] == json!({"scan": 7, "io": 1});
         if all.iter().all(has) { Ok(()) } else { Err(all) }
     });
-    let answer = cluster.post(0, "/api/v0/jobs", &body).expect("an answer");
+    let answer = cluster.post(0, "/api/v0/jobs", &body).expect("request failed");
     assert_eq!(answer.json()["errors"][0]["code"], "NO_SUCH_ACTION", "{answer:?}");
     let new = cluster.submit(0, r#"{"action":"new","capacityMap":{"io":1}}"#);
     assert_eq!(cluster.wait_for_status(0, &new, "done")["retriesTotal"], 4);
@@ -74,7 +74,7 @@ fn reload_applies_changes_and_keeps_running_jobs() {
     assert_eq!(lines(&cluster, 0, &same), ["second"]);
 
     // The job that ran throughout finishes with its original command, in the same worker epoch.
-    fs::write(&gate, "").expect("a file");
+    fs::write(&gate, "").expect("I/O error");
     let job = cluster.wait_for_status(0, &running, "done");
     assert_eq!(job["attempts"].as_array().map(Vec::len), Some(1), "{job}");
     assert_eq!(lines(&cluster, 0, &running), ["before", "after"]);
@@ -88,18 +88,19 @@ fn invalid_reload_is_ignored_and_reported() {
     let id = cluster.replicas[0].id.clone();
     let health = |wanted: &str| {
         wait_for(&format!("the health to say {wanted}"), || {
-            let answer = cluster.get(0, "/api/v0/meta/cluster_status").expect("an answer").json();
-            let health = answer["replica_health"][&id].as_str().expect("a text").to_owned();
+            let answer =
+                cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
+            let health = answer["replica_health"][&id].as_str().expect("not a string").to_owned();
             if health.contains(wanted) { Ok(health) } else { Err(health) }
         })
     };
     rewrite(&cluster, "[actions.same]", "[actions.same]\nretires = 1\n\n[actions.more]");
-    let line = fs::read_to_string(&cluster.replicas[0].config).expect("a config");
-    let line = 1 + line.lines().position(|line| line.starts_with("retires")).expect("the line");
+    let line = fs::read_to_string(&cluster.replicas[0].config).expect("config I/O failed");
+    let line = 1 + line.lines().position(|line| line.starts_with("retires")).expect("no line");
     let said = health("unknown key \"retires\"");
     assert!(said.contains(&format!(":{line}:1:")), "{said}");
     assert!(cluster.log(0).contains("invalid configuration; keeping the current one"));
-    assert_eq!(cluster.get(0, "/readyz").expect("an answer").status, 200);
+    assert_eq!(cluster.get(0, "/readyz").expect("request failed").status, 200);
     let job = cluster.submit(0, r#"{"action":"same"}"#);
     cluster.wait_for_status(0, &job, "done");
 

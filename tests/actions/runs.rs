@@ -44,9 +44,9 @@ fn submit(cluster: &Cluster, action: &str, script: &str) -> String {
 
 /// Returns a job's output lines with their sources.
 fn lines(cluster: &Cluster, id: &str) -> Vec<(String, String)> {
-    let answer = cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("an answer").json();
-    let text = |line: &Value, name: &str| line[name].as_str().expect("a text").to_owned();
-    let lines = answer.as_array().expect("lines").iter();
+    let answer = cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("request failed").json();
+    let text = |line: &Value, name: &str| line[name].as_str().expect("not a string").to_owned();
+    let lines = answer.as_array().expect("no lines").iter();
     lines.map(|line| (text(line, "source"), text(line, "data"))).collect()
 }
 
@@ -95,7 +95,7 @@ fn output_is_complete_and_killed_leftovers_are_reported() {
         let seen = stint(&logs).out;
         if seen == "Password: " { Ok(()) } else { Err(seen) }
     });
-    cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("an answer");
+    cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("request failed");
     let id = submit(&cluster, "sh", r"echo 'bin\x86\Release'");
     cluster.wait_for_status(0, &id, "done");
     let seen = stint(&["--address", &cluster.replicas[0].address, "job", "logs", &id]).out;
@@ -117,7 +117,7 @@ fn a_job_can_wait_for_its_background_processes() {
     wait_for("the background process", || {
         if lines(&cluster, &id).is_empty() { Err("no output".to_owned()) } else { Ok(()) }
     });
-    cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("an answer");
+    cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("request failed");
     cluster.wait_for_status(0, &id, "cancel");
 }
 
@@ -146,16 +146,17 @@ fn parameters_unfit_for_the_environment_are_rejected() {
         (json!({"script": "", "a-b": "", "a_b": ""}), "would both be the variable"),
     ] {
         let job = json!({"action": "sh", "parameters": parameters}).to_string();
-        let mut cron: Value = serde_json::from_str(&job).expect("JSON");
+        let mut cron: Value = serde_json::from_str(&job).expect("invalid JSON");
         cron["schedule"] = json!("@yearly");
         let requests =
             [("jobs", job.clone()), ("crons", cron.to_string()), ("action_configs", job)];
         for (path, body) in requests {
-            let answer = cluster.post(0, &format!("/api/v0/{path}"), &body).expect("an answer");
+            let answer =
+                cluster.post(0, &format!("/api/v0/{path}"), &body).expect("request failed");
             assert_eq!(answer.status, 400, "{path}: {answer:?}");
             assert!(answer.body.contains("INVALID_PARAMETERS"), "{answer:?}");
             let message = &answer.json()["errors"][0]["message"];
-            assert!(message.as_str().expect("a text").contains(named), "{message}");
+            assert!(message.as_str().expect("not a string").contains(named), "{message}");
         }
     }
     // Webhook parameters do not become environment variables, so these limits do not apply.

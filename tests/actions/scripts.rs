@@ -50,7 +50,7 @@ pub(crate) fn over(cluster: &Cluster, id: &str) -> Over {
         }
         for line in lines {
             let to = if line["source"] == "stdout" { &mut out } else { &mut rest };
-            to.push(line["data"].as_str().expect("a text").to_owned());
+            to.push(line["data"].as_str().expect("not a string").to_owned());
         }
     }
 }

@@ -30,8 +30,8 @@ fn start(installation: &Installation) -> Cluster {
     let worker = "secrets_dir = '.'";
     let options = Options { replicas: 1, worker, actions: ACTIONS, ..Options::default() };
     let mut cluster = Cluster::prepare(&options);
-    fs::write(cluster.dir().join("db"), "it's-hunter2\n").expect("a secret");
-    fs::write(cluster.dir().join("key"), "first-line\nsecond-line\n").expect("a secret");
+    fs::write(cluster.dir().join("db"), "it's-hunter2\n").expect("no secret");
+    fs::write(cluster.dir().join("key"), "first-line\nsecond-line\n").expect("no secret");
     cluster.replicas[0].program = installation.program();
     cluster.spawn(0);
     cluster.wait_until_whole();

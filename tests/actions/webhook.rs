@@ -22,9 +22,9 @@ use crate::harness::{Cluster, Options, PATIENCE};
 fn cluster(more: &str) -> Cluster {
     let mut cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
     let file = &cluster.replicas[0].config;
-    let mut text = fs::read_to_string(file).expect("a config");
-    write!(text, "\n[webhook]\nallow = [\"127.0.0.1\"]\n{more}\n").expect("a string takes all");
-    fs::write(file, text).expect("a config");
+    let mut text = fs::read_to_string(file).expect("config I/O failed");
+    write!(text, "\n[webhook]\nallow = [\"127.0.0.1\"]\n{more}\n").expect("format failed");
+    fs::write(file, text).expect("config I/O failed");
     cluster.spawn(0);
     cluster.wait_until_whole();
     cluster
@@ -32,8 +32,8 @@ fn cluster(more: &str) -> Cluster {
 
 /// Starts a server that always sends this response. Returns its address and the requests that it receives.
 fn server(answer: &'static str) -> (String, Receiver<String>) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = listener.local_addr().expect("an address").to_string();
+    let listener = TcpListener::bind("127.0.0.1:0").expect("no port");
+    let address = listener.local_addr().expect("no address").to_string();
     let (sender, requests) = mpsc::channel();
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
@@ -64,7 +64,7 @@ fn is_whole(request: &[u8]) -> bool {
     let text = String::from_utf8_lossy(request);
     let Some((head, body)) = text.split_once("\r\n\r\n") else { return false };
     let length =
-        header(head, "content-length").map_or(0, |length| length.parse().expect("a number"));
+        header(head, "content-length").map_or(0, |length| length.parse().expect("invalid number"));
     body.len() >= length
 }
 
@@ -82,15 +82,15 @@ fn submit(cluster: &Cluster, parameters: &Value, more: &Value) -> String {
 }
 
 fn output(cluster: &Cluster, id: &str) -> String {
-    cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("an answer").body
+    cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("request failed").body
 }
 
 const OK: &str = "HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\none\ntwo\n";
 
 #[test]
 fn payload_is_signed_and_the_response_becomes_output() {
-    let secret = tempfile::NamedTempFile::new().expect("a file");
-    fs::write(secret.path(), "0123456789abcdef\n").expect("a secret");
+    let secret = tempfile::NamedTempFile::new().expect("I/O error");
+    fs::write(secret.path(), "0123456789abcdef\n").expect("no secret");
     let files = format!("secret_files = {{ main = \"{}\" }}", secret.path().display());
     let cluster = cluster(&files);
     let (address, requests) = server(OK);
@@ -98,14 +98,14 @@ fn payload_is_signed_and_the_response_becomes_output() {
                             "headers": "X-Team: build", "secret": "main"});
     let id = submit(&cluster, &parameters, &json!({}));
     cluster.wait_for_status(0, &id, "done");
-    let request = requests.recv_timeout(PATIENCE).expect("a request");
+    let request = requests.recv_timeout(PATIENCE).expect("no request");
     assert!(request.starts_with("POST /hook?x=1 HTTP/1.1\r\n"), "{request}");
     assert!(request.ends_with("\r\n\r\n{\"a\":1}"), "{request}");
     assert_eq!(header(&request, "host"), Some(address.as_str()));
     assert_eq!(header(&request, "x-team"), Some("build"));
     assert_eq!(header(&request, "stint-job-id"), Some(id.as_str()));
     assert_eq!(header(&request, "idempotency-key"), Some(id.as_str()));
-    let signature = header(&request, "stint-signature").expect("a signature");
+    let signature = header(&request, "stint-signature").expect("no signature");
     assert!(signature.starts_with("t=") && signature.len() > 70, "{signature}");
     let lines = output(&cluster, &id);
     assert!(
@@ -135,14 +135,14 @@ fn redirect_is_a_failure_and_retries_keep_their_key() {
     let id = submit(&cluster, &parameters, &json!({"retries": 1}));
     let job = cluster.wait_for_status(0, &id, "error");
     assert_eq!(job["attempts"][0]["exitCode"], 1, "{job}");
-    let first = requests.recv_timeout(PATIENCE).expect("a request");
-    let retry = job["retriedByID"].as_str().expect("a retry");
+    let first = requests.recv_timeout(PATIENCE).expect("no request");
+    let retry = job["retriedByID"].as_str().expect("no retry");
     assert_ne!(
         cluster.job(0, retry)["scheduledAt"],
         job["lastUpdated"],
         "the retry has no backoff"
     );
-    let second = requests.recv_timeout(PATIENCE).expect("its retry");
+    let second = requests.recv_timeout(PATIENCE).expect("no retry");
     assert_eq!(header(&second, "stint-job-id"), Some(retry));
     for request in [&first, &second] {
         assert_eq!(header(request, "idempotency-key"), Some(id.as_str()), "{request}");
@@ -164,14 +164,14 @@ fn retry_after_is_respected() {
         let parameters = json!({"url": format!("http://{address}/")});
         let id = submit(&cluster, &parameters, &json!({"retries": 1}));
         let failed = cluster.wait_for_status(0, &id, "error");
-        requests.recv_timeout(PATIENCE).expect("a request");
+        requests.recv_timeout(PATIENCE).expect("no request");
         let said = output(&cluster, &id);
         assert!(said.contains(&format!("it asks to wait {seconds} s before a retry")), "{said}");
         let retry = failed["retriedByID"].as_str().unwrap_or_else(|| panic!("{failed}"));
         let retry = cluster.job(0, retry);
         let time = |job: &Value, name: &str| {
-            let text = job[name].as_str().expect("a time");
-            chrono::DateTime::parse_from_rfc3339(text).expect("a time").timestamp_millis()
+            let text = job[name].as_str().expect("invalid time");
+            chrono::DateTime::parse_from_rfc3339(text).expect("invalid time").timestamp_millis()
         };
         let wait = time(&retry, "scheduledAt") - time(&failed, "lastUpdated");
         assert_eq!(wait, seconds * 1_000, "{retry}");
@@ -183,7 +183,7 @@ fn retry_after_is_respected() {
 fn private_addresses_are_blocked_unless_allowed() {
     let cluster = cluster("");
     let (address, requests) = server(OK);
-    let port = address.rsplit_once(':').expect("a port").1;
+    let port = address.rsplit_once(':').expect("no port").1;
     // Use only loopback addresses, in case the guard fails. Its unit tests cover other networks.
     for (host, problem) in [
         ("127.0.0.2", "127.0.0.2, which is inside"),
@@ -209,8 +209,8 @@ fn private_addresses_are_blocked_unless_allowed() {
 fn timeout_deadline_and_cancel_end_a_request() {
     let cluster = cluster("");
     // A server that accepts connections and never responds.
-    let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let url = format!("http://{}/", silent.local_addr().expect("an address"));
+    let silent = TcpListener::bind("127.0.0.1:0").expect("no port");
+    let url = format!("http://{}/", silent.local_addr().expect("no address"));
     let late = submit(&cluster, &json!({"url": url, "timeout": "100ms"}), &json!({}));
     cluster.wait_for_status(0, &late, "error");
     assert!(output(&cluster, &late).contains("no whole answer within 100ms"));
@@ -220,30 +220,30 @@ fn timeout_deadline_and_cancel_end_a_request() {
     assert_eq!(job["attempts"][0]["end"], "deadline", "{job}");
     let canceled = submit(&cluster, &json!({"url": url, "timeout": "10m"}), &json!({}));
     cluster.wait_for_status(0, &canceled, "running");
-    cluster.post(0, &format!("/api/v0/jobs/{canceled}/cancel"), "").expect("an answer");
+    cluster.post(0, &format!("/api/v0/jobs/{canceled}/cancel"), "").expect("request failed");
     cluster.wait_for_status(0, &canceled, "cancel");
 }
 
 /// Starts a TLS server with a certificate for `host` from this authority.
 fn encrypted(authority: &Authority, host: &str, base: &Path) -> String {
     authority.sign(host, base);
-    let read = |ending: &str| fs::read(format!("{}{ending}", base.display())).expect("a file");
+    let read = |ending: &str| fs::read(format!("{}{ending}", base.display())).expect("I/O error");
     let chain = CertificateDer::pem_slice_iter(&read(".pem")).collect::<Result<Vec<_>, _>>();
-    let key = PrivateKeyDer::from_pem_slice(&read(".key")).expect("a key");
+    let key = PrivateKeyDer::from_pem_slice(&read(".key")).expect("invalid key");
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .expect("versions")
+        .expect("no TLS versions")
         .with_no_client_auth()
-        .with_single_cert(chain.expect("certificates"), key)
-        .expect("a certificate with its key");
+        .with_single_cert(chain.expect("no certificate"), key)
+        .expect("invalid key");
     let config = Arc::new(config);
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = listener.local_addr().expect("an address").to_string();
+    let listener = TcpListener::bind("127.0.0.1:0").expect("no port");
+    let address = listener.local_addr().expect("no address").to_string();
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            stream.set_read_timeout(Some(Duration::from_secs(10))).expect("a timeout");
-            let connection = ServerConnection::new(Arc::clone(&config)).expect("a connection");
+            stream.set_read_timeout(Some(Duration::from_secs(10))).expect("setsockopt failed");
+            let connection = ServerConnection::new(Arc::clone(&config)).expect("connection failed");
             let stream: StreamOwned<ServerConnection, TcpStream> =
                 StreamOwned::new(connection, stream);
             talk(stream, OK);
@@ -254,7 +254,7 @@ fn encrypted(authority: &Authority, host: &str, base: &Path) -> String {
 
 #[test]
 fn certificates_are_checked() {
-    let dir = tempfile::tempdir().expect("a directory");
+    let dir = tempfile::tempdir().expect("I/O error");
     let ours = Authority::new(dir.path());
     let cluster = cluster(&format!("ca = \"{}\"", ours.certificate.display()));
     let good = encrypted(&ours, "127.0.0.1", &dir.path().join("good"));

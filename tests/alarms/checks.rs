@@ -17,7 +17,7 @@ fn checks_report_by_secret_url_or_by_wrapping_a_command() {
     let draw =
         || done(&cluster, "check old --url").trim().replace(&format!("http://{address}"), "");
     let (revoked, url) = (draw(), draw());
-    let get = |path: &str| http::get(&address, path).expect("an answer").status;
+    let get = |path: &str| http::get(&address, path).expect("request failed").status;
     assert_eq!([get(&revoked), get(&url.replace("/old/", "/other/"))], [404, 404]);
     assert_eq!(["/", "/256", "/stop"].map(|end| get(&format!("{url}{end}"))), [400; 3]);
     assert_eq!(get(&url.replace("/ping/", "/pong/")), 401);
@@ -25,20 +25,23 @@ fn checks_report_by_secret_url_or_by_wrapping_a_command() {
     assert_eq!(get(&format!("{url}/start")), 200);
     needs(&cluster, 0, &["slow old"]);
     let output = format!("{}disk full", "\u{20ac}".repeat(500_000));
-    assert_eq!(http::post(&address, &format!("{url}/7"), &output).expect("an answer").status, 200);
+    assert_eq!(
+        http::post(&address, &format!("{url}/7"), &output).expect("request failed").status,
+        200
+    );
     needs(&cluster, 0, &["failing old"]);
     let failure = |code: &str| {
         let found = told(&cluster, 0).into_iter().find(|told| told["exit_code"] == code);
-        found.expect("a notification")["output"].as_str().expect("a text").to_owned()
+        found.expect("no notification")["output"].as_str().expect("not a string").to_owned()
     };
     assert!(failure("7").ends_with("\u{20ac}disk full"));
     assert_eq!(get(&url), 200);
     let is_warned = !needs(&cluster, 0, &[]).is_empty();
     assert_eq!(run(&cluster, &["status"]).code, Some(is_warned.into()));
 
-    let secret = url.rsplit('/').next().expect("a secret");
+    let secret = url.rsplit('/').next().expect("no secret");
     let [audit, metrics] = ["/api/v0/audit?limit=0", "/metrics"]
-        .map(|path| cluster.get(0, path).expect("an answer").body);
+        .map(|path| cluster.get(0, path).expect("request failed").body);
     let log = cluster.log(0);
     assert!(audit.contains("check:old") && log.contains("/pong/old/"), "{audit}\n{log}");
     assert!([audit, metrics, log].iter().all(|text| !text.contains(secret)));

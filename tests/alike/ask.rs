@@ -52,9 +52,9 @@ pub(super) fn by_http(cluster: &Cluster, operation: &Described, example: &Exampl
     let asked = (operation.method.as_str(), path.as_str());
     let lines =
         http::ask_for(address, asked, bearer.as_deref(), body.as_deref(), example.count_max);
-    let (status, lines) = lines.expect("an answer");
+    let (status, lines) = lines.expect("request failed");
     let mut values: Vec<Value> =
-        lines.iter().map(|line| serde_json::from_str(line).expect("JSON")).collect();
+        lines.iter().map(|line| serde_json::from_str(line).expect("invalid JSON")).collect();
     if status < 400 {
         // A bare JSON array corresponds to a gRPC stream.
         let values = match values.as_mut_slice() {
@@ -65,7 +65,7 @@ pub(super) fn by_http(cluster: &Cluster, operation: &Described, example: &Exampl
     }
     let statuses = STATUSES.iter().find(|(_, statuses)| statuses.contains(&status));
     let error = &values[0]["errors"][0];
-    let text = |name: &str| error[name].as_str().expect("a text").to_owned();
+    let text = |name: &str| error[name].as_str().expect("not a string").to_owned();
     Answer::No {
         status: statuses
             .unwrap_or_else(|| panic!("no gRPC code for HTTP status {status}: {error}"))

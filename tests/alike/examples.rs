@@ -194,9 +194,9 @@ fn of_retries_and_queues(operation: &str, cluster: &Cluster) -> Vec<Example> {
         "BulkJobs" => bulk_jobs(cluster),
         "ListQueues" => {
             let pause = r#"{"reason":"the disk is full"}"#;
-            cluster.post(0, "/api/v0/queues/noop/pause", pause).expect("an answer");
+            cluster.post(0, "/api/v0/queues/noop/pause", pause).expect("request failed");
             wait_for("nothing to run", || {
-                let running = cluster.get(0, "/api/v0/jobs?running=true").expect("an answer");
+                let running = cluster.get(0, "/api/v0/jobs?running=true").expect("request failed");
                 let running = running.json();
                 if running["jobs"] == json!([]) { Ok(()) } else { Err(running) }
             });
@@ -210,7 +210,7 @@ fn of_retries_and_queues(operation: &str, cluster: &Cluster) -> Vec<Example> {
             same(about("x")).refused("NO_SUCH_ACTION"),
         ],
         "ResumeQueue" => {
-            cluster.post(0, "/api/v0/queues/noop/pause", "").expect("an answer");
+            cluster.post(0, "/api/v0/queues/noop/pause", "").expect("request failed");
             vec![same(about("noop")), same(about("x")).refused("NO_SUCH_ACTION")]
         }
         "GetAttention"
@@ -280,8 +280,8 @@ fn of_access(operation: &str, cluster: &Cluster) -> Vec<Example> {
             ]
         }
         "RevokeToken" => {
-            let first = cluster.get(0, "/api/v0/tokens").expect("an answer").json();
-            let first = first["tokens"][0]["id"].as_str().expect("an id").to_owned();
+            let first = cluster.get(0, "/api/v0/tokens").expect("request failed").json();
+            let first = first["tokens"][0]["id"].as_str().expect("no ID").to_owned();
             vec![
                 each(about(token(cluster)), about(token(cluster))),
                 same(about(first)).refused("CONFLICT"),
@@ -409,7 +409,7 @@ fn get_job_logs(cluster: &Cluster) -> Vec<Example> {
 
 fn watch(cluster: &Cluster) -> Vec<Example> {
     // Past events are the same on every read. These are the last ones that the examples need.
-    cluster.post(0, "/api/v0/crons", crons::YEARLY).expect("an answer");
+    cluster.post(0, "/api/v0/crons", crons::YEARLY).expect("request failed");
     ended(cluster);
     vec![
         same(query([("from", "0")])).first(12),
@@ -449,6 +449,6 @@ fn ended(cluster: &Cluster) -> String {
 /// Creates a token and returns its ID.
 fn token(cluster: &Cluster) -> String {
     let body = r#"{"user":"bob","role":"viewer"}"#;
-    let created = cluster.post(0, "/api/v0/tokens", body).expect("an answer").json();
-    created["token"]["id"].as_str().expect("an id").to_owned()
+    let created = cluster.post(0, "/api/v0/tokens", body).expect("request failed").json();
+    created["token"]["id"].as_str().expect("no ID").to_owned()
 }

@@ -66,7 +66,7 @@ pub(super) fn message(
 fn map(field: &FieldDescriptor, json: &Json) -> Value {
     let Kind::Message(entry) = field.kind() else { panic!("a map without entries") };
     let kind = entry.map_entry_value_field().kind();
-    let json = json.as_object().expect("an object");
+    let json = json.as_object().expect("not an object");
     let entries =
         json.iter().map(|(name, json)| (MapKey::String(name.clone()), value(&kind, json)));
     Value::Map(entries.collect())
@@ -79,21 +79,21 @@ fn value(kind: &Kind, json: &Json) -> Value {
     match kind {
         Kind::String => Value::String(text),
         Kind::Bool => Value::Bool(["true", "1"].contains(&text.as_str())),
-        Kind::Uint32 => Value::U32(number().try_into().expect("32 bits")),
-        Kind::Uint64 => Value::U64(number().try_into().expect("64 bits")),
-        Kind::Int32 => Value::I32(number().try_into().expect("32 bits")),
+        Kind::Uint32 => Value::U32(number().try_into().expect("out of range")),
+        Kind::Uint64 => Value::U64(number().try_into().expect("out of range")),
+        Kind::Int32 => Value::I32(number().try_into().expect("out of range")),
         Kind::Int64 => Value::I64(number()),
         Kind::Message(inner) if inner.full_name() == TIMESTAMP => {
-            let at: Timestamp = text.parse().expect("a time");
+            let at: Timestamp = text.parse().expect("invalid time");
             let mut message = DynamicMessage::new(inner.clone());
-            message.transcode_from(&at).expect("a timestamp");
+            message.transcode_from(&at).expect("invalid time");
             Value::Message(message)
         }
         Kind::Message(inner) => {
             let mut made = DynamicMessage::new(inner.clone());
             match entries(inner) {
                 Some(field) => made.set_field(&field, map(&field, json)),
-                None => made = message(inner, json.as_object().expect("an object")),
+                None => made = message(inner, json.as_object().expect("not an object")),
             }
             Value::Message(made)
         }
@@ -116,7 +116,7 @@ fn value(kind: &Kind, json: &Json) -> Value {
 pub(super) fn json(message: &DynamicMessage) -> Json {
     let descriptor = message.descriptor();
     if descriptor.full_name() == TIMESTAMP {
-        let at: Timestamp = message.transcode_to().expect("a timestamp");
+        let at: Timestamp = message.transcode_to().expect("invalid time");
         return Json::from(at.to_string());
     }
     if let Some(field) = entries(&descriptor) {
@@ -140,7 +140,7 @@ fn of_value(value: &Value) -> Json {
         Value::Message(message) => json(message),
         Value::List(list) => list.iter().map(of_value).collect(),
         Value::Map(map) => {
-            let name = |key: &MapKey| key.as_str().expect("a name").to_owned();
+            let name = |key: &MapKey| key.as_str().expect("invalid name").to_owned();
             map.iter().map(|(key, value)| (name(key), of_value(value))).collect()
         }
     }

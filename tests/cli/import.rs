@@ -8,16 +8,16 @@ use crate::harness::{Cluster, Options};
 
 fn write(dir: &Path, name: &str, text: &str) -> String {
     let file = dir.join(name);
-    fs::create_dir_all(file.parent().expect("a directory")).expect("a new directory");
-    fs::write(&file, text).expect("a new file");
-    file.to_str().expect("UTF-8").to_owned()
+    fs::create_dir_all(file.parent().expect("I/O error")).expect("I/O error");
+    fs::write(&file, text).expect("I/O error");
+    file.to_str().expect("invalid UTF-8").to_owned()
 }
 
 #[test]
 fn a_crontab_is_tied_to_this_host_by_default() {
-    let dir = tempfile::tempdir().expect("a directory");
+    let dir = tempfile::tempdir().expect("I/O error");
     let file = write(dir.path(), "old.cron", "0 3 * * * /opt/backup\n");
-    let host = fs::read_to_string("/proc/sys/kernel/hostname").expect("a host name");
+    let host = fs::read_to_string("/proc/sys/kernel/hostname").expect("I/O error");
     let here = stint(&["import", "crontab", &file]);
     assert!(here.out.contains(&format!("where = \"host == {}\"", host.trim())), "{here:?}");
     let anywhere = stint(&["import", "crontab", &file, "--anywhere"]);
@@ -28,11 +28,12 @@ fn a_crontab_is_tied_to_this_host_by_default() {
 
 #[test]
 fn each_skipped_file_of_a_directory_is_named() {
-    let dir = tempfile::tempdir().expect("a directory");
+    let dir = tempfile::tempdir().expect("I/O error");
     for name in ["report", "report~", "sync.cron"] {
         write(dir.path(), name, &format!("0 2 * * * root /opt/{name}\n"));
     }
-    let import = ["import", "crontab", dir.path().to_str().expect("UTF-8"), "--host", "no-such"];
+    let import =
+        ["import", "crontab", dir.path().to_str().expect("invalid UTF-8"), "--host", "no-such"];
     let debian = stint(&import);
     for said in ["warning: report~: not imported", "warning: sync.cron: not imported", "1 action "]
     {
@@ -47,11 +48,11 @@ fn each_skipped_file_of_a_directory_is_named() {
 
 #[test]
 fn drop_in_directories_are_read() {
-    let dir = tempfile::tempdir().expect("a directory");
+    let dir = tempfile::tempdir().expect("I/O error");
     write(dir.path(), "a.timer", "[Timer]\nOnCalendar=daily\n");
     write(dir.path(), "a.service", "[Service]\nExecStart=/opt/old\n");
     write(dir.path(), "a.service.d/b.conf", "[Service]\nExecStart=\nExecStart=/opt/new\n");
-    let imported = stint(&["import", "systemd", dir.path().to_str().expect("UTF-8")]);
+    let imported = stint(&["import", "systemd", dir.path().to_str().expect("invalid UTF-8")]);
     assert!(imported.out.contains("command = [\"/opt/new\"]"), "{imported:?}");
 }
 
@@ -59,7 +60,7 @@ fn drop_in_directories_are_read() {
 fn apply_warns_of_an_earlier_import_of_the_same_job() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     crate::actions::wait_for_newest_level(&cluster);
-    let (dir, address) = (tempfile::tempdir().expect("a directory"), cluster.addresses());
+    let (dir, address) = (tempfile::tempdir().expect("I/O error"), cluster.addresses());
     let apply = |text: &str| {
         let file = write(dir.path(), "jobs.toml", text);
         let applied = stint(&["--address", &address, "apply", "--prune", &file]);

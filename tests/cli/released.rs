@@ -37,7 +37,7 @@ fn a_missing_program_does_not_block_a_reload() {
         let mut check = Command::new(under_test());
         check.args(["config", "check", "--config"]).arg(&cluster.replicas[0].config);
         let output = check.env_remove("MAINPID").envs(variables.iter().copied()).output();
-        let output = output.expect("it runs");
+        let output = output.expect("not running");
         assert_eq!(output.status.code(), Some(code), "{output:?}");
         assert!(String::from_utf8_lossy(&output.stderr).contains("/nonexistent/program"));
     }

@@ -26,15 +26,15 @@ const SHOWN: &str = "abcdefgh\u{fffd}i\x1b[31mred]0;\x1b[0m";
 
 /// Runs a command with a pseudo-terminal as its output and error, and returns what it wrote.
 fn on_a_terminal(cluster: &Cluster, args: &[&str]) -> String {
-    let (mut pty, pts) = pty_process::blocking::open().expect("a pseudo-terminal");
-    pty.resize(Size::new(24, 200)).expect("a size");
+    let (mut pty, pts) = pty_process::blocking::open().expect("no pty");
+    pty.resize(Size::new(24, 200)).expect("I/O error");
     let command = Command::new(under_test()).args(["--address", &cluster.addresses()]).args(args);
-    let mut child = command.env("TZ", "UTC").env("NO_COLOR", "1").spawn(pts).expect("it starts");
+    let mut child = command.env("TZ", "UTC").env("NO_COLOR", "1").spawn(pts).expect("spawn failed");
     let mut written = Vec::new();
     // Reading ends with an error when the command has closed the terminal.
     drop(pty.read_to_end(&mut written));
-    child.wait().expect("it ends");
-    String::from_utf8(written).expect("UTF-8")
+    child.wait().expect("wait failed");
+    String::from_utf8(written).expect("invalid UTF-8")
 }
 
 #[test]
@@ -48,7 +48,9 @@ fn a_terminal_gets_only_text_and_colours() {
         id
     });
     let pause = json!({"reason": "left\u{202e}right"}).to_string();
-    assert!(cluster.post(0, "/api/v0/queues/say/pause", &pause).expect("an answer").status < 300);
+    assert!(
+        cluster.post(0, "/api/v0/queues/say/pause", &pause).expect("request failed").status < 300
+    );
     for (args, expected) in [
         (&["job", "logs", &done][..], SHOWN),
         (&["job", "result", &done], SHOWN),
@@ -73,7 +75,7 @@ fn a_terminal_gets_only_text_and_colours() {
 fn cron_next_shows_both_clocks_on_a_terminal() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     let next = on_a_terminal(&cluster, &["cron", "next", "0 9 * * MON", "--tz", "Asia/Tokyo"]);
-    let last = next.lines().last().expect("a line");
+    let last = next.lines().last().expect("no line");
     assert!(last.contains("00:00:00 +00:00") && last.contains("09:00:00 +09:00"), "{next}");
     assert_eq!(last.matches("Mon ").count(), 2, "{next}");
 }

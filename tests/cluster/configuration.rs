@@ -15,13 +15,13 @@ const SETTINGS: &str = "/api/v0/meta/settings";
 
 /// Posts to replica `i`, expects status 202 and returns the response body.
 fn put(cluster: &Cluster, i: usize, path: &str, body: &str) -> String {
-    let answer = cluster.post(i, path, body).expect("an answer");
+    let answer = cluster.post(i, path, body).expect("request failed");
     assert_eq!(answer.status, 202, "{path}: {answer:?}");
     without_replica(&answer.body)
 }
 
 fn get(cluster: &Cluster, i: usize, path: &str) -> String {
-    let answer = cluster.get(i, path).expect("an answer");
+    let answer = cluster.get(i, path).expect("request failed");
     assert_eq!(answer.status, 200, "replica {i}, {path}: {answer:?}");
     without_replica(&answer.body)
 }
@@ -44,11 +44,11 @@ fn configuration_is_replicated_and_survives_a_full_crash() {
     let settings = r#"{"jobHistoryToKeep":1000,"jobHistoryMaxAge":"720h"}"#;
     let settings = put(&cluster, 2, SETTINGS, settings);
 
-    let json: serde_json::Value = serde_json::from_str(&cron).expect("JSON");
-    let next_run = json["nextRun"].as_str().expect("a time").to_owned();
+    let json: serde_json::Value = serde_json::from_str(&cron).expect("invalid JSON");
+    let next_run = json["nextRun"].as_str().expect("invalid time").to_owned();
     assert!(next_run.ends_with("T03:54:57Z"), "{next_run}");
-    let next = SystemTime::try_from(next_run.parse::<Timestamp>().expect("a time"));
-    let next = next.expect("a time since 1970");
+    let next = SystemTime::try_from(next_run.parse::<Timestamp>().expect("invalid time"));
+    let next = next.expect("time out of range");
     let day = Duration::from_hours(24);
     assert!(next > before && next <= SystemTime::now() + day, "{next_run} is not the next tick");
     let expected = json!({
@@ -76,7 +76,7 @@ fn configuration_is_replicated_and_survives_a_full_crash() {
     assert_eq!(cluster.job(2, &job)["parameters"], json!({"SERVER": "a"}));
 
     for path in [CRON, CONFIG] {
-        assert_eq!(cluster.delete(1, path).expect("an answer").status, 204, "{path}");
-        assert_eq!(cluster.get(2, path).expect("an answer").status, 404, "{path}");
+        assert_eq!(cluster.delete(1, path).expect("request failed").status, 204, "{path}");
+        assert_eq!(cluster.get(2, path).expect("request failed").status, 404, "{path}");
     }
 }

@@ -7,12 +7,12 @@ use crate::harness::{Cluster, Options};
 /// A batch needs feature level 5.
 fn assert_accepts_batch(cluster: &Cluster, i: usize) {
     let batch = r#"{"jobs":[{"action":"noop"},{"action":"noop"}]}"#;
-    let answer = cluster.post(i, "/api/v0/jobs/batch", batch).expect("an answer");
+    let answer = cluster.post(i, "/api/v0/jobs/batch", batch).expect("request failed");
     assert_eq!(answer.status, 202, "{answer:?}");
 }
 
 fn status(cluster: &Cluster, i: usize) -> Value {
-    cluster.get(i, "/api/v0/meta/cluster_status").expect("an answer").json()
+    cluster.get(i, "/api/v0/meta/cluster_status").expect("request failed").json()
 }
 
 #[test]

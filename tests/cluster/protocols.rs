@@ -3,7 +3,7 @@
 use crate::harness::{Cluster, Options};
 
 fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime")
+    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("no runtime")
 }
 
 #[test]
@@ -17,19 +17,21 @@ fn health_watch_reports_loss_of_quorum() {
         cluster.kill(lost);
     }
     runtime().block_on(async {
-        let channel = tonic::transport::Endpoint::new(endpoint).expect("an endpoint");
-        let mut health = HealthClient::new(channel.connect().await.expect("a connection"));
+        let channel = tonic::transport::Endpoint::new(endpoint).expect("invalid endpoint");
+        let mut health = HealthClient::new(channel.connect().await.expect("connection failed"));
         let request = || HealthCheckRequest { service: "stint.v0.Jobs".to_owned() };
-        let mut news = health.watch(request()).await.expect("answers").into_inner();
+        let mut news = health.watch(request()).await.expect("request failed").into_inner();
         let mut until = async |status| {
             let heard = async {
-                while news.message().await.expect("news").expect("no end").status != status {}
+                while news.message().await.expect("watch failed").expect("stream ended").status
+                    != status
+                {}
             };
             let waited = tokio::time::timeout(crate::harness::PATIENCE, heard).await;
             assert!(waited.is_ok(), "health status {status} was not reported");
         };
         until(2).await;
-        let now = health.check(request()).await.expect("an answer").into_inner();
+        let now = health.check(request()).await.expect("request failed").into_inner();
         assert_eq!(now.status, 2);
         cluster.spawn(1);
         until(1).await;

@@ -16,8 +16,8 @@ fn accepted_jobs_survive_killing_all_replicas() {
     for round in 0..3 {
         cluster.restart_all();
         for i in 0..3 {
-            let jobs = cluster.list(i, "action=noop").expect("a list");
-            let id = |job: &Value| job["id"].as_str().expect("an id").to_owned();
+            let jobs = cluster.list(i, "action=noop").expect("no list");
+            let id = |job: &Value| job["id"].as_str().expect("no ID").to_owned();
             let mut found: Vec<_> = jobs.iter().map(id).collect();
             found.sort();
             assert_eq!(found, ids, "round {round}, replica {i}");

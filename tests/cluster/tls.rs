@@ -17,7 +17,7 @@ fn options(replicas: usize) -> Options {
 }
 
 fn ca(cluster: &Cluster) -> &Path {
-    cluster.ca().expect("the cluster is encrypted")
+    cluster.ca().expect("TLS is off")
 }
 
 fn peer_address(cluster: &Cluster, i: usize) -> String {
@@ -38,18 +38,18 @@ fn tls_works_with_http_grpc_and_the_cli() {
     cluster.wait_for_status(1, &id, "done");
 
     let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("no runtime");
     let job = runtime.block_on(async {
         let addresses = cluster.replicas.iter().map(|it| format!("https://{}", it.address));
         let client = Client::builder().endpoints(addresses).ca_certificate(ca(&cluster)).build();
-        let client = client.expect("a client");
+        let client = client.expect("client failed");
         let job = v0::SubmitJobRequest { action: "noop".into(), ..Default::default() };
-        let job = client.submit_job(job).await.expect("a job");
-        client.wait_job(&job.id, None).await.expect("its end")
+        let job = client.submit_job(job).await.expect("no job");
+        client.wait_job(&job.id, None).await.expect("wait failed")
     });
     assert_eq!(job.status, "done");
 
-    let authority = ca(&cluster).to_str().expect("a path");
+    let authority = ca(&cluster).to_str().expect("invalid path");
     let addresses = cluster.addresses();
     let list = stint(&["job", "list", "--address", &addresses, "--ca", authority]);
     assert_eq!(list.code, Some(0), "{list:?}");
@@ -76,13 +76,13 @@ fn cli_explains_tls_misconfiguration() {
     assert!(run.err.contains("https://"), "{run:?}");
 
     let stranger = Authority::new(cluster.dir());
-    let stranger = stranger.certificate.to_str().expect("a path");
+    let stranger = stranger.certificate.to_str().expect("invalid path");
     let run = list(address, &["--ca", stranger]);
     assert_eq!(run.code, Some(6), "{run:?}");
     assert!(run.err.contains("not signed by"), "{run:?}");
 
     let plain = Cluster::start(&Options { replicas: 1, ..Options::default() });
-    let authority = ca(&cluster).to_str().expect("a path");
+    let authority = ca(&cluster).to_str().expect("invalid path");
     let run = list(&plain.replicas[0].address, &["--ca", authority]);
     assert_eq!(run.code, Some(6), "{run:?}");
     assert!(run.err.contains("http://"), "{run:?}");
@@ -92,12 +92,13 @@ fn cli_explains_tls_misconfiguration() {
 #[test]
 fn concatenated_ca_bundles_are_read_completely() {
     let cluster = Cluster::prepare(&options(1));
-    let config = cluster.replicas[0].config.to_str().expect("a path");
-    let text = fs::read_to_string(config).expect("the configuration");
+    let config = cluster.replicas[0].config.to_str().expect("invalid path");
+    let text = fs::read_to_string(config).expect("config I/O failed");
     let is_ca = |line: &&str| line.starts_with("peer_ca = ");
-    let named = text.lines().find(is_ca).and_then(|line| line.split('"').nth(1)).expect("its file");
-    let new = fs::read_to_string(cluster.dir().join(named)).expect("the authority");
-    let old = fs::read_to_string(Authority::new(cluster.dir()).certificate).expect("an authority");
+    let named =
+        text.lines().find(is_ca).and_then(|line| line.split('"').nth(1)).expect("no peer_ca");
+    let new = fs::read_to_string(cluster.dir().join(named)).expect("I/O error");
+    let old = fs::read_to_string(Authority::new(cluster.dir()).certificate).expect("no CA");
     let bundle = cluster.dir().join("bundle.pem");
     for saved in [
         format!("{old}{new}"),
@@ -105,13 +106,13 @@ fn concatenated_ca_bundles_are_read_completely() {
         format!("{old}\u{feff}{new}"),
         format!("\u{feff}{old}{new}").replace('\n', "\r\n"),
     ] {
-        fs::write(&bundle, &saved).expect("a file");
+        fs::write(&bundle, &saved).expect("I/O error");
         let set = format!("tls.peer_ca={}", bundle.display());
         let run = stint(&["config", "check", "--config", config, "--set", &set]);
         assert_eq!(run.code, Some(0), "{saved}{run:?}");
     }
     fs::write(&bundle, format!("{new}{}", old.trim_end().trim_end_matches("-----")))
-        .expect("a file");
+        .expect("I/O error");
     let set = format!("tls.peer_ca={}", bundle.display());
     let run = stint(&["config", "check", "--config", config, "--set", &set]);
     assert!(run.code == Some(2) && run.err.contains("has to have -----"), "{run:?}");
@@ -124,14 +125,14 @@ fn certificates_reload_unless_they_are_invalid() {
     let host = address.replace(":7400", "");
     let (pem, stem) = (cluster.dir().join("1-client.pem"), cluster.dir().join("1-client"));
     let shown = || tls::shown(address, ca(&cluster));
-    let first = shown().expect("a certificate");
+    let first = shown().expect("no certificate");
 
-    fs::write(&pem, "-----BEGIN CERTIFICATE-----\nbroken").expect("a file");
+    fs::write(&pem, "-----BEGIN CERTIFICATE-----\nbroken").expect("I/O error");
     cluster.hang_up(0);
     wait_for_log(&cluster, 0, &["is invalid; the old one stays in use", "1-client.pem"]);
-    assert_eq!(shown().expect("a certificate"), first);
+    assert_eq!(shown().expect("no certificate"), first);
 
-    let authority = cluster.authority().expect("an authority");
+    let authority = cluster.authority().expect("no CA");
     let until_new = |old: &_| {
         let new = tls::certificates(&pem).remove(0);
         assert_ne!(&new, old);
@@ -153,7 +154,7 @@ fn certificates_reload_unless_they_are_invalid() {
 fn removing_a_ca_closes_its_connections() {
     let cluster = Cluster::start(&options(3));
     let dir = cluster.dir();
-    let (old, file) = (fs::read(ca(&cluster)).expect("a file"), dir.join("peer-ca.pem"));
+    let (old, file) = (fs::read(ca(&cluster)).expect("I/O error"), dir.join("peer-ca.pem"));
     // Simulate a thief who uses the key of replica 2 to hold a connection to replica 1.
     let stolen = dir.join("stolen");
     for extension in ["pem", "key"] {
@@ -161,22 +162,22 @@ fn removing_a_ca_closes_its_connections() {
             dir.join("2-peer").with_extension(extension),
             stolen.with_extension(extension),
         );
-        copied.expect("a file");
+        copied.expect("I/O error");
     }
     let name = |i: usize| peer_name(&format!("{:012x}", i + 1));
     let thief = tls::connect(&peer_address(&cluster, 0), &name(0), ca(&cluster), Some(&stolen));
-    let mut thief = thief.expect("a connection");
-    thief.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").expect("a beginning");
-    thief.flush().expect("a beginning");
+    let mut thief = thief.expect("connection failed");
+    thief.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").expect("I/O error");
+    thief.flush().expect("I/O error");
     assert!(
-        thief.read(&mut [0; 64]).expect("an answer") > 0,
+        thief.read(&mut [0; 64]).expect("request failed") > 0,
         "replica 1 should accept the connection"
     );
 
     // Rotate the CA as docs/security.md describes, without restarting any replica.
     let next = Authority::new(dir);
-    let new = fs::read(&next.certificate).expect("a file");
-    fs::write(&file, [old, new.clone()].concat()).expect("a file");
+    let new = fs::read(&next.certificate).expect("I/O error");
+    fs::write(&file, [old, new.clone()].concat()).expect("I/O error");
     let reload = |texts: &[&str], count: usize| {
         for i in 0..3 {
             cluster.hang_up(i);
@@ -192,7 +193,7 @@ fn removing_a_ca_closes_its_connections() {
         next.sign(&name(i), &dir.join(format!("{}-peer", i + 1)));
     }
     reload(&["the certificate for peers was reloaded"], 2);
-    fs::write(&file, new).expect("a file");
+    fs::write(&file, new).expect("I/O error");
     reload(&["the peer CAs have changed"], 2);
 
     let mut rest = Vec::new();
@@ -215,12 +216,12 @@ fn expiring_certificate_is_reported_until_renewed() {
     let host = cluster.replicas[0].address.replace(":7400", "");
     let stem = cluster.dir().join("1-client");
     let week = Duration::from_hours(7 * 24);
-    cluster.authority().expect("an authority").sign_for(&host, &stem, week);
+    cluster.authority().expect("no CA").sign_for(&host, &stem, week);
     cluster.spawn(0);
     cluster.wait_until_whole();
     let health = |cluster: &Cluster| {
-        let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("an answer").json();
-        status["replica_health"]["000000000001"].as_str().expect("a text").to_owned()
+        let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
+        status["replica_health"]["000000000001"].as_str().expect("not a string").to_owned()
     };
     let until = |cluster: &Cluster, text: &str| {
         wait_for(&format!("the health status to contain {text:?}"), || {
@@ -231,7 +232,7 @@ fn expiring_certificate_is_reported_until_renewed() {
     until(&cluster, "1-client.pem: a certificate expires in 6 days");
     wait_for_log(&cluster, 0, &["ERROR", "1-client.pem: a certificate expires in 6 days"]);
 
-    cluster.authority().expect("an authority").sign(&host, &stem);
+    cluster.authority().expect("no CA").sign(&host, &stem);
     cluster.hang_up(0);
     until(&cluster, "OK");
 }
@@ -247,18 +248,18 @@ fn peer_with_an_unknown_ca_is_rejected_with_a_reason() {
         let dir = cluster.dir().to_owned();
         let stranger = Authority::new(&dir);
         stranger.sign(&peer_name("000000000003"), &dir.join("3-peer"));
-        let mut believed = fs::read(&stranger.certificate).expect("a file");
+        let mut believed = fs::read(&stranger.certificate).expect("I/O error");
         if believes_ours {
-            believed.extend(fs::read(ca(&cluster)).expect("a file"));
+            believed.extend(fs::read(ca(&cluster)).expect("I/O error"));
         }
-        fs::write(dir.join("believed.pem"), believed).expect("a file");
-        let text = fs::read_to_string(&cluster.replicas[2].config).expect("a file");
+        fs::write(dir.join("believed.pem"), believed).expect("I/O error");
+        let text = fs::read_to_string(&cluster.replicas[2].config).expect("I/O error");
         let text = text.replace("peer-ca.pem", "believed.pem");
-        fs::write(&cluster.replicas[2].config, text).expect("a file");
+        fs::write(&cluster.replicas[2].config, text).expect("I/O error");
         third_comes_later(&mut cluster);
         wait_for_log(&cluster, 2, &["a peer cannot be reached", by_it]);
         wait_for_log(&cluster, 0, &["refused", by_us]);
-        assert_ne!(cluster.get(2, "/readyz").expect("an answer").status, 200);
+        assert_ne!(cluster.get(2, "/readyz").expect("request failed").status, 200);
     }
 }
 
@@ -272,14 +273,14 @@ fn third_comes_later(cluster: &mut Cluster) {
 #[test]
 fn peer_without_a_certificate_is_rejected_with_a_reason() {
     let mut cluster = Cluster::prepare(&options(3));
-    let text = fs::read_to_string(&cluster.replicas[2].config).expect("a file");
+    let text = fs::read_to_string(&cluster.replicas[2].config).expect("I/O error");
     let lines = text.lines().filter(|line| !line.starts_with("peer_") || line.contains(":7500"));
     let text: String = lines.flat_map(|line| [line, "\n"]).collect();
-    fs::write(&cluster.replicas[2].config, text).expect("a file");
+    fs::write(&cluster.replicas[2].config, text).expect("I/O error");
     third_comes_later(&mut cluster);
     wait_for_log(&cluster, 2, &["a peer cannot be reached", "this port speaks TLS only"]);
     wait_for_log(&cluster, 0, &["received plain text on a TLS port"]);
-    assert_ne!(cluster.get(2, "/readyz").expect("an answer").status, 200);
+    assert_ne!(cluster.get(2, "/readyz").expect("request failed").status, 200);
 
     // A TLS client without a certificate is rejected too.
     let name = peer_name("000000000001");

@@ -33,7 +33,7 @@ fn wait_for_log_time(witness: &Witness, at_ms: u64) {
 #[test]
 #[ignore = "takes 90 s; needs root, libfaketime and iproute2; run by .ci/run"]
 fn each_tick_is_accounted_for_when_most_clocks_jump() {
-    let out = tempfile::TempDir::new().expect("a temporary directory");
+    let out = tempfile::TempDir::new().expect("no temp dir");
     let crons = plan::crons();
     let mut cluster = Cluster::start(&Options {
         actions: Box::leak(plan::actions(&crons, out.path()).into_boxed_str()),
@@ -46,7 +46,7 @@ fn each_tick_is_accounted_for_when_most_clocks_jump() {
     trouble::rest(4);
 
     set_clocks(&cluster, [0, 1], AHEAD);
-    let ahead_ms = u64::try_from(AHEAD * 1_000).expect("it is ahead");
+    let ahead_ms = u64::try_from(AHEAD * 1_000).expect("out of range");
     wait_for_log_time(&witness, now_ms() + ahead_ms);
     trouble::rest(4);
     set_clocks(&cluster, [0, 1], 0);
@@ -107,7 +107,7 @@ fn ticks_lost_to_a_clock_jump_follow_the_missed_policy() {
     // Two hours have more ticks than the catch-up limit.
     let leap_seconds = 7_200;
     set_clocks(&cluster, [1, 2], leap_seconds);
-    let leap = u64::try_from(leap_seconds).expect("it is ahead");
+    let leap = u64::try_from(leap_seconds).expect("out of range");
     let after_ms = now_ms() + leap * 1_000;
     for name in names {
         wait_for(&format!("{name}: ticks after the leap"), || {
@@ -123,8 +123,8 @@ fn ticks_lost_to_a_clock_jump_follow_the_missed_policy() {
     {
         let cron = cron(&cluster, name);
         // Every second was a tick, and each has exactly one outcome.
-        let ticks = ticks_of(&cluster, &cron).expect("a list");
-        let first = ticks.first().copied().expect("a job");
+        let ticks = ticks_of(&cluster, &cron).expect("no list");
+        let first = ticks.first().copied().expect("no job");
         assert_eq!(count_of(&cron, first, &ticks), Ok(()), "{cron}");
         let in_leap = cron["skipped"][reason].as_u64().unwrap_or(0) + made_up;
         assert!(in_leap + 60 >= leap, "only {in_leap} ticks were missed: {cron}");

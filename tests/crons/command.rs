@@ -12,13 +12,13 @@ const ACTIONS: &str =
 
 /// Runs a command on a terminal and types `answer`. Returns the terminal's output and the exit code.
 fn typed(args: &[&str], answer: &str) -> (String, Option<i32>) {
-    let (mut pty, pts) = pty_process::blocking::open().expect("a pseudo-terminal");
-    let mut child = Command::new(STINT).args(args).spawn(pts).expect("it starts");
-    pty.write_all(answer.as_bytes()).expect("it is typed");
+    let (mut pty, pts) = pty_process::blocking::open().expect("no pty");
+    let mut child = Command::new(STINT).args(args).spawn(pts).expect("spawn failed");
+    pty.write_all(answer.as_bytes()).expect("I/O error");
     let mut shown = Vec::new();
     // Reading fails when the last process closes the terminal.
     drop(pty.read_to_end(&mut shown));
-    let code = child.wait().expect("an exit").code();
+    let code = child.wait().expect("wait failed").code();
     (String::from_utf8_lossy(&shown).into_owned(), code)
 }
 

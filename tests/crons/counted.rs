@@ -24,7 +24,7 @@ pub(super) fn put(cluster: &Cluster, cron: &Value) -> Value {
 /// Waits until the counters of an every-second cron match its jobs. `first` is the response to its creation.
 /// Two jobs for one tick fail immediately.
 pub(crate) fn has_each_tick_once(cluster: &Cluster, first: &Value) {
-    let action = first["action"].as_str().expect("a text");
+    let action = first["action"].as_str().expect("not a string");
     let first_tick = first_tick(first);
     wait_for("each tick to be accounted for", || {
         let cron = cluster.get(0, &format!("/api/v0/crons/{action}"))?.json();
@@ -35,7 +35,9 @@ pub(crate) fn has_each_tick_once(cluster: &Cluster, first: &Value) {
 
 /// Returns the first tick of an every-second cron.
 fn first_tick(cron: &Value) -> Timestamp {
-    Timestamp::from_ms(time(&cron["nextRun"]).expect("a time").as_ms() - 1_000 * decided(cron))
+    Timestamp::from_ms(
+        time(&cron["nextRun"]).expect("invalid time").as_ms() - 1_000 * decided(cron),
+    )
 }
 
 /// Returns the number of ticks before a cron's next run. The first ticks may precede the response to its
@@ -63,12 +65,12 @@ pub(super) fn count_of(
 
 /// Returns the ticks of a cron's jobs, and asserts that no tick has two.
 pub(super) fn ticks_of(cluster: &Cluster, cron: &Value) -> Result<BTreeSet<Timestamp>, String> {
-    let cron = cron["id"].as_str().expect("an id");
+    let cron = cron["id"].as_str().expect("no ID");
     let mut ticks = BTreeSet::new();
     for job in cluster.list(0, &format!("cron={cron}"))? {
         // A retry has the same tick as the original job.
         if job["retryFromID"] == job["id"] {
-            let tick = time(&job["cronTick"]).expect("the tick of its cron");
+            let tick = time(&job["cronTick"]).expect("no cron tick");
             assert!(ticks.insert(tick), "two jobs for one tick, one of them is {job}");
         }
     }

@@ -83,7 +83,7 @@ pub(crate) fn actions(crons: &[Cron], out: &Path) -> String {
             "[actions.{action}]\ncommand = [\"/bin/sh\", \"-c\", \"{trace}\"]\n\
              stop_timeout = \"1s\"\n"
         )
-        .expect("a string takes all");
+        .expect("format failed");
     }
     text
 }
@@ -98,13 +98,13 @@ impl Cron {
             "jitter": if self.jitter_ms > 0 { format!("{}ms", self.jitter_ms) } else { String::new() },
         });
         let answer = put(cluster, &body);
-        let next_run = answer["nextRun"].as_str().expect("it has a next run");
+        let next_run = answer["nextRun"].as_str().expect("no next run");
         let next_ms = ms_of(next_run);
         let (ticks, tick_ms) = self.ticks(next_ms);
         let share_ms = next_ms - tick_ms;
         let first_ms = (0..decided(&answer)).fold(tick_ms, |tick_ms, _| ticks.before(tick_ms));
         assert!(share_ms <= self.jitter_ms, "{}: {next_run} exceeds the jitter", self.schedule);
-        let id = answer["id"].as_str().expect("an id").to_owned();
+        let id = answer["id"].as_str().expect("no ID").to_owned();
         let (action, window_ms) = (self.action.clone(), self.window_ms);
         Put { action, id, window_ms, share_ms, first_ms, ticks }
     }
@@ -112,12 +112,12 @@ impl Cron {
     /// Returns the tick sequence, and the tick whose job is due at `next_ms`.
     fn ticks(&self, next_ms: u64) -> (Ticks, u64) {
         if let Some(every) = self.schedule.strip_prefix("@every ") {
-            let seconds: u64 = every.trim_end_matches('s').parse().expect("seconds");
+            let seconds: u64 = every.trim_end_matches('s').parse().expect("invalid number");
             return (Ticks::Every(seconds * 1_000), next_ms);
         }
         let parser = CronParser::builder().seconds(Seconds::Optional).build();
-        let cron = parser.parse(&self.schedule).expect("croner knows it, too");
-        let zone = Zone::named(self.zone.unwrap_or("UTC")).expect("a time zone");
+        let cron = parser.parse(&self.schedule).expect("croner rejects the schedule");
+        let zone = Zone::named(self.zone.unwrap_or("UTC")).expect("unknown time zone");
         // Find the last tick that jitter can delay to `next_ms`.
         let mut tick = next_of(&cron, &zone, next_ms - self.jitter_ms - 1);
         loop {
@@ -162,19 +162,19 @@ impl Ticks {
             Self::Every(ms) => tick_ms - ms,
             Self::Line(cron, zone) => {
                 let before = cron.find_previous_occurrence(&at(zone, tick_ms), false);
-                u64::try_from(before.expect("it has ticked").timestamp_millis())
-                    .expect("after 1970")
+                u64::try_from(before.expect("no previous tick").timestamp_millis())
+                    .expect("time out of range")
             }
         }
     }
 }
 
 fn next_of(cron: &croner::Cron, zone: &Zone, after_ms: u64) -> u64 {
-    let next = cron.find_next_occurrence(&at(zone, after_ms), false).expect("it goes on for ever");
-    u64::try_from(next.timestamp_millis()).expect("after 1970")
+    let next = cron.find_next_occurrence(&at(zone, after_ms), false).expect("no next run");
+    u64::try_from(next.timestamp_millis()).expect("time out of range")
 }
 
 fn at(zone: &Zone, ms: u64) -> DateTime<Zone> {
     let at = i64::try_from(ms).ok().and_then(DateTime::<Utc>::from_timestamp_millis);
-    at.expect("a time").with_timezone(zone)
+    at.expect("invalid time").with_timezone(zone)
 }

@@ -133,13 +133,13 @@ fn jobs_of(
 
 /// Reads the start time of every run of this action from the trace files.
 fn runs_of(out: &Path, action: &str) -> BTreeMap<JobId, Vec<Timestamp>> {
-    let files = fs::read_dir(out).expect("the directory of the traces");
+    let files = fs::read_dir(out).expect("I/O error");
     let own = files.filter_map(|file| {
-        let file = file.expect("a file");
+        let file = file.expect("I/O error");
         let name = file.file_name().to_string_lossy().into_owned();
         let job = name.strip_prefix(action)?.strip_prefix('.')?;
-        let text = fs::read_to_string(file.path()).expect("a trace");
-        let times = text.lines().map(|line| line.parse().expect("milliseconds"));
+        let text = fs::read_to_string(file.path()).expect("I/O error");
+        let times = text.lines().map(|line| line.parse().expect("invalid number"));
         Some((id(job), times.map(Timestamp::from_ms).collect()))
     });
     own.collect()

@@ -22,13 +22,13 @@ impl Witness {
     pub(crate) fn watch(addresses: &str) -> Self {
         let client =
             Client::builder().endpoints(addresses.split(',')).deadline(Duration::from_mins(1));
-        Self(Watcher::start(client.build().expect("a client"), &["crons"]))
+        Self(Watcher::start(client.build().expect("client failed"), &["crons"]))
     }
 
     /// Returns the tick events received so far.
     pub(crate) fn told(&self) -> Vec<Told> {
         let all = self.0.told();
-        let events = all.iter().map(|(_, event)| event.as_ref().expect("the watch has no gap"));
+        let events = all.iter().map(|(_, event)| event.as_ref().expect("the watch has a gap"));
         let ticks =
             events.filter_map(|event| Some((event.name.clone(), tick(event.tick.as_ref()?))));
         ticks.map(|(action, record)| Told { action, record }).collect()

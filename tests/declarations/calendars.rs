@@ -16,7 +16,7 @@ fn cluster_with(events: &[&str]) -> Cluster {
     wait_for_newest_level(&cluster);
     let events = events.iter().map(|lines| ["BEGIN:VEVENT\n", lines, "\nEND:VEVENT\n"].concat());
     let text = format!("BEGIN:VCALENDAR\n{}END:VCALENDAR\n", events.collect::<String>());
-    fs::write(cluster.dir().join("off.ics"), text).expect("a file");
+    fs::write(cluster.dir().join("off.ics"), text).expect("I/O error");
     cluster
 }
 

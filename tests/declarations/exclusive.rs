@@ -49,7 +49,7 @@ fn an_exclusive_set_neither_takes_nor_is_taken_from() {
     assert_eq!(applied(&cluster, &export(&cluster, "db"), &["--prune"]).out, "");
     let post = |take_over: bool| {
         let body = json!({"text": backup("web", ""), "takeOver": take_over});
-        cluster.post(0, "/api/v0/declarations", &body.to_string()).expect("an answer").status
+        cluster.post(0, "/api/v0/declarations", &body.to_string()).expect("request failed").status
     };
     assert_eq!(post(false), 400);
     assert!(export(&cluster, "db").contains("backup db"));

@@ -13,9 +13,9 @@ const MEMORY_MIB: u64 = 256;
 fn cluster() -> Cluster {
     let mut cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
     let config = &cluster.replicas[0].config;
-    let text = fs::read_to_string(config).expect("a configuration");
+    let text = fs::read_to_string(config).expect("config I/O failed");
     let memory = format!("[replica]\nmemory = \"{MEMORY_MIB}MiB\"\n");
-    fs::write(config, text.replacen("[replica]\n", &memory, 1)).expect("it is written");
+    fs::write(config, text.replacen("[replica]\n", &memory, 1)).expect("I/O error");
     cluster.spawn(0);
     cluster.wait_until_whole();
     wait_for_newest_level(&cluster);
@@ -24,7 +24,7 @@ fn cluster() -> Cluster {
 
 fn declare(cluster: &Cluster, text: &str, is_dry_run: bool) -> Answer {
     let body = json!({"text": text, "dryRun": is_dry_run}).to_string();
-    cluster.post(0, "/api/v0/declarations", &body).expect("an answer")
+    cluster.post(0, "/api/v0/declarations", &body).expect("request failed")
 }
 
 fn calendars(set: &str, count: usize) -> String {
@@ -65,8 +65,8 @@ fn large_texts_are_refused_within_the_memory_limit() {
         let answer = declare(&cluster, &text, true);
         assert!(answer.status == 400 && answer.body.contains(words), "{words}: {answer:?}");
     }
-    let status = fs::read_to_string(format!("/proc/{}/status", cluster.pid(0))).expect("a status");
+    let status = fs::read_to_string(format!("/proc/{}/status", cluster.pid(0))).expect("no status");
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
-    let peak_kib: u64 = peak.expect("a peak").trim().parse().expect("a number");
+    let peak_kib: u64 = peak.expect("no VmHWM").trim().parse().expect("invalid number");
     assert!(peak_kib < MEMORY_MIB * 1024, "the replica took {peak_kib} KiB");
 }

@@ -80,10 +80,10 @@ fn changes_to_rules_never_leave_dangling_references() {
         assert!(run.code == Some(1) && run.err.contains(words), "{words}: {run:?}");
     }
     let dir = cluster.dir().join("jobs");
-    fs::create_dir(&dir).expect("a directory");
-    fs::write(dir.join("a.toml"), SHOP.replace("database", "db")).expect("a file");
+    fs::create_dir(&dir).expect("I/O error");
+    fs::write(dir.join("a.toml"), SHOP.replace("database", "db")).expect("I/O error");
     let more = "[[actions.sync.schedules]]\nname = 'b'\nschedule = '@daily'\nnotify.late = 'who'";
-    fs::write(dir.join("b.toml"), more).expect("a file");
+    fs::write(dir.join("b.toml"), more).expect("I/O error");
     let said = stint(&["apply", path(&dir), "--address", &cluster.addresses()]).err;
     for words in ["a.toml:8:1: actions.sync.uses: there is no [limits.db]", "b.toml:4:8: "] {
         assert!(said.contains(words), "{said}");
@@ -98,7 +98,10 @@ fn changes_to_rules_never_leave_dangling_references() {
     call(&cluster, &["cron", "delete", "sync"]);
     assert!(call(&cluster, &["export"]).contains("#   late = \"10m\""));
     let of_page = json!({"text": "set = 'shop'", "prune": true, "action": "sync"}).to_string();
-    assert_eq!(cluster.post(0, "/api/v0/declarations", &of_page).expect("an answer").status, 200);
+    assert_eq!(
+        cluster.post(0, "/api/v0/declarations", &of_page).expect("request failed").status,
+        200
+    );
     let left = call(&cluster, &["export", "--set", "shop"]);
     assert!(!left.contains("sync") && left.contains("[defaults]") && left.contains("[checks.old]"));
 
@@ -136,23 +139,23 @@ fn export_of_several_sets_keeps_their_notifiers() {
 fn prompt_repeats_if_the_plan_grew_meanwhile() {
     let cluster = cluster();
     let file = cluster.dir().join("nothing.toml");
-    fs::write(&file, "set = 'shop'").expect("a file");
-    let (pty, pts) = pty_process::blocking::open().expect("a pseudo-terminal");
+    fs::write(&file, "set = 'shop'").expect("I/O error");
+    let (pty, pts) = pty_process::blocking::open().expect("no pty");
     let args = ["apply", path(&file), "--prune", "--address", &cluster.addresses()];
-    let mut child = Command::new(STINT).args(args).spawn(pts).expect("it starts");
+    let mut child = Command::new(STINT).args(args).spawn(pts).expect("spawn failed");
     let mut lines = BufReader::new(&pty).lines().map_while(Result::ok);
     let mut shown =
         || lines.by_ref().take_while(|line| !line.contains("Type yes")).collect::<String>();
     assert!(shown().contains("- check old"));
 
     changed(&cluster, "set = 'shop'\n[checks.new]", &[]);
-    (&pty).write_all(b"yes\n").expect("it is typed");
+    (&pty).write_all(b"yes\n").expect("I/O error");
     assert!(shown().contains("- check new"));
     assert!(call(&cluster, &["export"]).contains("[checks.old]"), "nothing should be applied yet");
 
     // An unrelated change does not cause another prompt.
     changed(&cluster, "set = 'other'\n[checks.other]", &[]);
-    (&pty).write_all(b"yes\n").expect("it is typed");
+    (&pty).write_all(b"yes\n").expect("I/O error");
     assert!(shown().contains("done: 0 new, 0 changed, 5 removed"));
-    assert!(child.wait().expect("an exit").success());
+    assert!(child.wait().expect("wait failed").success());
 }

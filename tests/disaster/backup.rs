@@ -41,7 +41,7 @@ fn furnish(cluster: &Cluster) -> Kept {
     let over = over.collect();
     let running = cluster.submit(0, r#"{"action":"long","capacityMap":{"slot":1}}"#);
     let job = cluster.wait_for_status(0, &running, "running");
-    let lease = job["attempts"][0]["lease"].as_u64().expect("a lease");
+    let lease = job["attempts"][0]["lease"].as_u64().expect("no lease");
     let waiting = cluster.submit(0, &format!(r#"{{"action":"say","scheduledAt":"{LATER}"}}"#));
     let waiting = cluster.job(0, &waiting);
     for (path, body) in [
@@ -49,15 +49,15 @@ fn furnish(cluster: &Cluster) -> Kept {
         ("/api/v0/action_configs", r#"{"action":"say","parameters":{"COLOUR":"blue"}}"#),
         ("/api/v0/meta/settings", r#"{"jobHistoryToKeep":1000000}"#),
     ] {
-        let answer = cluster.post(0, path, body).expect("an answer");
+        let answer = cluster.post(0, path, body).expect("request failed");
         assert_eq!(answer.status, 202, "{answer:?}");
     }
-    let settings = cluster.get(0, "/api/v0/meta/settings").expect("an answer").json();
+    let settings = cluster.get(0, "/api/v0/meta/settings").expect("request failed").json();
     Kept { over, running: (running, lease), waiting, accepted: Vec::new(), settings }
 }
 
 fn logs(cluster: &Cluster, id: &str) -> Value {
-    cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("an answer").json()
+    cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("request failed").json()
 }
 
 /// Runs `work` while submitting jobs, and returns the jobs that were accepted before it started.
@@ -82,7 +82,7 @@ fn backup_under_load_restores_completely() {
     let mut kept = furnish(&old);
     let file = old.dir().join("stint.backup");
     kept.accepted = under_load(&old, || back_up(&old, &file));
-    let taken_at = checked(&file)["at"].as_str().expect("a time").to_owned();
+    let taken_at = checked(&file)["at"].as_str().expect("invalid time").to_owned();
     for i in 0..3 {
         old.kill(i);
     }
@@ -101,16 +101,16 @@ fn backup_under_load_restores_completely() {
     }
     new.wait_until_whole();
     for (job, lines) in &kept.over {
-        let id = job["id"].as_str().expect("an id");
+        let id = job["id"].as_str().expect("no ID");
         assert_eq!((&new.job(2, id), &logs(&new, id)), (job, lines));
     }
-    let waiting = kept.waiting["id"].as_str().expect("an id");
+    let waiting = kept.waiting["id"].as_str().expect("no ID");
     assert_eq!(new.job(1, waiting), kept.waiting);
     for id in &kept.accepted {
         new.wait_for_status(0, id, "done");
     }
-    assert_eq!(new.get(0, "/api/v0/meta/settings").expect("an answer").json(), kept.settings);
-    let configs = new.get(0, "/api/v0/action_configs").expect("an answer").json();
+    assert_eq!(new.get(0, "/api/v0/meta/settings").expect("request failed").json(), kept.settings);
+    let configs = new.get(0, "/api/v0/action_configs").expect("request failed").json();
     assert_eq!(configs["actionConfigs"][0]["parameters"]["COLOUR"], "blue", "{configs}");
     lost_its_worker(&new, &kept.running);
     missed_ticks_made_one_job(&new, &taken_at, &begun_at);
@@ -130,14 +130,14 @@ fn lost_its_worker(new: &Cluster, (id, lease): &(String, u64)) {
     let attempts = &job["attempts"];
     assert_eq!(attempts[0]["end"], "worker_dead", "{job}");
     assert_eq!(attempts[0]["lease"], *lease, "{job}");
-    let again = attempts[1]["lease"].as_u64().expect("a lease");
+    let again = attempts[1]["lease"].as_u64().expect("no lease");
     assert!(again > lease + (1 << 40), "lease {again} after {lease}");
 }
 
 /// By default, a cron creates one job for all its missed ticks.
 fn missed_ticks_made_one_job(new: &Cluster, taken_at: &str, begun_at: &str) {
     let ticks = wait_for("ticks of the new cluster", || {
-        let jobs = new.get(0, "/api/v0/jobs?action=say&limit=1000").expect("an answer").json();
+        let jobs = new.get(0, "/api/v0/jobs?action=say&limit=1000").expect("request failed").json();
         let jobs = jobs["jobs"].as_array().cloned().unwrap_or_default();
         let ticks = jobs.iter().filter_map(|job| Some(job.get("cronTick")?.as_str()?.to_owned()));
         let ticks: Vec<_> = ticks.collect();
@@ -149,23 +149,23 @@ fn missed_ticks_made_one_job(new: &Cluster, taken_at: &str, begun_at: &str) {
 }
 
 fn says_so_in_its_audit_log(new: &Cluster) {
-    let audit = new.get(0, "/api/v0/audit?limit=100").expect("an answer").json();
-    let records = audit["records"].as_array().expect("records");
+    let audit = new.get(0, "/api/v0/audit?limit=100").expect("request failed").json();
+    let records = audit["records"].as_array().expect("no records");
     let refound = records.iter().find(|record| record["operation"] == "Refound");
-    assert_eq!(refound.expect("a record of it")["requestID"], "restore", "{audit}");
+    assert_eq!(refound.expect("no audit record")["requestID"], "restore", "{audit}");
     assert!(records.iter().any(|record| record["operation"] == "PutCron"), "{audit}");
 }
 
 /// A watcher of the old cluster must not mistake the new cluster's events for a continuation.
 fn outlives_its_watchers(new: &Cluster) {
-    let answer = new.get(0, "/api/v0/watch?from=100").expect("an answer");
+    let answer = new.get(0, "/api/v0/watch?from=100").expect("request failed");
     assert_eq!((answer.status, answer.error_code().as_str()), (410, "COMPACTED"), "{answer:?}");
 }
 
 fn goes_on_after_a_restart(new: &mut Cluster, kept: &Kept) {
     new.restart_all();
     let (job, lines) = &kept.over[4];
-    let id = job["id"].as_str().expect("an id");
+    let id = job["id"].as_str().expect("no ID");
     assert_eq!((&new.job(0, id), &logs(new, id)), (job, lines));
 }
 
@@ -174,9 +174,9 @@ fn takes_in_a_new_replica(new: &mut Cluster, kept: &Kept) {
     // Setting `backup` selects the restored cluster's ID.
     let joined = new.grow(1, 4, &Options { backup: Some(PathBuf::new()), ..options() });
     let (job, lines) = &kept.over[4];
-    let id = job["id"].as_str().expect("an id");
+    let id = job["id"].as_str().expect("no ID");
     let path = format!("/api/v0/jobs/{id}/logs");
-    let there = new.get(joined, &path).expect("an answer").json();
+    let there = new.get(joined, &path).expect("request failed").json();
     assert_eq!((&new.job(joined, id), &there), (job, lines));
 }
 
@@ -184,12 +184,12 @@ fn takes_in_a_new_replica(new: &mut Cluster, kept: &Kept) {
 fn checked(file: &Path) -> Value {
     let run = stint(&["--output", "json", "backup", "--check", text(file)]);
     assert_eq!(run.code, Some(0), "{run:?}");
-    serde_json::from_str(&run.out).expect("JSON")
+    serde_json::from_str(&run.out).expect("invalid JSON")
 }
 
 fn now() -> String {
     let run = std::process::Command::new("date").args(["-u", "+%Y-%m-%dT%H:%M:%S.%3NZ"]).output();
-    String::from_utf8(run.expect("date").stdout).expect("text").trim().to_owned()
+    String::from_utf8(run.expect("date").stdout).expect("invalid UTF-8").trim().to_owned()
 }
 
 #[test]
@@ -199,24 +199,24 @@ fn only_admins_can_back_up_over_either_protocol() {
     cluster.wait_for_status(0, &over, "done");
     let address = &cluster.replicas[0].address;
     let (by_http, by_grpc) = (cluster.dir().join("http"), cluster.dir().join("grpc"));
-    let bearer = format!("Bearer {}", cluster.admin.as_deref().expect("a token"));
-    let (kind, bytes) = http::file(address, "/api/v0/meta/backup", &bearer).expect("a file");
+    let bearer = format!("Bearer {}", cluster.admin.as_deref().expect("no token"));
+    let (kind, bytes) = http::file(address, "/api/v0/meta/backup", &bearer).expect("I/O error");
     assert_eq!(kind, "application/octet-stream");
-    std::fs::write(&by_http, bytes).expect("a file");
+    std::fs::write(&by_http, bytes).expect("I/O error");
     back_up(&cluster, &by_grpc);
     for file in [&by_http, &by_grpc] {
         let info = checked(file);
         assert_eq!((&info["jobsOver"], &info["lines"]), (&1.into(), &3.into()), "{info}");
-        let bytes = std::fs::read(file).expect("the file");
-        let secret = cluster.admin.as_deref().expect("a token").as_bytes();
+        let bytes = std::fs::read(file).expect("I/O error");
+        let secret = cluster.admin.as_deref().expect("no token").as_bytes();
         assert!(
             !bytes.windows(secret.len()).any(|some| some == secret),
             "the backup contains a token secret"
         );
     }
     let body = r#"{"user":"ann","role":"operator"}"#;
-    let token = cluster.post(0, "/api/v0/tokens", body).expect("an answer").json();
-    let token = token["secret"].as_str().expect("a secret").to_owned();
+    let token = cluster.post(0, "/api/v0/tokens", body).expect("request failed").json();
+    let token = token["secret"].as_str().expect("no secret").to_owned();
     let file = cluster.dir().join("operator");
     let run = stint(&["--address", address, "--token", &token, "backup", text(&file)]);
     assert_eq!(run.code, Some(1), "{run:?}");
@@ -237,7 +237,7 @@ fn initialized_replicas_cannot_join_restored_ones() {
     // Simulate an operator who restores one replica but only initializes the other two, which form a
     // majority.
     for i in [1, 2] {
-        std::fs::remove_dir_all(&new.replicas[i].data_dir).expect("the directory");
+        std::fs::remove_dir_all(&new.replicas[i].data_dir).expect("I/O error");
         let run = stint_told(&["init", "--config", text(&new.replicas[i].config)], "");
         assert_eq!(run.code, Some(0), "{run:?}");
     }
@@ -252,7 +252,7 @@ fn initialized_replicas_cannot_join_restored_ones() {
         let log = new.log(0) + &new.log(1) + &new.log(2);
         if log.contains("another cluster") { Ok(()) } else { Err(log) }
     });
-    let status = new.get(0, "/healthz").expect("an answer");
+    let status = new.get(0, "/healthz").expect("request failed");
     assert_eq!(status.status, 200, "the restored replica should stay up and wait for its peers");
     assert!(!new.log(0).contains("panicked"), "{}", new.log(0));
 }

@@ -14,12 +14,12 @@ fn backup() -> (Cluster, PathBuf, PathBuf) {
     cluster.wait_for_status(0, &job, "done");
     let file = cluster.dir().join("stint.backup");
     back_up(&cluster, &file);
-    let config = fs::read_to_string(&cluster.replicas[0].config).expect("the configuration");
+    let config = fs::read_to_string(&cluster.replicas[0].config).expect("config I/O failed");
     let (data_dir, new) = (cluster.replicas[0].data_dir.display().to_string(), "new");
     let config = config.replace(&data_dir, &format!("{}/{new}", cluster.dir().display()));
     let config = config.replace("000102030405060708090a0b0c0d0e0f", &"ab".repeat(16));
     let path = cluster.dir().join("new.toml");
-    fs::write(&path, config).expect("a configuration");
+    fs::write(&path, config).expect("config I/O failed");
     (cluster, file, path)
 }
 
@@ -34,7 +34,7 @@ fn refused(config: &Path, file: &Path) -> String {
 #[test]
 fn damaged_or_newer_backup_is_rejected_before_writing() {
     let (cluster, file, config) = backup();
-    let whole = fs::read(&file).expect("the backup");
+    let whole = fs::read(&file).expect("I/O error");
     let other = cluster.dir().join("other");
     let mut flipped = whole.clone();
     let middle = whole.len() / 2;
@@ -50,7 +50,7 @@ fn damaged_or_newer_backup_is_rejected_before_writing() {
         (newer, "format 99, newer than 1"),
         (b"no backup at all".to_vec(), "is not a stint backup"),
     ] {
-        fs::write(&other, bytes).expect("a file");
+        fs::write(&other, bytes).expect("I/O error");
         let said = refused(&config, &other);
         assert!(said.contains(words), "{said}");
         assert!(!config.with_file_name("new").exists(), "no directory should be created");
@@ -63,16 +63,16 @@ fn damaged_or_newer_backup_is_rejected_before_writing() {
 fn restore_rejects_a_used_directory_or_the_old_id() {
     let (cluster, file, config) = backup();
     let dir = config.with_file_name("new");
-    fs::create_dir(&dir).expect("a directory");
-    fs::write(dir.join("notes.txt"), "mine").expect("a file");
+    fs::create_dir(&dir).expect("I/O error");
+    fs::write(dir.join("notes.txt"), "mine").expect("I/O error");
     let said = refused(&config, &file);
     assert!(said.contains("not empty") && said.contains("notes.txt"), "{said}");
-    fs::remove_file(dir.join("notes.txt")).expect("the file");
+    fs::remove_file(dir.join("notes.txt")).expect("I/O error");
 
-    let same = fs::read_to_string(&config).expect("the configuration");
+    let same = fs::read_to_string(&config).expect("config I/O failed");
     let same = same.replace(&"ab".repeat(16), "000102030405060708090a0b0c0d0e0f");
     let same_config = cluster.dir().join("same.toml");
-    fs::write(&same_config, same).expect("a configuration");
+    fs::write(&same_config, same).expect("config I/O failed");
     let said = refused(&same_config, &file);
     assert!(said.contains("put a new id"), "{said}");
 
@@ -86,10 +86,10 @@ fn restore_rejects_a_used_directory_or_the_old_id() {
 #[test]
 fn backup_never_overwrites_a_file() {
     let (cluster, file, _) = backup();
-    let before = fs::read(&file).expect("the backup");
-    let (addresses, token) = (cluster.addresses(), cluster.admin.clone().expect("a token"));
+    let before = fs::read(&file).expect("I/O error");
+    let (addresses, token) = (cluster.addresses(), cluster.admin.clone().expect("no token"));
     let run = stint(&["--address", &addresses, "--token", &token, "backup", text(&file)]);
     assert_eq!(run.code, Some(1), "{run:?}");
     assert!(run.err.contains("file already exists"), "{run:?}");
-    assert_eq!(fs::read(&file).expect("the backup"), before);
+    assert_eq!(fs::read(&file).expect("I/O error"), before);
 }

@@ -34,7 +34,7 @@ fn backup_and_restore_use_bounded_memory() {
         ..Options::default()
     };
     let cluster = Cluster::start(&options);
-    let own = |cluster: &Cluster| own_kib(cluster.pid(0)).expect("it runs") / 1024;
+    let own = |cluster: &Cluster| own_kib(cluster.pid(0)).expect("not running") / 1024;
     let idle = own(&cluster);
     let began = Instant::now();
     let output_mib = size_mib / 4;
@@ -50,19 +50,22 @@ fn backup_and_restore_use_bounded_memory() {
     let before = own(&cluster);
     assert!(before < idle + ABOVE_IDLE_MIB, "the filled replica used {before} MiB");
     let file = cluster.dir().join("stint.backup");
-    let patience = PATIENCE * u32::try_from(1 + size_mib / 100).expect("few");
+    let patience = PATIENCE * u32::try_from(1 + size_mib / 100).expect("out of range");
     let address = &cluster.replicas[0].address;
     let began = Instant::now();
     let taking = start(&["backup", "--address", address, text(&file)]);
     let (taker, giver) = most_until_done(taking, Some(cluster.pid(0)), patience);
-    let bytes = fs::metadata(&file).expect("a backup").len();
+    let bytes = fs::metadata(&file).expect("I/O error").len();
     eprintln!(
         "backed up {} MiB in {:?}; peak memory in MiB: client {taker}, replica {giver}, up from \
          {before}",
         bytes >> 20,
         began.elapsed()
     );
-    assert!(bytes >> 20 >= u64::try_from(size_mib).expect("few") * 9 / 10, "{bytes} bytes only");
+    assert!(
+        bytes >> 20 >= u64::try_from(size_mib).expect("out of range") * 9 / 10,
+        "{bytes} bytes only"
+    );
     assert!(taker < ABOVE_IDLE_MIB, "the client used {taker} MiB");
     assert!(giver < idle + ABOVE_IDLE_MIB, "the replica had {giver} MiB");
 
@@ -94,19 +97,19 @@ fn backup_and_restore_use_bounded_memory() {
 /// Writes the configuration of a new cluster at the same address.
 fn restorable(cluster: &Cluster) -> std::path::PathBuf {
     let replica = &cluster.replicas[0];
-    let config = fs::read_to_string(&replica.config).expect("the configuration");
+    let config = fs::read_to_string(&replica.config).expect("config I/O failed");
     let path = cluster.dir().join("restored.toml");
     let (from, to) = (replica.data_dir.display(), path.with_extension(""));
     let config = config.replace(&format!("\"{from}\""), &format!("\"{}\"", to.display()));
     let config = config.replace("000102030405060708090a0b0c0d0e0f", &"ab".repeat(16));
-    fs::write(&path, config).expect("a configuration");
+    fs::write(&path, config).expect("config I/O failed");
     path
 }
 
 fn start(args: &[&str]) -> Child {
     let mut command = Command::new(STINT);
     command.args(args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::inherit());
-    command.spawn().expect("the program under test starts")
+    command.spawn().expect("spawn failed")
 }
 
 /// Waits for `child` to exit, and returns its peak memory and that of the process `other`.
@@ -115,8 +118,8 @@ fn most_until_done(mut child: Child, other: Option<u32>, patience: Duration) -> 
     let (mut most, mut of_other) = (0, 0);
     loop {
         most = most.max(own_kib(child.id()).unwrap_or(0) / 1024);
-        of_other = of_other.max(other.map_or(0, |pid| own_kib(pid).expect("it runs") / 1024));
-        if let Some(status) = child.try_wait().expect("a child") {
+        of_other = of_other.max(other.map_or(0, |pid| own_kib(pid).expect("not running") / 1024));
+        if let Some(status) = child.try_wait().expect("wait failed") {
             assert!(status.success(), "{status}");
             return (most, of_other);
         }

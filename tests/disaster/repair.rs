@@ -18,14 +18,14 @@ fn ruin() -> (Cluster, String) {
     cluster.wait_for_status(0, &done, "done");
     cluster.kill(0);
     cluster.kill(2);
-    fs::remove_dir_all(&cluster.replicas[2].data_dir).expect("the directory");
+    fs::remove_dir_all(&cluster.replicas[2].data_dir).expect("I/O error");
     (cluster, done)
 }
 
 /// Extracts the last log index from the output of `stint repair --look`.
 fn last_entry(said: &str) -> String {
-    let (_, rest) = said.split_once("its last entry is ").expect("the last entry");
-    rest.split(' ').next().expect("an index").to_owned()
+    let (_, rest) = said.split_once("its last entry is ").expect("no last entry");
+    rest.split(' ').next().expect("no index").to_owned()
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn lone_survivor_continues_only_after_a_repair() {
 
     let run = stint_told(&["repair", "--config", text(&config)], &format!("{last}\n"));
     assert_eq!(run.code, Some(0), "{run:?}");
-    let copies = fs::read_dir(cluster.dir()).expect("the directory").filter_map(Result::ok);
+    let copies = fs::read_dir(cluster.dir()).expect("I/O error").filter_map(Result::ok);
     let copies: Vec<_> = copies
         .filter(|entry| entry.file_name().to_string_lossy().contains("before-repair"))
         .collect();
@@ -67,7 +67,7 @@ fn lone_survivor_continues_only_after_a_repair() {
     for name in ["log/0000000001.seg", "state.redb", "format.toml"] {
         assert!(copies[0].path().join(name).is_file(), "{name} in {copies:?}");
     }
-    let mode = copies[0].metadata().expect("it is there").permissions().mode();
+    let mode = copies[0].metadata().expect("I/O error").permissions().mode();
     assert_eq!(mode & 0o777, 0o700, "the copy must be private");
 
     cluster.spawn(0);
@@ -75,7 +75,7 @@ fn lone_survivor_continues_only_after_a_repair() {
     assert_eq!(cluster.job(0, &done)["status"], "done");
     let job = cluster.submit(0, r#"{"action":"say"}"#);
     cluster.wait_for_status(0, &job, "done");
-    let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("an answer").json();
+    let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
     assert_eq!(status["members"].as_array().map(Vec::len), Some(1), "{status}");
 
     // A lost replica that returns with its old data is rejected.
@@ -86,7 +86,7 @@ fn lone_survivor_continues_only_after_a_repair() {
     });
     let job = cluster.submit(0, r#"{"action":"say"}"#);
     cluster.wait_for_status(0, &job, "done");
-    let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("an answer").json();
+    let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
     assert_eq!(status["leaderID"], cluster.replicas[0].id.as_str(), "{status}");
 
     cluster.kill(0);
@@ -118,7 +118,7 @@ fn repair_restarts_runs_under_fresh_leases() {
     let mut cluster = Cluster::start(&options());
     let id = cluster.submit(0, r#"{"action":"long","capacityMap":{"slot":1}}"#);
     let job = cluster.wait_for_status(0, &id, "running");
-    let lease = job["attempts"][0]["lease"].as_u64().expect("a lease");
+    let lease = job["attempts"][0]["lease"].as_u64().expect("no lease");
     for i in 0..3 {
         cluster.kill(i);
     }
@@ -136,11 +136,11 @@ fn repair_restarts_runs_under_fresh_leases() {
         assert_eq!(run.code, Some(1), "{run:?}");
         assert!(run.err.contains(why) && run.err.contains("nothing was changed"), "{run:?}");
     }
-    let place = tempfile::tempdir().expect("a place for the copy");
+    let place = tempfile::tempdir().expect("no temp dir");
     let run = stint(&[&repair[..], &[text(place.path())]].concat());
     assert_eq!(run.code, Some(0), "{run:?}");
     let copies: Vec<_> =
-        fs::read_dir(place.path()).expect("the place").filter_map(Result::ok).collect();
+        fs::read_dir(place.path()).expect("I/O error").filter_map(Result::ok).collect();
     assert!(copies.len() == 1 && copies[0].path().join("log").is_dir(), "{copies:?}");
     cluster.spawn(0);
     cluster.wait_until_whole();
@@ -149,6 +149,6 @@ fn repair_restarts_runs_under_fresh_leases() {
         if job["status"] == "running" && job["attempt"] == 2 { Ok(job) } else { Err(job) }
     });
     assert_eq!(job["attempts"][0]["end"], "worker_dead", "{job}");
-    let again = job["attempts"][1]["lease"].as_u64().expect("a lease");
+    let again = job["attempts"][1]["lease"].as_u64().expect("no lease");
     assert!(again > lease + (1 << 40), "lease {again} after {lease}");
 }

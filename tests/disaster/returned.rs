@@ -70,15 +70,15 @@ fn run_copy(options: &Options) {
     let original = (cluster.leader() + 1) % 3;
     let yesterday = copy_disk(&mut cluster, original);
     let replica = &cluster.replicas[original];
-    let host = replica.address.strip_suffix(":7400").expect("the client port");
+    let host = replica.address.strip_suffix(":7400").expect("no port");
     let elsewhere = format!("{host}9");
-    let config = fs::read_to_string(&replica.config).expect("its configuration");
-    let (own, members) = config.split_once("[[cluster.members]]").expect("members");
+    let config = fs::read_to_string(&replica.config).expect("config I/O failed");
+    let (own, members) = config.split_once("[[cluster.members]]").expect("no members");
     let own = own.replace(host, &elsewhere);
     let quoted = |path| format!("{:?}", text(path));
     let own = own.replace(&quoted(&replica.data_dir), &quoted(&yesterday));
     let file = cluster.dir().join("twin.toml");
-    fs::write(&file, format!("{own}[[cluster.members]]{members}")).expect("a file");
+    fs::write(&file, format!("{own}[[cluster.members]]{members}")).expect("I/O error");
 
     let mut twin = Command::new(STINT)
         .args(["serve", "--stop-on-stdin-eof", "--config", text(&file)])
@@ -86,10 +86,10 @@ fn run_copy(options: &Options) {
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("a copy starts");
+        .expect("spawn failed");
     let id = replica.id.clone();
     let stdin = twin.stdin.take();
-    let ended = twin.wait_with_output().expect("it ends by itself");
+    let ended = twin.wait_with_output().expect("wait failed");
     drop(stdin);
     let said = String::from_utf8_lossy(&ended.stderr).into_owned();
     assert!(!ended.status.success(), "{said}");

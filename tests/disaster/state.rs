@@ -10,12 +10,12 @@ use crate::harness::{Cluster, Options, wait_for};
 
 /// Overwrites all pages of a file except its header.
 fn garble(path: &Path) {
-    let file = OpenOptions::new().write(true).open(path).expect("the file");
-    let len = file.metadata().expect("its length").len();
+    let file = OpenOptions::new().write(true).open(path).expect("I/O error");
+    let len = file.metadata().expect("I/O error").len();
     for place in (1 << 13..len).step_by(1 << 12) {
-        file.write_all_at(&[0xa5; 1 << 12], place).expect("a page");
+        file.write_all_at(&[0xa5; 1 << 12], place).expect("page failed");
     }
-    file.sync_all().expect("the disk");
+    file.sync_all().expect("I/O error");
 }
 
 #[test]
@@ -30,7 +30,7 @@ fn damaged_state_is_repaired_from_peers() {
         assert_eq!(cluster.stop(i), Some(0));
         let state = cluster.replicas[i].data_dir.join("state.redb");
         if is_missing {
-            fs::remove_file(&state).expect("the file");
+            fs::remove_file(&state).expect("I/O error");
         } else {
             garble(&state);
         }
@@ -52,10 +52,10 @@ fn damaged_state_is_repaired_from_peers() {
         cluster.spawn(i);
         cluster.wait_until_whole();
         assert_eq!(cluster.job(i, &over), cluster.job(other, &over));
-        let lines = |at: usize| cluster.get(at, &logs).expect("an answer").body;
+        let lines = |at: usize| cluster.get(at, &logs).expect("request failed").body;
         assert_eq!(lines(i), lines(other));
         cluster.wait_for_status(i, &meanwhile, "done");
-        let members = cluster.members(i).expect("an answer");
+        let members = cluster.members(i).expect("request failed");
         assert_eq!(members.len(), 3, "the replica should keep its identity: {members:?}");
         wait_for("the repaired replica to become leader", || {
             let transfer = format!("/api/v0/meta/members/{id}/lead");

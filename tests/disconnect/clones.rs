@@ -13,8 +13,8 @@ use crate::harness::machine::Machine;
 /// Starts a second worker with the same identity, boot id, device and inode. Like a clone, it sees neither the
 /// original's lock nor its runs.
 fn clone_of(original: &Machine, cluster: &Cluster) -> Machine {
-    fs::remove_file(original.file("data/worker.lock")).expect("a lock file");
-    fs::rename(original.file("data/runs"), original.file("runs")).expect("a directory of runs");
+    fs::remove_file(original.file("data/worker.lock")).expect("I/O error");
+    fs::rename(original.file("data/runs"), original.file("runs")).expect("I/O error");
     let [data, config] = ["data", "worker.toml"].map(|name| original.file(name));
     let mut clone = Machine::told(&["--data-dir", path(&data), "--config", path(&config)]);
     clone.spawn(cluster);

@@ -68,7 +68,7 @@ fn uncertain_writes_are_reported_as_unknown() {
             if count >= 50 { Ok(()) } else { Err(format!("{count} jobs")) }
         });
         house.disks[0].fail();
-        let all = clients.into_iter().flat_map(|client| client.join().expect("a client"));
+        let all = clients.into_iter().flat_map(|client| client.join().expect("client failed"));
         all.collect::<Vec<_>>()
     });
     house.ends(0);
@@ -140,7 +140,7 @@ fn missing_file_is_reported_and_not_recreated() {
         house.works(0);
         house.cluster.stop(0);
         let path = house.cluster.replicas[0].data_dir.join(name);
-        fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)).expect("the file");
+        fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)).expect("I/O error");
         house.cluster.spawn(0);
         let said = house.ends(0);
         let expected = match name {
@@ -151,7 +151,8 @@ fn missing_file_is_reported_and_not_recreated() {
         assert!(!path.exists(), "{name} was recreated");
         house.works(1);
         if name == "format.toml" {
-            let config = house.cluster.replicas[0].config.to_str().expect("text").to_owned();
+            let config =
+                house.cluster.replicas[0].config.to_str().expect("invalid UTF-8").to_owned();
             let run = stint(&["init", "--config", &config]);
             assert_eq!(run.code, Some(1), "{run:?}");
         }
@@ -167,14 +168,14 @@ fn damaged_log_is_detected_and_never_used() {
     }
     house.cluster.stop(0);
     let path = house.cluster.replicas[0].data_dir.join("log/0000000001.seg");
-    let file = OpenOptions::new().write(true).open(&path).expect("the log");
-    let len = file.metadata().expect("its length").len();
+    let file = OpenOptions::new().write(true).open(&path).expect("I/O error");
+    let len = file.metadata().expect("I/O error").len();
     // Overwrite everything except the file header.
     let garbage = vec![0xa5; 1 << 12];
     for place in (1 << 13..len).step_by(1 << 12) {
-        file.write_all_at(&garbage, place).expect("a page");
+        file.write_all_at(&garbage, place).expect("page failed");
     }
-    file.sync_all().expect("the disk");
+    file.sync_all().expect("I/O error");
     house.cluster.spawn(0);
     let said = house.ends(0);
     assert!(said.contains("0000000001.seg") && said.contains("damaged"), "{said}");
@@ -263,7 +264,7 @@ fn damaged_history_is_hidden_and_repaired_from_peers() {
     if !has_ended {
         house.cluster.stop(0);
     }
-    let config = house.cluster.replicas[0].config.to_str().expect("text").to_owned();
+    let config = house.cluster.replicas[0].config.to_str().expect("invalid UTF-8").to_owned();
     let run = stint(&["repair", "--from-peers", "--config", &config]);
     assert_eq!(run.code, Some(0), "{run:?}");
     house.cluster.spawn(0);

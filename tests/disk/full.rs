@@ -38,12 +38,13 @@ fn leader_with_a_full_disk_steps_down() {
     house.works(1);
     house.warns(0, "the disk is full");
     house.warns(0, "free some space");
-    let refused = house.cluster.post(0, "/api/v0/jobs", r#"{"action":"say"}"#).expect("an answer");
+    let refused =
+        house.cluster.post(0, "/api/v0/jobs", r#"{"action":"say"}"#).expect("request failed");
     assert_eq!((refused.status, refused.error_code().as_str()), (507, "INSUFFICIENT_STORAGE"));
 
     house.disks[0].clear();
     house.works(0);
-    let status = house.status(0).expect("a status");
+    let status = house.status(0).expect("no status");
     assert!(!status["warnings"].to_string().contains("full"), "{status}");
 }
 
@@ -83,11 +84,11 @@ fn full_disks_keep_runs_and_allow_compaction() {
     );
 
     let settings = r#"{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":5}"#;
-    let answer = cluster.post(0, "/api/v0/meta/settings", settings).expect("an answer");
+    let answer = cluster.post(0, "/api/v0/meta/settings", settings).expect("request failed");
     assert_eq!(answer.status, 202, "{answer:?}");
     let run = cluster.submit(0, r#"{"action":"onlinegc_joblogs"}"#);
     cluster.wait_for_status(0, &run, "done");
-    let listed = cluster.get(0, "/api/v0/jobs?limit=100").expect("an answer").json();
+    let listed = cluster.get(0, "/api/v0/jobs?limit=100").expect("request failed").json();
     let count = listed["jobs"].as_array().map(Vec::len);
     assert!(count.is_some_and(|count| count <= 8), "{count:?} jobs are left");
 

@@ -48,7 +48,7 @@ fn leader_with_a_hung_disk_steps_down_and_recovers() {
     house.warns(0, "the disk hangs or is overloaded");
     house.disks[0].thaw();
     house.works(0);
-    let status = house.status(0).expect("a status");
+    let status = house.status(0).expect("no status");
     assert!(!status["warnings"].to_string().contains("hangs"), "{status}");
 }
 
@@ -62,9 +62,9 @@ fn hung_follower_stays_alive_while_a_member_starts() {
     // The third replica asks the first for its status every two seconds. Each request once took another thread.
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(6) {
-        let alive = house.cluster.get(0, "/healthz").expect("an answer despite the disk");
+        let alive = house.cluster.get(0, "/healthz").expect("request failed");
         assert_eq!(alive.status, 200, "{alive:?}");
-        house.status(0).expect("a status despite the disk");
+        house.status(0).expect("request failed");
         std::thread::sleep(Duration::from_millis(200));
     }
     house.warns(0, "the disk hangs or is overloaded");
@@ -78,7 +78,7 @@ fn a_stall_of_all_disks_causes_no_election() {
     let mut house = House::with_leases(3, "10s");
     house.make_leader(0);
     house.works(1);
-    let term = house.status(0).expect("a status")["term"].clone();
+    let term = house.status(0).expect("no status")["term"].clone();
     house.disks.iter_mut().for_each(Disk::freeze);
     let address = house.cluster.replicas[0].address.clone();
     // This write leaves a sync pending on every replica.
@@ -87,11 +87,11 @@ fn a_stall_of_all_disks_causes_no_election() {
     });
     house.warns(0, "the disk hangs or is overloaded");
     for replica in 0..3 {
-        let read = house.cluster.get(replica, "/api/v0/workers").expect("an answer");
+        let read = house.cluster.get(replica, "/api/v0/workers").expect("request failed");
         assert_eq!(read.status, 200, "{read:?}");
     }
     house.disks.iter_mut().for_each(Disk::thaw);
-    assert_eq!(write.join().expect("the write"), Ok(202));
+    assert_eq!(write.join().expect("thread panicked"), Ok(202));
     house.works(1);
-    assert_eq!(house.status(0).expect("a status")["term"], term);
+    assert_eq!(house.status(0).expect("no status")["term"], term);
 }

@@ -15,15 +15,15 @@ command = ["sh", "-c", "for i in $(seq 1 60); do echo $STINT_LEASE $i; sleep 0.0
 
 /// Opens a log stream and skips the response headers.
 fn follow(cluster: &Cluster, i: usize, id: &str, accept: &str) -> BufReader<TcpStream> {
-    let mut stream = TcpStream::connect(&cluster.replicas[i].address).expect("a connection");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    let mut stream = TcpStream::connect(&cluster.replicas[i].address).expect("connection failed");
+    stream.set_read_timeout(Some(PATIENCE)).expect("setsockopt failed");
     // HTTP/1.0 responses are not chunked.
     let path = format!("/api/v0/jobs/{id}/logs?stream=true");
     let head = format!("GET {path} HTTP/1.0\r\nHost: x\r\nAccept: {accept}\r\n\r\n");
-    stream.write_all(head.as_bytes()).expect("a request");
+    stream.write_all(head.as_bytes()).expect("no request");
     let mut reader = BufReader::new(stream);
     let mut line = String::new();
-    while reader.read_line(&mut line).expect("a head") > 2 {
+    while reader.read_line(&mut line).expect("I/O error") > 2 {
         line.clear();
     }
     reader
@@ -31,7 +31,7 @@ fn follow(cluster: &Cluster, i: usize, id: &str, accept: &str) -> BufReader<TcpS
 
 fn next(reader: &mut BufReader<TcpStream>) -> String {
     let mut line = String::new();
-    reader.read_line(&mut line).expect("a line in time");
+    reader.read_line(&mut line).expect("read timed out");
     line
 }
 
@@ -41,22 +41,22 @@ fn log_stream_continues_with_the_next_attempt() {
         Cluster::start(&Options { actions: ACTIONS, lease_ttl: "2s", ..Options::default() });
     let id = cluster.submit(0, r#"{"action":"say"}"#);
     let job = cluster.wait_for_status(0, &id, "running");
-    let worker = job["workerID"].as_str().expect("a worker");
+    let worker = job["workerID"].as_str().expect("no worker");
     let victim = cluster.replicas.iter().position(|replica| replica.id == worker);
-    let victim = victim.expect("a worker of ours");
+    let victim = victim.expect("unknown worker");
     let mut lines = follow(&cluster, (victim + 1) % 3, &id, "application/x-ndjson");
     let mut events = follow(&cluster, (victim + 2) % 3, &id, "text/event-stream");
     let (mut printed, mut told) = (next(&mut lines), next(&mut events));
     cluster.kill(victim);
     for (reader, text) in [(&mut lines, &mut printed), (&mut events, &mut told)] {
-        while reader.read_line(text).expect("a line in time") > 0 {}
+        while reader.read_line(text).expect("read timed out") > 0 {}
     }
     let job = cluster.wait_for_status((victim + 1) % 3, &id, "done");
-    let attempts = job["attempts"].as_array().expect("attempts");
+    let attempts = job["attempts"].as_array().expect("no attempts");
     assert!(attempts.len() >= 2, "{job}");
 
     let printed: Vec<Value> =
-        printed.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
+        printed.lines().map(|line| serde_json::from_str(line).expect("invalid JSON")).collect();
     assert_eq!(job["lineCount"], printed.len(), "{job}");
     assert!(printed.iter().enumerate().all(|(i, line)| line["lineNum"] == i), "{printed:?}");
     let last = format!("{} ", attempts[attempts.len() - 1]["lease"]);
@@ -68,8 +68,8 @@ fn log_stream_continues_with_the_next_attempt() {
     let told: Vec<Value> = told
         .lines()
         .filter_map(|line| line.strip_prefix("data: "))
-        .map(|data| serde_json::from_str(data).expect("JSON"))
+        .map(|data| serde_json::from_str(data).expect("invalid JSON"))
         .collect();
-    let (end, told) = told.split_last().expect("an end");
+    let (end, told) = told.split_last().expect("no end");
     assert_eq!((told, end), (&printed[..], &serde_json::json!({})));
 }

@@ -29,8 +29,8 @@ fn jobs_finish_exactly_once_across_a_leader_kill() {
     for id in &ids {
         let job = cluster.wait_for_status(other, id, "done");
         ends_done_exactly_once(&job);
-        for attempt in job["attempts"].as_array().expect("attempts") {
-            let end = attempt["end"].as_str().expect("an end").to_owned();
+        for attempt in job["attempts"].as_array().expect("no attempts") {
+            let end = attempt["end"].as_str().expect("no end").to_owned();
             if end == "worker_dead" {
                 assert_eq!(attempt["workerID"], dead.as_str(), "{job}");
             }
@@ -46,7 +46,7 @@ fn jobs_finish_exactly_once_across_a_leader_kill() {
 
 /// Asserts that only the last attempt exited, and that leases increase.
 fn ends_done_exactly_once(job: &Value) {
-    let attempts = job["attempts"].as_array().expect("attempts");
+    let attempts = job["attempts"].as_array().expect("no attempts");
     let exited = attempts.iter().filter(|attempt| attempt["end"] == "exited").count();
     assert_eq!(exited, 1, "{job}");
     assert_eq!(attempts.last().map(|attempt| &attempt["end"]), Some(&"exited".into()), "{job}");
@@ -69,7 +69,7 @@ fn accepted_jobs_survive_repeated_leader_kills() {
             if let Ok(answer) = crate::harness::http::post(address, "/api/v0/jobs", later)
                 && answer.status == 202
             {
-                accepted.push(answer.json()["id"].as_str().expect("an id").to_owned());
+                accepted.push(answer.json()["id"].as_str().expect("no ID").to_owned());
             }
         }
         cluster.spawn(leader);

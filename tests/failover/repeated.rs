@@ -11,7 +11,7 @@ fn submit(cluster: &Cluster, i: usize, key: &str, body: &str) -> String {
     wait_for("a submission to be accepted", || {
         let answer = http::submit_once(&cluster.replicas[i].address, key, body)?;
         match answer.status {
-            202 => Ok(answer.json()["id"].as_str().expect("an id").to_owned()),
+            202 => Ok(answer.json()["id"].as_str().expect("no ID").to_owned()),
             503 => Err(format!("{answer:?}")),
             _ => panic!("{answer:?}"),
         }
@@ -33,7 +33,7 @@ fn idempotency_keys_survive_a_leader_kill() {
         assert_eq!(submit(&cluster, i, "over", NOW), over);
     }
     let different = http::submit_once(&cluster.replicas[others[0]].address, "over", LATER);
-    let different = different.expect("an answer");
+    let different = different.expect("request failed");
     assert_eq!((different.status, different.error_code().as_str()), (409, "CONFLICT"));
 
     cluster.spawn(leader);
@@ -44,6 +44,6 @@ fn idempotency_keys_survive_a_leader_kill() {
     let again = ["job", "submit", "noop", "--idempotency-key", "over", "--address", &addresses];
     let run = stint(&again);
     assert_eq!((run.code, run.out.trim()), (Some(0), over.as_str()), "{run:?}");
-    let jobs = cluster.get(leader, "/api/v0/jobs").expect("an answer").json();
+    let jobs = cluster.get(leader, "/api/v0/jobs").expect("request failed").json();
     assert_eq!(jobs["jobs"].as_array().map(Vec::len), Some(2), "{jobs}");
 }

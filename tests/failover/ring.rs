@@ -23,23 +23,23 @@ async fn fill(addresses: &[String]) {
         let client = client(&addresses[i % addresses.len()..][..1]);
         changes.spawn(async move {
             for n in 0..ENTRIES.div_ceil(AT_ONCE) {
-                let job_history_to_keep = Some(u64::try_from(1_000 + n).expect("a number"));
+                let job_history_to_keep = Some(u64::try_from(1_000 + n).expect("invalid number"));
                 let change =
                     v0::ChangeSettingsRequest { job_history_to_keep, ..Default::default() };
-                client.change_settings(change).await.expect("a change");
+                client.change_settings(change).await.expect("request failed");
             }
         });
     }
     while let Some(outcome) = changes.join_next().await {
-        outcome.expect("the changes");
+        outcome.expect("thread panicked");
     }
 }
 
 /// Returns the last log index in this replica's checkpoint.
 fn checkpoint(cluster: &Cluster, i: usize) -> u64 {
-    let page = cluster.get(i, "/metrics").expect("an answer").body;
+    let page = cluster.get(i, "/metrics").expect("request failed").body;
     let line = page.lines().find(|line| line.starts_with("stint_log_checkpoint_index "));
-    let number = line.and_then(|line| line.split(' ').nth(1)).expect("a metric");
+    let number = line.and_then(|line| line.split(' ').nth(1)).expect("no metric");
     // Metric values may have a fractional part.
     number.trim_end_matches(".0").parse().unwrap_or_else(|error| panic!("{number}: {error}"))
 }
@@ -54,7 +54,7 @@ async fn watch_resumes_on_a_replica_that_has_the_events() {
     }
     let mut watched = watch(&addresses, 0);
     let mut seen = until_ended(&mut watched, 5).await;
-    let from = watched.next_index().expect("a place");
+    let from = watched.next_index().expect("no index");
     // The remaining events are still unread when the replica forgets them.
     drop(watched);
     fill(&addresses).await;
@@ -68,7 +68,7 @@ async fn watch_resumes_on_a_replica_that_has_the_events() {
     cluster.wait_until_whole();
 
     let path = format!("/api/v0/watch?from={from}&kinds=jobs");
-    let answer = cluster.get(victim, &path).expect("an answer");
+    let answer = cluster.get(victim, &path).expect("request failed");
     assert_eq!((answer.status, answer.error_code().as_str()), (410, "COMPACTED"), "{answer:?}");
     let oldest = answer.json()["errors"][0]["detail"]["oldest"].as_str().map(str::parse::<u64>);
     assert!(oldest.is_some_and(|oldest| oldest.is_ok_and(|at| at > from)), "{answer:?}");
@@ -93,7 +93,7 @@ async fn watch_resumes_on_a_replica_that_has_the_events() {
     }
     cluster.restart_all();
     let error = loop {
-        match timeout(PATIENCE, watch(&order, from).next()).await.expect("an answer") {
+        match timeout(PATIENCE, watch(&order, from).next()).await.expect("request failed") {
             Ok(event) => panic!("{event:?}"),
             Err(error) if error.to_string().contains("no longer available") => break error,
             // Retry until all replicas have a leader.

@@ -81,16 +81,16 @@ fn says_so(cluster: &Cluster, alone: usize, follows: bool, job: &str, ask: Ask<'
         if status == 503 && said.starts_with(expected) { Ok(()) } else { Err(said) }
     });
     // The liveness probe still passes, because a restart would not help.
-    assert_eq!(ask(&["/healthz"]).expect("a sign of life").0, 200);
-    let (status, told) = ask(&["/api/v0/meta/cluster_status"]).expect("its status");
+    assert_eq!(ask(&["/healthz"]).expect("request failed").0, 200);
+    let (status, told) = ask(&["/api/v0/meta/cluster_status"]).expect("request failed");
     assert_eq!(status, 200, "{told}");
-    let told: Value = serde_json::from_str(&told).expect("JSON");
+    let told: Value = serde_json::from_str(&told).expect("invalid JSON");
     assert_eq!(told["leaderID"], "", "{told}");
     let own = &told["replica_health"][&cluster.replicas[alone].id];
     assert!(own.as_str().is_some_and(|own| own.starts_with(expected)), "{told}");
     let warning = &told["clusterWarnings"][0];
     assert!(warning.as_str().is_some_and(|warning| warning.starts_with(expected)), "{told}");
-    let (_, metrics) = ask(&["/metrics"]).expect("its metrics");
+    let (_, metrics) = ask(&["/metrics"]).expect("request failed");
     assert_eq!(metric(&metrics, "stint_raft_has_leader"), Some(0.0), "{metrics}");
     // Alerts rely on this to tell that a leader without a majority is no leader.
     assert_eq!(metric(&metrics, "stint_raft_is_leader"), Some(0.0), "{metrics}");
@@ -102,7 +102,7 @@ fn says_so(cluster: &Cluster, alone: usize, follows: bool, job: &str, ask: Ask<'
     let requests: [&[&str]; 3] = [&["/api/v0/jobs", new], &[&path], &["/api/v0/jobs"]];
     for request in requests {
         let asked = Instant::now();
-        let (status, said) = ask(request).expect("an answer");
+        let (status, said) = ask(request).expect("request failed");
         assert_eq!(status, 503, "{request:?}: {said}");
         assert!(said.contains("NO_LEADER") && said.contains(expected), "{request:?}: {said}");
         assert!(asked.elapsed() < REQUEST, "{request:?} took {:?}", asked.elapsed());

@@ -239,8 +239,8 @@ impl Drive {
     pub(super) fn ask(&self, i: usize, text: &str) {
         let path = self.cluster.replicas[i].config.with_extension("failpoints");
         let beside = path.with_extension("failpoints.new");
-        fs::write(&beside, text).expect("a file");
-        fs::rename(&beside, &path).expect("a file");
+        fs::write(&beside, text).expect("I/O error");
+        fs::rename(&beside, &path).expect("I/O error");
     }
 
     /// Counts the actions that have happened at the failpoint, in the configured order.
@@ -368,7 +368,7 @@ impl Drive {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn();
-        self.backup = Some(child.expect("the failing program starts"));
+        self.backup = Some(child.expect("spawn failed"));
     }
 
     fn let_backup_end(&mut self) {

@@ -65,7 +65,7 @@ impl Drive {
         if answer.status != 201 {
             return;
         }
-        let invitation = answer.json()["invitation"].as_str().expect("an invitation").to_owned();
+        let invitation = answer.json()["invitation"].as_str().expect("no invitation").to_owned();
         self.numbers += 1;
         let options = self.options.clone();
         let number = self.cluster.newcomer(self.numbers, &options);
@@ -80,7 +80,7 @@ impl Drive {
             self.cluster.kill(newcomer.number);
         }
         if let Some(removal) = newcomer.removal {
-            removal.join().expect("a request ends");
+            removal.join().expect("thread panicked");
         }
     }
 
@@ -105,5 +105,5 @@ fn join(config: &Path, invitation: &str) -> Child {
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
-        .expect("the failing program starts")
+        .expect("spawn failed")
 }

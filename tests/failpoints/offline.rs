@@ -12,13 +12,13 @@ use super::places::OF_JOIN;
 /// Exercises a failpoint of `stint restore`.
 pub(super) fn restore(cluster: &Cluster, backup: &Path, place: &str) {
     let dir = cluster.dir().join(place.replace(':', "-"));
-    fs::create_dir(&dir).expect("a directory");
+    fs::create_dir(&dir).expect("I/O error");
     let (config, data) = (dir.join("stint.toml"), dir.join("data"));
     let founder = &cluster.replicas[0];
-    let text = fs::read_to_string(&founder.config).expect("a configuration");
+    let text = fs::read_to_string(&founder.config).expect("config I/O failed");
     let text = text.replace(text_of(&founder.data_dir), text_of(&data));
     let text = text.replace("000102030405060708090a0b0c0d0e0f", &"f0".repeat(16));
-    fs::write(&config, text).expect("a file");
+    fs::write(&config, text).expect("I/O error");
     let args = ["restore", "--config", text_of(&config), text_of(backup)];
     for action in ["pause", "error", "crash"] {
         reach(place, action, &args);
@@ -27,12 +27,12 @@ pub(super) fn restore(cluster: &Cluster, backup: &Path, place: &str) {
                 !data.join("format.toml").exists(),
                 "{place}: a partial data directory looks complete"
             );
-            fs::remove_dir_all(&data).expect("what was begun");
+            fs::remove_dir_all(&data).expect("I/O error");
             let (code, said) = run("", &args);
             assert_eq!(code, Some(0), "{place} again after {action}: {said}");
         }
         assert!(data.join("format.toml").exists(), "{place}: no data directory was created");
-        fs::remove_dir_all(&data).expect("what was made");
+        fs::remove_dir_all(&data).expect("I/O error");
     }
 }
 
@@ -78,10 +78,10 @@ fn run(failpoints: &str, args: &[&str]) -> (Option<i32>, String) {
         .env("FAILPOINTS", failpoints)
         .stdin(Stdio::null())
         .output()
-        .expect("the failing program starts");
+        .expect("spawn failed");
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
 fn text_of(path: &Path) -> &str {
-    path.to_str().expect("a name in UTF-8")
+    path.to_str().expect("invalid path")
 }

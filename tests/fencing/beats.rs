@@ -34,8 +34,8 @@ pub(crate) struct Beats {
 
 impl Beats {
     pub(crate) fn new(dir: &Path) -> Self {
-        fs::write(dir.join("beat.sh"), SCRIPT).expect("a file");
-        Self { dir: dir.canonicalize().expect("a directory") }
+        fs::write(dir.join("beat.sh"), SCRIPT).expect("I/O error");
+        Self { dir: dir.canonicalize().expect("I/O error") }
     }
 
     /// Returns the TOML table of the action `beat`.
@@ -64,12 +64,12 @@ impl Beats {
     /// Returns the lease of each heartbeat, in the order written.
     pub(crate) fn leases(&self, id: &str) -> Vec<LeaseId> {
         let beats = self.read(id, "");
-        beats.lines().map(|line| LeaseId(line.parse().expect("a lease"))).collect()
+        beats.lines().map(|line| LeaseId(line.parse().expect("no lease"))).collect()
     }
 
     /// Asserts that the job had several attempts and that they did not overlap.
     pub(crate) fn are_fenced(&self, job: &Value) {
-        let id = job["id"].as_str().expect("an id");
+        let id = job["id"].as_str().expect("no ID");
         self.never_overlap(id);
         let attempts: BTreeSet<_> = self.leases(id).into_iter().collect();
         assert!(attempts.len() >= 2, "only {attempts:?} wrote heartbeats: {job}");
@@ -99,6 +99,6 @@ impl Beats {
 
 /// Returns the index of the replica that runs the job, or last ran it.
 pub(crate) fn index_of(cluster: &Cluster, job: &Value) -> usize {
-    let worker = job["workerID"].as_str().expect("a worker");
-    cluster.replicas.iter().position(|replica| replica.id == worker).expect("a worker of ours")
+    let worker = job["workerID"].as_str().expect("no worker");
+    cluster.replicas.iter().position(|replica| replica.id == worker).expect("unknown worker")
 }

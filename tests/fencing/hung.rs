@@ -16,8 +16,8 @@ const BYTES: u64 = 1 << 30;
 /// Copies the executables to the disk, and returns the path of `stint`.
 fn install(disk: &Disk) -> PathBuf {
     let program = disk.mount.join("stint");
-    fs::copy(STINT, &program).expect("room for the program");
-    fs::copy(format!("{STINT}-guardian"), disk.mount.join("stint-guardian")).expect("room");
+    fs::copy(STINT, &program).expect("I/O error");
+    fs::copy(format!("{STINT}-guardian"), disk.mount.join("stint-guardian")).expect("I/O error");
     program
 }
 
@@ -25,7 +25,7 @@ fn install(disk: &Disk) -> PathBuf {
 fn allow(cluster: &Cluster, replica: usize, count: u64) {
     let path = format!("/api/v0/workers/{}/capacity", cluster.replicas[replica].id);
     let body = format!(r#"{{"capacityMap":{{"only":{count}}}}}"#);
-    let answer = cluster.post(1, &path, &body).expect("an answer");
+    let answer = cluster.post(1, &path, &body).expect("request failed");
     assert_eq!(answer.status, 202, "{answer:?}");
 }
 
@@ -45,7 +45,7 @@ fn cluster(disk: &Disk, stall: &Stall, dir: &Path, actions: &'static str) -> Clu
 #[test]
 #[ignore = "needs root, loop devices and a cgroup I/O controller"]
 fn worker_with_a_hung_disk_is_fenced() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
+    let dir = tempfile::tempdir().expect("no temp dir");
     let beats = Beats::new(dir.path());
     let actions = Box::leak(beats.action().into_boxed_str());
     let disk = Disk::of(BYTES);

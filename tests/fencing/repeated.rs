@@ -24,7 +24,7 @@ const FAULTS: &[Fault] = &[
 
 #[test]
 fn killed_restarted_or_paused_worker_is_fenced() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
+    let dir = tempfile::tempdir().expect("no temp dir");
     let beats = Beats::new(dir.path());
     let actions = Box::leak(beats.action().into_boxed_str());
     let mut cluster = Cluster::start(&Options { actions, lease_ttl: "2s", ..Options::default() });
@@ -39,7 +39,7 @@ fn run_ends_when_its_guardians_fail_with_the_worker() {
         // Only root can have the kernel kill all descendants of a process.
         return;
     }
-    let dir = tempfile::tempdir().expect("a temporary directory");
+    let dir = tempfile::tempdir().expect("no temp dir");
     let beats = Beats::new(dir.path());
     let actions = Box::leak(beats.action().into_boxed_str());
     let mut cluster = Cluster::start(&Options { actions, lease_ttl: "2s", ..Options::default() });
@@ -50,7 +50,7 @@ fn run_ends_when_its_guardians_fail_with_the_worker() {
 
 #[test]
 fn run_without_a_namespace_ends_when_all_are_paused() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
+    let dir = tempfile::tempdir().expect("no temp dir");
     let beats = Beats::new(dir.path());
     let actions = Box::leak(format!("{}private_pids = false\n", beats.action()).into_boxed_str());
     let mut cluster = Cluster::start(&Options { actions, lease_ttl: "2s", ..Options::default() });
@@ -61,7 +61,7 @@ fn run_without_a_namespace_ends_when_all_are_paused() {
 #[ignore = "takes minutes, and needs root, network namespaces, cgroups and libfaketime"]
 fn no_runs_overlap_across_a_hundred_lost_workers() {
     let cluster = |number: usize| {
-        let dir = tempfile::tempdir().expect("a temporary directory");
+        let dir = tempfile::tempdir().expect("no temp dir");
         let beats = Beats::new(dir.path());
         let actions = Box::leak(beats.action().into_boxed_str());
         let options = Options { actions, has_hosts: true, lease_ttl: "2s", ..Options::default() };
@@ -74,7 +74,7 @@ fn no_runs_overlap_across_a_hundred_lost_workers() {
         let clusters: Vec<_> =
             (0..CLUSTERS).map(|number| scope.spawn(move || cluster(number))).collect();
         for cluster in clusters {
-            cluster.join().expect("every run was fenced");
+            cluster.join().expect("thread panicked");
         }
     });
 }

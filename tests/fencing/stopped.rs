@@ -11,11 +11,11 @@ use super::beats::{Beats, index_of};
 
 /// Returns a worker's epoch according to replica `i`.
 fn epoch(cluster: &Cluster, i: usize, worker: usize) -> u64 {
-    let workers = cluster.get(i, "/api/v0/workers").expect("an answer").json();
+    let workers = cluster.get(i, "/api/v0/workers").expect("request failed").json();
     let id = cluster.replicas[worker].id.as_str();
     let mut workers = workers["workers"].as_array().into_iter().flatten();
-    let found = workers.find(|worker| worker["id"] == id).expect("the worker");
-    found["epoch"].as_u64().expect("an epoch")
+    let found = workers.find(|worker| worker["id"] == id).expect("no worker");
+    found["epoch"].as_u64().expect("no epoch")
 }
 
 /// Returns the kinds of all events of a job, up to its end.
@@ -23,11 +23,11 @@ async fn kinds(cluster: &Cluster, id: &str) -> Vec<String> {
     let addresses = cluster.endpoints();
     let client = Client::builder().endpoints(addresses).deadline(Duration::from_secs(30));
     let range = WatchRange { from: Some(0), kinds: vec!["jobs".to_owned()] };
-    let mut watch = client.build().expect("a client").watch(range);
+    let mut watch = client.build().expect("client failed").watch(range);
     let mut kinds = Vec::new();
     while kinds.last().map(String::as_str) != Some("job_ended") {
         let next = timeout(PATIENCE, watch.next()).await;
-        let event = next.unwrap_or_else(|_| panic!("only {kinds:?}")).expect("an event");
+        let event = next.unwrap_or_else(|_| panic!("only {kinds:?}")).expect("no event");
         kinds.extend((event.name == id).then_some(event.kind));
     }
     kinds
@@ -35,14 +35,15 @@ async fn kinds(cluster: &Cluster, id: &str) -> Vec<String> {
 
 #[tokio::test]
 async fn job_resumes_on_its_only_worker_in_a_new_epoch() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
+    let dir = tempfile::tempdir().expect("no temp dir");
     let beats = Beats::new(dir.path());
     let actions = Box::leak(beats.action().into_boxed_str());
     let cluster = Cluster::start(&Options { actions, lease_ttl: "2s", ..Options::default() });
     let leader = cluster.leader();
     let only = (leader + 1) % 3;
     let path = format!("/api/v0/workers/{}/capacity", cluster.replicas[only].id);
-    let answer = cluster.post(leader, &path, r#"{"capacityMap":{"only":1}}"#).expect("an answer");
+    let answer =
+        cluster.post(leader, &path, r#"{"capacityMap":{"only":1}}"#).expect("request failed");
     assert_eq!(answer.status, 202, "{answer:?}");
 
     let job = r#"{"action":"beat","capacityMap":{"only":1}}"#;
@@ -63,7 +64,7 @@ async fn job_resumes_on_its_only_worker_in_a_new_epoch() {
     let by_first = beats.leases(&id).iter().filter(|lease| Some(lease.0) == first).count();
     assert_eq!(by_first, written, "the run wrote a heartbeat after its lease expired");
     let ends: Vec<_> =
-        job["attempts"].as_array().expect("attempts").iter().map(|a| a["end"].clone()).collect();
+        job["attempts"].as_array().expect("no attempts").iter().map(|a| a["end"].clone()).collect();
     // A busy machine may make the worker lose its lease again.
     let losses = (ends.len() - 1).max(1);
     assert_eq!(ends, [vec!["worker_dead"; losses], vec!["exited"]].concat(), "{job}");

@@ -28,7 +28,7 @@ const MANY: u64 = 100_000;
 const LATER: &str = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
 
 #[test]
-#[ignore = "a measurement; small, it is part of .ci/proof"]
+#[ignore = "a measurement; run by .ci/proof"]
 fn restart_and_catch_up_times() {
     let (finished, waiting) = (size("FINISHED", 2_000), size("WAITING", 500));
     let mut cluster = Cluster::start(&Options { lease_ttl: "10s", ..Options::default() });
@@ -71,8 +71,8 @@ fn leave_waiting(cluster: &Cluster, count: usize) -> usize {
         let seconds = if count > 50_000 { "5" } else { "1" };
         let figures =
             bench(cluster, &["submit", "--keep", "--clients", "32", "--seconds", seconds]);
-        let accepted = figures["accepted"].as_u64().expect("a count");
-        waiting += usize::try_from(accepted).expect("not so many");
+        let accepted = figures["accepted"].as_u64().expect("invalid number");
+        waiting += usize::try_from(accepted).expect("out of range");
     }
     waiting
 }
@@ -98,7 +98,7 @@ fn miss(cluster: &Cluster, entries: usize) -> u64 {
     let leader = cluster.leader();
     let last = || wait_for("the leader's last entry", || applied(cluster, leader));
     let first = last();
-    let entries = u64::try_from(entries).expect("a number of entries");
+    let entries = u64::try_from(entries).expect("out of range");
     if entries > MANY {
         // `bench life` reads every job back at the end, which would take longer than the catch-up itself.
         while last() - first < entries {
@@ -119,7 +119,7 @@ fn until_caught_up(cluster: &mut Cluster, i: usize) -> Duration {
     thread::scope(|scope| {
         scope.spawn(|| {
             while !is_over.load(Ordering::Relaxed) {
-                let answer = http::post(&address, "/api/v0/jobs", LATER).expect("an answer");
+                let answer = http::post(&address, "/api/v0/jobs", LATER).expect("request failed");
                 assert_eq!(answer.status, 202, "{answer:?}");
                 thread::sleep(PACE);
             }

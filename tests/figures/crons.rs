@@ -21,7 +21,7 @@ fn with_actions(count: usize) -> Cluster {
     let actions = |range: std::ops::Range<usize>| {
         let mut text = String::new();
         for n in range {
-            writeln!(text, "[actions.a{n}]\ncommand = [\"true\"]").expect("a string takes all");
+            writeln!(text, "[actions.a{n}]\ncommand = [\"true\"]").expect("format failed");
         }
         text
     };
@@ -36,9 +36,9 @@ fn with_actions(count: usize) -> Cluster {
     assert!(count <= 3 * ACTIONS_PER_WORKER, "too many actions for three workers");
     let cluster = Cluster::prepare(&Options { lease_ttl: "10s", ..Options::default() });
     for (i, replica) in cluster.replicas.iter().enumerate() {
-        let mut text = std::fs::read_to_string(&replica.config).expect("a configuration");
+        let mut text = std::fs::read_to_string(&replica.config).expect("config I/O failed");
         text.push_str(&own(i));
-        std::fs::write(&replica.config, text).expect("a configuration");
+        std::fs::write(&replica.config, text).expect("config I/O failed");
     }
     let mut cluster = cluster;
     (0..3).for_each(|i| cluster.spawn(i));
@@ -84,14 +84,14 @@ fn lateness(told: &[Told]) -> Vec<u64> {
 }
 
 #[test]
-#[ignore = "a measurement; small, it is part of .ci/proof"]
+#[ignore = "a measurement; run by .ci/proof"]
 fn tick_latency_in_a_healthy_cluster() {
     let (count, seconds) = (size("CRONS", 50), size("SECONDS", 10));
     let cluster = with_actions(count);
     let witness = Witness::watch(&cluster.addresses());
     put(&cluster, count, "* * * * * *");
     let from_ms = now_ms();
-    thread::sleep(Duration::from_secs(u64::try_from(seconds).expect("some seconds")));
+    thread::sleep(Duration::from_secs(u64::try_from(seconds).expect("out of range")));
     let to_ms = now_ms();
     let count_of_last = || witness.told().iter().filter(|told| first_ms(told) >= to_ms).count();
     wait_for("all ticks to be reported", || {
@@ -112,7 +112,7 @@ fn tick_latency_in_a_healthy_cluster() {
 }
 
 #[test]
-#[ignore = "a measurement; small, it is part of .ci/proof"]
+#[ignore = "a measurement; run by .ci/proof"]
 fn throughput_of_crons_due_in_the_same_second() {
     let count = size("DUE", 300);
     let cluster = with_actions(count);
@@ -120,7 +120,7 @@ fn throughput_of_crons_due_in_the_same_second() {
     // Time the shared tick for after all crons exist. Creating them takes a while on a slow machine.
     put(&cluster, count, "0 0 0 1 1 *");
     let due = DateTime::<Utc>::from(std::time::SystemTime::now());
-    let due = due + chrono::Duration::seconds(5 + i64::try_from(count).expect("some") / 50);
+    let due = due + chrono::Duration::seconds(5 + i64::try_from(count).expect("out of range") / 50);
     put(&cluster, count, &format!("{} {} {} * * *", due.second(), due.minute(), due.hour()));
     let told = wait_for("all crons to fire", || {
         let told = witness.told();
@@ -137,11 +137,11 @@ fn throughput_of_crons_due_in_the_same_second() {
 }
 
 #[test]
-#[ignore = "a measurement; small, it is part of .ci/proof"]
+#[ignore = "a measurement; run by .ci/proof"]
 fn cpu_cost_of_idle_crons() {
     let (count, seconds) = (size("IDLE", 1_000), size("SECONDS", 10));
     let cluster = with_actions(count);
-    let time = Duration::from_secs(u64::try_from(seconds).expect("some seconds"));
+    let time = Duration::from_secs(u64::try_from(seconds).expect("out of range"));
     // Measure twice, because some work is left over right after startup or after creating the crons.
     let costs = || {
         [(); 2].map(|()| {
@@ -153,7 +153,7 @@ fn cpu_cost_of_idle_crons() {
     let without = costs();
     put(&cluster, count, "0 0 0 1 1 *");
     let with = costs();
-    let crons = cluster.get(0, "/metrics").expect("an answer").body;
+    let crons = cluster.get(0, "/metrics").expect("request failed").body;
     assert!(crons.contains(&format!("stint_crons {count}")), "some crons are missing");
     print(&format!(
         "CPU time of three idle replicas in {seconds} s, twice: {without:?} ms, with {count} crons \

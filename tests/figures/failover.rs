@@ -55,14 +55,15 @@ fn nothing_is_lost(cluster: &Cluster, jobs: &[Accepted]) {
 
 fn figures(name: &str, mut gaps: Vec<Duration>) -> (Duration, Duration) {
     gaps.sort_unstable();
-    let ms: Vec<_> = gaps.iter().map(|gap| u64::try_from(gap.as_millis()).expect("few")).collect();
+    let ms: Vec<_> =
+        gaps.iter().map(|gap| u64::try_from(gap.as_millis()).expect("out of range")).collect();
     let (p50, p99) = (at(&ms, 50), at(&ms, 99));
     print(&format!("{name}, {} times: no job accepted for p50 {p50} ms, p99 {p99} ms", ms.len()));
     (Duration::from_millis(p50), Duration::from_millis(p99))
 }
 
 #[test]
-#[ignore = "a measurement; small, it is part of .ci/proof"]
+#[ignore = "a measurement; run by .ci/proof"]
 fn downtime_when_the_leader_is_killed() {
     let mut cluster = cluster();
     let mut clients = clients(&cluster);
@@ -83,7 +84,7 @@ fn downtime_when_the_leader_is_killed() {
 }
 
 #[test]
-#[ignore = "a measurement; small, it is part of .ci/proof"]
+#[ignore = "a measurement; run by .ci/proof"]
 fn downtime_during_a_leadership_transfer() {
     let mut cluster = cluster();
     let addresses = cluster.addresses();

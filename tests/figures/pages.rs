@@ -27,7 +27,7 @@ command = [\"/bin/true\"]
 ";
 
 #[test]
-#[ignore = "a measurement; small, it is part of .ci/proof"]
+#[ignore = "a measurement; run by .ci/proof"]
 fn job_list_page_latency() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     let client = Lasting::new(&cluster.replicas[cluster.leader()].address);
@@ -95,7 +95,7 @@ fn submit_several(cluster: &Cluster, client: &Lasting) -> Mark {
         assert_eq!(answer.status, 202, "{answer:?}");
         newest = answer.json();
     }
-    let text = |name: &str| newest[name].as_str().expect("a text").to_owned();
+    let text = |name: &str| newest[name].as_str().expect("not a string").to_owned();
     let mark = Mark { id: text("id"), at: text("scheduledAt") };
     let status = if (SEVERAL - 1).is_multiple_of(3) { "error" } else { "done" };
     cluster.wait_for_status(0, &mark.id, status);
@@ -146,10 +146,10 @@ fn ask(client: &Lasting, filter: &str, way: Way, count: usize) -> (Vec<u64>, usi
         let path = format!("/api/v0/jobs?limit=100&{filter}{start}{after}");
         let began = Instant::now();
         let answer = client.get(&path);
-        times.push(u64::try_from(began.elapsed().as_micros()).expect("not so long"));
+        times.push(u64::try_from(began.elapsed().as_micros()).expect("out of range"));
         assert_eq!(answer.status, 200, "{path}: {answer:?}");
         let page = answer.json();
-        jobs = page["jobs"].as_array().expect("jobs").len();
+        jobs = page["jobs"].as_array().expect("no jobs").len();
         if matches!(way, Way::After) {
             let next = page.get("next").and_then(Value::as_str);
             after = next.map(|next| format!("&after={next}")).unwrap_or_default();

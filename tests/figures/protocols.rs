@@ -26,17 +26,17 @@ const TURNS: usize = 3;
 const FOLLOWERS_KIB_MAX: u64 = 1024 * if cfg!(debug_assertions) { 150 } else { 50 };
 
 #[test]
-#[ignore = "a measurement; small, it is part of .ci/proof"]
+#[ignore = "a measurement; run by .ci/proof"]
 fn submission_rate_per_protocol() {
     let cluster = Cluster::start(&Options::default());
     let address = cluster.replicas[cluster.leader()].address.clone();
-    let turn = Duration::from_secs(size("SECONDS", 3).try_into().expect("seconds")) / 3;
+    let turn = Duration::from_secs(size("SECONDS", 3).try_into().expect("invalid number")) / 3;
     let (mut json, mut grpc) = (0.0, 0.0);
     for _ in 0..TURNS {
         grpc += rate(turn, |is_over, count| by_grpc(&address, is_over, count));
         json += rate(turn, |is_over, count| by_json(&address, is_over, count));
     }
-    let turns = f64::from(u8::try_from(TURNS).expect("few"));
+    let turns = f64::from(u8::try_from(TURNS).expect("out of range"));
     let ratio = json / grpc;
     print(&format!(
         "{CLIENTS} connections: {:.0} submissions/s by JSON, {:.0}/s by gRPC: {ratio:.2} times",
@@ -60,7 +60,7 @@ fn rate(turn: Duration, work: impl FnOnce(&Arc<AtomicBool>, &Arc<AtomicU64>)) ->
         });
         work(&is_over, &count);
     });
-    let count = u32::try_from(count.load(Ordering::Relaxed)).expect("not so many");
+    let count = u32::try_from(count.load(Ordering::Relaxed)).expect("out of range");
     f64::from(count) / began.elapsed().as_secs_f64()
 }
 
@@ -81,28 +81,28 @@ fn by_json(address: &str, is_over: &AtomicBool, count: &AtomicU64) {
 
 fn by_grpc(address: &str, is_over: &Arc<AtomicBool>, count: &Arc<AtomicU64>) {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    runtime.expect("a runtime").block_on(async {
+    runtime.expect("no runtime").block_on(async {
         let mut clients = JoinSet::new();
         for _ in 0..CLIENTS {
-            let client = Client::builder().endpoints([address]).build().expect("a client");
+            let client = Client::builder().endpoints([address]).build().expect("client failed");
             let (is_over, count) = (Arc::clone(is_over), Arc::clone(count));
             clients.spawn(async move {
                 while !is_over.load(Ordering::Relaxed) {
                     let job =
                         v0::SubmitJobRequest { action: "noop".to_owned(), ..Default::default() };
-                    client.submit_job(job).await.expect("a job");
+                    client.submit_job(job).await.expect("no job");
                     count.fetch_add(1, Ordering::Relaxed);
                 }
             });
         }
         while let Some(ended) = clients.join_next().await {
-            ended.expect("a client ends");
+            ended.expect("client failed");
         }
     });
 }
 
 #[test]
-#[ignore = "a measurement; small, it is part of .ci/proof"]
+#[ignore = "a measurement; run by .ci/proof"]
 fn memory_cost_of_idle_log_followers() {
     let cluster = Cluster::start(&Options::default());
     let follower = (cluster.leader() + 1) % 3;
@@ -116,16 +116,16 @@ fn memory_cost_of_idle_log_followers() {
     let held: Vec<_> = (0..count).map(|_| follow(address, &path)).collect();
     let after = resident_kib(cluster.pid(follower));
     let taken = after.saturating_sub(before);
-    let each = taken / u64::try_from(count).expect("a number of followers").max(1);
+    let each = taken / u64::try_from(count).expect("out of range").max(1);
     print(&format!("{count} idle followers: {taken} KiB more, {each} each"));
     assert!(taken < FOLLOWERS_KIB_MAX, "{taken} KiB, from {before} to {after}");
 
     // Check that the streams are live: cancelling the job ends them.
     let answer = cluster.post(follower, &format!("/api/v0/jobs/{later}/cancel"), "");
-    assert_eq!(answer.expect("an answer").status, 204);
+    assert_eq!(answer.expect("request failed").status, 204);
     for mut stream in held.into_iter().chain([first]) {
         let mut rest = String::new();
-        stream.read_to_string(&mut rest).expect("the end of the answer");
+        stream.read_to_string(&mut rest).expect("I/O error");
         assert!(rest.ends_with("0\r\n\r\n"), "{rest}");
     }
     wait_for("memory use to stay within the limit", || {
@@ -136,14 +136,14 @@ fn memory_cost_of_idle_log_followers() {
 
 /// Sends a request and returns the connection after reading the response headers.
 fn follow(address: &str, path: &str) -> TcpStream {
-    let mut stream = TcpStream::connect(address).expect("a connection");
+    let mut stream = TcpStream::connect(address).expect("connection failed");
     let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).expect("a request");
-    stream.set_read_timeout(Some(crate::harness::PATIENCE)).expect("a limit");
+    stream.write_all(request.as_bytes()).expect("no request");
+    stream.set_read_timeout(Some(crate::harness::PATIENCE)).expect("setsockopt failed");
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         let mut byte = [0];
-        stream.read_exact(&mut byte).expect("the head of an answer");
+        stream.read_exact(&mut byte).expect("I/O error");
         head.extend_from_slice(&byte);
     }
     assert!(head.starts_with(b"HTTP/1.1 200"), "{}", String::from_utf8_lossy(&head));

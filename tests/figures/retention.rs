@@ -29,7 +29,7 @@ fn mebibytes(cluster: &Cluster) -> Vec<u64> {
 }
 
 #[test]
-#[ignore = "a measurement; small, it is part of .ci/proof"]
+#[ignore = "a measurement; run by .ci/proof"]
 fn compaction_space_savings_and_latency_cost() {
     let (jobs, keep) = (size("JOBS", 3_000), size("KEPT", 300));
     let seconds = if jobs > 100_000 { "10" } else { "2" };
@@ -39,7 +39,7 @@ fn compaction_space_savings_and_latency_cost() {
     let before = mebibytes(&cluster);
     let settings = json!({ "jobHistoryCompactionEnabled": true, "jobHistoryToKeep": keep });
     let path = "/api/v0/meta/settings";
-    let answer = cluster.post(0, path, &settings.to_string()).expect("an answer");
+    let answer = cluster.post(0, path, &settings.to_string()).expect("request failed");
     assert_eq!(answer.status, 202, "{answer:?}");
 
     let start = Instant::now();
@@ -49,7 +49,7 @@ fn compaction_space_savings_and_latency_cost() {
         assert!(start.elapsed() < PATIENCE, "{}", cluster.job(0, &id));
         beside.push(bench(&cluster, &["submit", "--clients", "16", "--seconds", seconds]));
     }
-    let lines = cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("an answer").json();
+    let lines = cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("request failed").json();
     print(&format!("{jobs} jobs done; {}", lines[1]["data"]));
     print(&format!("submissions of 16 clients alone: {}", figures(&alone)));
     for one in &beside {

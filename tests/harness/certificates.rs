@@ -27,10 +27,10 @@ impl Authority {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, format!("authority {number}"));
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = KeyPair::generate().expect("a key");
-        let issuer = CertifiedIssuer::self_signed(params, key).expect("a certificate");
+        let key = KeyPair::generate().expect("invalid key");
+        let issuer = CertifiedIssuer::self_signed(params, key).expect("no certificate");
         let certificate = dir.join(format!("authority-{number}.pem"));
-        fs::write(&certificate, issuer.pem()).expect("a file");
+        fs::write(&certificate, issuer.pem()).expect("I/O error");
         Self { issuer, certificate }
     }
 
@@ -41,13 +41,13 @@ impl Authority {
 
     /// Like `sign`, but the certificate expires after `time`.
     pub(crate) fn sign_for(&self, name: &str, stem: &Path, time: Duration) {
-        let key = KeyPair::generate().expect("a key");
-        let mut params = CertificateParams::new(vec![name.to_owned()]).expect("a name");
+        let key = KeyPair::generate().expect("invalid key");
+        let mut params = CertificateParams::new(vec![name.to_owned()]).expect("invalid name");
         params.not_after = (SystemTime::now() + time).into();
-        let signed = params.signed_by(&key, &self.issuer).expect("a certificate");
+        let signed = params.signed_by(&key, &self.issuer).expect("no certificate");
         // Write the key first, so that a new certificate is never on disk without its key.
         write_key(&stem.with_extension("key"), &key);
-        fs::write(stem.with_extension("pem"), signed.pem()).expect("a file");
+        fs::write(stem.with_extension("pem"), signed.pem()).expect("I/O error");
     }
 }
 
@@ -60,6 +60,6 @@ pub(crate) fn peer_name(id: &str) -> String {
 fn write_key(file: &Path, key: &KeyPair) {
     use std::os::unix::fs::PermissionsExt as _;
 
-    fs::write(file, key.serialize_pem()).expect("a file");
-    fs::set_permissions(file, fs::Permissions::from_mode(0o600)).expect("a file");
+    fs::write(file, key.serialize_pem()).expect("I/O error");
+    fs::set_permissions(file, fs::Permissions::from_mode(0o600)).expect("I/O error");
 }

@@ -108,7 +108,7 @@ impl Cluster {
 
     /// Writes the configurations and data directories without starting any replica.
     pub(crate) fn prepare(options: &Options) -> Self {
-        let dir = TempDir::new().expect("a temporary directory");
+        let dir = TempDir::new().expect("no temp dir");
         let (net, number) = loopback::next_net();
         let hosts = options.has_hosts.then(|| {
             let net = (std::process::id() * 8 + u32::from(number)) % 512;
@@ -133,7 +133,7 @@ impl Cluster {
         let authority = options.tls.then(|| Authority::new(dir.path()));
         let mut admin = None;
         for replica in &replicas {
-            fs::write(&replica.config, config(replica, &replicas, options)).expect("a config file");
+            fs::write(&replica.config, config(replica, &replicas, options)).expect("I/O error");
             if let Some(authority) = &authority {
                 certify(replica, authority, dir.path());
             }
@@ -157,7 +157,7 @@ impl Cluster {
     pub(crate) fn spawn(&mut self, i: usize) {
         let replica = &mut self.replicas[i];
         assert!(replica.child.is_none(), "replica {i} is already running");
-        let log = File::options().create(true).append(true).open(&replica.log).expect("a log file");
+        let log = File::options().create(true).append(true).open(&replica.log).expect("I/O error");
         let program = self.hosts.as_ref().map(|hosts| hosts.command(i));
         let child = program
             .unwrap_or_else(|| Command::new(&replica.program))
@@ -167,7 +167,7 @@ impl Cluster {
             .stdout(Stdio::null())
             .stderr(log)
             .spawn()
-            .expect("a replica starts");
+            .expect("spawn failed");
         replica.child = Some(child);
     }
 
@@ -224,7 +224,7 @@ impl Cluster {
     /// to: it resends a request that definitely failed, and looks the job up if the outcome is unknown.
     pub(crate) fn submit(&self, i: usize, body: &str) -> String {
         wait_for("a job to be accepted", || {
-            let answer = self.post(i, "/api/v0/jobs", body).expect("an answer");
+            let answer = self.post(i, "/api/v0/jobs", body).expect("request failed");
             assert!([202, 503].contains(&answer.status), "{answer:?}");
             let json = answer.json();
             let id =
@@ -315,60 +315,60 @@ impl Cluster {
 
     /// Returns the simulated hosts. Panics unless `has_hosts` was set.
     pub(crate) fn hosts(&self) -> &Hosts {
-        self.hosts.as_ref().expect("machines of their own")
+        self.hosts.as_ref().expect("has_hosts is not set")
     }
 
     /// Returns the process ID of a running replica.
     pub(crate) fn pid(&self, i: usize) -> u32 {
-        self.replicas[i].child.as_ref().expect("the replica runs").id()
+        self.replicas[i].child.as_ref().expect("not running").id()
     }
 
     /// Sends SIGKILL and waits for the exit.
     pub(crate) fn kill(&mut self, i: usize) {
-        let mut child = self.replicas[i].child.take().expect("the replica runs");
-        child.kill().expect("a signal can be sent");
-        child.wait().expect("a killed process ends");
+        let mut child = self.replicas[i].child.take().expect("not running");
+        child.kill().expect("kill failed");
+        child.wait().expect("wait failed");
     }
 
     /// Sends SIGTERM and returns the exit code.
     pub(crate) fn stop(&mut self, i: usize) -> Option<i32> {
-        let mut child = self.replicas[i].child.take().expect("the replica runs");
+        let mut child = self.replicas[i].child.take().expect("not running");
         // `wait` would close stdin, which also stops the replica.
         let stdin = child.stdin.take();
         self.signal(&child, rustix::process::Signal::TERM);
-        let status = child.wait().expect("a stopped process ends");
+        let status = child.wait().expect("wait failed");
         drop(stdin);
         status.code()
     }
 
     /// Sends SIGTERM without waiting for the exit.
     pub(crate) fn begin_to_stop(&self, i: usize) {
-        let child = self.replicas[i].child.as_ref().expect("the replica runs");
+        let child = self.replicas[i].child.as_ref().expect("not running");
         self.signal(child, rustix::process::Signal::TERM);
     }
 
     /// Sends SIGSTOP.
     pub(crate) fn pause(&self, i: usize) {
-        let child = self.replicas[i].child.as_ref().expect("the replica runs");
+        let child = self.replicas[i].child.as_ref().expect("not running");
         self.signal(child, rustix::process::Signal::STOP);
     }
 
     /// Sends SIGCONT.
     pub(crate) fn resume(&self, i: usize) {
-        let child = self.replicas[i].child.as_ref().expect("the replica runs");
+        let child = self.replicas[i].child.as_ref().expect("not running");
         self.signal(child, rustix::process::Signal::CONT);
     }
 
     /// Sends SIGHUP.
     pub(crate) fn hang_up(&self, i: usize) {
-        let child = self.replicas[i].child.as_ref().expect("the replica runs");
+        let child = self.replicas[i].child.as_ref().expect("not running");
         self.signal(child, rustix::process::Signal::HUP);
     }
 
     #[expect(clippy::unused_self, reason = "only this cluster's processes should be signalled")]
     fn signal(&self, child: &Child, signal: rustix::process::Signal) {
         let pid = i32::try_from(child.id()).ok().and_then(rustix::process::Pid::from_raw);
-        rustix::process::kill_process(pid.expect("a pid"), signal).expect("a signal can be sent");
+        rustix::process::kill_process(pid.expect("invalid PID"), signal).expect("kill failed");
     }
 
     /// Returns the client address of each replica.
@@ -419,9 +419,8 @@ impl Drop for Cluster {
 
 /// Renders a configuration. A replica that is not in `all`, the initial members, is configured to join.
 pub(super) fn config(replica: &Replica, all: &[Replica], options: &Options) -> String {
-    let host = |replica: &Replica| {
-        replica.address.strip_suffix(":7400").expect("the client port").to_owned()
-    };
+    let host =
+        |replica: &Replica| replica.address.strip_suffix(":7400").expect("no port").to_owned();
     let mut text = format!(
         "[replica]\nid = \"{}\"\ndata_dir = \"{}\"\nclient_address = \"{}\"\n\
          peer_address = \"{}:7500\"\ninsecure_open = {}\ninsecure_plain_text = {}\n\n[cluster]\nid = \"{}\"\n",
@@ -451,14 +450,14 @@ pub(super) fn config(replica: &Replica, all: &[Replica], options: &Options) -> S
             "\n[[cluster.members]]\nid = \"{id}\"\nclient_address = \"{client}\"\n\
              peer_address = \"{peer}:7500\"",
         )
-        .expect("a string takes all");
+        .expect("format failed");
     }
     write!(
         text,
         "\n[worker]\nlease_ttl = \"{}\"\ncapacity = {}\n{}\n\n{}",
         options.lease_ttl, options.capacity, options.worker, options.actions
     )
-    .expect("a string takes all");
+    .expect("format failed");
     text
 }
 
@@ -476,13 +475,13 @@ fn tls_table(replica: &Replica) -> String {
 
 /// Creates the files that `tls_table` refers to.
 pub(super) fn certify(replica: &Replica, authority: &Authority, dir: &Path) {
-    let number = replica.config.file_stem().expect("a name").to_string_lossy();
-    let host = replica.address.strip_suffix(":7400").expect("the client port");
+    let number = replica.config.file_stem().expect("invalid name").to_string_lossy();
+    let host = replica.address.strip_suffix(":7400").expect("no port");
     authority.sign(host, &dir.join(format!("{number}-client")));
     authority.sign(&peer_name(&replica.id), &dir.join(format!("{number}-peer")));
-    fs::copy(&authority.certificate, dir.join("peer-ca.pem")).expect("a file");
+    fs::copy(&authority.certificate, dir.join("peer-ca.pem")).expect("I/O error");
 }
 
 pub(crate) fn path(path: &Path) -> &str {
-    path.to_str().expect("temporary directories have names in UTF-8")
+    path.to_str().expect("invalid path")
 }

@@ -8,8 +8,7 @@ use super::wait_for;
 impl Cluster {
     /// Returns the exit status if the replica has exited by itself. Each exit is reported only once.
     pub(crate) fn try_wait(&mut self, i: usize) -> Option<ExitStatus> {
-        let status =
-            self.replicas[i].child.as_mut()?.try_wait().expect("a process can be waited for")?;
+        let status = self.replicas[i].child.as_mut()?.try_wait().expect("wait failed")?;
         self.replicas[i].child = None;
         Some(status)
     }
@@ -40,9 +39,9 @@ impl Cluster {
 
     /// Waits until replica `i` exits by itself, and returns its exit code.
     pub(crate) fn wait_until_ended(&mut self, i: usize) -> Option<i32> {
-        let mut child = self.replicas[i].child.take().expect("the replica runs");
+        let mut child = self.replicas[i].child.take().expect("not running");
         let status = wait_for(&format!("replica {i} to exit"), || {
-            let ended = child.try_wait().expect("a process can be waited for");
+            let ended = child.try_wait().expect("wait failed");
             ended.ok_or_else(|| self.log_tail(i))
         });
         status.code()

@@ -20,7 +20,7 @@ impl Dice {
 
     /// Returns an index in `0..count`.
     pub(crate) fn index(&mut self, count: usize) -> usize {
-        let bound = u64::try_from(count).expect("few");
-        usize::try_from(self.below(bound)).expect("less than a usize")
+        let bound = u64::try_from(count).expect("out of range");
+        usize::try_from(self.below(bound)).expect("out of range")
     }
 }

@@ -30,10 +30,10 @@ impl Disk {
 
     /// Creates a disk of the given size.
     pub(crate) fn of(bytes: u64) -> Self {
-        let dir = TempDir::new().expect("a temporary directory");
+        let dir = TempDir::new().expect("no temp dir");
         let (image, mount) = (dir.path().join("image"), dir.path().join("mount"));
-        File::create(&image).and_then(|file| file.set_len(bytes)).expect("an image");
-        fs::create_dir(&mount).expect("a directory");
+        File::create(&image).and_then(|file| file.set_len(bytes)).expect("I/O error");
+        fs::create_dir(&mount).expect("I/O error");
         run(Command::new("mkfs.ext4").args(["-q", "-m", "0"]).arg(&image));
         // Jobs run in their own mount namespace. With shared propagation, as under systemd, unmounting the
         // disk also releases it there.
@@ -68,8 +68,8 @@ impl Disk {
     /// Triggers a file system error, which makes ext4 turn read-only while files are open for writing.
     pub(crate) fn turn_read_only(&self) {
         let found = Command::new("findmnt").args(["-n", "-o", "SOURCE"]).arg(&self.mount).output();
-        let device = String::from_utf8(found.expect("findmnt").stdout).expect("a device");
-        let device = device.trim().rsplit('/').next().expect("a name").to_owned();
+        let device = String::from_utf8(found.expect("findmnt").stdout).expect("no device");
+        let device = device.trim().rsplit('/').next().expect("invalid name").to_owned();
         let trigger = format!("/sys/fs/ext4/{device}/trigger_fs_error");
         fs::write(&trigger, "triggered by a test")
             .unwrap_or_else(|error| panic!("{trigger}: {error}"));
@@ -114,7 +114,7 @@ impl Disk {
     pub(crate) fn fill(&self, left: u64) {
         let path = self.ballast();
         let file = File::options().create(true).append(true).open(&path);
-        let mut file = file.expect("a file on the disk");
+        let mut file = file.expect("I/O error");
         // Allocate most of the space at once, then write the rest.
         let (flags, most) = (rustix::fs::FallocateFlags::empty(), self.free().saturating_sub(left));
         rustix::fs::fallocate(&file, flags, 0, most.max(1)).ok();
@@ -128,11 +128,11 @@ impl Disk {
 
     /// Frees the space that `fill` used.
     pub(crate) fn clear(&self) {
-        fs::remove_file(self.ballast()).expect("it was filled");
+        fs::remove_file(self.ballast()).expect("I/O error");
     }
 
     fn free(&self) -> u64 {
-        let stat = rustix::fs::statvfs(&self.mount).expect("a file system");
+        let stat = rustix::fs::statvfs(&self.mount).expect("I/O error");
         stat.f_bavail * stat.f_frsize
     }
 
@@ -159,10 +159,10 @@ pub(crate) fn cut_power(disks: &[Disk]) -> Duration {
     let mounts = disks.iter().map(|disk| &disk.mount);
     let mut perl = Command::new("chrt");
     perl.args(["-f", "50", "perl", "-e", script]).args(mounts);
-    let output = perl.output().expect("chrt, of util-linux, and perl");
+    let output = perl.output().expect("needs chrt (util-linux) and perl");
     assert!(output.status.success(), "{output:?}");
     let times = String::from_utf8_lossy(&output.stdout);
-    let times: Vec<u64> = times.lines().map(|at| at.parse().expect("microseconds")).collect();
+    let times: Vec<u64> = times.lines().map(|at| at.parse().expect("invalid number")).collect();
     assert_eq!(times.len(), disks.len(), "{output:?}");
     let (first, last) = (times.iter().min(), times.iter().max());
     Duration::from_micros(last.zip(first).map_or(0, |(last, first)| last - first))
@@ -173,14 +173,14 @@ pub(crate) fn flip_in_each(path: &Path, mark: &str) -> usize {
     if let Ok(files) = fs::read_dir(path) {
         return files.flatten().map(|file| flip_in_each(&file.path(), mark)).sum();
     }
-    let mut bytes = fs::read(path).expect("the file");
+    let mut bytes = fs::read(path).expect("I/O error");
     let places: Vec<_> =
         (0..bytes.len()).filter(|at| bytes[*at..].starts_with(mark.as_bytes())).collect();
     for at in &places {
         bytes[*at] ^= 1;
     }
-    fs::write(path, bytes).expect("the file");
-    File::open(path).and_then(|file| file.sync_all()).expect("the disk");
+    fs::write(path, bytes).expect("I/O error");
+    File::open(path).and_then(|file| file.sync_all()).expect("I/O error");
     places.len()
 }
 
@@ -203,7 +203,7 @@ fn run(command: &mut Command) {
 /// Copies a directory, replacing the destination.
 pub(crate) fn copy(from: &Path, to: &Path) {
     if to.exists() {
-        fs::remove_dir_all(to).expect("a directory can be removed");
+        fs::remove_dir_all(to).expect("I/O error");
     }
     run(Command::new("cp").arg("-a").arg(from).arg(to));
 }
@@ -212,5 +212,5 @@ pub(crate) fn copy(from: &Path, to: &Path) {
 pub(crate) fn move_to(from: &Path, to: &Path) {
     run(Command::new("cp").arg("-a").arg(from).arg(to));
     run(Command::new("sync").arg("-f").arg(to));
-    fs::remove_dir_all(from).expect("the directory");
+    fs::remove_dir_all(from).expect("I/O error");
 }

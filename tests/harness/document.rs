@@ -34,7 +34,7 @@ pub(crate) struct Document {
 impl Document {
     /// Fetches the document from the server at `address`.
     pub(crate) fn of(address: &str) -> Self {
-        let json = http::get(address, "/api/v0/docs.json").expect("the document").json();
+        let json = http::get(address, "/api/v0/docs.json").expect("no docs.json").json();
         let mut document = Self { operations: Vec::new(), json };
         let paths = document.json["paths"].as_object().expect("paths");
         let described = paths.iter().flat_map(|(path, methods)| {
@@ -58,8 +58,11 @@ impl Document {
             let text = |name: &str| one[name].as_str().unwrap_or_default().to_owned();
             (text("name"), if one["enum"].is_array() { "enum".into() } else { text("type") })
         });
-        let answers = described["responses"].as_object().expect("answers");
-        let answer = answers.iter().find(|(status, _)| status.starts_with('2')).expect("a yes");
+        let answers = described["responses"].as_object().expect("request failed");
+        let answer = answers
+            .iter()
+            .find(|(status, _)| status.starts_with('2'))
+            .expect("no success response");
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         Described {
             name: text(&described["operationId"]),
@@ -75,8 +78,8 @@ impl Document {
     /// Resolves a `$ref`. Other schemas are returned unchanged.
     pub(crate) fn resolved<'a>(&'a self, schema: &'a Value) -> &'a Value {
         let Some(reference) = schema.get("$ref").and_then(Value::as_str) else { return schema };
-        let pointer = reference.strip_prefix('#').expect("a reference into the document");
-        self.json.pointer(pointer).expect("the schema")
+        let pointer = reference.strip_prefix('#').expect("external $ref");
+        self.json.pointer(pointer).expect("no schema")
     }
 
     pub(crate) fn methods_of(&self, path: &str) -> Vec<&str> {

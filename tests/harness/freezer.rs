@@ -34,7 +34,7 @@ pub(crate) fn remove_leftovers(data_dir: &Path) {
 
 /// Returns the root of each cgroup hierarchy that can freeze a process, and whether it is version 2.
 pub(crate) fn freezers() -> Vec<(PathBuf, bool)> {
-    let mounts = fs::read_to_string("/proc/mounts").expect("mounts");
+    let mounts = fs::read_to_string("/proc/mounts").expect("I/O error");
     let freezer = |line: &str| {
         let mut fields = line.split(' ').skip(1);
         let (dir, kind, options) = (fields.next()?, fields.next()?, fields.next()?);
@@ -72,7 +72,7 @@ impl Drop for Frozen {
     fn drop(&mut self) {
         let (file, thaw) = self.thaw;
         fs::write(self.dir.join(file), thaw).ok();
-        let root = self.dir.parent().expect("a root").join("cgroup.procs");
+        let root = self.dir.parent().expect("no parent cgroup").join("cgroup.procs");
         fs::write(root, self.pid.to_string()).ok();
         fs::remove_dir(&self.dir).ok();
     }

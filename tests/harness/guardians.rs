@@ -34,6 +34,6 @@ pub(crate) fn guardians(replica: u32) -> Vec<u32> {
 pub(crate) fn signal(pids: &[u32], signal: Signal) {
     for pid in pids {
         let pid = i32::try_from(*pid).ok().and_then(Pid::from_raw);
-        kill_process(pid.expect("a pid"), signal).ok();
+        kill_process(pid.expect("invalid PID"), signal).ok();
     }
 }

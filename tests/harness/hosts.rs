@@ -33,11 +33,10 @@ impl Hosts {
     /// subnet behind.
     pub(crate) fn new(net: u32, count: usize, dir: &Path) -> Self {
         let faketime = FAKETIME.iter().find(|file| Path::new(file).exists());
-        let faketime =
-            faketime.expect("libfaketime is installed (Debian: apt install libfaketime)");
+        let faketime = faketime.expect("libfaketime is missing (Debian: apt install libfaketime)");
         let clocks = (0..count).map(|i| dir.join(format!("clock-{i}"))).collect();
         let net = (0..NETS).map(|next| (net + next) % NETS).find(|net| is_taken_up(*net));
-        let net = net.expect("a network that no other test has");
+        let net = net.expect("no free subnet");
         let hosts = Self { bridge: bridge(net), net, clocks, faketime };
         let Self { bridge, .. } = &hosts;
         ip(&["address", "add", &format!("{}/24", hosts.host(253)), "dev", bridge]);
@@ -117,20 +116,20 @@ impl Hosts {
         let net = format!("--net=/run/netns/{}", self.space(i));
         let mut command = Command::new("nsenter");
         let output = command.args([&net, "iptables", "-w"]).args(rule).output();
-        let output = output.expect("nsenter and iptables");
+        let output = output.expect("needs nsenter and iptables");
         assert!(output.status.success(), "{command:?}: {output:?}");
     }
 
     /// Sets the wall clock of host `i` to this offset from the real time.
     pub(crate) fn set_clock(&self, i: usize, off_seconds: i64) {
         let new = self.clocks[i].with_extension("new");
-        fs::write(&new, format!("{off_seconds:+}\n")).expect("a file");
-        fs::rename(&new, &self.clocks[i]).expect("a file");
+        fs::write(&new, format!("{off_seconds:+}\n")).expect("I/O error");
+        fs::rename(&new, &self.clocks[i]).expect("I/O error");
     }
 
     /// Makes processes started from now on use the real clock, which is cheaper.
     pub(crate) fn use_real_clocks(&self) {
-        self.clocks.iter().for_each(|file| fs::remove_file(file).expect("a file"));
+        self.clocks.iter().for_each(|file| fs::remove_file(file).expect("I/O error"));
     }
 
     fn space(&self, i: usize) -> String {
@@ -176,7 +175,7 @@ fn ip(args: &[&str]) {
 }
 
 fn try_ip(args: &[&str]) -> Result<(), String> {
-    let output = Command::new("ip").args(args).output().expect("ip, of iproute2");
+    let output = Command::new("ip").args(args).output().expect("needs ip (iproute2)");
     let complaint = String::from_utf8_lossy(&output.stderr).into_owned();
     if output.status.success() { Ok(()) } else { Err(complaint) }
 }

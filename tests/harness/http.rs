@@ -166,13 +166,13 @@ impl Lasting {
 
     pub(crate) fn get(&self, path: &str) -> Answer {
         let answer = self.agent.get(format!("{}{path}", self.base)).call();
-        read(answer.expect("an answer")).expect("a whole answer")
+        read(answer.expect("request failed")).expect("request failed")
     }
 
     pub(crate) fn post(&self, path: &str, body: &str) -> Answer {
         let request = self.agent.post(format!("{}{path}", self.base));
         let answer = request.header("Content-Type", "application/json").send(body);
-        read(answer.expect("an answer")).expect("a whole answer")
+        read(answer.expect("request failed")).expect("request failed")
     }
 }
 

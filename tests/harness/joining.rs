@@ -28,7 +28,7 @@ impl Cluster {
     /// Like the method above, but with a custom layout and without adding the replica to `replicas`.
     pub(crate) fn outsider(&self, number: usize, place: &Layout, options: &Options) -> Replica {
         let address = &self.replicas[0].address;
-        let net = address.rsplit_once('.').expect("an address of IPv4").0;
+        let net = address.rsplit_once('.').expect("no address").0;
         let base = self.dir.path().join(number.to_string());
         let replica = Replica {
             id: format!("{number:012x}"),
@@ -39,7 +39,7 @@ impl Cluster {
             program: under_test(),
             child: None,
         };
-        fs::write(&replica.config, config(&replica, &[], options)).expect("a config file");
+        fs::write(&replica.config, config(&replica, &[], options)).expect("I/O error");
         if let Some(authority) = self.authority() {
             certify(&replica, authority, self.dir.path());
         }
@@ -55,7 +55,7 @@ impl Cluster {
             if answer.status == 503 { Err(format!("{answer:?}")) } else { Ok(answer) }
         });
         assert_eq!(answer.status, 201, "{answer:?}");
-        answer.json()["invitation"].as_str().expect("an invitation").to_owned()
+        answer.json()["invitation"].as_str().expect("no invitation").to_owned()
     }
 
     /// Runs `stint cluster join` for replica `i`.
@@ -104,7 +104,7 @@ impl Cluster {
     /// Asks replica `by` to remove replica `i`.
     pub(crate) fn remove(&self, by: usize, i: usize) -> super::http::Answer {
         let path = format!("/api/v0/meta/members/{}", self.replicas[i].id);
-        self.delete(by, &path).expect("an answer")
+        self.delete(by, &path).expect("request failed")
     }
 
     /// Like `remove`, but retries until the removal succeeds.

@@ -85,7 +85,7 @@ impl Load {
     pub(crate) fn end(&mut self) -> Vec<Accepted> {
         self.shared.is_over.store(true, Ordering::Relaxed);
         for client in self.clients.drain(..) {
-            client.join().expect("a client has every job accepted in time");
+            client.join().expect("thread panicked");
         }
         self.accepted().clone()
     }
@@ -121,7 +121,7 @@ fn submit(client: usize, how: Clients, shared: &Shared) {
             let known = lock(&shared.addresses).clone();
             let seen = match http::submit_once(&known[at % known.len()], &key, &body) {
                 Ok(answer) if answer.status == 202 => {
-                    let id = answer.json()["id"].as_str().expect("an id").to_owned();
+                    let id = answer.json()["id"].as_str().expect("no ID").to_owned();
                     let (when, took) = (Instant::now(), began.elapsed());
                     if how.reads {
                         let path = format!("/api/v0/jobs/{id}");

@@ -17,9 +17,9 @@ pub(super) fn next_net() -> (u8, u8) {
 fn claim() -> (u8, TcpListener) {
     let take = |net| Some((net, TcpListener::bind((Ipv4Addr::new(127, net, 0, 254), 7399)).ok()?));
     // Vary the starting point, because the replicas of a killed test take a while to exit.
-    let first = u8::try_from(16 + std::process::id() % 48).expect("less than 64");
+    let first = u8::try_from(16 + std::process::id() % 48).expect("out of range");
     let mut nets = (first..64).chain(16..first);
-    nets.find_map(take).expect("a net that no other test process has")
+    nets.find_map(take).expect("no free subnet")
 }
 
 #[test]

@@ -30,7 +30,7 @@ impl Machine {
     /// Prepares a worker with these arguments and no configuration file.
     pub(crate) fn told(args: &[impl ToString]) -> Self {
         let (args, dir) = (args.iter().map(ToString::to_string).collect(), TempDir::new());
-        let dir = dir.expect("a temporary directory");
+        let dir = dir.expect("no temp dir");
         Self { args, variables: Vec::new(), program: under_test(), host: None, child: None, dir }
     }
 
@@ -66,9 +66,9 @@ impl Machine {
             .env("STATE_DIRECTORY", self.file("data"))
             .envs(self.variables.clone())
             .stdin(Stdio::piped())
-            .stderr(log.expect("a log file"))
+            .stderr(log.expect("I/O error"))
             .spawn();
-        self.child = Some(child.expect("a machine starts"));
+        self.child = Some(child.expect("spawn failed"));
     }
 
     /// Starts the worker and asserts that it exits with code 2 and an error containing `words`.
@@ -84,7 +84,7 @@ impl Machine {
         let saved: Value = wait_for("an identity", || {
             serde_json::from_str(&self.read("data/identity.json")).map_err(|_| self.read("log"))
         });
-        saved["id"].as_str().expect("an id").to_owned()
+        saved["id"].as_str().expect("no ID").to_owned()
     }
 
     /// Waits until the worker's entry in the worker list satisfies the predicate, and returns it. The entry
@@ -126,7 +126,7 @@ impl Machine {
     }
 
     pub(crate) fn pid(&self) -> u32 {
-        self.child.as_ref().expect("it runs").id()
+        self.child.as_ref().expect("not running").id()
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
@@ -147,9 +147,9 @@ impl Machine {
 
     /// Waits for the worker to exit and returns its exit code.
     pub(crate) fn wait_until_ended(&mut self) -> Option<i32> {
-        let child = self.child.as_mut().expect("it runs");
+        let child = self.child.as_mut().expect("not running");
         let status = wait_for("the worker to exit", || {
-            child.try_wait().expect("a process").ok_or("still running")
+            child.try_wait().expect("process error").ok_or("still running")
         });
         self.child = None;
         status.code()
@@ -164,7 +164,7 @@ impl Machine {
     }
 
     pub(crate) fn write(&self, name: &str, text: &str) {
-        fs::write(self.file(name), text).expect("a file");
+        fs::write(self.file(name), text).expect("I/O error");
     }
 }
 
@@ -199,7 +199,7 @@ impl Cluster {
 
     /// Returns the index of any running replica.
     pub(crate) fn any(&self) -> usize {
-        self.replicas.iter().position(|replica| replica.child.is_some()).expect("a replica")
+        self.replicas.iter().position(|replica| replica.child.is_some()).expect("no replica")
     }
 
     /// Runs `stint ARGS...` with the admin token.
@@ -224,14 +224,14 @@ impl Cluster {
     /// Runs `stint apply` on this text.
     pub(crate) fn apply(&self, text: &str) {
         let file = self.dir().join("jobs.toml");
-        fs::write(&file, text).expect("a file");
+        fs::write(&file, text).expect("I/O error");
         self.tell(&["apply", "--yes", path(&file)]);
     }
 
     /// Runs `stint worker invite ARGS...` and returns the arguments of the command that it prints.
     pub(crate) fn invite_workers(&self, args: &[&str]) -> Vec<String> {
         let printed = self.tell(&[&["worker", "invite"], args].concat());
-        let rest = printed.strip_prefix("stint worker run ").expect("a command");
+        let rest = printed.strip_prefix("stint worker run ").expect("no command");
         rest.split_whitespace().map(|word| word.trim_matches('\'').to_owned()).collect()
     }
 }

@@ -9,11 +9,11 @@ pub(crate) fn own_kib(pid: u32) -> Option<u64> {
 
 /// Returns the total resident memory in KiB.
 pub(crate) fn resident_kib(pid: u32) -> u64 {
-    kib(pid, "VmRSS:").expect("the process runs")
+    kib(pid, "VmRSS:").expect("not running")
 }
 
 fn kib(pid: u32, name: &str) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-    Some(line.trim().trim_end_matches("kB").trim().parse().expect("a number"))
+    Some(line.trim().trim_end_matches("kB").trim().parse().expect("invalid number"))
 }

@@ -107,5 +107,5 @@ fn cut(machine: &Machine, cluster: &Cluster, replica: usize, way: Way) {
 }
 
 fn host(machine: &Machine) -> usize {
-    machine.host.expect("it is on a host of its own")
+    machine.host.expect("not on a simulated host")
 }

@@ -29,10 +29,10 @@ pub(crate) fn stint_told(args: &[&str], told: &str) -> Run {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("the program under test starts");
+        .expect("spawn failed");
     // The program may exit without reading its input.
-    drop(child.stdin.take().expect("a pipe").write_all(told.as_bytes()));
-    run(&child.wait_with_output().expect("it ends"))
+    drop(child.stdin.take().expect("no pipe").write_all(told.as_bytes()));
+    run(&child.wait_with_output().expect("wait failed"))
 }
 
 /// Runs `stint ARGS...` to completion.
@@ -49,7 +49,7 @@ pub(crate) fn stint_of(program: &Path, args: &[&str]) -> Run {
         .env_remove("STINT_TOKEN")
         .stdin(Stdio::null())
         .output()
-        .expect("the program under test starts");
+        .expect("spawn failed");
     run(&output)
 }
 

@@ -32,14 +32,14 @@ pub(crate) fn id_of(job: &Value) -> JobId {
 
 /// Converts an API timestamp to Unix milliseconds.
 pub(crate) fn ms_of(text: &str) -> u64 {
-    let at: DateTime<Utc> = text.parse().expect("RFC 3339");
-    u64::try_from(at.timestamp_millis()).expect("after 1970")
+    let at: DateTime<Utc> = text.parse().expect("invalid time");
+    u64::try_from(at.timestamp_millis()).expect("time out of range")
 }
 
 /// Returns the test's own wall clock time in Unix milliseconds.
 pub(crate) fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time after 1970");
-    u64::try_from(since.as_millis()).expect("a time before the end of all times")
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("time out of range");
+    u64::try_from(since.as_millis()).expect("time out of range")
 }
 
 /// Parses an optional timestamp field.
@@ -82,9 +82,9 @@ pub(crate) fn is_over(job: &Value) -> bool {
 
 /// Fetches a job's output lines from replica `i`.
 pub(crate) fn lines(cluster: &Cluster, i: usize, id: &str) -> Vec<String> {
-    let answer = cluster.get(i, &format!("/api/v0/jobs/{id}/logs")).expect("an answer").json();
-    let lines = answer.as_array().expect("lines").iter();
-    lines.map(|line| line["data"].as_str().expect("a text").to_owned()).collect()
+    let answer = cluster.get(i, &format!("/api/v0/jobs/{id}/logs")).expect("request failed").json();
+    let lines = answer.as_array().expect("no lines").iter();
+    lines.map(|line| line["data"].as_str().expect("not a string").to_owned()).collect()
 }
 
 /// Asserts that every accepted job exists and has finished, and that no other job exists.
@@ -98,7 +98,7 @@ pub(crate) fn are_kept(calls: Vec<Call>, finals: Vec<Final>, may_fail: bool) {
 
 fn at(time: Option<&Told>) -> Timestamp {
     let ms = time.map_or(0, |at| at.seconds * 1_000 + i64::from(at.nanos) / 1_000_000);
-    Timestamp::from_ms(u64::try_from(ms).expect("after 1970"))
+    Timestamp::from_ms(u64::try_from(ms).expect("time out of range"))
 }
 
 /// Converts a cron tick from the API.

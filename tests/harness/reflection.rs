@@ -50,14 +50,14 @@ impl Methods {
     /// Fetches the method descriptors from the server at `address`.
     pub(crate) fn of(address: &str, token: Option<&str>) -> Self {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.expect("a runtime");
-        let value = token.map(|token| format!("Bearer {token}").parse().expect("a header value"));
-        let endpoint = Endpoint::new(format!("http://{address}")).expect("an endpoint");
-        let channel = runtime.block_on(endpoint.connect()).expect("a connection");
+        let runtime = runtime.expect("no runtime");
+        let value = token.map(|token| format!("Bearer {token}").parse().expect("invalid header"));
+        let endpoint = Endpoint::new(format!("http://{address}")).expect("invalid endpoint");
+        let channel = runtime.block_on(endpoint.connect()).expect("connection failed");
         let line = InterceptedService::new(channel, Bearer(value));
         let files = runtime.block_on(files(line.clone()));
         let mut pool = DescriptorPool::new();
-        pool.add_file_descriptor_protos(files).expect("files that belong together");
+        pool.add_file_descriptor_protos(files).expect("invalid descriptors");
         let services: Vec<_> = pool.services().collect();
         let methods = services.iter().filter(|one| one.full_name().starts_with("stint."));
         let methods = methods.flat_map(|service| service.methods().collect::<Vec<_>>());
@@ -86,10 +86,10 @@ impl Methods {
         request: DynamicMessage,
         answers_max: usize,
     ) -> Result<Vec<DynamicMessage>, Status> {
-        let path = PathAndQuery::try_from(path(method)).expect("a path");
+        let path = PathAndQuery::try_from(path(method)).expect("invalid path");
         let mut client = tonic::client::Grpc::new(self.line.clone());
         let calling = async {
-            client.ready().await.expect("a connection");
+            client.ready().await.expect("connection failed");
             // A unary response can be read as a stream of one message.
             let codec = Dynamic(method.output());
             let mut stream =
@@ -131,7 +131,7 @@ async fn files(line: Authorized) -> Vec<FileDescriptorProto> {
             panic!("expected a file descriptor");
         };
         for file in files.file_descriptor_proto {
-            let file = FileDescriptorProto::decode(file.as_slice()).expect("a description");
+            let file = FileDescriptorProto::decode(file.as_slice()).expect("invalid descriptors");
             let missing = file.dependency.iter().filter(|name| !found.contains_key(*name));
             wanted.extend(missing.cloned().map(MessageRequest::FileByFilename));
             found.insert(file.name().to_owned(), file);
@@ -146,9 +146,10 @@ async fn ask(
 ) -> MessageResponse {
     let request = ServerReflectionRequest { host: String::new(), message_request: Some(question) };
     let answers = client.server_reflection_info(tokio_stream::once(request)).await;
-    let answer = answers.expect("an answer").into_inner().message().await.expect("an answer");
+    let answer =
+        answers.expect("request failed").into_inner().message().await.expect("request failed");
     let answer = answer.and_then(|answer: ServerReflectionResponse| answer.message_response);
-    answer.expect("an answer")
+    answer.expect("request failed")
 }
 
 /// A codec for messages that are known only by their descriptors.

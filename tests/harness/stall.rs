@@ -28,7 +28,7 @@ pub(crate) struct Stall {
 
 /// Returns the root of the cgroup hierarchy that can throttle I/O.
 fn root() -> (PathBuf, Version) {
-    let mounts = fs::read_to_string("/proc/mounts").expect("mounts");
+    let mounts = fs::read_to_string("/proc/mounts").expect("I/O error");
     let has_io = |dir: &Path| {
         let controllers = fs::read_to_string(dir.join("cgroup.controllers")).unwrap_or_default();
         controllers.split_whitespace().any(|controller| controller == "io")
@@ -46,7 +46,8 @@ fn root() -> (PathBuf, Version) {
     });
     let found = found.unwrap_or_else(|| panic!("no mounted cgroup can throttle I/O: {mounts}"));
     if let (dir, Version::Two) = &found {
-        fs::write(dir.join("cgroup.subtree_control"), "+io").expect("root, in no container");
+        fs::write(dir.join("cgroup.subtree_control"), "+io")
+            .expect("needs root outside a container");
     }
     found
 }
@@ -58,7 +59,7 @@ pub(crate) struct Stalled<'a>(&'a Stall);
 impl Stall {
     pub(crate) fn of(disk: &Disk) -> Self {
         let (root, version) = root();
-        let device = fs::metadata(&disk.mount).expect("the disk").dev();
+        let device = fs::metadata(&disk.mount).expect("I/O error").dev();
         let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
         let dir = root.join(format!("stalled-{}-{minor}", std::process::id()));
         fs::create_dir(&dir).unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
@@ -69,8 +70,8 @@ impl Stall {
     pub(crate) fn wrap(&self, program: &Path, at: &Path) {
         let (procs, program) = (self.dir.join("cgroup.procs"), program.display());
         let script = format!("#!/bin/sh\necho $$ > {}\nexec {program} \"$@\"\n", procs.display());
-        fs::write(at, script).expect("a script");
-        fs::set_permissions(at, fs::Permissions::from_mode(0o755)).expect("a script");
+        fs::write(at, script).expect("I/O error");
+        fs::set_permissions(at, fs::Permissions::from_mode(0o755)).expect("I/O error");
     }
 
     /// Makes the disk hang, and drops the page cache so that reads hang too.
@@ -79,7 +80,7 @@ impl Stall {
         assert!(synced.success());
         self.limit(1);
         let stalled = Stalled(self);
-        fs::write("/proc/sys/vm/drop_caches", "1").expect("root");
+        fs::write("/proc/sys/vm/drop_caches", "1").expect("needs root");
         stalled
     }
 
@@ -127,6 +128,6 @@ fn remove(dir: &Path, root: &Path) {
 
 impl Drop for Stall {
     fn drop(&mut self) {
-        remove(&self.dir, self.dir.parent().expect("a root"));
+        remove(&self.dir, self.dir.parent().expect("no parent cgroup"));
     }
 }

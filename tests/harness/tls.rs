@@ -28,8 +28,8 @@ pub(crate) fn connect(
     own: Option<&Path>,
 ) -> Result<Client, String> {
     let stream = TcpStream::connect(address).map_err(|error| error.to_string())?;
-    stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
-    stream.set_nodelay(true).expect("an option");
+    stream.set_read_timeout(Some(PATIENCE)).expect("setsockopt failed");
+    stream.set_nodelay(true).expect("setsockopt failed");
     speak(stream, name, ca, own)
 }
 
@@ -46,11 +46,12 @@ fn speak(
     }
     let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
-        .expect("versions")
+        .expect("no TLS versions")
         .with_root_certificates(roots);
     let config = match own {
         Some(stem) => {
-            let key = PrivateKeyDer::from_pem_file(stem.with_extension("key")).expect("a key");
+            let key =
+                PrivateKeyDer::from_pem_file(stem.with_extension("key")).expect("invalid key");
             let chain = certificates(&stem.with_extension("pem"));
             config.with_client_auth_cert(chain, key).map_err(|error| error.to_string())?
         }
@@ -67,8 +68,8 @@ fn speak(
 
 /// Reads the certificates in a PEM file.
 pub(crate) fn certificates(file: &Path) -> Vec<CertificateDer<'static>> {
-    let read = CertificateDer::pem_file_iter(file).expect("a file of certificates");
-    read.collect::<Result<_, _>>().expect("certificates")
+    let read = CertificateDer::pem_file_iter(file).expect("no certificate");
+    read.collect::<Result<_, _>>().expect("no certificate")
 }
 
 /// Returns the certificate that the server at `address` presents.
@@ -101,10 +102,10 @@ pub(crate) fn ask_within(
     header: &str,
     body: &str,
 ) -> Result<Answer, String> {
-    let place = address.parse().expect("an address");
+    let place = address.parse().expect("no address");
     let stream = TcpStream::connect_timeout(&place, patience).map_err(|error| error.to_string())?;
-    stream.set_read_timeout(Some(patience)).expect("a timeout");
-    stream.set_write_timeout(Some(patience)).expect("a timeout");
+    stream.set_read_timeout(Some(patience)).expect("setsockopt failed");
+    stream.set_write_timeout(Some(patience)).expect("setsockopt failed");
     answer(speak(stream, host(address), ca, None)?, address, what, header, body)
 }
 

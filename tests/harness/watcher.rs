@@ -33,7 +33,7 @@ impl Watcher {
             let told = Arc::clone(&told);
             move || {
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-                runtime.expect("a runtime").block_on(follow(&client, &kinds, &told, stopping));
+                runtime.expect("no runtime").block_on(follow(&client, &kinds, &told, stopping));
             }
         });
         Self { told, stop, thread }
@@ -46,7 +46,7 @@ impl Watcher {
 
     pub(crate) fn end(self) {
         self.stop.send_replace(true);
-        self.thread.join().expect("the watch goes on");
+        self.thread.join().expect("thread panicked");
     }
 }
 

@@ -24,14 +24,14 @@ pub(crate) struct Call {
 }
 
 pub(crate) fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime")
+    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("no runtime")
 }
 
 /// Wraps a message in a gRPC frame.
 pub(crate) fn framed(flag: u8, announced: usize, message: &[u8]) -> Bytes {
     let mut frame = BytesMut::new();
     frame.put_u8(flag);
-    frame.put_u32(u32::try_from(announced).expect("a length of gRPC"));
+    frame.put_u32(u32::try_from(announced).expect("out of range"));
     frame.put_slice(message);
     frame.freeze()
 }
@@ -74,7 +74,7 @@ pub(crate) fn check(address: &str, calls: &[Call]) -> Vec<String> {
     thread::scope(|scope| {
         let parts = calls.chunks(calls.len().div_ceil(CONNECTIONS));
         let checks: Vec<_> = parts.map(|part| scope.spawn(|| in_turn(address, part))).collect();
-        checks.into_iter().flat_map(|check| check.join().expect("it ends")).collect()
+        checks.into_iter().flat_map(|check| check.join().expect("wait failed")).collect()
     })
 }
 
@@ -101,12 +101,12 @@ fn in_turn(address: &str, calls: &[Call]) -> Vec<String> {
 }
 
 pub(crate) async fn connect(address: &str) -> SendRequest<Bytes> {
-    let stream = tokio::net::TcpStream::connect(address).await.expect("a connection");
-    stream.set_nodelay(true).expect("an option");
-    let (client, connection) = h2::client::handshake(stream).await.expect("a handshake");
+    let stream = tokio::net::TcpStream::connect(address).await.expect("connection failed");
+    stream.set_nodelay(true).expect("setsockopt failed");
+    let (client, connection) = h2::client::handshake(stream).await.expect("handshake failed");
     // The task ends with the connection or with the test's runtime.
     drop(tokio::spawn(connection));
-    client.ready().await.expect("a connection that is ready")
+    client.ready().await.expect("connection failed")
 }
 
 pub(crate) fn request(path: &str, headers: &[(&'static str, &'static str)]) -> Request<()> {
@@ -118,7 +118,7 @@ pub(crate) fn request(path: &str, headers: &[(&'static str, &'static str)]) -> R
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
-    request.body(()).expect("a request")
+    request.body(()).expect("no request")
 }
 
 /// Makes one call and returns its `grpc-status`.

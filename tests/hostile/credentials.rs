@@ -27,7 +27,7 @@ pub(crate) struct Somebody {
 pub(crate) fn all(cluster: &Cluster) -> Vec<Somebody> {
     let mut all = Vec::new();
     let mut somebody = |name: &str, role, values: &[&str]| {
-        let value = |value: &&str| HeaderValue::from_str(value).expect("a header value");
+        let value = |value: &&str| HeaderValue::from_str(value).expect("invalid header");
         let values = values.iter().map(value).collect();
         all.push(Somebody { name: name.to_owned(), values, role });
     };
@@ -41,7 +41,7 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Somebody> {
     }
     let admin = format!("Bearer {}", tokens["admin"]);
     let (id, revoked) = create(cluster, "bob", "admin", "");
-    let gone = cluster.delete(0, &format!("/api/v0/tokens/{id}")).expect("an answer");
+    let gone = cluster.delete(0, &format!("/api/v0/tokens/{id}")).expect("request failed");
     assert_eq!(gone.status, 204, "{gone:?}");
     let expired = create(cluster, "eve", "admin", "300ms").1;
     wait_for("a token to expire", || {
@@ -66,7 +66,7 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Somebody> {
     somebody("Basic without a colon", None, &["Basic YWRtaW4="]);
     somebody("an admin twice", None, &[&admin, &admin]);
     somebody("a valid and an invalid header", None, &[&admin, "Basic YWRtaW4="]);
-    let garbage = HeaderValue::from_bytes(b"Bearer \xff\xfe").expect("bytes of a header");
+    let garbage = HeaderValue::from_bytes(b"Bearer \xff\xfe").expect("invalid header");
     all.push(Somebody { name: "non-ASCII bytes".to_owned(), values: vec![garbage], role: None });
     all
 }
@@ -74,11 +74,15 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Somebody> {
 /// Creates a token and returns its ID and secret.
 fn create(cluster: &Cluster, user: &str, role: &str, expires_in: &str) -> (String, String) {
     let body = format!(r#"{{"user":"{user}","role":"{role}","expiresIn":"{expires_in}"}}"#);
-    let created = cluster.post(0, "/api/v0/tokens", &body).expect("an answer");
+    let created = cluster.post(0, "/api/v0/tokens", &body).expect("request failed");
     assert_eq!(created.status, 201, "{created:?}");
     let created = created.json();
     let text = |pointer: &str| {
-        created.pointer(pointer).and_then(serde_json::Value::as_str).expect("a text").to_owned()
+        created
+            .pointer(pointer)
+            .and_then(serde_json::Value::as_str)
+            .expect("not a string")
+            .to_owned()
     };
     (text("/token/id"), text("/secret"))
 }
@@ -195,8 +199,8 @@ async fn by_grpc(address: &str, path: &str, all: &[Somebody]) -> Vec<Result<Admi
         for value in &somebody.values {
             asked.headers_mut().append("authorization", value.clone());
         }
-        let (answer, mut body) = client.send_request(asked, false).expect("a stream");
-        body.send_data(framed(0, 0, b""), true).expect("an empty message");
+        let (answer, mut body) = client.send_request(asked, false).expect("no stream");
+        body.send_data(framed(0, 0, b""), true).expect("I/O error");
         // An authorized call may stream forever, so do not read the body.
         let admission = match answer.await {
             Err(error) => Err(error.to_string()),

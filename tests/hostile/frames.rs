@@ -29,7 +29,7 @@ pub(crate) fn slow_senders(address: &str) -> Vec<TcpStream> {
         .zip(parts.iter().cycle())
         .map(|(_, part)| {
             let mut stream = wire::connect(address);
-            stream.write_all(part.as_bytes()).expect("a part is taken");
+            stream.write_all(part.as_bytes()).expect("I/O error");
             stream
         })
         .collect()
@@ -39,8 +39,8 @@ pub(crate) fn slow_senders(address: &str) -> Vec<TcpStream> {
 pub(crate) fn half_closed(address: &str) {
     for part in ["POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{", "GET /"] {
         let mut stream = wire::connect(address);
-        stream.write_all(part.as_bytes()).expect("a part is taken");
-        stream.shutdown(std::net::Shutdown::Write).expect("half a connection");
+        stream.write_all(part.as_bytes()).expect("I/O error");
+        stream.shutdown(std::net::Shutdown::Write).expect("I/O error");
         let mut rest = Vec::new();
         // The server closes the connection, with or without a response.
         let _reset = std::io::Read::read_to_end(&mut stream, &mut rest).is_err();
@@ -48,9 +48,9 @@ pub(crate) fn half_closed(address: &str) {
     runtime().block_on(async {
         let mut client = connect(address).await;
         let (answer, mut body) =
-            client.send_request(request(SUBMIT, &[]), false).expect("a stream");
-        body.send_data(Bytes::from_static(&[0, 0, 0]), true).expect("half a head");
-        let answer = answer.await.expect("an answer");
+            client.send_request(request(SUBMIT, &[]), false).expect("no stream");
+        body.send_data(Bytes::from_static(&[0, 0, 0]), true).expect("I/O error");
+        let answer = answer.await.expect("request failed");
         assert!(answer.headers().contains_key("grpc-status"), "{answer:?}");
     });
 }
@@ -81,9 +81,9 @@ pub(crate) fn giant_messages(address: &str) {
         for _ in 0..8 {
             let mut client = connect(address).await;
             let (answer, mut body) =
-                client.send_request(request(SUBMIT, &[]), false).expect("a stream");
+                client.send_request(request(SUBMIT, &[]), false).expect("no stream");
             body.send_data(Bytes::from_static(&[0, 0xff, 0xff, 0xff, 0xff]), false)
-                .expect("a head");
+                .expect("I/O error");
             for _ in 0..1_024 {
                 body.reserve_capacity(64 << 10);
                 let room = std::future::poll_fn(|context| body.poll_capacity(context)).await;
@@ -92,7 +92,7 @@ pub(crate) fn giant_messages(address: &str) {
                     break;
                 }
             }
-            let answer = answer.await.expect("an answer");
+            let answer = answer.await.expect("request failed");
             assert!(answer.headers().contains_key("grpc-status"), "{answer:?}");
         }
     });

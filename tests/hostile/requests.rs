@@ -150,7 +150,7 @@ fn wrong_bodies(operation: &Described, cases: &mut Vec<Case>) {
         format!("{{\"action\":{}1{}}}", open.repeat(300), close.repeat(300)).into_bytes()
     };
     // Unknown fields are skipped without validation, so use a known one.
-    let known = operation.fields.iter().flatten().map(|(name, _)| name).next().expect("a field");
+    let known = operation.fields.iter().flatten().map(|(name, _)| name).next().expect("no field");
     let bytes = match path.as_str() {
         "/declarations" => 16 << 20,
         "/jobs/batch" => 4 << 20,

@@ -10,9 +10,9 @@ use crate::harness::http::Answer;
 const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(crate) fn connect(address: &str) -> TcpStream {
-    let stream = TcpStream::connect(address).expect("a connection");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a limit");
-    stream.set_write_timeout(Some(PATIENCE)).expect("a limit");
+    let stream = TcpStream::connect(address).expect("connection failed");
+    stream.set_read_timeout(Some(PATIENCE)).expect("setsockopt failed");
+    stream.set_write_timeout(Some(PATIENCE)).expect("setsockopt failed");
     stream
 }
 

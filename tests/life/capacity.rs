@@ -53,7 +53,7 @@ fn lowering_capacity_blocks_only_new_jobs() {
     set("scan=3");
     cluster.wait_for_status(0, &next, "done");
     for job in &running[1..] {
-        cluster.delete(0, &format!("/api/v0/jobs/{job}")).expect("an answer");
+        cluster.delete(0, &format!("/api/v0/jobs/{job}")).expect("request failed");
     }
     wait_for("all capacity to be released", || {
         let shown = worker(&cluster, 0, &id);

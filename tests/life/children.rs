@@ -62,22 +62,22 @@ fn parent_waits_for_children_without_holding_capacity() {
     let id = cluster.submit(0, &scan("a b c", "1"));
     // The only capacity slot passes from the parent to each child in turn.
     let ids = until_it_only_waits(&cluster, 0, &id, 3);
-    let listed = cluster.get(0, "/api/v0/jobs?running=true&limit=0").expect("an answer").body;
+    let listed = cluster.get(0, "/api/v0/jobs?running=true&limit=0").expect("request failed").body;
     assert!(listed.contains(&id), "v0 clients should see it as running: {listed}");
     let used = worker(&cluster, 0, "000000000001")["capacityInUse"]["scan"].clone();
     assert!(used.as_u64().unwrap_or(0) <= 1, "{used} in use");
     let job = cluster.wait_for_status(0, &id, "done");
     assert_eq!((&job["childrenLeft"], &job["childrenFailed"]), (&0.into(), &0.into()), "{job}");
-    let mut ended = job["attempts"][0]["endedAt"].as_str().expect("a time").to_owned();
+    let mut ended = job["attempts"][0]["endedAt"].as_str().expect("invalid time").to_owned();
     for child in children(&cluster, 0, &ids) {
         assert_eq!(child["parentID"], id.as_str(), "{child}");
         assert_eq!(child["status"], "done", "{child}");
-        let start = child["attempts"][0]["startedAt"].as_str().expect("a time").to_owned();
+        let start = child["attempts"][0]["startedAt"].as_str().expect("invalid time").to_owned();
         assert!(
             instant(&start) >= instant(&ended),
             "two jobs overlapped: {start} is before {ended}"
         );
-        ended = child["attempts"][0]["endedAt"].as_str().expect("a time").to_owned();
+        ended = child["attempts"][0]["endedAt"].as_str().expect("invalid time").to_owned();
     }
 }
 
@@ -85,7 +85,7 @@ fn parent_waits_for_children_without_holding_capacity() {
 fn instant(text: &str) -> (&str, u32) {
     let (seconds, fraction) = text.trim_end_matches('Z').split_once('.').unwrap_or((text, "0"));
     let digits = format!("{fraction:0<3}");
-    (seconds.trim_end_matches('Z'), digits.parse().expect("digits"))
+    (seconds.trim_end_matches('Z'), digits.parse().expect("invalid number"))
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn canceling_a_parent_cancels_its_descendants_first() {
     for child in children(&cluster, 2, &ids) {
         assert_eq!(child["status"], "cancel", "the child outlived its parent: {child}");
     }
-    let again = cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("an answer");
+    let again = cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("request failed");
     assert_eq!(again.status, 409, "{again:?}");
 }
 
@@ -159,7 +159,7 @@ fn next_attempt_reuses_the_existing_children() {
     });
     let runs_on = cluster.job(0, &id)["workerID"].clone();
     let dead = cluster.replicas.iter().position(|replica| runs_on == replica.id.as_str());
-    let dead = dead.expect("a worker of ours");
+    let dead = dead.expect("unknown worker");
     cluster.kill(dead);
     let other = (dead + 1) % 3;
     let job = cluster.wait_for_status(other, &id, "done");

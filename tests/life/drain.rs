@@ -45,11 +45,11 @@ fn drain_persists_across_a_worker_restart() {
     succeed(&cluster, &["worker", "resume", &ids[0]]);
     let job = cluster.wait_for_status(0, &job, "done");
     assert_eq!(job["workerID"], ids[0].as_str(), "{job}");
-    let answer = cluster.post(0, "/api/v0/workers/0000000000ff/drain", "").expect("an answer");
+    let answer = cluster.post(0, "/api/v0/workers/0000000000ff/drain", "").expect("request failed");
     assert_eq!((answer.status, answer.error_code().as_str()), (404, "NO_SUCH_WORKER"));
     let answer =
         cluster.post(0, &format!("/api/v0/workers/{}/drain", ids[0]), r#"{"limit":"-1s"}"#);
-    assert_eq!(answer.expect("an answer").status, 400);
+    assert_eq!(answer.expect("request failed").status, 400);
 }
 
 #[test]
@@ -57,14 +57,14 @@ fn drain_lets_jobs_finish_unless_it_has_a_limit() {
     let cluster = Cluster::start(&Options { actions: SLEEPER, ..Options::default() });
     let job = cluster.submit(0, &sleeper("2"));
     let running = cluster.wait_for_status(0, &job, "running");
-    let id = running["workerID"].as_str().expect("a worker");
+    let id = running["workerID"].as_str().expect("no worker");
     succeed(&cluster, &["worker", "drain", id, "--wait", "--timeout", "1m"]);
     let done = cluster.job(0, &job);
     assert_eq!((&done["status"], ends(&done)), (&"done".into(), vec!["exited"]), "{done}");
 
     let job = cluster.submit(0, &sleeper("600"));
     let running = cluster.wait_for_status(0, &job, "running");
-    let second = running["workerID"].as_str().expect("a worker");
+    let second = running["workerID"].as_str().expect("no worker");
     assert_ne!(second, id);
     succeed(&cluster, &["worker", "drain", second, "--limit", "500ms"]);
     assert!(worker(&cluster, 0, second)["drainStopsAt"].is_string());
@@ -74,7 +74,7 @@ fn drain_lets_jobs_finish_unless_it_has_a_limit() {
     });
     assert_eq!(ends(&moved), ["worker_shutdown", ""], "{moved}");
     assert_ne!(moved["workerID"], second, "{moved}");
-    cluster.post(0, &format!("/api/v0/jobs/{job}/cancel"), "").expect("an answer");
+    cluster.post(0, &format!("/api/v0/jobs/{job}/cancel"), "").expect("request failed");
     cluster.wait_for_status(0, &job, "cancel");
 }
 

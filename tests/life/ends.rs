@@ -66,13 +66,13 @@ fn cancel_is_idempotent_in_every_job_state() {
     }
     for (id, ends) in [(&later, vec![]), (&runs, vec!["canceled"]), (&ignores, vec!["canceled"])] {
         let path = format!("/api/v0/jobs/{id}/cancel");
-        let first = cluster.post(1, &path, "").expect("an answer");
+        let first = cluster.post(1, &path, "").expect("request failed");
         assert_eq!(first.status, 204, "{first:?}");
-        let second = cluster.post(2, &path, "").expect("an answer");
+        let second = cluster.post(2, &path, "").expect("request failed");
         assert!([204, 409].contains(&second.status), "{second:?}");
         let job = over(&cluster, 1, id);
         assert_eq!((&job["status"], super::ends(&job)), (&"cancel".into(), ends), "{job}");
-        assert_eq!(cluster.post(2, &path, "").expect("an answer").status, 409);
+        assert_eq!(cluster.post(2, &path, "").expect("request failed").status, 409);
     }
     // Deleting a running job cancels it first, and removes its output.
     let id = submit(&cluster, "echo here; exec sleep 600", "");
@@ -82,7 +82,7 @@ fn cancel_is_idempotent_in_every_job_state() {
     });
     for i in 0..2 {
         assert_eq!(
-            cluster.delete(i, &format!("/api/v0/jobs/{id}")).expect("an answer").status,
+            cluster.delete(i, &format!("/api/v0/jobs/{id}")).expect("request failed").status,
             204
         );
     }
@@ -101,7 +101,7 @@ fn accepted_cancel_survives_a_leader_kill() {
     let leader = cluster.leader();
     for id in &ids {
         let path = format!("/api/v0/jobs/{id}/cancel");
-        assert_eq!(cluster.post(leader, &path, "").expect("an answer").status, 204);
+        assert_eq!(cluster.post(leader, &path, "").expect("request failed").status, 204);
     }
     cluster.kill(leader);
     for id in &ids {

@@ -24,12 +24,12 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// Fetches the job's numbered output lines from replica `i`, starting at `offset`.
 fn page(cluster: &Cluster, i: usize, id: &str, offset: usize) -> Vec<(u64, String)> {
     let path = format!("/api/v0/jobs/{id}/logs?offset={offset}");
-    let answer = cluster.get(i, &path).expect("an answer").json();
+    let answer = cluster.get(i, &path).expect("request failed").json();
     let lines = answer.as_array().unwrap_or_else(|| panic!("no lines: {answer}")).iter();
     lines
         .map(|line| {
-            let number = line["lineNum"].as_u64().expect("a number");
-            (number, line["data"].as_str().expect("a text").to_owned())
+            let number = line["lineNum"].as_u64().expect("invalid number");
+            (number, line["data"].as_str().expect("not a string").to_owned())
         })
         .collect()
 }
@@ -86,7 +86,7 @@ fn output_flood_has_no_gaps_and_submissions_stay_fast() {
         };
         is_over.store(true, Ordering::Relaxed);
         let took: Vec<_> =
-            all.into_iter().flat_map(|one| one.join().expect("submissions")).collect();
+            all.into_iter().flat_map(|one| one.join().expect("thread panicked")).collect();
         (job, id, took, read)
     });
     assert_eq!((&job["status"], &job["lineCount"]), (&"done".into(), &LINES.into()), "{job}");
@@ -102,7 +102,7 @@ fn output_flood_has_no_gaps_and_submissions_stay_fast() {
     }
     took.sort();
     let p99 = took[took.len() * 99 / 100];
-    let lines = f64::from(u32::try_from(LINES).expect("a small number"));
+    let lines = f64::from(u32::try_from(LINES).expect("out of range"));
     let (rate, median) = (lines / seconds(&job), took[took.len() / 2]);
     println!(
         "{LINES} lines in {:.2} s: {rate:.0}/s, without a gap at 3 replicas; read while it ran: \
@@ -120,9 +120,9 @@ fn output_flood_has_no_gaps_and_submissions_stay_fast() {
 /// Returns the duration of the job's only attempt, which ends when all its lines are in the log.
 fn seconds(job: &Value) -> f64 {
     let time = |name: &str| {
-        let text = job["attempts"][0][name].as_str().expect("a time");
-        chrono::DateTime::parse_from_rfc3339(text).expect("a time").timestamp_millis()
+        let text = job["attempts"][0][name].as_str().expect("invalid time");
+        chrono::DateTime::parse_from_rfc3339(text).expect("invalid time").timestamp_millis()
     };
-    Duration::from_millis(u64::try_from(time("endedAt") - time("startedAt")).expect("later"))
+    Duration::from_millis(u64::try_from(time("endedAt") - time("startedAt")).expect("out of range"))
         .as_secs_f64()
 }

@@ -32,7 +32,7 @@ fn check_canceled(job: &Value, answer: u16) {
 /// Checks the invariants of a finished job's record.
 fn check_record(job: &Value) {
     assert_eq!(job["attempt"], ends(job).len(), "{job}");
-    for attempt in job["attempts"].as_array().expect("attempts") {
+    for attempt in job["attempts"].as_array().expect("no attempts") {
         assert!(attempt["endedAt"].is_string(), "a finished job has an unfinished attempt: {job}");
         assert_eq!(attempt["end"] == "exited", attempt["exitCode"].is_number(), "{job}");
     }
@@ -53,16 +53,16 @@ fn cancel_racing_with_exit_leaves_a_consistent_record() {
             let ask = |i| {
                 scope.spawn({
                     let (cluster, path) = (&cluster, &path);
-                    move || cluster.post(i, path, "").expect("an answer").status
+                    move || cluster.post(i, path, "").expect("request failed").status
                 })
             };
             let asked: Vec<_> = (0..2).map(ask).collect();
-            asked.into_iter().map(|asked| asked.join().expect("an answer")).collect()
+            asked.into_iter().map(|asked| asked.join().expect("request failed")).collect()
         });
-        let answer = *answers.iter().min().expect("two answers");
+        let answer = *answers.iter().min().expect("no responses");
         let job = over(&cluster, 2, &id);
         check_canceled(&job, answer);
-        seen.insert(job["status"].as_str().expect("a status").to_owned());
+        seen.insert(job["status"].as_str().expect("no status").to_owned());
         // A finished record never changes.
         assert_eq!(cluster.job(1, &id), job);
     }
@@ -76,16 +76,16 @@ fn delete_racing_with_exit_leaves_a_tombstone() {
         let id = cluster.submit(0, r#"{"action":"short","parameters":{"SECONDS":"0.05"}}"#);
         thread::sleep(Duration::from_millis(u64::from(round) * 5));
         let path = format!("/api/v0/jobs/{id}");
-        assert_eq!(cluster.delete(1, &path).expect("an answer").status, 204);
+        assert_eq!(cluster.delete(1, &path).expect("request failed").status, 204);
         let job = cluster.wait_for_status(2, &id, "deleted");
         assert!(ends(&job).iter().all(|end| ["exited", "canceled"].contains(end)), "{job}");
         check_record(&job);
-        let listed = cluster.get(0, "/api/v0/jobs?limit=0").expect("an answer").body;
+        let listed = cluster.get(0, "/api/v0/jobs?limit=0").expect("request failed").body;
         assert!(!listed.contains(&id), "a deleted job is in the list");
     }
     wait_for("all workers to be idle", || {
-        let workers = cluster.get(0, "/api/v0/workers").expect("an answer").json();
-        let all = workers["workers"].as_array().expect("workers").clone();
+        let workers = cluster.get(0, "/api/v0/workers").expect("request failed").json();
+        let all = workers["workers"].as_array().expect("no workers").clone();
         if all.iter().all(|worker| worker["running"] == 0) { Ok(()) } else { Err(all) }
     });
 }

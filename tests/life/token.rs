@@ -33,12 +33,12 @@ fn ask(cluster: &Cluster, i: usize, token: &str, (method, path): (&str, &str)) -
     let body = (method == "POST").then_some(r#"{"action":"tell"}"#);
     let path = format!("/api/v0{path}");
     let asked = http::ask(&cluster.replicas[i].address, method, &path, Some(&bearer), body);
-    asked.expect("an answer")
+    asked.expect("request failed")
 }
 
 #[test]
 fn run_token_is_limited_to_its_descendants() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
+    let dir = tempfile::tempdir().expect("no temp dir");
     for is_closed in [false, true] {
         let cluster = cluster(dir.path(), is_closed);
         let parent = cluster.submit(0, r#"{"action":"tell"}"#);
@@ -47,10 +47,10 @@ fn run_token_is_limited_to_its_descendants() {
         let answer = ask(&cluster, 1, &own, ("POST", "/jobs"));
         assert_eq!(answer.status, 202, "{answer:?}");
         assert_eq!(answer.json()["parentID"], parent.as_str(), "{answer:?}");
-        let child = answer.json()["id"].as_str().expect("an id").to_owned();
+        let child = answer.json()["id"].as_str().expect("no ID").to_owned();
         let of_child = token(dir.path(), &child);
         let answer = ask(&cluster, 1, &of_child, ("POST", "/jobs"));
-        let grandchild = answer.json()["id"].as_str().expect("an id").to_owned();
+        let grandchild = answer.json()["id"].as_str().expect("no ID").to_owned();
         for (token, method, path, expected) in [
             (&own, "GET", format!("/jobs/{parent}"), 200),
             (&own, "GET", format!("/jobs/{child}/logs"), 200),
@@ -77,14 +77,14 @@ fn run_token_is_limited_to_its_descendants() {
 
 #[test]
 fn run_token_expires_with_its_run() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
+    let dir = tempfile::tempdir().expect("no temp dir");
     let mut cluster = cluster(dir.path(), false);
     let ids: Vec<_> = (0..2).map(|_| cluster.submit(0, r#"{"action":"tell"}"#)).collect();
     let tokens: Vec<_> = ids.iter().map(|id| token(dir.path(), id)).collect();
     let submit =
         |cluster: &Cluster, i: usize, token: &str| ask(cluster, i, token, ("POST", "/jobs"));
     // Cancel the first job.
-    cluster.post(0, &format!("/api/v0/jobs/{}/cancel", ids[0]), "").expect("an answer");
+    cluster.post(0, &format!("/api/v0/jobs/{}/cancel", ids[0]), "").expect("request failed");
     over(&cluster, 0, &ids[0]);
     for i in 0..3 {
         let answer = submit(&cluster, i, &tokens[0]);
@@ -93,14 +93,14 @@ fn run_token_expires_with_its_run() {
     // Pause the second job's worker, so that it loses its lease.
     let runs_on = cluster.job(0, &ids[1])["workerID"].clone();
     let frozen = cluster.replicas.iter().position(|replica| runs_on == replica.id.as_str());
-    let frozen = frozen.expect("a worker of ours");
+    let frozen = frozen.expect("unknown worker");
     let other = (frozen + 1) % 3;
     assert_eq!(
         submit(&cluster, other, &tokens[1]).status,
         202,
         "the token is valid while the lease lasts"
     );
-    fs::remove_file(dir.path().join(&ids[1])).expect("the file of the first token");
+    fs::remove_file(dir.path().join(&ids[1])).expect("I/O error");
     cluster.pause(frozen);
     let next = token(dir.path(), &ids[1]);
     assert_ne!(next, tokens[1], "the next run should get a new token");
@@ -111,27 +111,27 @@ fn run_token_expires_with_its_run() {
 
 #[test]
 fn run_token_reveals_nothing_about_other_jobs() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
+    let dir = tempfile::tempdir().expect("no temp dir");
     let cluster = cluster(dir.path(), true);
     let parent = cluster.submit(0, r#"{"action":"tell"}"#);
     let bearer = format!("Bearer {}", token(dir.path(), &parent));
     let ask = |method: &str, path: &str, body: Option<&str>| {
         http::ask(&cluster.replicas[0].address, method, path, Some(&bearer), body)
-            .expect("an answer")
+            .expect("request failed")
     };
     // These take all capacity. Their idempotency keys give them ids with unrelated prefixes.
     let foreign = ["a", "b", "c"].map(|key| {
         let job = json!({"action": "sleep", "uniqueKey": key, "capacityMap": {"scan": 1},
             "parameters": {"seconds": "600", "card": "private"}, "idempotencyKey": key});
         let batch = json!({"jobs": [job]}).to_string();
-        let answer = cluster.post(0, "/api/v0/jobs/batch", &batch).expect("an answer").json();
-        let id = answer["jobs"][0]["id"].as_str().expect("an id").to_owned();
+        let answer = cluster.post(0, "/api/v0/jobs/batch", &batch).expect("request failed").json();
+        let id = answer["jobs"][0]["id"].as_str().expect("no ID").to_owned();
         cluster.wait_for_status(0, &id, "running");
         id
     });
     let waiting = r#"{"action":"sleep","uniqueKey":"own","capacityMap":{"scan":1}}"#;
     let child = ask("POST", "/api/v0/jobs", Some(waiting));
-    let child_id = child.json()["id"].as_str().expect("an id").to_owned();
+    let child_id = child.json()["id"].as_str().expect("no ID").to_owned();
     assert_eq!(child.json()["waitDetail"]["kind"], "capacity_in_use", "{child:?}");
     assert_eq!(ask("POST", "/api/v0/jobs", Some(waiting)).json()["id"], child_id.as_str());
 
@@ -143,7 +143,7 @@ fn run_token_reveals_nothing_about_other_jobs() {
     for (answer, status) in [
         (ask("GET", "/metrics", None), 403),
         (ask("POST", "/api/v0/jobs/batch", Some(&format!(r#"{{"jobs":[{twin}]}}"#))), 202),
-        (get(single.json()["id"].as_str().expect("an id")), 403),
+        (get(single.json()["id"].as_str().expect("no ID")), 403),
         (get(&foreign[0][..8]), 403),
         (get(&unrelated[..4]), 403),
         (get(&child_id[..34]), 200),

@@ -12,24 +12,24 @@ use crate::harness::{Cluster, Options, wait_for};
 const JOBS: usize = 2_560;
 
 fn all(cluster: &Cluster, i: usize, query: &str) -> Vec<Value> {
-    cluster.list(i, query).expect("a list")
+    cluster.list(i, query).expect("no list")
 }
 
 fn ids_of(jobs: &[Value], name: &str) -> BTreeSet<String> {
-    jobs.iter().map(|job| job[name].as_str().expect("an id").to_owned()).collect()
+    jobs.iter().map(|job| job[name].as_str().expect("no ID").to_owned()).collect()
 }
 
 #[test]
 fn bulk_operations_apply_once_across_a_leader_kill() {
     let mut cluster = Cluster::start(&Options::default());
-    cluster.post(0, "/api/v0/queues/noop/pause", "").expect("an answer");
+    cluster.post(0, "/api/v0/queues/noop/pause", "").expect("request failed");
     cluster.submit_many(JOBS, &json!({"action": "noop", "parameters": {"WHY": "the bulk"}}));
     let kept = cluster.submit(0, r#"{"action":"noop","parameters":{"WHY":"another thing"}}"#);
     let addresses = cluster.addresses();
     let of = |args: &[&str]| {
         let run = stint(&[&["--address", &addresses, "--output", "json", "job"], args].concat());
         assert_eq!(run.code, Some(0), "{run:?}");
-        serde_json::from_str::<Value>(&run.out).expect("JSON")
+        serde_json::from_str::<Value>(&run.out).expect("invalid JSON")
     };
     let filter = ["--action", "noop", "--text", "the bulk"];
     let counted = of(&[&["cancel", "--dry-run"], &filter[..]].concat());
@@ -55,7 +55,7 @@ fn bulk_operations_apply_once_across_a_leader_kill() {
         let pid = cluster.pid(leader).to_string();
         let killed = std::process::Command::new("kill").args(["-9", &pid]).status();
         assert!(killed.is_ok_and(|status| status.success()));
-        retry.join().expect("it goes on with the others")
+        retry.join().expect("thread panicked")
     });
     cluster.kill(leader);
     assert_eq!(retry["refused"], 0, "{retry}");
@@ -78,13 +78,13 @@ fn permanently_failed_jobs_can_be_retried_in_bulk() {
     let of = |args: &[&str]| {
         let run = stint(&[&["--address", &addresses, "--output", "json", "job"], args].concat());
         assert_eq!(run.code, Some(0), "{run:?}");
-        serde_json::from_str::<Value>(&run.out).expect("JSON")
+        serde_json::from_str::<Value>(&run.out).expect("invalid JSON")
     };
     let body = r#"{"action":"false","retries":1}"#;
     let first: BTreeSet<_> = (0..3).map(|_| cluster.submit(0, body)).collect();
     let done = cluster.submit(0, r#"{"action":"noop"}"#);
     cluster.wait_for_status(0, &done, "done");
-    let failed = || of(&["list", "--failed"])["jobs"].as_array().cloned().expect("jobs");
+    let failed = || of(&["list", "--failed"])["jobs"].as_array().cloned().expect("no jobs");
     wait_for("the retries to fail", || if failed().len() == 3 { Ok(()) } else { Err(failed()) });
     let last = failed();
     assert!(
@@ -96,7 +96,7 @@ fn permanently_failed_jobs_can_be_retried_in_bulk() {
 
     let dry = of(&["retry", "--failed", "--dry-run"]);
     assert_eq!((&dry["matched"], &dry["changed"]), (&3.into(), &0.into()), "{dry}");
-    let shown = dry["ids"].as_array().expect("ids").iter().map(|id| id.as_str().expect("an id"));
+    let shown = dry["ids"].as_array().expect("no IDs").iter().map(|id| id.as_str().expect("no ID"));
     assert_eq!(shown.map(str::to_owned).collect::<BTreeSet<_>>(), ids_of(&last, "id"));
     let none = of(&["retry", "--failed", "--action", "noop"]);
     assert_eq!(none["matched"], 0, "{none}");

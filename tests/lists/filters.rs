@@ -101,7 +101,7 @@ fn matches(job: &Value, (name, value): &(&'static str, String)) -> bool {
 }
 
 fn ids(jobs: &[Value]) -> Vec<String> {
-    jobs.iter().map(|job| job["id"].as_str().expect("an id").to_owned()).collect()
+    jobs.iter().map(|job| job["id"].as_str().expect("no ID").to_owned()).collect()
 }
 
 /// Fetches the whole list over HTTP, in pages of `limit` jobs.
@@ -110,7 +110,7 @@ fn by_http(cluster: &Cluster, i: usize, pairs: &[(&str, String)], limit: usize) 
     let (query, mut after, mut all) = (query.collect::<String>(), String::new(), Vec::new());
     loop {
         let path = format!("/api/v0/jobs?limit={limit}&after={after}{query}");
-        let page = cluster.get(i, &path).expect("an answer").json();
+        let page = cluster.get(i, &path).expect("request failed").json();
         all.extend(ids(page["jobs"].as_array().unwrap_or_else(|| panic!("{path}: {page}"))));
         let Some(next) = page["next"].as_str() else { return all };
         next.clone_into(&mut after);
@@ -135,15 +135,15 @@ fn by_grpc(cluster: &Cluster, pairs: &[(&str, String)], start: usize, limit: usi
     args.extend(options.iter().map(String::as_str));
     let run = stint(&args);
     assert_eq!(run.code, Some(0), "{run:?}");
-    let list: Value = serde_json::from_str(&run.out).expect("JSON");
-    ids(list["jobs"].as_array().expect("jobs"))
+    let list: Value = serde_json::from_str(&run.out).expect("invalid JSON");
+    ids(list["jobs"].as_array().expect("no jobs"))
 }
 
 /// Creates random jobs and waits until they stop changing: each is finished, running for an hour or scheduled
 /// for 2199.
 fn settled(cluster: &Cluster, dice: &mut Dice) -> Vec<Value> {
     let cron = r#"{"action":"noop","schedule":"@yearly"}"#;
-    cluster.post(0, "/api/v0/crons", cron).expect("an answer");
+    cluster.post(0, "/api/v0/crons", cron).expect("request failed");
     for number in 0..150 {
         let id = cluster.submit(number % 3, &job(dice, number).to_string());
         match dice.index(12) {
@@ -154,7 +154,7 @@ fn settled(cluster: &Cluster, dice: &mut Dice) -> Vec<Value> {
         }
     }
     wait_for("all jobs to be settled", || {
-        let all = cluster.get(0, "/api/v0/jobs?limit=0").expect("an answer").json();
+        let all = cluster.get(0, "/api/v0/jobs?limit=0").expect("request failed").json();
         let jobs = all["jobs"].as_array().cloned().unwrap_or_default();
         let is_on_its_way = |job: &&Value| {
             let is_due = !job["scheduledAt"].as_str().unwrap_or_default().starts_with("2199");
@@ -224,7 +224,8 @@ fn are_counted(cluster: &Cluster, i: usize) {
         let mut expected = BTreeMap::<String, u64>::new();
         let list = cluster.get(i, "/api/v0/jobs?limit=0")?.json();
         for job in list["jobs"].as_array().ok_or_else(|| list.to_string())? {
-            *expected.entry(job["status"].as_str().expect("a status").to_owned()).or_default() += 1;
+            *expected.entry(job["status"].as_str().expect("no status").to_owned()).or_default() +=
+                1;
         }
         let answer = cluster.get(i, "/api/v0/statistics")?.json();
         let counts = answer["jobs"].as_object().ok_or_else(|| answer.to_string())?;

@@ -7,7 +7,7 @@ use crate::harness::{Cluster, Options, wait_for};
 fn queue_stays_paused_across_failover_until_resumed() {
     let mut cluster = Cluster::start(&Options { is_closed: true, ..Options::default() });
     let pause = r#"{"reason":"the disk is full"}"#;
-    let answer = cluster.post(1, "/api/v0/queues/noop/pause", pause).expect("an answer");
+    let answer = cluster.post(1, "/api/v0/queues/noop/pause", pause).expect("request failed");
     assert_eq!(answer.status, 200, "{answer:?}");
     let id = cluster.submit(2, r#"{"action":"noop"}"#);
     let other = cluster.submit(0, r#"{"action":"false"}"#);
@@ -34,7 +34,7 @@ fn queue_stays_paused_across_failover_until_resumed() {
     assert!(job["waitReason"].as_str().is_some_and(|why| why.contains("paused")), "{job}");
 
     let addresses = cluster.addresses();
-    let token = cluster.admin.clone().expect("a closed cluster has one");
+    let token = cluster.admin.clone().expect("no token");
     let of = |args: &[&str]| stint(&[&["--address", &addresses, "--token", &token], args].concat());
     let shown = of(&["queue", "list"]);
     assert!(shown.out.contains("admin") && shown.out.contains("the disk is full"), "{shown:?}");

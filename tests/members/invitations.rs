@@ -16,7 +16,7 @@ fn used_expired_or_foreign_invitations_are_rejected() {
     assert_eq!(again.code, Some(0), "the same replica and disk may retry: {again:?}");
     let used = cluster.join(second, &invitation);
     assert!(used.code != Some(0) && used.err.contains("has been used"), "{used:?}");
-    fs::remove_dir_all(&cluster.replicas[first].data_dir).expect("the data directory");
+    fs::remove_dir_all(&cluster.replicas[first].data_dir).expect("I/O error");
     let wiped = cluster.join(first, &invitation);
     assert!(wiped.code != Some(0) && wiped.err.contains("is already a member"), "{wiped:?}");
 
@@ -25,7 +25,7 @@ fn used_expired_or_foreign_invitations_are_rejected() {
     assert_ne!(expired.code, Some(0), "{expired:?}");
     assert!(expired.err.contains("has expired"), "{expired:?}");
     let unknown = short.replacen("stint_", "stint_AAAA", 1);
-    let (secret, rest) = unknown.split_once('/').expect("three parts");
+    let (secret, rest) = unknown.split_once('/').expect("malformed invitation");
     let unknown = format!("{}/{rest}", &secret[..49]);
     let strange = cluster.join(second, &unknown);
     assert!(strange.code != Some(0), "{strange:?}");
@@ -44,13 +44,13 @@ fn expired(cluster: &Cluster) -> String {
         let answer = cluster.post(0, "/api/v0/meta/invitations", r#"{"expiresIn":"300ms"}"#)?;
         if answer.status == 201 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
     });
-    let expires_at = time(&answer["expiresAt"]).expect("a time");
+    let expires_at = time(&answer["expiresAt"]).expect("invalid time");
     wait_for("the invitation to expire", || {
         let id = cluster.submit(0, r#"{"action":"noop"}"#);
-        let now = time(&cluster.job(0, &id)["scheduledAt"]).expect("a time");
+        let now = time(&cluster.job(0, &id)["scheduledAt"]).expect("invalid time");
         if now > expires_at { Ok(()) } else { Err(now) }
     });
-    answer["invitation"].as_str().expect("an invitation").to_owned()
+    answer["invitation"].as_str().expect("no invitation").to_owned()
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn replica_joins_a_cluster_with_tls_and_tokens() {
     let options = Options { tls: true, is_closed: true, ..Options::default() };
     let mut cluster = Cluster::start(&options);
     let new = cluster.grow(0, 4, &options);
-    let members = cluster.members(new).expect("an answer");
+    let members = cluster.members(new).expect("request failed");
     assert_eq!(members.len(), 4, "{members:?}");
     let job = cluster.submit(new, r#"{"action":"noop"}"#);
     cluster.wait_for_status(1, &job, "done");

@@ -31,7 +31,7 @@ fn removed_replica_is_replaced_and_cannot_return() {
     assert_eq!(again.status, 204, "removal should be idempotent: {again:?}");
 
     let new = cluster.grow(by, 4, &options);
-    let members = cluster.members(new).expect("an answer");
+    let members = cluster.members(new).expect("request failed");
     assert_eq!(members.len(), 3, "{members:?}");
     let job = cluster.submit(new, r#"{"action":"noop"}"#);
     cluster.wait_for_status(other, &job, "done");
@@ -41,7 +41,7 @@ fn removed_replica_is_replaced_and_cannot_return() {
     let log = cluster.log(dead);
     assert!(log.contains(&format!("replica {id} was removed from the cluster")), "{log}");
     let audit = cluster.get(by, "/api/v0/audit");
-    let audit = audit.expect("an answer");
+    let audit = audit.expect("request failed");
     assert!(
         audit.body.contains("RemoveReplica") && audit.body.contains("JoinReplica"),
         "{audit:?}"
@@ -54,8 +54,9 @@ fn wiped_replica_stops_with_instructions() {
     let wiped = (cluster.leader() + 1) % 3;
     cluster.stop(wiped);
     let replica = &cluster.replicas[wiped];
-    let (id, config) = (replica.id.clone(), replica.config.to_str().expect("UTF-8").to_owned());
-    fs::remove_dir_all(&replica.data_dir).expect("the data directory");
+    let (id, config) =
+        (replica.id.clone(), replica.config.to_str().expect("invalid UTF-8").to_owned());
+    fs::remove_dir_all(&replica.data_dir).expect("I/O error");
     // The running replicas make `stint init` refuse.
     let init = stint(&["init", "--config", &config]);
     assert_eq!(init.code, Some(1), "{init:?}");

@@ -54,7 +54,7 @@ fn growing_and_shrinking_under_load_loses_nothing() {
     let accepted = load.end();
     let longest = accepted.iter().map(|job| job.took).max().unwrap_or_default();
     let last = left[0];
-    assert_eq!(cluster.members(last).expect("an answer").len(), 1);
+    assert_eq!(cluster.members(last).expect("request failed").len(), 1);
     eprintln!("{} jobs, longest write interruption {longest:?}", accepted.len());
     assert!(accepted.len() > 20, "only {} jobs", accepted.len());
     let stop_max = if crate::figures::is_held() { STOP_MAX } else { STOP_MAX_AMONG_TESTS };

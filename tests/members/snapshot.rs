@@ -25,7 +25,7 @@ fn snapshot_transfer_uses_bounded_memory() {
     let job_kib = number("STINT_SNAPSHOT_JOB_KIB", JOB_KIB);
     let options = Options { replicas: 1, ..Options::default() };
     let mut cluster = Cluster::start(&options);
-    let own = |pid| own_kib(pid).expect("it runs") / 1024;
+    let own = |pid| own_kib(pid).expect("not running") / 1024;
     let idle = own(cluster.pid(0));
     let began = Instant::now();
     let ids = fill(&cluster, size_mib * 1024 / job_kib, job_kib);
@@ -38,7 +38,7 @@ fn snapshot_transfer_uses_bounded_memory() {
     let began = Instant::now();
     let mut snapshot = Most::default();
     let mut rest = Most::default();
-    let deadline = PATIENCE * u32::try_from(1 + size_mib / 100).expect("few");
+    let deadline = PATIENCE * u32::try_from(1 + size_mib / 100).expect("out of range");
     loop {
         // After the snapshot comes the tail of the log, as for any replica that was down.
         let has_snapshot = cluster.get(new, "/api/v0/meta/cluster_status").is_ok_and(|status| {
@@ -101,8 +101,8 @@ pub(crate) fn fill(cluster: &Cluster, jobs: usize, job_kib: usize) -> Vec<String
                             http::post(&cluster.replicas[0].address, "/api/v0/jobs", &body);
                         match answer {
                             Ok(answer) if answer.status == 202 => {
-                                let id = answer.json()["id"].as_str().expect("an id").to_owned();
-                                ids.lock().expect("no panic").push(id);
+                                let id = answer.json()["id"].as_str().expect("no ID").to_owned();
+                                ids.lock().expect("lock poisoned").push(id);
                                 break;
                             }
                             other => assert!(Instant::now() < end, "{other:?}"),
@@ -112,5 +112,5 @@ pub(crate) fn fill(cluster: &Cluster, jobs: usize, job_kib: usize) -> Vec<String
             });
         }
     });
-    ids.into_inner().expect("no panic")
+    ids.into_inner().expect("lock poisoned")
 }

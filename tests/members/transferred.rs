@@ -20,7 +20,7 @@ fn leadership_transfers_only_to_a_member() {
             "a transfer to the current leader should succeed: {again:?}"
         );
     }
-    let audit = cluster.get(0, "/api/v0/audit").expect("an answer");
+    let audit = cluster.get(0, "/api/v0/audit").expect("request failed");
     assert!(audit.body.contains("TransferLeader"), "{audit:?}");
     let run = stint(&["cluster", "transfer-leader", "00000000ffff", "--address", &addresses]);
     assert!(run.code != Some(0) && run.err.contains("no such member"), "{run:?}");

@@ -55,7 +55,7 @@ enum Change {
 
 impl Stage {
     pub(super) fn new() -> Self {
-        let dir = tempfile::tempdir().expect("a temporary directory");
+        let dir = tempfile::tempdir().expect("no temp dir");
         let beats = Beats::new(dir.path());
         let site = Site::found(&beats);
         let commits = Watcher::start(Caller::of(&site).client(), &[]);
@@ -148,8 +148,8 @@ impl Stage {
             while Instant::now() < until && matches!(join.try_wait(), Ok(None)) {
                 thread::sleep(Duration::from_millis(10));
             }
-            join.kill().expect("a signal can be sent");
-            join.wait().expect("it ends");
+            join.kill().expect("kill failed");
+            join.wait().expect("wait failed");
         }
         Change::Join(invitation)
     }
@@ -158,7 +158,7 @@ impl Stage {
         let mut join = Command::new(STINT);
         join.args(["cluster", "join", "--invitation", invitation, "--config"]);
         join.arg(&self.site.cluster.replicas[3].config);
-        join.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts")
+        join.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("spawn failed")
     }
 
     /// Completes the membership change.
@@ -238,7 +238,7 @@ fn invite(caller: &Caller, until: Instant) -> Result<String, Outcome> {
     let asked = ("POST", "/api/v0/meta/invitations");
     match caller.until(until, asked, r#"{"expiresIn":"10m"}"#) {
         Outcome::Done(answer) => {
-            Ok(answer["invitation"].as_str().expect("an invitation").to_owned())
+            Ok(answer["invitation"].as_str().expect("no invitation").to_owned())
         }
         other @ (Outcome::Refused(..) | Outcome::Unknown(_)) => Err(other),
     }

@@ -49,7 +49,7 @@ pub(super) struct Load {
 
 impl Caller {
     pub(super) fn of(site: &Site) -> Self {
-        let token = site.cluster.admin.clone().expect("it is closed");
+        let token = site.cluster.admin.clone().expect("no token");
         Self {
             addresses: site.cluster.addresses().split(',').map(str::to_owned).collect(),
             ca: site.ca().to_owned(),
@@ -60,7 +60,7 @@ impl Caller {
 
     pub(super) fn client(&self) -> Client {
         let builder = Client::builder().endpoints(self.addresses.clone()).token(self.token.clone());
-        builder.ca_certificate(&self.ca).deadline(2 * PATIENCE).build().expect("a client")
+        builder.ca_certificate(&self.ca).deadline(2 * PATIENCE).build().expect("client failed")
     }
 
     fn ask(
@@ -85,7 +85,7 @@ impl Caller {
             at += 1;
             let outcome = Outcome::of(self.ask(address, ("POST", "/api/v0/jobs"), Some(key), body));
             match &outcome {
-                Outcome::Done(job) => Ok(job["id"].as_str().expect("an id").to_owned()),
+                Outcome::Done(job) => Ok(job["id"].as_str().expect("no ID").to_owned()),
                 Outcome::Refused(..) | Outcome::Unknown(_) => Err(outcome),
             }
         })
@@ -131,7 +131,7 @@ impl Load {
     pub(super) fn end(&mut self) {
         self.is_over.store(true, Ordering::Relaxed);
         for client in self.clients.drain(..) {
-            client.join().expect("a client ends");
+            client.join().expect("client failed");
         }
     }
 }
@@ -222,7 +222,7 @@ impl Person {
     /// Submits jobs one at a time and follows the output of each to its end.
     fn follows(&mut self) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.expect("a runtime");
+        let runtime = runtime.expect("no runtime");
         let client = self.caller.client();
         let mut turn = 0;
         while !self.is_over() {

@@ -60,7 +60,7 @@ impl Site {
     }
 
     pub(super) fn ca(&self) -> &Path {
-        self.cluster.ca().expect("it is encrypted")
+        self.cluster.ca().expect("TLS is off")
     }
 
     /// Returns whether replica `i` is one of the three initial members.
@@ -87,7 +87,7 @@ impl Site {
     /// Asserts that replica `i` refuses to start on an empty disk, then replaces it as the docs describe.
     pub(super) fn replace_wiped(&mut self, i: usize) {
         if self.is_founder(i) {
-            let config = self.cluster.replicas[i].config.to_str().expect("a path").to_owned();
+            let config = self.cluster.replicas[i].config.to_str().expect("invalid path").to_owned();
             let run = stint(&["init", "--config", &config]);
             assert_eq!(run.code, Some(1), "{run:?}");
             assert!(run.err.contains("with another disk"), "{run:?}");

@@ -10,7 +10,7 @@ use crate::harness::program::under_test;
 use crate::harness::{Cluster, http, wait_for};
 
 fn status(cluster: &Cluster) -> String {
-    let all = cluster.get(0, "/api/v0/checks").expect("an answer").json();
+    let all = cluster.get(0, "/api/v0/checks").expect("request failed").json();
     super::text(&all["checks"][0]["status"]).to_owned()
 }
 
@@ -49,12 +49,12 @@ fn a_short_run_does_not_hide_a_hanging_one() {
     let mut hanging = Command::new(under_test())
         .args(["--address", &cluster.addresses(), "check", "feed", "--", "/bin/sh", "-c", &script])
         .spawn()
-        .expect("a process");
+        .expect("process error");
     wait_for("the check to start", || Some(status(&cluster)).filter(|it| it != "new").ok_or("new"));
     assert_eq!(run(&cluster, &["check", "feed", "--", "/bin/true"]).code, Some(0));
     ops.titled(&["feed is slow"]);
-    fs::write(end, "").expect("a file");
-    assert!(hanging.wait().expect("its end").success());
+    fs::write(end, "").expect("I/O error");
+    assert!(hanging.wait().expect("wait failed").success());
     assert_eq!(status(&cluster), "ok");
 }
 
@@ -68,10 +68,10 @@ fn a_check_accepts_head_log_and_run_ids() {
         .trim()
         .replace(&format!("http://{address}"), "");
     let post = |end: &str| {
-        http::post(address, &format!("{url}{end}"), "half way").expect("an answer").status
+        http::post(address, &format!("{url}{end}"), "half way").expect("request failed").status
     };
     assert_eq!((post("/log"), &*status(&cluster)), (200, "new"));
-    assert_eq!(http::ask(address, "HEAD", &url, None, None).expect("an answer").status, 200);
+    assert_eq!(http::ask(address, "HEAD", &url, None, None).expect("request failed").status, 200);
     assert_eq!(status(&cluster), "ok");
     for (end, expected) in [
         ("/start?rid=a", "running"),

@@ -81,7 +81,7 @@ fn a_dead_worker_and_an_expiring_certificate_are_reported() {
 
     let id = &cluster.replicas[0].id;
     for (days, start) in [(3, "Cluster alert"), (300, "Resolved")] {
-        let authority = cluster.authority().expect("TLS");
+        let authority = cluster.authority().expect("TLS is off");
         authority.sign_for(
             &peer_name(id),
             &cluster.dir().join("1-peer"),

@@ -9,8 +9,8 @@ use super::{apply, cluster, give_secret, output, sent_by, submit, text};
 
 /// Starts a mail server that rejects every login and echoes it in the reply. Returns its address.
 fn without_basic_auth() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = listener.local_addr().expect("an address").to_string();
+    let listener = TcpListener::bind("127.0.0.1:0").expect("no port");
+    let address = listener.local_addr().expect("no address").to_string();
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let say = |reply: &str| (&stream).write_all(format!("{reply}\r\n").as_bytes()).ok();
@@ -58,7 +58,7 @@ fn permanent_refusals_fail_at_once_with_the_reply() {
         let shown = output(&cluster, &sent_by(&cluster, name, "error", count)[0]);
         assert!(shown.contains(&reply), "{name}: {shown}");
         // A retry is created by the entry in which its predecessor fails.
-        let all = cluster.list(0, &format!("action=notify%20{name}")).expect("a list");
+        let all = cluster.list(0, &format!("action=notify%20{name}")).expect("no list");
         assert_eq!(all.len(), count, "{name}");
     }
 }

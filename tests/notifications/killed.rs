@@ -97,7 +97,8 @@ fn repetitions<'a>(
     }
     assert_eq!((telling.len(), by_id.len()), (failed.len(), failed.len()));
     let more = failed.iter().map(|id| {
-        let job = telling.iter().find(|job| job["parameters"]["job"] == **id).expect("it is told");
+        let job =
+            telling.iter().find(|job| job["parameters"]["job"] == **id).expect("no notification");
         let got = &by_id[text(&job["id"])];
         assert!(got.iter().all(|said| said.contains(&format!("I am {id}"))), "{id}: {got:?}");
         assert!(got.len() <= 1 + lost(job), "{} messages of {job}", got.len());
@@ -107,6 +108,6 @@ fn repetitions<'a>(
 }
 
 fn lost(job: &Value) -> usize {
-    let attempts = job["attempts"].as_array().expect("attempts");
+    let attempts = job["attempts"].as_array().expect("no attempts");
     attempts.iter().filter(|attempt| attempt["end"] == "worker_dead").count()
 }

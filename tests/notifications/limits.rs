@@ -48,16 +48,16 @@ pub(super) fn declarations(file: &Path) -> String {
 pub(super) fn have_held(jobs: &[Value], file: &Path) -> [BTreeMap<String, usize>; 2] {
     let mut recorded = BTreeMap::new();
     for job in jobs {
-        for attempt in job["attempts"].as_array().expect("attempts") {
+        for attempt in job["attempts"].as_array().expect("no attempts") {
             let [from, to] = ["startedAt", "endedAt"].map(|key| ms_of(text(&attempt[key])));
             let run = Run { job, from, to, turn_ms: (from, from) };
             recorded.insert(attempt["lease"].to_string(), run);
         }
     }
     let mut written = BTreeMap::new();
-    for (from, line) in (0..).zip(fs::read_to_string(file).expect("a file").lines()) {
-        let (lease, at) = line.split_once(' ').expect("a lease and a time");
-        let record = recorded.get(lease).expect("each process has a record");
+    for (from, line) in (0..).zip(fs::read_to_string(file).expect("I/O error").lines()) {
+        let (lease, at) = line.split_once(' ').expect("malformed line");
+        let record = recorded.get(lease).expect("process without a record");
         // A busy machine starts processes late and in bunches, but none before its job is due.
         let (job, due) = (record.job, ms_of(text(&record.job["scheduledAt"])).min(record.from));
         let turn_ms = (due, at.parse().unwrap_or(u64::MAX));

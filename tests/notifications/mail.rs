@@ -41,7 +41,7 @@ fn mail_is_sent_as_configured_or_fails_with_a_reason() {
         assert!(said.contains(words), "{name}: {said}");
     }
     for server in [&strict, &implicit, &plain] {
-        let [mail] = server.mails().try_into().expect("one mail");
+        let [mail] = server.mails().try_into().expect("expected one mail");
         assert_eq!(mail["subject"], "[stint] prüfen failed with exit code 3");
         assert_eq!(mail["from"], "Zoë at stint <stint@example.org>");
         assert!(text(&mail["text"]).contains("\n| größer\n| .\n| QUIT\n| 000"), "{mail}");
@@ -65,8 +65,8 @@ fn mail_is_retried_until_its_retries_run_out() {
 
     let server = server.start();
     sent_by(&cluster, "patient", "done", 1);
-    let [mail] = server.mails().try_into().expect("one mail");
-    let first = tried.iter().map(|job| text(&job["id"])).min().expect("a job");
+    let [mail] = server.mails().try_into().expect("expected one mail");
+    let first = tried.iter().map(|job| text(&job["id"])).min().expect("no job");
     assert_eq!(mail["message-id"], format!("<{first}@example.org>"));
     let status = super::run(&cluster, &["status"]);
     assert!(status.code == Some(1) && status.out.contains("hasty"), "{status:?}");

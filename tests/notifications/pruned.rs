@@ -45,12 +45,12 @@ fn hold(cluster: &Cluster, action: &str, count: usize) -> Vec<String> {
 /// Applies a file with `--prune`, restarts the replica, and returns the differences.
 fn prune_and_restart(cluster: &mut Cluster, text: &str) -> Vec<Value> {
     let file = cluster.dir().join("jobs.toml");
-    fs::write(&file, text).expect("a file");
+    fs::write(&file, text).expect("I/O error");
     let answer = call(cluster, &["apply", path(&file), "--prune", "--output", "json"]);
     assert_eq!(cluster.stop(0), Some(0));
     cluster.spawn(0);
     cluster.wait_until_whole();
-    let answer: Value = serde_json::from_str(&answer).expect("JSON");
+    let answer: Value = serde_json::from_str(&answer).expect("invalid JSON");
     answer["differences"].as_array().expect("differences").clone()
 }
 

@@ -42,14 +42,14 @@ impl Receiver {
     pub(super) fn answering(
         answer: impl Fn(usize, String) -> (&'static str, String) + Send + 'static,
     ) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let url = format!("http://{}", listener.local_addr().expect("an address"));
+        let listener = TcpListener::bind("127.0.0.1:0").expect("no port");
+        let url = format!("http://{}", listener.local_addr().expect("no address"));
         let requests = Arc::new(Mutex::new(Vec::new()));
         let kept = Arc::clone(&requests);
         std::thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {
                 let Some((head, request)) = read(&stream) else { continue };
-                let mut kept = kept.lock().expect("nobody has panicked");
+                let mut kept = kept.lock().expect("lock poisoned");
                 let (status, head) = answer(kept.len(), head);
                 kept.push(request);
                 let length = head.len();
@@ -79,7 +79,7 @@ impl Receiver {
     /// Waits for at least `count` requests, and returns all of them.
     pub(crate) fn requests(&self, count: usize) -> Vec<Request> {
         wait_for(&format!("{count} requests"), || {
-            let all = self.requests.lock().expect("nobody has panicked");
+            let all = self.requests.lock().expect("lock poisoned");
             if all.len() >= count { Ok(all.clone()) } else { Err(all.len()) }
         })
     }
@@ -97,7 +97,8 @@ fn read(stream: &TcpStream) -> Option<(String, Request)> {
     let mut body = vec![0; headers.get("content-length")?.parse().ok()?];
     stream.read_exact(&mut body).ok()?;
     let is_json = headers.get("content-type").is_some_and(|kind| kind == "application/json");
-    let body = if is_json { serde_json::from_slice(&body).expect("JSON") } else { Value::Null };
+    let body =
+        if is_json { serde_json::from_slice(&body).expect("invalid JSON") } else { Value::Null };
     Some((head, Request { headers, body }))
 }
 
@@ -115,7 +116,7 @@ pub(super) struct MailServer {
 impl MailServer {
     /// Prepares a server without starting it. With `starttls`, it requires STARTTLS and a password.
     pub(super) fn new(cluster: &Cluster, port: u16, tls: &'static str) -> Self {
-        let (host, _) = cluster.replicas[0].address.split_once(':').expect("a port");
+        let (host, _) = cluster.replicas[0].address.split_once(':').expect("no port");
         let (authority, stem) = (Authority::new(cluster.dir()), cluster.dir().join(tls));
         authority.sign(host, &stem);
         Self { host: host.to_owned(), port, tls, stem, ca: authority.certificate, child: None }
@@ -128,7 +129,7 @@ impl MailServer {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn();
-        let out = self.child.insert(child.expect("Python")).stdout.take().expect("a pipe");
+        let out = self.child.insert(child.expect("Python")).stdout.take().expect("no pipe");
         let is_ready = BufReader::new(out).lines().next().is_some();
         assert!(is_ready, "the mail server has not started: it needs python3-aiosmtpd");
         self
@@ -145,7 +146,7 @@ impl MailServer {
 
     pub(super) fn mails(&self) -> Vec<Value> {
         let text = fs::read_to_string(self.stem.with_extension("mails")).unwrap_or_default();
-        text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect()
+        text.lines().map(|line| serde_json::from_str(line).expect("invalid JSON")).collect()
     }
 }
 

@@ -51,9 +51,9 @@ fn every_schedule_in_a_storm_opens_and_resolves_its_incident() {
             if open.len() == count { Ok(()) } else { Err(format!("{open:?}")) }
         });
     };
-    fs::write(&broken, "").expect("a file");
+    fs::write(&broken, "").expect("I/O error");
     run_all_until(names.len() + 1);
-    fs::remove_file(&broken).expect("a file");
+    fs::remove_file(&broken).expect("I/O error");
     run_all_until(0);
 }
 
@@ -75,5 +75,5 @@ fn the_last_title_of_a_flapping_check_is_its_state() {
         let counts = all.iter().map(|request| request.body["folded"].as_u64().unwrap_or(0).max(1));
         if counts.sum::<u64>() == 5 { Ok(()) } else { Err(format!("{:?}", chat.titles())) }
     });
-    assert_eq!(chat.titles().pop().expect("a title"), "feed failed with exit code 3");
+    assert_eq!(chat.titles().pop().expect("no title"), "feed failed with exit code 3");
 }

@@ -1,4 +1,4 @@
-//! Notifiers that are webhooks, and one that is an action.
+//! Webhook notifiers, and a notifier that runs an action.
 
 use std::fs;
 
@@ -29,16 +29,16 @@ notify = { slow = "chat" }
 "#;
 
 #[test]
-fn a_failure_is_told_once_with_all_that_one_needs_and_no_secret_is_shown() {
+fn failure_notifies_once_with_details_and_no_secrets() {
     let cluster = cluster(&["declared_actions = true\nruns_max = 1"]);
     let receiver = Receiver::start(1);
     give_secret(&cluster, "token", "t0ken");
     apply(&cluster, &FILE.replace("DIR", path(cluster.dir())));
     let first = submit(&cluster, "backup");
 
-    // The message waits for its secret, and is sent again under the same id when it is refused.
+    // The message waits for its secret, and is retried with the same ID when the receiver rejects it.
     sent_by(&cluster, "chat", "waiting", 1);
-    wait_for("the notifier to say what it lacks", || {
+    wait_for("the notifier to report its missing secret", || {
         let all = cluster.get(0, "/api/v0/notifiers")?.body;
         if all.contains(r#"the secret \"url\" cannot be read"#) { Ok(()) } else { Err(all) }
     });
@@ -57,12 +57,12 @@ fn a_failure_is_told_once_with_all_that_one_needs_and_no_secret_is_shown() {
 
     let told = &requests[1].body;
     let failed = text(&told["job"]);
-    assert_ne!(failed, first, "it is the retry that has failed for good");
+    assert_ne!(failed, first, "the notification should be about the final retry");
     let lines = (11..=60).map(|n| n.to_string()).collect::<Vec<_>>().join("\n");
     let link = format!("http://{}/jobs/{failed}", cluster.replicas[0].address);
     let retry = format!("stint job retry {failed}");
-    // The API leaves out zeros at the end of a time; a message does not.
-    let instant = |time| chrono::DateTime::parse_from_rfc3339(text(time)).expect("a time");
+    // The API omits trailing zeros in timestamps, but messages do not.
+    let instant = |time| chrono::DateTime::parse_from_rfc3339(text(time)).expect("invalid time");
     let job = cluster.job(0, failed);
     assert_eq!(instant(&told["at"]), instant(&job["attempts"][0]["endedAt"]));
     let expected = json!({
@@ -73,23 +73,23 @@ fn a_failure_is_told_once_with_all_that_one_needs_and_no_secret_is_shown() {
         "output": lines, "link": link, "retry": retry,
     });
     assert_eq!((&requests[0].body, told), (&expected, &expected));
-    let script = wait_for("the action that is a notifier", || {
+    let script = wait_for("the action notifier to run", || {
         cluster.list(0, "action=page-me&status=done")?.pop().ok_or_else(String::new)
     });
     assert_eq!(output(&cluster, &script), format!("{retry}\n{link}\n{lines}"));
 
-    fs::write(cluster.dir().join("mended"), "").expect("a file");
+    fs::write(cluster.dir().join("mended"), "").expect("I/O error");
     let retried = run(&cluster, &retry.split(' ').skip(1).collect::<Vec<_>>());
     assert_eq!(retried.code, Some(0), "{retried:?}");
     assert_eq!(receiver.requests(3)[2].body["title"], "backup has recovered");
 
-    // This job takes all the room of the only worker.
+    // This job takes the only worker's only slot.
     submit(&cluster, "hang");
     assert_eq!(receiver.requests(4)[3].body["title"], "hang is slow");
 }
 
 #[test]
-fn a_worker_without_declared_actions_sends_only_where_its_operator_allows() {
+fn restricted_worker_sends_only_to_allowed_hosts() {
     let (allowed, other) = (Receiver::start(0), Receiver::start(0));
     let place = allowed.url.trim_start_matches("http://");
     let page = "page_url = 'https://stint.example.org/'";

@@ -24,11 +24,11 @@ fn overwritten_action_configs_do_not_stay_in_memory() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     // This fills the event buffer and the caches of the log.
     overwrite_config(&cluster, 0, 150);
-    let before = own_kib(cluster.pid(0)).expect("it runs");
+    let before = own_kib(cluster.pid(0)).expect("not running");
     let count = 400;
     overwrite_config(&cluster, 0, count);
-    let grown = own_kib(cluster.pid(0)).expect("it runs").saturating_sub(before);
-    let written = u64::try_from(count * CONFIG_BYTES / 1024).expect("a small number");
+    let grown = own_kib(cluster.pid(0)).expect("not running").saturating_sub(before);
+    let written = u64::try_from(count * CONFIG_BYTES / 1024).expect("out of range");
     assert!(grown < written / 2, "memory grew by {grown} KiB for {written} KiB of configs");
 }
 
@@ -63,7 +63,7 @@ fn a_hung_follower_does_not_block_log_purging() {
             let largest = log_bytes(&cluster, 1).max(log_bytes(&cluster, 2));
             (largest < LOG_BYTES_MAX).then_some(()).ok_or(largest)
         });
-        assert_eq!(cluster.get(0, "/healthz").expect("an answer despite the disk").status, 200);
+        assert_eq!(cluster.get(0, "/healthz").expect("request failed").status, 200);
     }
     drop(frozen);
 
@@ -72,6 +72,6 @@ fn a_hung_follower_does_not_block_log_purging() {
 }
 
 fn log_bytes(cluster: &Cluster, i: usize) -> u64 {
-    let segments = std::fs::read_dir(cluster.replicas[i].data_dir.join("log")).expect("a log");
+    let segments = std::fs::read_dir(cluster.replicas[i].data_dir.join("log")).expect("I/O error");
     segments.filter_map(|segment| Some(segment.ok()?.metadata().ok()?.len())).sum()
 }

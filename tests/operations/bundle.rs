@@ -14,15 +14,15 @@ const SECRETS: [&str; 3] = ["tango-environment", "tango-command", "tango-paramet
 
 /// Reads an archive's files, keyed by their paths under its top directory.
 fn read(path: &Path) -> BTreeMap<String, String> {
-    let file = File::open(path).expect("the archive");
+    let file = File::open(path).expect("I/O error");
     let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(file));
-    let entries = archive.entries().expect("entries");
+    let entries = archive.entries().expect("I/O error");
     let files = entries.map(|entry| {
-        let mut entry = entry.expect("an entry");
-        let name = entry.path().expect("a name").display().to_string();
+        let mut entry = entry.expect("I/O error");
+        let name = entry.path().expect("invalid name").display().to_string();
         let mut text = String::new();
-        entry.read_to_string(&mut text).expect("a text");
-        (name.split_once('/').expect("a directory").1.to_owned(), text)
+        entry.read_to_string(&mut text).expect("not a string");
+        (name.split_once('/').expect("I/O error").1.to_owned(), text)
     });
     files.collect()
 }
@@ -39,12 +39,12 @@ fn options() -> Options {
 
 /// Returns a line from each private key of the cluster.
 fn keys(dir: &Path) -> Vec<String> {
-    let entries = fs::read_dir(dir).expect("the directory of the cluster");
-    let paths = entries.map(|entry| entry.expect("an entry").path());
+    let entries = fs::read_dir(dir).expect("I/O error");
+    let paths = entries.map(|entry| entry.expect("I/O error").path());
     let keys = paths.filter(|path| path.extension().is_some_and(|end| end == "key"));
     keys.map(|path| {
-        let pem = fs::read_to_string(path).expect("a key");
-        pem.lines().nth(1).expect("a line of a key").to_owned()
+        let pem = fs::read_to_string(path).expect("invalid key");
+        pem.lines().nth(1).expect("invalid key").to_owned()
     })
     .collect()
 }
@@ -88,17 +88,17 @@ fn has_all_of_a_cluster(files: &BTreeMap<String, String>) {
 #[test]
 fn bundle_covers_all_replicas_and_has_no_secrets() {
     let mut cluster = Cluster::start(&options());
-    let admin = cluster.admin.clone().expect("a token");
+    let admin = cluster.admin.clone().expect("no token");
     let body = r#"{"user":"bob","role":"operator"}"#;
-    let created = cluster.post(0, "/api/v0/tokens", body).expect("an answer").json();
-    let bob = created["secret"].as_str().expect("a secret").to_owned();
-    let invited = cluster.post(0, "/api/v0/meta/invitations", "{}").expect("an answer").json();
-    let invitation = invited["invitation"].as_str().expect("an invitation").to_owned();
+    let created = cluster.post(0, "/api/v0/tokens", body).expect("request failed").json();
+    let bob = created["secret"].as_str().expect("no secret").to_owned();
+    let invited = cluster.post(0, "/api/v0/meta/invitations", "{}").expect("request failed").json();
+    let invitation = invited["invitation"].as_str().expect("no invitation").to_owned();
     let job = r#"{"action":"say","parameters":{"PASSWORD":"tango-parameter"}}"#;
     let id = cluster.submit(0, job);
     cluster.wait_for_status(0, &id, "done");
     let cron = r#"{"action":"say","schedule":"@yearly","parameters":{"P":"tango-parameter"}}"#;
-    assert_eq!(cluster.post(0, "/api/v0/crons", cron).expect("an answer").status, 202);
+    assert_eq!(cluster.post(0, "/api/v0/crons", cron).expect("request failed").status, 202);
 
     let dead = (cluster.leader() + 1) % 3;
     cluster.kill(dead);
@@ -109,9 +109,10 @@ fn bundle_covers_all_replicas_and_has_no_secrets() {
         if is_missed { Ok(()) } else { Err(status.to_string()) }
     });
     let path = cluster.dir().join("bundle.tar.gz");
-    let (addresses, ca) = (cluster.addresses(), cluster.ca().expect("an authority").to_owned());
+    let (addresses, ca) = (cluster.addresses(), cluster.ca().expect("no CA").to_owned());
     let call = |token: &str, path: &Path| {
-        let (ca, path) = (ca.to_str().expect("text"), path.to_str().expect("text"));
+        let (ca, path) =
+            (ca.to_str().expect("invalid UTF-8"), path.to_str().expect("invalid UTF-8"));
         let of_call = ["--address", &addresses, "--ca", ca, "--token", token];
         stint(&[&["debug", "bundle", "-o", path], &of_call[..]].concat())
     };
@@ -159,7 +160,7 @@ fn bundle_covers_all_replicas_and_has_no_secrets() {
 fn bundle_fails_with_advice_if_no_replica_responds() {
     let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
     let path = cluster.dir().join("bundle.tar.gz");
-    let (address, path) = (cluster.addresses(), path.to_str().expect("text").to_owned());
+    let (address, path) = (cluster.addresses(), path.to_str().expect("invalid UTF-8").to_owned());
     let args = ["debug", "bundle", "-o", &path, "--address", &address, "--timeout", "1s"];
     let run = stint(&args);
     assert_eq!(run.code, Some(6), "{run:?}");

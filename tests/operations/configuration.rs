@@ -12,7 +12,7 @@ fn stint(args: &[&str], variables: &[(&str, &str)]) -> (Option<i32>, String, Str
         .envs(variables.iter().copied())
         .stdin(Stdio::null())
         .output()
-        .expect("the program under test starts");
+        .expect("spawn failed");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (run.status.code(), text(&run.stdout), text(&run.stderr))
 }
@@ -20,7 +20,7 @@ fn stint(args: &[&str], variables: &[(&str, &str)]) -> (Option<i32>, String, Str
 #[test]
 fn file_environment_and_flags_are_layered() {
     let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
-    let file = cluster.replicas[0].config.to_str().expect("a path");
+    let file = cluster.replicas[0].config.to_str().expect("invalid path");
     let variables = [("STINT_CONFIG", file), ("STINT_LOG__FORMAT", "json"), ("STINT_LOG", "info")];
     let (code, out, err) = stint(&["config", "show", "--set", "raft.heartbeat=70ms"], &variables);
     assert_eq!(code, Some(0), "{err}");
@@ -43,7 +43,7 @@ fn file_environment_and_flags_are_layered() {
 #[test]
 fn invalid_setting_is_reported_with_its_source() {
     let cluster = Cluster::prepare(&Options { replicas: 2, ..Options::default() });
-    let file = cluster.replicas[0].config.to_str().expect("a path");
+    let file = cluster.replicas[0].config.to_str().expect("invalid path");
     let flags = ["--set", "raft.election_max=1ms"];
     for verb in [&["serve"][..], &["init"], &["config", "check"], &["config", "show"]] {
         let args = [verb, &["--config", file]].concat();
@@ -60,7 +60,7 @@ fn invalid_setting_is_reported_with_its_source() {
 fn check_rejects_unusable_actions_but_serve_starts() {
     let actions = "[actions.who]\ncommand = [\"/usr/bin/id\"]\nuser = \"nosuchuser\"\n";
     let cluster = Cluster::start(&Options { replicas: 1, actions, ..Options::default() });
-    let config = ["--config", cluster.replicas[0].config.to_str().expect("a path")];
+    let config = ["--config", cluster.replicas[0].config.to_str().expect("invalid path")];
     for verb in [&["config", "check"][..], &["action", "check"], &["action", "check", "who"]] {
         let (code, _, err) = stint(&[verb, &config].concat(), &[]);
         assert_eq!(code, Some(2), "{verb:?}: {err}");
@@ -84,13 +84,13 @@ fn check_rejects_unusable_actions_but_serve_starts() {
 fn check_detects_what_would_fail_at_startup() {
     let cluster = Cluster::prepare(&Options { replicas: 2, tls: true, ..Options::default() });
     let [ours, other] = &cluster.replicas[..] else { panic!("two replicas") };
-    let file = ours.config.to_str().expect("a path");
+    let file = ours.config.to_str().expect("invalid path");
     let check = |set: &str| stint(&["config", "check", "--config", file, "--set", set], &[]);
     let (code, out, err) = check("raft.heartbeat=70ms");
     assert_eq!((code, err.as_str()), (Some(0), ""), "{err}");
     assert!(out.contains(&format!("replica {} can start", ours.id)), "{out}");
 
-    let theirs = other.data_dir.to_str().expect("a path");
+    let theirs = other.data_dir.to_str().expect("invalid path");
     let (code, _, err) = check(&format!("replica.data_dir={theirs}"));
     assert_eq!(code, Some(1), "{err}");
     assert!(err.contains(&other.id) && err.contains(&ours.id), "{err}");

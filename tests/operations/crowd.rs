@@ -88,7 +88,7 @@ struct Way {
 impl Way {
     fn client(&self) -> Client {
         let builder = Client::builder().endpoints([self.address.clone()]).token(&self.token);
-        builder.deadline(Duration::from_secs(30)).build().expect("a client")
+        builder.deadline(Duration::from_secs(30)).build().expect("client failed")
     }
 }
 
@@ -99,9 +99,9 @@ fn noop() -> v0::SubmitJobRequest {
 /// Creates a token for a user.
 fn give(cluster: &Cluster, user: &str) -> String {
     let body = format!(r#"{{"user":"{user}","role":"operator"}}"#);
-    let answer = cluster.post(0, "/api/v0/tokens", &body).expect("an answer");
+    let answer = cluster.post(0, "/api/v0/tokens", &body).expect("request failed");
     assert_eq!(answer.status, 201, "{answer:?}");
-    answer.json()["secret"].as_str().expect("a secret").to_owned()
+    answer.json()["secret"].as_str().expect("no secret").to_owned()
 }
 
 /// Measures the quiet client's rounds. It runs on its own thread, like a remote client would, so that it does
@@ -110,9 +110,9 @@ async fn rounds(way: &Way) -> Figures {
     let way = way.clone();
     let alone = tokio::task::spawn_blocking(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.expect("a runtime").block_on(rounds_here(&way))
+        runtime.expect("no runtime").block_on(rounds_here(&way))
     });
-    alone.await.expect("the rounds")
+    alone.await.expect("thread panicked")
 }
 
 async fn rounds_here(way: &Way) -> Figures {
@@ -121,12 +121,12 @@ async fn rounds_here(way: &Way) -> Figures {
     let end = Instant::now() + PATIENCE;
     while round.len() < ROUNDS && (round.len() < ROUNDS_MIN || Instant::now() < end) {
         let mut at = vec![Instant::now()];
-        let job = client.submit_job(noop()).await.expect("a job");
+        let job = client.submit_job(noop()).await.expect("no job");
         at.push(Instant::now());
-        client.get_job(&job.id).await.expect("the job");
+        client.get_job(&job.id).await.expect("no job");
         at.push(Instant::now());
         let list = v0::ListJobsRequest { limit: Some(10), ..Default::default() };
-        client.list_jobs(list).await.expect("a list");
+        client.list_jobs(list).await.expect("no list");
         at.push(Instant::now());
         round.push(at[3] - at[0]);
         for (step, times) in steps.iter_mut().zip(at.windows(2)) {
@@ -216,7 +216,7 @@ async fn flooding_client_does_not_starve_others() {
     };
     let client = way(0, &bob).client();
     for _ in 0..JOBS {
-        client.submit_job(noop()).await.expect("a job");
+        client.submit_job(noop()).await.expect("no job");
     }
     // Use the leader, which has the most work.
     let leader = cluster.leader();
@@ -235,7 +235,7 @@ async fn flooding_client_does_not_starve_others() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, begun).await.expect("the flood begins");
+        tokio::time::timeout(PATIENCE, begun).await.expect("the flood did not start");
         let (start, before) = (Instant::now(), given.load(Ordering::Relaxed));
         let among = rounds(&quiet).await;
         let given = given.load(Ordering::Relaxed) - before;
@@ -243,7 +243,7 @@ async fn flooding_client_does_not_starve_others() {
             / u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX).max(1);
         is_over.store(true, Ordering::Relaxed);
         while let Some(outcome) = shouts.join_next().await {
-            outcome.expect("a flood");
+            outcome.expect("thread panicked");
         }
         let factor = among.p99().as_secs_f64() / alone.p99().as_secs_f64();
         println!("{:11} {factor:5.1} times  {rate:6}/s served  {among}", format!("{flood:?}"));

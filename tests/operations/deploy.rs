@@ -14,25 +14,26 @@ const HASH: &str = "0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a
 const CLUSTER: &str = "000102030405060708090a0b0c0d0e0f";
 
 fn read(file: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace").join(file);
+    let path =
+        Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("no workspace root").join(file);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 /// Asserts that `stint config check` accepts this configuration and environment. Creates the replica's
 /// certificates where the configuration expects them.
 fn check(text: &str, variables: &[(String, String)], id: &str) {
-    let dir = TempDir::new().expect("a directory");
+    let dir = TempDir::new().expect("I/O error");
     let authority = Authority::new(dir.path());
     authority.sign("localhost", &dir.path().join("client"));
     authority.sign(&format!("{id}.{CLUSTER}.stint"), &dir.path().join("peer"));
-    let trusted = fs::read(&authority.certificate).expect("a certificate");
+    let trusted = fs::read(&authority.certificate).expect("no certificate");
     for name in ["ca.pem", "peer-ca.pem"] {
-        fs::write(dir.path().join(name), &trusted).expect("a file");
+        fs::write(dir.path().join(name), &trusted).expect("I/O error");
     }
     let at = |path: &str| path.replace("/etc/stint/tls/", &format!("{}/", dir.path().display()));
     let text = text.replace("\"../tls/", &format!("\"{}/", dir.path().display()));
     let file = dir.path().join("stint.toml");
-    fs::write(&file, text).expect("a file");
+    fs::write(&file, text).expect("I/O error");
     let run = Command::new(STINT)
         .args(["config", "check"])
         .env("STINT_CONFIG", &file)
@@ -41,7 +42,7 @@ fn check(text: &str, variables: &[(String, String)], id: &str) {
         .envs(variables.iter().map(|(name, value)| (name, at(value))))
         .stdin(Stdio::null())
         .output()
-        .expect("the program under test starts");
+        .expect("spawn failed");
     let said = String::from_utf8_lossy(&run.stdout).into_owned();
     assert!(said.contains(&format!("replica {id} can start")), "{id}: {run:?}");
 }
@@ -67,7 +68,7 @@ fn variables(manifest: &str, number: usize) -> Vec<(String, String)> {
 #[test]
 fn kubernetes_replicas_can_start() {
     let map = read("deploy/kubernetes/base/configuration.yaml");
-    let (_, text) = map.split_once("stint.toml: |\n").expect("the configuration");
+    let (_, text) = map.split_once("stint.toml: |\n").expect("config I/O failed");
     let text: Vec<_> = text.lines().map(|line| line.strip_prefix("    ").unwrap_or(line)).collect();
     for manifest in ["base/replicas.yaml", "found/prepare.yaml"] {
         let manifest = read(&format!("deploy/kubernetes/{manifest}"));
@@ -84,13 +85,13 @@ fn kubernetes_replicas_can_start() {
 
 #[test]
 fn kubernetes_workers_can_start() {
-    let dir = TempDir::new().expect("a directory");
+    let dir = TempDir::new().expect("I/O error");
     let authority = Authority::new(dir.path());
     for kind in ["workers", "nodes"] {
         let file = dir.path().join("worker.toml");
         let text = read(&format!("deploy/kubernetes/{kind}/worker.toml"));
         // An invitation needs a running cluster, so leave it out.
-        fs::write(&file, text.replace("invitation_file", "# invitation_file")).expect("a file");
+        fs::write(&file, text.replace("invitation_file", "# invitation_file")).expect("I/O error");
         let manifest = read(&format!("deploy/kubernetes/{kind}/workers.yaml"));
         let labels = manifest.lines().find_map(|line| line.trim().strip_prefix("value: "));
         let labels = labels.expect("labels").trim_matches('\'').replace("$(NODE)", "n-1.example");
@@ -101,7 +102,7 @@ fn kubernetes_workers_can_start() {
             .env("STINT_MACHINE__DATA_DIR", dir.path().join("worker"))
             .env("STINT_WORKER__LABELS", labels)
             .output()
-            .expect("the program under test starts");
+            .expect("spawn failed");
         assert!(String::from_utf8_lossy(&run.stdout).contains("a worker can start"), "{run:?}");
     }
 }
@@ -111,7 +112,7 @@ fn kubernetes_workers_can_start() {
 #[test]
 fn kubernetes_runs_jobs_only_in_guaranteed_worker_pods() {
     let map = read("deploy/kubernetes/base/configuration.yaml");
-    let (_, text) = map.split_once("stint.toml: |\n").expect("the configuration");
+    let (_, text) = map.split_once("stint.toml: |\n").expect("config I/O failed");
     let config: toml::Table = text.parse().expect("TOML");
     assert_eq!(config["worker"]["enabled"].as_bool(), Some(false));
     for kind in ["workers", "nodes"] {

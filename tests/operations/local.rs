@@ -23,13 +23,13 @@ fn start(dir: &Path) -> Child {
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn()
-        .expect("the script starts")
+        .expect("spawn failed")
 }
 
 /// Waits until the script reports that the cluster is running.
 fn wait_until_it_runs(script: &mut Child) {
-    let out = script.stdout.take().expect("a pipe");
-    let mut lines = BufReader::new(out).lines().map(|line| line.expect("a line"));
+    let out = script.stdout.take().expect("no pipe");
+    let mut lines = BufReader::new(out).lines().map(|line| line.expect("no line"));
     assert!(
         lines.any(|line| line.starts_with("The cluster is running.")),
         "the cluster did not start"
@@ -38,18 +38,18 @@ fn wait_until_it_runs(script: &mut Child) {
 
 fn stop(mut script: Child) {
     let pid = Pid::from_child(&script);
-    kill_process(pid, Signal::TERM).expect("a signal can be sent");
-    assert!(script.wait().expect("an end").success(), "the script should exit cleanly on SIGTERM");
+    kill_process(pid, Signal::TERM).expect("kill failed");
+    assert!(script.wait().expect("no end").success(), "the script should exit cleanly on SIGTERM");
 }
 
 #[test]
 fn local_cluster_script_keeps_its_data_across_runs() {
-    let dir = TempDir::new().expect("a directory");
+    let dir = TempDir::new().expect("I/O error");
     let addresses: Vec<_> = (0..3).map(|i| format!("127.0.0.1:{}", PORT + i)).collect();
     let addresses = addresses.join(",");
     let token = dir.path().join("admin.token");
     let call = |args: &[&str]| {
-        let token = token.to_str().expect("a path");
+        let token = token.to_str().expect("invalid path");
         stint(&[&["--address", &addresses, "--token-file", token], args].concat())
     };
     let mut script = start(dir.path());
@@ -71,6 +71,8 @@ fn local_cluster_script_keeps_its_data_across_runs() {
     assert!(logs.contains("hello, world"), "{logs}");
     stop(script);
     assert!(
-        fs::read_to_string(dir.path().join("00000000000a.log")).expect("a log").contains("stopped")
+        fs::read_to_string(dir.path().join("00000000000a.log"))
+            .expect("I/O error")
+            .contains("stopped")
     );
 }

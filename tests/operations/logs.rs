@@ -13,16 +13,16 @@ fn logged(format: &str) -> (Cluster, String) {
     let mut cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
     let table = format!("\n[log]\nlevel = \"info,stint_gateway=debug\"\nformat = \"{format}\"\n");
     let config = File::options().append(true).open(&cluster.replicas[0].config);
-    config.and_then(|mut file| file.write_all(table.as_bytes())).expect("the configuration");
+    config.and_then(|mut file| file.write_all(table.as_bytes())).expect("config I/O failed");
     cluster.spawn(0);
     cluster.wait_until_whole();
     let url = format!("http://{}/api/v0/jobs", cluster.replicas[0].address);
     let asked = ureq::post(url).header("X-Request-Id", "called-so");
-    let mut answer = asked.send(r#"{"action":"noop"}"#).expect("an answer");
+    let mut answer = asked.send(r#"{"action":"noop"}"#).expect("request failed");
     assert_eq!(answer.headers()["x-request-id"], "called-so");
-    let body = answer.body_mut().read_to_string().expect("a body");
-    let job: Value = serde_json::from_str(&body).expect("a job");
-    (cluster, job["id"].as_str().expect("an id").to_owned())
+    let body = answer.body_mut().read_to_string().expect("no body");
+    let job: Value = serde_json::from_str(&body).expect("no job");
+    (cluster, job["id"].as_str().expect("no ID").to_owned())
 }
 
 #[test]

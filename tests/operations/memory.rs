@@ -35,9 +35,9 @@ fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
     let mut cluster = Cluster::prepare(&Options::default());
     let short = 2;
     let config = &cluster.replicas[short].config;
-    let text = fs::read_to_string(config).expect("a configuration");
+    let text = fs::read_to_string(config).expect("config I/O failed");
     let told = format!("[replica]\nmemory = \"{MEMORY_MIB}MiB\"\n");
-    fs::write(config, text.replace("[replica]\n", &told)).expect("a file");
+    fs::write(config, text.replace("[replica]\n", &told)).expect("I/O error");
     for i in 0..3 {
         cluster.spawn(i);
     }
@@ -47,10 +47,10 @@ fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
     let first = cluster.submit(0, small);
 
     let large = large();
-    let submit = |i: usize| cluster.post(i, "/api/v0/jobs", &large).expect("an answer");
+    let submit = |i: usize| cluster.post(i, "/api/v0/jobs", &large).expect("request failed");
     let accepted = (0..JOBS_MAX).take_while(|n| !is_refused(&submit(n % 3), &id)).count();
     assert!((100..JOBS_MAX).contains(&accepted), "{accepted} jobs were accepted");
-    let had = own_kib(cluster.pid(short)).expect("it runs");
+    let had = own_kib(cluster.pid(short)).expect("not running");
     assert!(had < MEMORY_MIB * 1024, "the replica uses {had} KiB");
     // Every replica rejects jobs, unless memory was just freed, and the status warns about it.
     for i in 0..3 {
@@ -59,12 +59,15 @@ fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
             if is_refused(&answer, &id) { Ok(()) } else { Err(format!("{answer:?}")) }
         });
     }
-    let status = cluster.get(short, "/api/v0/meta/cluster_status").expect("an answer").body;
+    let status = cluster.get(short, "/api/v0/meta/cluster_status").expect("request failed").body;
     let is_told = status.contains("MiB of memory") && status.contains("new jobs are refused");
     assert!(is_told, "{status}");
     // Operations on existing jobs still work.
     assert_eq!(
-        cluster.post(1, &format!("/api/v0/jobs/{first}/cancel"), "").expect("one").status,
+        cluster
+            .post(1, &format!("/api/v0/jobs/{first}/cancel"), "")
+            .expect("request failed")
+            .status,
         204
     );
 
@@ -72,7 +75,7 @@ fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
     cluster.kill(short);
     cluster.spawn(short);
     cluster.wait_until_whole();
-    let again = own_kib(cluster.pid(short)).expect("it runs");
+    let again = own_kib(cluster.pid(short)).expect("not running");
     assert!(again < MEMORY_MIB * 1024, "{again} KiB after a restart, {had} before");
 
     let bulk = r#"{"operation":"delete","all":true}"#;

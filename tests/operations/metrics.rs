@@ -14,7 +14,7 @@ type Page = BTreeMap<String, f64>;
 
 /// Fetches the metrics page of replica `i`.
 pub(super) fn text(cluster: &Cluster, i: usize) -> String {
-    let answer = cluster.get(i, "/metrics").expect("an answer");
+    let answer = cluster.get(i, "/metrics").expect("request failed");
     assert_eq!(answer.status, 200, "{answer:?}");
     assert!(
         answer.header("content-type").is_some_and(|kind| kind.starts_with("text/plain; version"))
@@ -28,12 +28,12 @@ fn parse(text: &str) -> Page {
     let mut families = BTreeSet::new();
     for line in text.lines() {
         if let Some(line) = line.strip_prefix("# TYPE ") {
-            let (name, kind) = line.split_once(' ').expect("a name and a type");
+            let (name, kind) = line.split_once(' ').expect("malformed line");
             assert!(["gauge", "counter", "histogram"].contains(&kind), "{line}");
             assert!(families.insert(name.to_owned()), "duplicate metric {name}");
         } else if !line.starts_with('#') {
-            let (name, value) = line.rsplit_once(' ').expect("a name and a value");
-            let family = name.split('{').next().expect("a name");
+            let (name, value) = line.rsplit_once(' ').expect("malformed line");
+            let family = name.split('{').next().expect("invalid name");
             let family = ["_bucket", "_sum", "_count"]
                 .iter()
                 .find_map(|end| family.strip_suffix(end).filter(|name| families.contains(*name)))
@@ -78,7 +78,8 @@ fn events_are_counted_once_across_replicas() {
         cluster.wait_for_status(0, id, "done");
     }
     cluster.wait_for_status(0, &bad, "error");
-    let refused = cluster.post(2, "/api/v0/jobs", r#"{"action":"unheard-of"}"#).expect("an answer");
+    let refused =
+        cluster.post(2, "/api/v0/jobs", r#"{"action":"unheard-of"}"#).expect("request failed");
     assert_eq!(refused.status, 404);
 
     let pages = wait_for_sums(
@@ -128,8 +129,8 @@ fn queue_age_and_lost_runs_are_reported() {
         cluster.wait_for_status(0, id, "running");
     }
     let waiting = cluster.submit(0, long);
-    let at = cluster.job(0, &waiting)["scheduledAt"].as_str().expect("a time").to_owned();
-    let at = std::time::SystemTime::try_from(at.parse::<Timestamp>().expect("a time"));
+    let at = cluster.job(0, &waiting)["scheduledAt"].as_str().expect("invalid time").to_owned();
+    let at = std::time::SystemTime::try_from(at.parse::<Timestamp>().expect("invalid time"));
     let age = wait_for("the age of the queue", || {
         let pages = pages(&cluster);
         let all = pages.iter().map(|page| page.get("stint_jobs_due{action=\"sleep\"}").copied());
@@ -138,7 +139,7 @@ fn queue_age_and_lost_runs_are_reported() {
         let is_seen = all.clone().all(|count| count == Some(1.0)) && age > 0.0;
         if is_seen { Ok(age) } else { Err((all.collect::<Vec<_>>(), age)) }
     });
-    let real = at.expect("a time since 1970").elapsed().expect("a time before now").as_secs_f64();
+    let real = at.expect("time out of range").elapsed().expect("time out of range").as_secs_f64();
     assert!(age <= real + 0.01, "{age} s of {real} s");
 
     let leader = wait_for("a leader", || {
@@ -160,15 +161,15 @@ fn queue_age_and_lost_runs_are_reported() {
 fn tick_metrics_match_the_crons_counters() {
     let cluster = Cluster::start(&Options::default());
     let form = r#"{"action":"sleep","schedule":"@every 1s","overlap":"skip","parameters":{"seconds":"600"}}"#;
-    assert_eq!(cluster.post(1, "/api/v0/crons", form).expect("an answer").status, 202);
-    let cron = || cluster.get(2, "/api/v0/crons/sleep").expect("an answer").json();
+    assert_eq!(cluster.post(1, "/api/v0/crons", form).expect("request failed").status, 202);
+    let cron = || cluster.get(2, "/api/v0/crons/sleep").expect("request failed").json();
     wait_for("ticks that are skipped", || {
         let cron = cron();
         if cron["skipped"]["overlap"].as_u64() >= Some(2) { Ok(()) } else { Err(cron) }
     });
-    let paused = cluster.post(0, "/api/v0/crons/sleep/pause", "").expect("an answer").json();
-    let skipped = paused["skipped"]["overlap"].as_u64().expect("a number");
-    let skipped = f64::from(u32::try_from(skipped).expect("a few"));
+    let paused = cluster.post(0, "/api/v0/crons/sleep/pause", "").expect("request failed").json();
+    let skipped = paused["skipped"]["overlap"].as_u64().expect("invalid number");
+    let skipped = f64::from(u32::try_from(skipped).expect("out of range"));
     assert_eq!(paused["fired"], 1, "{paused}");
     let pages = wait_for_sums(
         &cluster,
@@ -186,14 +187,14 @@ fn tick_metrics_match_the_crons_counters() {
 #[test]
 fn metrics_require_a_token() {
     let cluster = Cluster::start(&Options { replicas: 1, is_closed: true, ..Options::default() });
-    let stranger = http::get(&cluster.replicas[0].address, "/metrics").expect("an answer");
+    let stranger = http::get(&cluster.replicas[0].address, "/metrics").expect("request failed");
     assert_eq!((stranger.status, stranger.error_code().as_str()), (401, "NOT_AUTHENTICATED"));
     let form = r#"{"user":"prometheus","role":"viewer"}"#;
-    let created = cluster.post(0, "/api/v0/tokens", form).expect("an answer").json();
-    let bearer = format!("Bearer {}", created["secret"].as_str().expect("a secret"));
+    let created = cluster.post(0, "/api/v0/tokens", form).expect("request failed").json();
+    let bearer = format!("Bearer {}", created["secret"].as_str().expect("no secret"));
     let ask = |path| http::ask(&cluster.replicas[0].address, "GET", path, Some(&bearer), None);
-    let answer = ask("/metrics").expect("an answer");
+    let answer = ask("/metrics").expect("request failed");
     assert_eq!(answer.status, 200, "{answer:?}");
     assert!(parse(&answer.body)["stint_raft_is_leader"] > 0.5, "{answer:?}");
-    assert_eq!(ask("/metrics/").expect("an answer").status, 200);
+    assert_eq!(ask("/metrics/").expect("request failed").status, 200);
 }

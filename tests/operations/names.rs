@@ -8,7 +8,8 @@ use super::metrics::text;
 use crate::harness::{Cluster, Options};
 
 fn read(file: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace").join(file);
+    let path =
+        Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("no workspace root").join(file);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
@@ -46,13 +47,13 @@ fn alerts_dashboard_and_docs_use_existing_metrics() {
         assert!(named.len() >= at_least, "{file} names only {named:?}");
     }
     let silent: Vec<_> = families.difference(&documented).collect();
-    assert!(silent.is_empty(), "docs/operations/monitoring.md says nothing of {silent:?}");
+    assert!(silent.is_empty(), "docs/operations/monitoring.md does not document {silent:?}");
 }
 
 #[test]
 fn dashboard_is_well_formed() {
     let dashboard: serde_json::Value =
-        serde_json::from_str(&read("deploy/grafana/stint.json")).expect("JSON");
+        serde_json::from_str(&read("deploy/grafana/stint.json")).expect("invalid JSON");
     let panels = dashboard["panels"].as_array().expect("panels");
     let graphs: Vec<_> = panels.iter().filter(|panel| panel["type"] == "timeseries").collect();
     assert!(graphs.len() > 15, "{} graphs", graphs.len());
@@ -60,7 +61,7 @@ fn dashboard_is_well_formed() {
         let targets = panel["targets"].as_array().expect("targets");
         assert!(!targets.is_empty() && panel["title"].is_string(), "{panel}");
         for target in targets {
-            let names = names_in(target["expr"].as_str().expect("a query"));
+            let names = names_in(target["expr"].as_str().expect("no query"));
             assert!(!names.is_empty(), "{panel}: a query without a metric");
         }
     }

@@ -25,8 +25,8 @@ fn status_shows_each_replica_and_its_problems() {
         let shown = look(&[]).map_err(|run| format!("{run:?}"))?;
         if ids.iter().all(|id| is_well(&row(&shown, id))) { Ok(()) } else { Err(shown) }
     });
-    let json: Value =
-        serde_json::from_str(&look(&["--output", "json"]).expect("JSON")).expect("JSON");
+    let json: Value = serde_json::from_str(&look(&["--output", "json"]).expect("invalid JSON"))
+        .expect("invalid JSON");
     assert!(json["disk"]["freeBytes"].as_u64().is_some_and(|free| free > 0), "{json}");
     assert_eq!(json["warnings"], serde_json::json!([]), "{json}");
 
@@ -58,19 +58,22 @@ fn blocked_work_causes_warnings_on_both_protocols() {
     };
     let cluster = Cluster::start(&options);
     let warnings = || {
-        let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("an answer").json();
+        let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
         let all = status["clusterWarnings"].as_array().expect("warnings").clone();
-        all.iter().map(|one| one.as_str().expect("words").to_owned()).collect::<Vec<_>>()
+        all.iter().map(|one| one.as_str().expect("not a string").to_owned()).collect::<Vec<_>>()
     };
     let alone = "the cluster has only one voter, so it tolerates no failure";
     assert!(matches!(&*warnings(), [one] if one.starts_with(alone)), "{:?}", warnings());
 
     cluster.submit(0, r#"{"action":"say","capacityMap":{"gpu":1}}"#);
     let pause = r#"{"reason":"the disk is full"}"#;
-    assert_eq!(cluster.post(0, "/api/v0/queues/hush/pause", pause).expect("an answer").status, 200);
+    assert_eq!(
+        cluster.post(0, "/api/v0/queues/hush/pause", pause).expect("request failed").status,
+        200
+    );
     let worker = &cluster.replicas[0].id;
     let drain = format!("/api/v0/workers/{worker}/drain");
-    assert_eq!(cluster.post(0, &drain, "").expect("an answer").status, 202);
+    assert_eq!(cluster.post(0, &drain, "").expect("request failed").status, 202);
     let words = [
         alone,
         &format!("worker {worker} is draining and takes no jobs"),
@@ -93,17 +96,17 @@ fn cron_without_a_worker_for_its_action_causes_a_warning() {
     let action = "[actions.report]\ncommand = [\"true\"]\n";
     let cluster = Cluster::start(&Options { replicas: 1, actions: action, ..Options::default() });
     let cron = r#"{"action":"report","schedule":"@yearly"}"#;
-    assert_eq!(cluster.post(0, "/api/v0/crons", cron).expect("an answer").status, 202);
+    assert_eq!(cluster.post(0, "/api/v0/crons", cron).expect("request failed").status, 202);
     let is_warned = || {
         let status = cluster.get(0, "/api/v0/meta/cluster_status")?.json();
         let words = "no live worker offers the action \\\"report\\\", so the jobs of its cron";
         let all = status["clusterWarnings"].to_string();
         Ok::<_, String>((all.contains(words), all))
     };
-    assert!(!is_warned().expect("an answer").0);
+    assert!(!is_warned().expect("request failed").0);
     let config = &cluster.replicas[0].config;
-    let text = fs::read_to_string(config).expect("a configuration");
-    fs::write(config, text.replace("[actions.report]", "[actions.other]")).expect("it is written");
+    let text = fs::read_to_string(config).expect("config I/O failed");
+    fs::write(config, text.replace("[actions.report]", "[actions.other]")).expect("I/O error");
     cluster.hang_up(0);
     wait_for("a warning", || match is_warned()? {
         (true, _) => Ok(()),

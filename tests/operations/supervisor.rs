@@ -20,7 +20,7 @@ struct Systemd {
 impl Systemd {
     fn start(cluster: &Cluster) -> Self {
         let path = cluster.dir().join("notify");
-        let socket = UnixDatagram::bind(&path).expect("a socket");
+        let socket = UnixDatagram::bind(&path).expect("bind failed");
         let replica = Command::new(STINT)
             .args(["serve", "--stop-on-stdin-eof", "--config"])
             .arg(&cluster.replicas[0].config)
@@ -29,13 +29,13 @@ impl Systemd {
             .stdin(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()
-            .expect("a replica");
+            .expect("no replica");
         Self { socket, replica }
     }
 
     /// Returns the replica's next message, or `None` on timeout.
     fn hears(&self, within: Duration) -> Option<String> {
-        self.socket.set_read_timeout(Some(within)).expect("a timeout");
+        self.socket.set_read_timeout(Some(within)).expect("setsockopt failed");
         let mut bytes = [0; 1_024];
         let length = self.socket.recv(&mut bytes).ok()?;
         Some(String::from_utf8_lossy(&bytes[..length]).into_owned())
@@ -54,15 +54,15 @@ impl Systemd {
 
     fn sends(&self, signal: Signal) {
         let pid = Pid::from_child(&self.replica);
-        kill_process(pid, signal).expect("a signal can be sent");
+        kill_process(pid, signal).expect("kill failed");
     }
 }
 
 impl Drop for Systemd {
     fn drop(&mut self) {
         self.sends(Signal::CONT);
-        self.replica.kill().expect("a signal can be sent");
-        self.replica.wait().expect("a killed process ends");
+        self.replica.kill().expect("kill failed");
+        self.replica.wait().expect("wait failed");
     }
 }
 

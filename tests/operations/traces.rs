@@ -39,11 +39,11 @@ impl TraceService for Collector {
 impl Collector {
     /// Serves on this address. Dropping the returned runtime closes the listener and all connections.
     fn serve(&self, address: SocketAddr) -> (tokio::runtime::Runtime, SocketAddr) {
-        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+        let runtime = tokio::runtime::Runtime::new().expect("no runtime");
         let listener = wait_for("the collector's address to be free", || {
             runtime.block_on(tokio::net::TcpListener::bind(address))
         });
-        let address = listener.local_addr().expect("an address");
+        let address = listener.local_addr().expect("no address");
         let service = TraceServiceServer::new(self.clone());
         let incoming = TcpListenerStream::new(listener);
         runtime.spawn(
@@ -110,14 +110,14 @@ fn job_has_its_own_trace_linked_to_the_request() {
         .header("traceparent", &format!("00-{}-{}-01", client.0, client.1))
         .header("content-type", "application/json")
         .send("{\"action\":\"fine\"}")
-        .expect("an answer");
-    let body = answer.body_mut().read_to_string().expect("a body");
-    let body: serde_json::Value = serde_json::from_str(&body).expect("JSON");
-    let job = body["id"].as_str().expect("an id");
+        .expect("request failed");
+    let body = answer.body_mut().read_to_string().expect("no body");
+    let body: serde_json::Value = serde_json::from_str(&body).expect("invalid JSON");
+    let job = body["id"].as_str().expect("no ID");
 
     let spans = collector.job(job);
     assert_eq!(names(&spans), ["job fine", "run", "wait"], "{spans:#?}");
-    let whole = spans.iter().find(|span| span.name == "job fine").expect("the job");
+    let whole = spans.iter().find(|span| span.name == "job fine").expect("no job");
     assert!(whole.parent_span_id.iter().all(|byte| *byte == 0), "the job span should be the root");
     assert_eq!(text(whole, "stint.job.status").as_deref(), Some("done"));
     for part in spans.iter().filter(|span| span.name != "job fine") {
@@ -147,7 +147,7 @@ fn traces_continue_after_worker_and_collector_failures() {
     let job = cluster.submit(leader, "{\"action\":\"long\",\"deadline\":\"590s\"}");
     let running = cluster.wait_for_status(leader, &job, "running");
     let is_at = |replica: &Replica| running["workerID"] == replica.id.as_str();
-    let lost = cluster.replicas.iter().position(is_at).expect("its worker");
+    let lost = cluster.replicas.iter().position(is_at).expect("unknown worker");
     cluster.kill(lost);
     let other = (lost + 1) % 3;
     wait_for("the second attempt", || {
@@ -155,7 +155,8 @@ fn traces_continue_after_worker_and_collector_failures() {
         let count = job["attempts"].as_array().map(Vec::len);
         if job["status"] == "running" && count == Some(2) { Ok(()) } else { Err(job) }
     });
-    let answer = cluster.post(other, &format!("/api/v0/jobs/{job}/cancel"), "").expect("an answer");
+    let answer =
+        cluster.post(other, &format!("/api/v0/jobs/{job}/cancel"), "").expect("request failed");
     assert_eq!(answer.status, 204, "{answer:?}");
     let spans = collector.job(&job);
     let runs: Vec<_> = spans.iter().filter(|span| span.name == "run").collect();

@@ -44,10 +44,10 @@ fn running_until_it_expires(cluster: &Cluster, out: &Path) -> (String, SystemTim
         });
         let is_worker = |one: &crate::harness::cluster::Replica| job["workerID"] == one.id.as_str();
         if job["status"] == "running" && SystemTime::now() + Duration::from_secs(3) < at {
-            let worker = cluster.replicas.iter().position(is_worker).expect("a worker of ours");
+            let worker = cluster.replicas.iter().position(is_worker).expect("unknown worker");
             return (id, at, worker);
         }
-        cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("an answer");
+        cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("request failed");
     }
     panic!("no job started before it expired");
 }
@@ -58,7 +58,7 @@ fn is_expired(job: &Value) -> bool {
 
 #[test]
 fn job_that_expires_during_an_outage_never_runs_again() {
-    let out = tempfile::TempDir::new().expect("a temporary directory");
+    let out = tempfile::TempDir::new().expect("no temp dir");
     let mut cluster =
         Cluster::start(&Options { actions: actions(out.path()), ..Options::default() });
     let (lost, expires, worker) = running_until_it_expires(&cluster, out.path());
@@ -66,7 +66,7 @@ fn job_that_expires_during_an_outage_never_runs_again() {
     let (late, text) = after(Duration::from_secs(4));
     let of = |action: &str, expires: &str| {
         let body = format!(r#"{{"action":"{action}","scheduledAt":"{due}"{expires}}}"#);
-        cluster.post(0, "/api/v0/jobs", &body).expect("an answer")
+        cluster.post(0, "/api/v0/jobs", &body).expect("request failed")
     };
     let useless = of("short", &format!(r#","expiresAt":"{text}""#));
     let useful = of("short", r#","expiresAt":"2099-01-01T00:00:00Z""#);
@@ -82,13 +82,13 @@ fn job_that_expires_during_an_outage_never_runs_again() {
         if left.is_err() { Ok(()) } else { Err(left) }
     });
     let third = 3 - worker - other;
-    let answer = cluster.get(third, &format!("/api/v0/jobs/{lost}")).expect("an answer");
+    let answer = cluster.get(third, &format!("/api/v0/jobs/{lost}")).expect("request failed");
     assert_eq!(answer.status, 503, "the cluster still has a leader: {answer:?}");
     cluster.spawn(worker);
     cluster.spawn(other);
     cluster.wait_until_whole();
 
-    let id_of = |answer: &http::Answer| answer.json()["id"].as_str().expect("an id").to_owned();
+    let id_of = |answer: &http::Answer| answer.json()["id"].as_str().expect("no ID").to_owned();
     // On a slow machine, the submission may have been rejected as expired.
     let mut expiring = vec![lost.clone()];
     expiring.extend((useless.status == 202).then(|| id_of(&useless)));
@@ -99,9 +99,9 @@ fn job_that_expires_during_an_outage_never_runs_again() {
         });
         // On a slow machine, the job may have run before the kill.
         assert!(is_expired(&job) || (job["status"] == "done" && *id != lost), "{job}");
-        let expires_ms = job["expiresAt"].as_str().map(ms_of).expect("a time");
-        for attempt in job["attempts"].as_array().expect("attempts") {
-            let began_ms = attempt["startedAt"].as_str().map(ms_of).expect("a time");
+        let expires_ms = job["expiresAt"].as_str().map(ms_of).expect("invalid time");
+        for attempt in job["attempts"].as_array().expect("no attempts") {
+            let began_ms = attempt["startedAt"].as_str().map(ms_of).expect("invalid time");
             assert!(began_ms < expires_ms, "an attempt began too late: {job}");
         }
     }
@@ -111,7 +111,7 @@ fn job_that_expires_during_an_outage_never_runs_again() {
     for id in expiring.iter().chain([&useful]) {
         let job = cluster.job(third, id);
         // An attempt that was claimed just before the kill may not have run.
-        let attempts = job["attempts"].as_array().expect("attempts").len();
+        let attempts = job["attempts"].as_array().expect("no attempts").len();
         let at_least = usize::from(job["status"] == "done" || *id == lost);
         assert!((at_least..=attempts).contains(&runs(out.path(), id)), "{job}");
     }

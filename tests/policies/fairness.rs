@@ -75,15 +75,15 @@ fn urgent_jobs_overtake_only_within_their_head_start() {
             thread::sleep(LOOK);
         };
         is_over.store(true, Ordering::Release);
-        (job, flooding.join().expect("all are accepted"))
+        (job, flooding.join().expect("thread panicked"))
     });
     assert_eq!(low["status"], "done", "the job starved: {low}");
-    let came_ms = low["scheduledAt"].as_str().map(ms_of).expect("a time");
-    let began_ms = started_ms(&low).expect("it ran");
+    let came_ms = low["scheduledAt"].as_str().map(ms_of).expect("invalid time");
+    let began_ms = started_ms(&low).expect("the job did not run");
     let mut passed = 0;
     for id in &urgent {
         let job = cluster.job(0, id);
-        let job_came_ms = job["scheduledAt"].as_str().map(ms_of).expect("a time");
+        let job_came_ms = job["scheduledAt"].as_str().map(ms_of).expect("invalid time");
         let is_before = started_ms(&job).is_some_and(|at| at < began_ms);
         let is_behind = started_ms(&job).is_none_or(|at| at > began_ms);
         assert!(

@@ -43,12 +43,12 @@ fn submit_at_once(
             })
             .collect();
         trouble(cluster);
-        clients.into_iter().flat_map(|client| client.join().expect("a client")).collect()
+        clients.into_iter().flat_map(|client| client.join().expect("client failed")).collect()
     })
 }
 
 fn ids(answers: &[Value]) -> BTreeSet<&str> {
-    answers.iter().map(|job| job["id"].as_str().expect("an id")).collect()
+    answers.iter().map(|job| job["id"].as_str().expect("no ID")).collect()
 }
 
 #[test]
@@ -74,14 +74,14 @@ fn unique_key_holds_under_concurrency_and_failover() {
             cluster.wait_until_whole();
         }
         for i in 0..3 {
-            let list = cluster.get(i, "/api/v0/jobs?limit=0").expect("an answer").json();
-            let jobs = list["jobs"].as_array().expect("jobs");
+            let list = cluster.get(i, "/api/v0/jobs?limit=0").expect("request failed").json();
+            let jobs = list["jobs"].as_array().expect("no jobs");
             let with_key = jobs.iter().filter(|job| job["uniqueKey"] == format!("key {round}"));
             assert_eq!(with_key.count(), 1, "at replica {i}: {list}");
         }
-        let id = answers[0]["id"].as_str().expect("an id");
+        let id = answers[0]["id"].as_str().expect("no ID");
         let path = format!("/api/v0/jobs/{id}/cancel");
-        assert_eq!(cluster.post(1, &path, "").expect("an answer").status, 204);
+        assert_eq!(cluster.post(1, &path, "").expect("request failed").status, 204);
         let next = cluster.submit(2, &body);
         assert_ne!(next, id, "the key of a finished job should be free");
     }

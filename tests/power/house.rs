@@ -139,7 +139,7 @@ impl House {
         self.cluster.remove_soon(by, i);
         let place = data_dir(&self.disks[i]);
         if place.exists() {
-            fs::remove_dir_all(&place).expect("the old data");
+            fs::remove_dir_all(&place).expect("I/O error");
         }
         self.newest += 1;
         let options = options(&self.disks);

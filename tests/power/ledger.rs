@@ -96,5 +96,5 @@ fn submit_again(cluster: &Cluster, accepted: &Accepted, by: usize) -> String {
         if answer.status == 503 { Err(format!("{answer:?}")) } else { Ok(answer) }
     });
     assert_eq!(answer.status, 202, "{answer:?}");
-    answer.json()["id"].as_str().expect("an id").to_owned()
+    answer.json()["id"].as_str().expect("no ID").to_owned()
 }

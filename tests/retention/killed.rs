@@ -51,7 +51,7 @@ fn outlasts_kills() -> bool {
     let gc = cluster.submit(0, r#"{"action":"onlinegc_joblogs"}"#);
     let mut killed = Vec::new();
     for round in 0..2 {
-        let alive = (0..3).find(|i| !killed.contains(i)).expect("at most one is dead");
+        let alive = (0..3).find(|i| !killed.contains(i)).expect("no live replica");
         let job = wait_for("the compaction to run", || {
             let job = cluster.job(alive, &gc);
             if job["status"] == "running" || job["status"] == "done" { Ok(job) } else { Err(job) }
@@ -59,7 +59,7 @@ fn outlasts_kills() -> bool {
         let victim = if round == 0 {
             let worker = &job["workerID"];
             let of_worker = cluster.replicas.iter().position(|one| *worker == one.id.as_str());
-            of_worker.expect("a worker of ours")
+            of_worker.expect("unknown worker")
         } else {
             cluster.leader()
         };
@@ -71,12 +71,12 @@ fn outlasts_kills() -> bool {
             killed.clear();
         }
     }
-    let alive = (0..3).find(|i| !killed.contains(i)).expect("two live");
+    let alive = (0..3).find(|i| !killed.contains(i)).expect("no live replica");
     let job = cluster.wait_for_status(alive, &gc, "done");
     cluster.spawn(killed[0]);
     cluster.wait_until_whole();
     let left = list_of_all(&cluster);
-    let ids = left.iter().map(|job| job["id"].as_str().expect("an id"));
+    let ids = left.iter().map(|job| job["id"].as_str().expect("no ID"));
     let left: Vec<_> = ids.filter(|id| *id != gc).collect();
     assert_eq!(left, newest, "{job}");
     job["attempt"].as_u64() >= Some(2)

@@ -43,7 +43,7 @@ fn new_replica_gets_only_the_compacted_history() {
         cluster.wait_for_status(0, id, "done");
     }
     let deleted = &ids[7];
-    cluster.delete(1, &format!("/api/v0/jobs/{deleted}")).expect("an answer");
+    cluster.delete(1, &format!("/api/v0/jobs/{deleted}")).expect("request failed");
     settings(&cluster, r#"{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":10}"#);
     compact(&cluster);
 
@@ -58,14 +58,14 @@ fn new_replica_gets_only_the_compacted_history() {
     let new = cluster.grow(by, 4, &options);
 
     let expected = all_of(&cluster, by, &ids);
-    let jobs: Value = serde_json::from_str(&expected[0].1).expect("JSON");
-    let left = jobs["jobs"].as_array().expect("jobs");
+    let jobs: Value = serde_json::from_str(&expected[0].1).expect("invalid JSON");
+    let left = jobs["jobs"].as_array().expect("no jobs");
     // The compaction job finished after it had counted, so it is kept in addition.
     assert_eq!(left.len(), 11, "{jobs}");
     assert_eq!(all_of(&cluster, new, &ids), expected, "the new replica differs");
     assert_eq!(all_of(&cluster, other, &ids), expected, "an original replica differs");
     for (path, body) in &expected {
-        let is_of_kept = left.iter().any(|job| path.contains(job["id"].as_str().expect("an id")));
+        let is_of_kept = left.iter().any(|job| path.contains(job["id"].as_str().expect("no ID")));
         let is_missing = body.contains("NO_SUCH_JOB");
         let is_list = path.contains('?') || !path.contains("/jobs/");
         assert!(is_list || is_of_kept != is_missing || path.contains(deleted), "{path}: {body}");

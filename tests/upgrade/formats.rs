@@ -16,10 +16,10 @@ fn is_refused(from: &str, to: &str, said: &[&str]) {
     let mut cluster = one();
     let dir = cluster.replicas[0].data_dir.clone();
     let file = dir.join("format.toml");
-    let text = fs::read_to_string(&file).expect("an identity");
+    let text = fs::read_to_string(&file).expect("I/O error");
     assert!(text.contains(from), "{text}");
-    fs::write(&file, text.replace(from, to)).expect("a file");
-    let log = fs::read(dir.join("log/0000000001.seg")).expect("a log");
+    fs::write(&file, text.replace(from, to)).expect("I/O error");
+    let log = fs::read(dir.join("log/0000000001.seg")).expect("I/O error");
     cluster.spawn(0);
     let code = cluster.wait_until_ended(0);
     let told = cluster.log(0);
@@ -28,7 +28,7 @@ fn is_refused(from: &str, to: &str, said: &[&str]) {
         assert!(told.contains(said), "{said}: {told}");
     }
     assert_eq!(
-        fs::read(dir.join("log/0000000001.seg")).expect("a log"),
+        fs::read(dir.join("log/0000000001.seg")).expect("I/O error"),
         log,
         "the log was modified"
     );
@@ -53,7 +53,7 @@ fn downgrade_works_until_the_feature_level_rises() {
     let mut cluster = one();
     let (dir, config) = (cluster.replicas[0].data_dir.clone(), cluster.replicas[0].config.clone());
     let downgrade = || stint(&["repair", "--downgrade", "--config", path(&config)]);
-    let identity = || fs::read_to_string(dir.join("format.toml")).expect("an identity");
+    let identity = || fs::read_to_string(dir.join("format.toml")).expect("I/O error");
     let run = downgrade();
     assert!(run.code == Some(0) && identity().contains("format = 1"), "{run:?}");
     assert!(dir.join("log.redb").is_file() && !dir.join("log").exists());

@@ -103,9 +103,9 @@ fn keeps_its_jobs(cluster: &Cluster, installation: &Installation, pid: u32) {
     installation.touch("end");
     let count: usize = ends_as(cluster, &counter, "done").job["result"]
         .as_str()
-        .expect("a result")
+        .expect("no result")
         .parse()
-        .expect("a number");
+        .expect("invalid number");
     let lines = cluster.tell(&["job", "logs", &counter]);
     assert!(lines.lines().eq((1..=count).map(|n| n.to_string())), "not 1 to {count}: {lines}");
     assert_eq!(ends_as(cluster, &early, "done").job["result"], "kept");
@@ -115,7 +115,7 @@ fn keeps_its_jobs(cluster: &Cluster, installation: &Installation, pid: u32) {
     assert_eq!(background.job["attempts"][0]["exitCode"], 4);
     assert_eq!(background.out, ["a", "b"]);
     wait_for("all child processes to be reaped", || {
-        let tasks = fs::read_dir(format!("/proc/{pid}/task")).expect("the process").flatten();
+        let tasks = fs::read_dir(format!("/proc/{pid}/task")).expect("not running").flatten();
         let children =
             tasks.filter_map(|task| fs::read_to_string(task.path().join("children")).ok());
         let children: String = children.collect();
@@ -194,14 +194,15 @@ fn a_bad_program_leaves_the_old_one_running() {
         assert!(run.code == Some(1) && explains, "{words}: {run:?}");
     };
     let file = &cluster.replicas[0].config;
-    let config = fs::read_to_string(file).expect("a file");
-    fs::write(file, format!("misspelled = 1\n{config}")).expect("a file");
+    let config = fs::read_to_string(file).expect("I/O error");
+    fs::write(file, format!("misspelled = 1\n{config}")).expect("I/O error");
     is_refused("misspelled");
-    fs::write(file, config.replace("[worker]\n", "[worker]\nenabled = false\n")).expect("a file");
+    fs::write(file, config.replace("[worker]\n", "[worker]\nenabled = false\n"))
+        .expect("I/O error");
     is_refused("worker.enabled has changed");
-    fs::write(file, config).expect("a file");
+    fs::write(file, config).expect("I/O error");
 
-    fs::remove_file(installation.program()).expect("a file");
+    fs::remove_file(installation.program()).expect("I/O error");
     is_refused("No such file");
     for (script, words) in [
         ("exit 0", "it gave no answer"),
@@ -228,11 +229,11 @@ fn an_upgrade_waits_for_a_webhook() {
     let installation = Installation::new();
     let worker = "[webhook]\nallow = ['127.0.0.1']";
     let cluster = replica(&installation, Options { worker, ..long_lease() });
-    let server = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let url = format!("http://{}/", server.local_addr().expect("an address"));
+    let server = TcpListener::bind("127.0.0.1:0").expect("no port");
+    let url = format!("http://{}/", server.local_addr().expect("no address"));
     let hook = json!({"action": "webhook", "parameters": {"url": url, "timeout": "5m"}});
     let hook = cluster.submit(0, &hook.to_string());
-    let (mut request, _) = server.accept().expect("a request");
+    let (mut request, _) = server.accept().expect("no request");
     let parked = format!("echo a; {}; echo b", installation.shell_wait("end"));
     let parked = script(&cluster, "sh", &parked);
 
@@ -244,8 +245,8 @@ fn an_upgrade_waits_for_a_webhook() {
     });
     installation.touch("end");
     assert_eq!(ends_as(&cluster, &parked, "done").out, ["a", "b"]);
-    request.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").expect("a connection");
-    let run = upgrading.join().expect("the upgrade ends");
+    request.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").expect("connection failed");
+    let run = upgrading.join().expect("thread panicked");
     assert!(run.code == Some(0) && run.err.contains(&hook), "{run:?}");
     ends_as(&cluster, &hook, "done");
 }
@@ -261,7 +262,7 @@ fn hold_lock(cluster: &Cluster, installation: &Installation) -> String {
 }
 
 fn wait_until_unlocked(installation: &Installation) {
-    let lock = fs::File::open(installation.file("lock")).expect("a file");
+    let lock = fs::File::open(installation.file("lock")).expect("I/O error");
     wait_for("the run to be killed", || lock.try_lock());
 }
 

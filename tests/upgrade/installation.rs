@@ -15,8 +15,8 @@ pub(crate) struct Installation(TempDir);
 
 impl Installation {
     pub(crate) fn new() -> Self {
-        let installation = Self(TempDir::new().expect("a temporary directory"));
-        symlink(under_test(), installation.program()).expect("a link");
+        let installation = Self(TempDir::new().expect("no temp dir"));
+        symlink(under_test(), installation.program()).expect("I/O error");
         installation
     }
 
@@ -29,7 +29,7 @@ impl Installation {
     }
 
     pub(crate) fn touch(&self, name: &str) {
-        fs::write(self.file(name), "").expect("a file");
+        fs::write(self.file(name), "").expect("I/O error");
     }
 
     pub(crate) fn wait_for(&self, name: &str) {
@@ -51,7 +51,7 @@ impl Installation {
             .arg(self.program())
             .arg(text)
             .status();
-        assert!(written.expect("a shell").success());
+        assert!(written.expect("spawn failed").success());
     }
 
     /// Installs a version that passes the check, and then creates `switching` and waits for `go` before it starts.
@@ -78,7 +78,7 @@ impl Installation {
             meanwhile();
         }
         self.touch("go");
-        upgrading.join().expect("the upgrade ends")
+        upgrading.join().expect("thread panicked")
     }
 }
 

@@ -53,12 +53,16 @@ type Shared = (Client, Arc<Mutex<Seen>>, Arc<AtomicBool>);
 
 impl Load {
     pub(super) fn start(cluster: &Cluster) -> Self {
-        let runtime = Runtime::new().expect("a runtime");
+        let runtime = Runtime::new().expect("no runtime");
         let addresses = cluster.endpoints();
         let deadline = Duration::from_secs(30);
         let client = {
             let _entered = runtime.enter();
-            Client::builder().endpoints(addresses).deadline(deadline).build().expect("a client")
+            Client::builder()
+                .endpoints(addresses)
+                .deadline(deadline)
+                .build()
+                .expect("client failed")
         };
         let (seen, is_over) = (Arc::default(), Arc::new(AtomicBool::new(false)));
         let shared: Shared = (client.clone(), Arc::clone(&seen), Arc::clone(&is_over));
@@ -90,7 +94,7 @@ impl Load {
         is_over.store(true, Ordering::Relaxed);
         runtime.block_on(async {
             for client in clients {
-                client.await.expect("a client ends");
+                client.await.expect("client failed");
             }
         });
         let seen = std::mem::take(&mut *seen.lock().unwrap_or_else(PoisonError::into_inner));
@@ -111,7 +115,7 @@ async fn put_cron(client: &Client) {
         missed: "all".to_owned(),
         ..Default::default()
     };
-    client.put_cron(cron).await.expect("a cron");
+    client.put_cron(cron).await.expect("no cron");
 }
 
 /// Asserts that each accepted job exists once and is done, and so are the cron's jobs.
@@ -119,23 +123,25 @@ async fn all_are_done(client: &Client, seen: &Seen) {
     let (mut accepted, mut found) = (Vec::new(), Vec::new());
     for id in seen.noops.iter().chain(&seen.others) {
         accepted.push(records::accepted(id, id));
-        found.push(client.wait_job(id, Some(Duration::from_mins(1))).await.expect("an answer"));
+        found
+            .push(client.wait_job(id, Some(Duration::from_mins(1))).await.expect("request failed"));
     }
     let list = v0::ListJobsRequest {
         action: "noop".to_owned(),
         limit: Some(1_000_000),
         ..Default::default()
     };
-    found.extend(client.list_jobs(list).await.expect("a list"));
+    found.extend(client.list_jobs(list).await.expect("no list"));
     let shown = |job: &v0::Job| json!({"id": job.id, "status": job.status});
     let finals = found.iter().map(|job| records::end("the cluster", &shown(job))).collect();
     records::are_kept(accepted, finals, false);
-    client.pause_cron("tick").await.expect("an answer");
-    let ticks = client.cron_history("tick").await.expect("a history");
+    client.pause_cron("tick").await.expect("request failed");
+    let ticks = client.cron_history("tick").await.expect("no history");
     let is_bad = |tick: &&v0::CronTick| !tick.skip_reason.is_empty();
     assert!(ticks.len() > 1 && !ticks.iter().any(|tick| is_bad(&tick)), "{ticks:#?}");
     for tick in ticks {
-        let job = client.wait_job(&tick.job_id, Some(Duration::from_mins(1))).await.expect("a job");
+        let job =
+            client.wait_job(&tick.job_id, Some(Duration::from_mins(1))).await.expect("no job");
         assert_eq!(job.status, "done", "{job:?}");
     }
 }

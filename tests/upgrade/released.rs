@@ -23,11 +23,11 @@ fn data_and_configuration_of_each_release_open() {
     for release in releases() {
         let cluster = Cluster::prepare(&one());
         let replica = &cluster.replicas[0];
-        let host = replica.address.strip_suffix(":7400").expect("the client port");
-        let config = fs::read_to_string(release.join("stint.toml")).expect("a configuration");
-        fs::write(&replica.config, config.replace(HOST, host)).expect("a file");
-        let data = GzDecoder::new(File::open(release.join("data.tar.gz")).expect("an archive"));
-        tar::Archive::new(data).unpack(cluster.dir().join("data")).expect("a data directory");
+        let host = replica.address.strip_suffix(":7400").expect("no port");
+        let config = fs::read_to_string(release.join("stint.toml")).expect("config I/O failed");
+        fs::write(&replica.config, config.replace(HOST, host)).expect("I/O error");
+        let data = GzDecoder::new(File::open(release.join("data.tar.gz")).expect("I/O error"));
+        tar::Archive::new(data).unpack(cluster.dir().join("data")).expect("I/O error");
         goes_on(cluster, &release);
     }
 }
@@ -46,13 +46,13 @@ fn one() -> Options {
 
 fn releases() -> Vec<PathBuf> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("upgrade/released");
-    fs::read_dir(dir).expect("fixtures").map(|entry| entry.expect("a release").path()).collect()
+    fs::read_dir(dir).expect("I/O error").map(|entry| entry.expect("I/O error").path()).collect()
 }
 
 /// Asserts that the cluster returns the recorded responses, also after a restart, and runs the waiting job.
 fn goes_on(mut cluster: Cluster, release: &Path) {
-    let said = fs::read(release.join("said.json")).expect("what the release said");
-    let said: Value = serde_json::from_slice(&said).expect("JSON");
+    let said = fs::read(release.join("said.json")).expect("I/O error");
+    let said: Value = serde_json::from_slice(&said).expect("invalid JSON");
     cluster.admin = Some(TOKEN.to_owned());
     for is_again in [false, true] {
         if is_again {
@@ -63,7 +63,7 @@ fn goes_on(mut cluster: Cluster, release: &Path) {
             let level = get(&cluster, "meta/cluster_status")["featureLevel"].clone();
             if level == Level::NEWEST.get() { Ok(()) } else { Err(level) }
         });
-        for (route, then) in said.as_object().expect("answers by route") {
+        for (route, then) in said.as_object().expect("not an object") {
             assert_kept(then, &get(&cluster, route), &format!("{}: {route}", path(release)));
         }
     }
@@ -80,7 +80,7 @@ fn goes_on(mut cluster: Cluster, release: &Path) {
     );
     call(&["queue", "resume", "sleep"]);
     let waited = get(&cluster, "jobs?action=sleep");
-    cluster.wait_for_status(0, waited["jobs"][0]["id"].as_str().expect("an id"), "done");
+    cluster.wait_for_status(0, waited["jobs"][0]["id"].as_str().expect("no ID"), "done");
 }
 
 fn get(cluster: &Cluster, route: &str) -> Value {

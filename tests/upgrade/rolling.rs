@@ -33,7 +33,7 @@ fn rolling_restarts_are_invisible_to_clients() {
         eprintln!("two rolling restarts, leader last: {figures:?}");
     }
     for i in 0..3 {
-        let status = cluster.get(i, "/api/v0/meta/cluster_status").expect("an answer").json();
+        let status = cluster.get(i, "/api/v0/meta/cluster_status").expect("request failed").json();
         assert!(!status["clusterWarnings"].to_string().contains("version"), "{status}");
         assert_eq!(status["featureLevel"], 6, "{status}");
     }
@@ -42,14 +42,14 @@ fn rolling_restarts_are_invisible_to_clients() {
 /// Returns the programs that `STINT_RELEASED` names, separated by colons.
 fn released_programs() -> Vec<PathBuf> {
     let paths = std::env::var_os("STINT_RELEASED");
-    std::env::split_paths(&paths.expect("STINT_RELEASED names released programs")).collect()
+    std::env::split_paths(&paths.expect("STINT_RELEASED is not set")).collect()
 }
 
 /// Prepares three initial members, of which the first `count` run the released program.
 fn founders(released: &Path, count: usize) -> Cluster {
     let mut cluster = Cluster::prepare(&Options { actions: ACTIONS, ..Options::default() });
     for replica in cluster.replicas.iter_mut().take(count) {
-        std::fs::remove_dir_all(&replica.data_dir).expect("a data directory");
+        std::fs::remove_dir_all(&replica.data_dir).expect("I/O error");
         let run = stint_of(released, &["init", "--config", cluster::path(&replica.config)]);
         assert_eq!(run.code, Some(0), "{run:?}");
         released.clone_into(&mut replica.program);
@@ -58,7 +58,7 @@ fn founders(released: &Path, count: usize) -> Cluster {
 }
 
 fn status(cluster: &Cluster, i: usize) -> serde_json::Value {
-    cluster.get(i, "/api/v0/meta/cluster_status").expect("an answer").json()
+    cluster.get(i, "/api/v0/meta/cluster_status").expect("request failed").json()
 }
 
 #[test]

@@ -18,7 +18,7 @@ use super::{A_WHILE, ACTIONS, leader_last, restart_as, wait_until_ready};
 fn newer() -> PathBuf {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/next-level/stint");
     assert!(path.is_file(), "{}: run tests/upgrade/build first", path.display());
-    let path = path.canonicalize().expect("a path");
+    let path = path.canonicalize().expect("invalid path");
     let version = stint_of(&path, &["--version"]);
     assert!(version.out.contains("next-level"), "{version:?}");
     path
@@ -55,13 +55,13 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, (u64, std::time::SystemTime)> {
     let mut all = BTreeMap::new();
     let mut left = vec![dir.to_owned()];
     while let Some(dir) = left.pop() {
-        for entry in fs::read_dir(dir).expect("a directory") {
-            let entry = entry.expect("an entry");
-            let metadata = entry.metadata().expect("metadata");
+        for entry in fs::read_dir(dir).expect("I/O error") {
+            let entry = entry.expect("I/O error");
+            let metadata = entry.metadata().expect("I/O error");
             if metadata.is_dir() {
                 left.push(entry.path());
             } else {
-                let modified = metadata.modified().expect("a time");
+                let modified = metadata.modified().expect("invalid time");
                 all.insert(entry.path(), (metadata.len(), modified));
             }
         }
@@ -72,19 +72,19 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, (u64, std::time::SystemTime)> {
 const NOTCHES: &str = "/api/v0/meta/notches";
 
 fn notches(cluster: &Cluster, i: usize) -> u64 {
-    let answer = cluster.get(i, NOTCHES).expect("an answer");
+    let answer = cluster.get(i, NOTCHES).expect("request failed");
     answer.json()["notches"].as_u64().unwrap_or_else(|| panic!("{answer:?}"))
 }
 
 /// Asserts that replica `i` rejects the new feature and gives the reason.
 fn is_refused(cluster: &Cluster, i: usize) {
-    let answer = cluster.post(i, NOTCHES, "").expect("an answer");
+    let answer = cluster.post(i, NOTCHES, "").expect("request failed");
     assert_eq!(answer.status, 503, "{answer:?}");
     assert!(answer.body.contains("needs feature level 7, but the cluster has 6"), "{answer:?}");
 }
 
 #[test]
-#[ignore = "needs the program that tests/upgrade/build makes"]
+#[ignore = "needs the program from tests/upgrade/build"]
 fn feature_level_rises_once_all_replicas_support_it() {
     let (old, new) = (PathBuf::from(STINT), newer());
     let options = Options { actions: ACTIONS, lease_ttl: "5s", ..Options::default() };
@@ -92,7 +92,7 @@ fn feature_level_rises_once_all_replicas_support_it() {
     let load = Load::start(&cluster);
     let [first, second, leader] = leader_last(&cluster)[..] else { panic!("three replicas") };
     wait_for_level(&cluster, first, 6);
-    assert_eq!(cluster.post(first, NOTCHES, "").expect("an answer").status, 404);
+    assert_eq!(cluster.post(first, NOTCHES, "").expect("request failed").status, 404);
 
     restart_as(&mut cluster, first, &new);
     let id = cluster.replicas[leader].id.clone();
@@ -108,7 +108,7 @@ fn feature_level_rises_once_all_replicas_support_it() {
     restart_as(&mut cluster, second, &new);
     let first_id = cluster.replicas[first].id.clone();
     let transfer = format!("/api/v0/meta/members/{first_id}/lead");
-    let answer = cluster.post(leader, &transfer, "").expect("an answer");
+    let answer = cluster.post(leader, &transfer, "").expect("request failed");
     assert_eq!(answer.status, 204, "{answer:?}");
     std::thread::sleep(A_WHILE);
     for i in [first, second, leader] {
@@ -128,7 +128,7 @@ fn feature_level_rises_once_all_replicas_support_it() {
     wait_until_ready(&cluster, leader);
     for i in [first, second, leader] {
         wait_for_level(&cluster, i, 7);
-        let answer = cluster.post(i, NOTCHES, "").expect("an answer");
+        let answer = cluster.post(i, NOTCHES, "").expect("request failed");
         assert_eq!(answer.status, 200, "{answer:?}");
     }
     for i in [first, second, leader] {
@@ -182,7 +182,7 @@ fn an_older_newcomer_is_refused(
     assert!(run.err.contains("supports levels up to 6"), "{run:?}");
     let is_told = (0..3).any(|i| cluster.log(i).contains("the new replica's version is too old"));
     assert!(is_told, "the rejecting member should log the reason");
-    assert_eq!(cluster.members(by).expect("members").len(), 3);
+    assert_eq!(cluster.members(by).expect("no members").len(), 3);
 
     // The same invitation works with the newer version.
     new.clone_into(&mut cluster.replicas[newcomer].program);
@@ -199,28 +199,28 @@ fn an_older_version_restores_no_newer_backup(
     (old, new): (&Path, &Path),
 ) {
     let file = cluster.dir().join("stint.backup");
-    let name = file.to_str().expect("a name");
+    let name = file.to_str().expect("invalid name");
     // The older program can take the backup that it cannot restore.
     let run = stint_of(old, &["backup", name, "--address", &cluster.replicas[i].address]);
     assert_eq!(run.code, Some(0), "{run:?}");
     assert!(run.err.contains("feature level 7"), "{run:?}");
     let config = cluster.dir().join("restored.toml");
-    let text = fs::read_to_string(&cluster.replicas[0].config).expect("a configuration");
+    let text = fs::read_to_string(&cluster.replicas[0].config).expect("config I/O failed");
     let dir = cluster.dir().join("restored");
     let text = text
         .replace(
-            cluster.replicas[0].data_dir.to_str().expect("a name"),
-            dir.to_str().expect("a name"),
+            cluster.replicas[0].data_dir.to_str().expect("invalid name"),
+            dir.to_str().expect("invalid name"),
         )
         .replace("000102030405060708090a0b0c0d0e0f", "f0e0d0c0b0a090807060504030201000");
-    fs::write(&config, text).expect("a file");
-    let args = ["restore", "--config", config.to_str().expect("a name"), name];
+    fs::write(&config, text).expect("I/O error");
+    let args = ["restore", "--config", config.to_str().expect("invalid name"), name];
     let run = stint_of(old, &args);
     assert!(run.code != Some(0) && run.err.contains("feature level 7 is needed"), "{run:?}");
     assert!(!dir.join("format.toml").exists(), "no data directory should be created");
     let run = stint_of(new, &args);
     assert_eq!(run.code, Some(0), "{run:?}");
-    let format = fs::read_to_string(dir.join("format.toml")).expect("an identity");
+    let format = fs::read_to_string(dir.join("format.toml")).expect("I/O error");
     assert!(format.contains("level = 7"), "{format}");
 }
 

@@ -30,9 +30,9 @@ pub(crate) fn unprivileged(cluster: &Cluster, config: &str, group: u32) -> Machi
         machine.write("source", &script);
         let mut install = std::process::Command::new("install");
         let installed = install.args([machine.file("source"), machine.file("stint")]).status();
-        assert!(installed.expect("install runs").success());
+        assert!(installed.expect("spawn failed").success());
         machine.program = machine.file("stint");
-        chown(machine.file(""), Some(UNPRIVILEGED), None).expect("its directory");
+        chown(machine.file(""), Some(UNPRIVILEGED), None).expect("I/O error");
     }
     machine.start(cluster)
 }
@@ -40,8 +40,8 @@ pub(crate) fn unprivileged(cluster: &Cluster, config: &str, group: u32) -> Machi
 /// Applies the text, and returns the warnings.
 fn apply(cluster: &Cluster, text: &str) -> String {
     let file = cluster.dir().join("abilities.toml");
-    fs::write(&file, text).expect("a file");
-    let run = cluster.stint(&["apply", "--yes", file.to_str().expect("UTF-8")]);
+    fs::write(&file, text).expect("I/O error");
+    let run = cluster.stint(&["apply", "--yes", file.to_str().expect("invalid UTF-8")]);
     assert_eq!(run.code, Some(0), "{run:?}");
     run.err
 }

@@ -19,7 +19,7 @@ fn worker_switches_replicas_without_losing_jobs_or_output() {
     let mut cluster = Cluster::for_machines(Options { tls: true, ..Options::default() }).started();
     let mut machine = Machine::new(&cluster, COUNTER);
     // The worker knows only the first replica, which is down.
-    let first = machine.args[1].find(',').expect("several addresses");
+    let first = machine.args[1].find(',').expect("no address");
     machine.args[1].truncate(first);
     cluster.kill(0);
     machine.spawn(&cluster);

@@ -189,7 +189,7 @@ fn harass(
         let drawn = dice.index(MACHINES);
         let others = (0..MACHINES).map(|next| (drawn + next) % MACHINES);
         let mut all = busy.filter(|_| step % 3 != 2).into_iter().chain(others);
-        let victim = all.find(|i| !ill.contains_key(i)).expect("most are well");
+        let victim = all.find(|i| !ill.contains_key(i)).expect("no healthy worker");
         let end = step + 1 + dice.below(MISHAP_STEPS_MAX);
         ill.insert(victim, (end, mishap.befall(&mut machines[victim], cluster)));
         match (step % REPLICA_STEPS, step / REPLICA_STEPS % 2) {

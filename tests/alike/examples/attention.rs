@@ -15,7 +15,7 @@ pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
     let declared = cluster.post(0, "/api/v0/declarations", &json!({"text": DECLARED}).to_string());
     assert!(declared.as_ref().is_ok_and(|answer| answer.status == 200), "{declared:?}");
     // Keep the notification jobs from changing between the two calls.
-    cluster.post(0, "/api/v0/queues/sleep/pause", "").expect("an answer");
+    cluster.post(0, "/api/v0/queues/sleep/pause", "").expect("request failed");
     let failed = cluster.submit(0, r#"{"action":"false"}"#);
     cluster.wait_for_status(0, &failed, "error");
     let report = |body| same(about("backup").with_body(body));

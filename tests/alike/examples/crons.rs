@@ -24,7 +24,7 @@ pub(super) fn of_crons_and_configs(operation: &str, cluster: &Cluster) -> Vec<Ex
         "DeleteCron" => {
             for action in ["noop", "say"] {
                 let cron = YEARLY.replace("noop", action);
-                cluster.post(0, "/api/v0/crons", &cron).expect("an answer");
+                cluster.post(0, "/api/v0/crons", &cron).expect("request failed");
             }
             put_named(cluster);
             vec![
@@ -35,7 +35,7 @@ pub(super) fn of_crons_and_configs(operation: &str, cluster: &Cluster) -> Vec<Ex
             ]
         }
         "GetCron" | "PauseCron" | "ResumeCron" | "GetCronHistory" => {
-            cluster.post(0, "/api/v0/crons", YEARLY).expect("an answer");
+            cluster.post(0, "/api/v0/crons", YEARLY).expect("request failed");
             put_named(cluster);
             vec![
                 same(about("noop")),
@@ -47,7 +47,7 @@ pub(super) fn of_crons_and_configs(operation: &str, cluster: &Cluster) -> Vec<Ex
         }
         "RunCron" => {
             let cron = r#"{"action":"noop","schedule":"@yearly","capacityMap":{"none":1}}"#;
-            cluster.post(0, "/api/v0/crons", cron).expect("an answer");
+            cluster.post(0, "/api/v0/crons", cron).expect("request failed");
             let drawn = &["id", "retryFromID", "lastUpdated", "scheduledAt"];
             put_named(cluster);
             vec![
@@ -57,7 +57,7 @@ pub(super) fn of_crons_and_configs(operation: &str, cluster: &Cluster) -> Vec<Ex
             ]
         }
         "PreviewSchedule" => {
-            cluster.post(0, "/api/v0/crons", YEARLY).expect("an answer");
+            cluster.post(0, "/api/v0/crons", YEARLY).expect("request failed");
             vec![
                 same(query([("schedule", "@yearly"), ("timeZone", "Europe/Berlin")])),
                 same(query([("action", "noop"), ("n", "2")])),
@@ -114,13 +114,13 @@ fn of_configs(operation: &str, cluster: &Cluster) -> Vec<Example> {
         ],
         "GetActionConfig" => {
             let config = r#"{"action":"say","parameters":{"A":"b"}}"#;
-            cluster.post(0, "/api/v0/action_configs", config).expect("an answer");
+            cluster.post(0, "/api/v0/action_configs", config).expect("request failed");
             vec![same(about("say")), same(about("x")).refused("NO_SUCH_ACTION_CONFIG")]
         }
         "DeleteActionConfig" => {
             for action in ["noop", "say"] {
                 let config = format!(r#"{{"action":"{action}","parameters":{{}}}}"#);
-                cluster.post(0, "/api/v0/action_configs", &config).expect("an answer");
+                cluster.post(0, "/api/v0/action_configs", &config).expect("request failed");
             }
             vec![
                 each(about("noop"), about("say")),

@@ -37,13 +37,13 @@ pub(super) fn judge(dir: &Path, jobs: &[Value], told: &[Told], span_ms: Range<u6
     let ticks: usize =
         PLAN.iter().map(|planned| check_ticks(planned, jobs, told, &span_ms, &mut wrong)).sum();
 
-    let written = fs::read_to_string(dir.join("written")).expect("jobs have run");
+    let written = fs::read_to_string(dir.join("written")).expect("no job ran");
     let mut of_job: BTreeMap<&str, Vec<Written<'_>>> = BTreeMap::new();
     for line in written.lines() {
         let [job, lease, worker, word] = line.split(' ').collect::<Vec<_>>()[..] else {
             panic!("malformed line: {line}")
         };
-        let lease = lease.parse().expect("a lease");
+        let lease = lease.parse().expect("no lease");
         of_job.entry(job).or_default().push(Written { lease, worker, word });
     }
     let workers: BTreeSet<_> = of_job.values().flatten().map(|line| line.worker).collect();
