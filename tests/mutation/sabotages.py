@@ -163,7 +163,7 @@ SABOTAGES = [
     ("a guardian may be paged out", "crates/worker/src/guardian/memory.rs",
      "mlockall(MlockAllFlags::CURRENT).is_ok()",
      "MlockAllFlags::CURRENT.bits() > 0",
-     ("stint-worker", ["--test", "agent", "waits_for_no_disk"])),
+     ("stint-worker", ["--test", "agent", "is_locked_in_memory"])),
     ("a run begins though its lease is over", "crates/worker/src/guardian.rs",
      "self.ending.is_none() && self.until > Boottime::now()",
      "self.ending.is_none()",

@@ -107,13 +107,13 @@ SABOTAGES = [
     ]),
     # The edges.
     ("a worker counts its lease from the answer", [
-        ("worker/src/agent/life.rs",
+        ("worker/src/agent/phase.rs",
          "        let until = self.lease_end(",
          "        let sent = if SABOTAGED { self.context.lease.now() } else { sent };\n"
          "        let until = self.lease_end("),
     ]),
     ("a worker goes on when its lease is over", [
-        ("worker/src/agent/life.rs",
+        ("worker/src/agent/phase.rs",
          "        sent.plus(self.config.ttl.saturating_sub(margin))\n",
          "        sent.plus(self.config.ttl.saturating_sub(margin) * if SABOTAGED { 4 } else { 1 })\n"),
     ]),

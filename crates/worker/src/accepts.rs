@@ -33,7 +33,7 @@ pub struct Rule {
 
 impl Accepts {
     /// Checks whether jobs of this action may run here. Reads the disk and the user database.
-    pub(crate) fn judge(&self, action: &Action) -> Result<(), String> {
+    pub(crate) fn check_policy(&self, action: &Action) -> Result<(), String> {
         match self {
             Self::Nothing => Err("this worker accepts no declared actions".to_owned()),
             Self::Everything => Ok(()),
@@ -147,13 +147,13 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_accepted_unless_an_operator_says_so() {
-        assert!(Accepts::default().judge(&action(Path::new("/bin/sh"))).is_err());
-        assert_eq!(Accepts::Everything.judge(&action(Path::new("/bin/sh"))), Ok(()));
+    fn declared_actions_are_refused_by_default() {
+        assert!(Accepts::default().check_policy(&action(Path::new("/bin/sh"))).is_err());
+        assert_eq!(Accepts::Everything.check_policy(&action(Path::new("/bin/sh"))), Ok(()));
     }
 
     #[test]
-    fn a_program_is_below_one_of_the_directories_whatever_links_say() {
+    fn directory_rule_resolves_symlinks() {
         let dir = tempfile::tempdir().unwrap();
         let (inside, outside) = (dir.path().join("inside"), dir.path().join("outside"));
         std::fs::create_dir(&inside).unwrap();
@@ -163,7 +163,7 @@ mod tests {
         symlink(&bad, inside.join("linked")).unwrap();
         let directories = Some(vec![inside.clone()]);
         let accepts = Accepts::Only(Rule { directories, ..Rule::default() });
-        assert_eq!(accepts.judge(&action(&good)), Ok(()));
+        assert_eq!(accepts.check_policy(&action(&good)), Ok(()));
         for (path, why) in [
             (bad, "not below"),
             (inside.join("linked"), "not below"),
@@ -171,7 +171,7 @@ mod tests {
             (inside.join("missing"), "missing"),
             (PathBuf::from("sh"), "not below"),
         ] {
-            let refused = accepts.judge(&action(&path)).unwrap_err();
+            let refused = accepts.check_policy(&action(&path)).unwrap_err();
             assert!(refused.contains(why), "{}: {refused}", path.display());
         }
         let inside = inside.display();
@@ -189,30 +189,30 @@ mod tests {
         ] {
             let mut action = action(&good);
             action.environment.insert(name.to_owned(), value.to_owned());
-            assert_eq!(accepts.judge(&action).is_ok(), is_accepted, "{name}={value}");
+            assert_eq!(accepts.check_policy(&action).is_ok(), is_accepted, "{name}={value}");
         }
     }
 
     #[test]
-    fn an_action_runs_as_a_user_that_is_listed_and_with_the_groups_of_that_user() {
+    fn user_rule_allows_only_listed_users() {
         let users = |users: &[&str]| {
             let users = Some(users.iter().map(|&user| user.to_owned()).collect());
             Accepts::Only(Rule { users, ..Rule::default() })
         };
         let mut action = action(Path::new("/bin/sh"));
         let own = nix::unistd::Uid::effective().to_string();
-        assert_eq!(users(&[&own]).judge(&action), Ok(()), "the worker's user is listed");
-        assert!(users(&["4321"]).judge(&action).unwrap_err().contains("names no user"));
+        assert_eq!(users(&[&own]).check_policy(&action), Ok(()), "the worker's user is listed");
+        assert!(users(&["4321"]).check_policy(&action).unwrap_err().contains("names no user"));
         action.confinement.user = Some("0".to_owned());
-        assert_eq!(users(&["4321", "root"]).judge(&action), Ok(()), "a number and its name");
-        assert!(users(&["4321"]).judge(&action).unwrap_err().contains("\"0\""));
+        assert_eq!(users(&["4321", "root"]).check_policy(&action), Ok(()), "a number and its name");
+        assert!(users(&["4321"]).check_policy(&action).unwrap_err().contains("\"0\""));
         action.confinement.open_files = Some(u64::MAX);
-        assert!(users(&["root"]).judge(&action).unwrap_err().contains("hard limit"));
+        assert!(users(&["root"]).check_policy(&action).unwrap_err().contains("hard limit"));
         action.confinement.group = Some("0".to_owned());
-        assert!(users(&["root"]).judge(&action).unwrap_err().contains("group"));
+        assert!(users(&["root"]).check_policy(&action).unwrap_err().contains("group"));
         let contained = |keys: &str| {
             let action = Action::parse("a", &format!("container.image = 'a'\n{keys}")).unwrap();
-            users(&["root"]).judge(&action).is_ok()
+            users(&["root"]).check_policy(&action).is_ok()
         };
         assert!(contained("user = '0'\ngroup = '0'"));
         for keys in ["", "user = 'root'\ngroup = '0'", "user = '0'", "user = '1'\ngroup = '0'"] {

@@ -33,42 +33,42 @@ impl fmt::Debug for Access {
 }
 
 /// The outcome of issuing a run token.
-pub(crate) enum Given {
+pub(crate) enum TokenOutcome {
     /// The cluster has stored the token's hash.
     Access(Access),
     /// The lease is lost.
     Lost,
     /// The run was told to stop before it started.
-    NotWanted(Orders),
+    Stopped(Orders),
     /// No token could be generated.
     Failed(String),
 }
 
 impl Access {
     /// Sets the path of the cluster's CA certificate.
-    pub(crate) fn by(self, ca: Option<&Path>) -> Self {
+    pub(crate) fn with_ca(self, ca: Option<&Path>) -> Self {
         Self { ca: ca.map(|file| file.display().to_string()), ..self }
     }
 
     /// Returns the environment variables that pass these credentials to a process.
     pub(crate) fn variables(self) -> impl Iterator<Item = (String, String)> {
         let Self { addresses, token, ca } = self;
-        let told =
+        let variables =
             [("STINT_ADDRESS", Some(addresses)), (TOKEN_VARIABLE, Some(token)), ("STINT_CA", ca)];
-        told.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)))
+        variables.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)))
     }
 }
 
 /// Generates a run token and registers it with the cluster. This costs a log entry, so actions must opt in.
-pub(crate) async fn give(
+pub(crate) async fn issue_token(
     cluster: &Cluster,
     job: JobId,
     attempt: &Attempt,
     orders: &mut watch::Receiver<Orders>,
-) -> Given {
+) -> TokenOutcome {
     let mut secret = [0; SECRET_BYTES];
     if let Err(error) = getrandom::fill(&mut secret) {
-        return Given::Failed(format!("cannot generate the run token: {error}"));
+        return TokenOutcome::Failed(format!("cannot generate the run token: {error}"));
     }
     let digit = |bits| char::from_digit(u32::from(bits), 16).expect("four bits are a digit");
     let digits: String =
@@ -84,21 +84,21 @@ pub(crate) async fn give(
     loop {
         let answer = tokio::select! {
             answer = cluster.propose(command.clone()) => answer,
-            new = orders::next(orders) => return Given::NotWanted(new),
+            new = orders::next(orders) => return TokenOutcome::Stopped(new),
         };
         match answer {
             Ok(Ok(_)) => break,
             Ok(Err(refusal)) => {
                 tracing::debug!(%job, %refusal, "the run token was refused");
-                return Given::Lost;
+                return TokenOutcome::Lost;
             }
-            Err(Error::ReplicaStopped) => return Given::Lost,
+            Err(Error::ReplicaStopped) => return TokenOutcome::Lost,
             Err(error) => tracing::debug!(%job, %error, "cannot register the run token; retrying"),
         }
         tokio::select! {
             () = tokio::time::sleep(PAUSE_MIN) => {}
-            new = orders::next(orders) => return Given::NotWanted(new),
+            new = orders::next(orders) => return TokenOutcome::Stopped(new),
         }
     }
-    Given::Access(Access { addresses: cluster.addresses().join(","), token, ca: None })
+    TokenOutcome::Access(Access { addresses: cluster.addresses().join(","), token, ca: None })
 }

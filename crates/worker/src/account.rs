@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_is_told_who_it_is_and_where_it_is_at_home() {
+    fn login_variables_match_the_user() {
         let of = |user: &str| {
             let user = Some(user.to_owned());
             let identity = resolve(&Confinement { user, ..Confinement::default() });
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_named_is_found_and_who_is_not_there_is_said() {
+    fn users_and_groups_resolve_or_fail_clearly() {
         assert_eq!(resolved(None, None), Ok(None));
         let own = (Uid::effective().to_string(), Gid::effective().to_string());
         assert_eq!(resolved(Some(&own.0), Some(&own.1)), Ok(None), "no switch is needed");

@@ -18,29 +18,29 @@ use tokio::time::Instant;
 use crate::config::Config;
 use crate::inventory::Inventory;
 use crate::limits::{ENDED_MAX, LEFTOVER_PAUSE, PAUSE_MIN};
-use crate::proc::Mark;
+use crate::proc::RunId;
 use crate::run::{Context, sleep_until};
 
-mod answers;
 mod declared;
 mod disconnect;
-mod farewell;
 pub(crate) mod handover;
-mod life;
 mod load;
 mod offer;
+mod phase;
 mod profile;
+mod proposals;
+mod stopping;
 mod work;
 
-use answers::Answer;
-use declared::{Declared, Looked};
+use declared::{Declared, Refreshed};
 use disconnect::Disconnects;
-use farewell::Farewell;
 use handover::Upgrade;
-use life::{Arrival, Life, Renewal};
 use load::{Load, LoadEvent};
-use offer::Untold;
-use profile::{Findings, Inspected};
+use offer::PendingOffer;
+use phase::{PendingRegistration, Phase, Renewal};
+use profile::{HostFacts, Inspection};
+use proposals::ProposalResult;
+use stopping::Stopping;
 
 /// The state of the worker's event loop.
 pub(crate) struct Agent {
@@ -50,19 +50,19 @@ pub(crate) struct Agent {
     actions: BTreeMap<String, Arc<Action>>,
     /// The actions from before the last reload. Their jobs can still be claimed until the cluster has the new
     /// offer. A declared action comes with the rule that it was accepted under.
-    former_actions: BTreeMap<String, (Arc<Action>, Option<crate::Rule>)>,
+    previous_actions: BTreeMap<String, (Arc<Action>, Option<crate::Rule>)>,
     /// The actions that are declared for the whole cluster.
     declared: Declared,
-    untold: Untold,
-    findings: Findings,
+    pending_offer: PendingOffer,
+    host_facts: HostFacts,
     context: Context,
-    heard: mpsc::Receiver<Update>,
+    updates: mpsc::Receiver<Update>,
     shutdown: oneshot::Receiver<()>,
 
-    life: Life,
+    phase: Phase,
     /// The epoch that ended most recently.
     last_epoch: Option<Epoch>,
-    arrival: Option<Arrival>,
+    pending_registration: Option<PendingRegistration>,
     renewal: Renewal,
     disconnects: Disconnects,
     inventory: Inventory,
@@ -75,24 +75,24 @@ pub(crate) struct Agent {
     /// The number of jobs that the dispatcher has just offered.
     offered: Option<u32>,
 
-    proposals: JoinSet<Answer>,
+    proposals: JoinSet<ProposalResult>,
     in_flight: InFlight,
     /// After a failed proposal, only renewals are proposed until this time.
     paused_until: Option<Instant>,
     pause: Duration,
 
     /// Finished runs that may have left processes behind.
-    ended_marks: BTreeSet<Mark>,
+    runs_to_sweep: BTreeSet<RunId>,
     /// At most one search for processes to kill.
-    searches: JoinSet<Searched>,
+    searches: JoinSet<SearchResult>,
     search_at: Instant,
     /// The pause after the next search that finds processes.
     search_pause: Duration,
     /// When leftover processes were last logged. A search that finds none resets it.
-    search_told_at: Option<Instant>,
+    leftovers_logged_at: Option<Instant>,
 
     upgrade: Upgrade,
-    farewell: Option<Farewell>,
+    stopping: Option<Stopping>,
     /// When the drain deadline passes and the remaining runs are stopped.
     drained_at: Option<Instant>,
     /// The fatal error that stops the worker.
@@ -103,7 +103,7 @@ pub(crate) struct Agent {
 #[derive(Debug, Default)]
 struct InFlight {
     /// A `Register`, `Confirm` or `Leave` command.
-    is_life: bool,
+    is_epoch_change: bool,
     renewals: usize,
     is_claim: bool,
     is_finish: bool,
@@ -115,12 +115,12 @@ enum Search {
     /// The processes of every run that has a record.
     Leftovers,
     /// The processes that these finished runs left behind.
-    Escaped(BTreeSet<Mark>),
+    Escaped(BTreeSet<RunId>),
 }
 
 /// The result of a search.
 #[derive(Debug)]
-struct Searched {
+struct SearchResult {
     search: Search,
     /// The number of processes found and sent SIGKILL.
     found: io::Result<usize>,
@@ -129,12 +129,12 @@ struct Searched {
 
 /// An event that wakes the agent.
 enum Wake {
-    Heard(Vec<Update>),
-    Answered(Answer),
+    Updates(Vec<Update>),
+    Proposed(ProposalResult),
     RunEnded(Id, Result<Option<Exit>, JoinError>),
-    Searched(Searched),
-    Looked(Option<Looked>),
-    Inspected(Inspected),
+    SearchResult(SearchResult),
+    Refreshed(Option<Refreshed>),
+    Inspection(Inspection),
     Load(LoadEvent),
     LeaseLapsed,
     Handover(handover::Event),
@@ -146,7 +146,7 @@ enum Wake {
 impl Agent {
     pub(crate) fn new(
         context: Context,
-        heard: mpsc::Receiver<Update>,
+        updates: mpsc::Receiver<Update>,
         mut configs: watch::Receiver<Config>,
         shutdown: oneshot::Receiver<()>,
     ) -> Self {
@@ -154,20 +154,20 @@ impl Agent {
         Self {
             me: context.cluster.me(),
             actions: shared(&config.actions),
-            former_actions: BTreeMap::new(),
-            declared: Declared::unseen(),
-            untold: Untold::default(),
-            findings: Findings::new(&config, context.cluster.host().is_none()),
+            previous_actions: BTreeMap::new(),
+            declared: Declared::stale(),
+            pending_offer: PendingOffer::default(),
+            host_facts: HostFacts::new(&config, context.cluster.host().is_none()),
             load: Load::new(&config),
             disconnects: Disconnects::new(&config, context.cluster.host().is_none()),
             config,
             configs,
-            heard,
+            updates,
             context,
             shutdown,
-            life: Life::Settling,
+            phase: Phase::CleaningUp,
             last_epoch: None,
-            arrival: None,
+            pending_registration: None,
             renewal: Renewal::new(),
             inventory: Inventory::default(),
             runs: JoinSet::new(),
@@ -178,13 +178,13 @@ impl Agent {
             in_flight: InFlight::default(),
             paused_until: None,
             pause: PAUSE_MIN,
-            ended_marks: BTreeSet::new(),
+            runs_to_sweep: BTreeSet::new(),
             searches: JoinSet::new(),
             search_at: Instant::now(),
             search_pause: LEFTOVER_PAUSE,
-            search_told_at: None,
+            leftovers_logged_at: None,
             upgrade: Upgrade::new(),
-            farewell: None,
+            stopping: None,
             drained_at: None,
             stopped: None,
         }
@@ -193,7 +193,7 @@ impl Agent {
     /// Runs the loop until shutdown or a fatal error.
     pub(crate) async fn work(mut self) -> Result<(), Error> {
         loop {
-            self.act(Instant::now());
+            self.do_due_work(Instant::now());
             if self.is_done(Instant::now()) {
                 break;
             }
@@ -202,7 +202,7 @@ impl Agent {
                 break;
             }
             let wake = self.next_wake().await;
-            self.hear(wake);
+            self.handle(wake);
         }
         self.context.lease.end();
         self.proposals.shutdown().await;
@@ -218,64 +218,64 @@ impl Agent {
 
     /// Waits for the next event. Other ready events stay pending.
     async fn next_wake(&mut self) -> Wake {
-        let (timer, mut news) = (self.next_timer(), Vec::new());
-        let reads_news = self.stopped.is_none() && self.upgrade.knows_its_actions();
+        let (timer, mut batch) = (self.next_timer(), Vec::new());
+        let reads_updates = self.stopped.is_none() && self.upgrade.knows_its_actions();
         tokio::select! {
             () = self.context.lease.lapsed() => Wake::LeaseLapsed,
-            _ = self.heard.recv_many(&mut news, ENDED_MAX), if reads_news => Wake::Heard(news),
+            _ = self.updates.recv_many(&mut batch, ENDED_MAX), if reads_updates => Wake::Updates(batch),
             Some(ended) = self.runs.join_next_with_id() => match ended {
                 Ok((task, exit)) => Wake::RunEnded(task, Ok(exit)),
                 Err(error) => Wake::RunEnded(error.id(), Err(error)),
             },
-            answer = next(&mut self.proposals) => Wake::Answered(answer),
-            searched = next(&mut self.searches) => Wake::Searched(searched),
-            looked = next(self.declared.looks()) => Wake::Looked(looked),
-            inspected = next(&mut self.findings.inspections) => Wake::Inspected(inspected),
+            answer = next(&mut self.proposals) => Wake::Proposed(answer),
+            searched = next(&mut self.searches) => Wake::SearchResult(searched),
+            refreshed = next(self.declared.refreshes()) => Wake::Refreshed(refreshed),
+            inspected = next(&mut self.host_facts.inspections) => Wake::Inspection(inspected),
             event = next(&mut self.load.tasks) => Wake::Load(event),
             event = self.upgrade.next() => Wake::Handover(event),
-            _ = &mut self.shutdown, if self.farewell.is_none() => Wake::ShutdownAsked,
+            _ = &mut self.shutdown, if self.stopping.is_none() => Wake::ShutdownAsked,
             Ok(()) = self.configs.changed() => Wake::Reconfigured,
             () = sleep_until(timer) => Wake::TimerDue,
         }
     }
 
-    fn hear(&mut self, wake: Wake) {
+    fn handle(&mut self, wake: Wake) {
         match wake {
-            Wake::Heard(news) if news.is_empty() => self.hear_stop(Error::ReplicaStopped),
-            Wake::Heard(news) => news.into_iter().for_each(|news| self.hear_news(news)),
-            Wake::Answered(answer) => self.hear_answer(answer),
-            Wake::RunEnded(task, result) => self.hear_end(task, result),
-            Wake::Searched(searched) => self.hear_search(searched),
-            Wake::Looked(looked) => self.hear_look(looked),
-            Wake::Inspected(inspected) => self.hear_inspection(inspected),
+            Wake::Updates(batch) if batch.is_empty() => self.on_fatal_error(Error::ReplicaStopped),
+            Wake::Updates(batch) => batch.into_iter().for_each(|batch| self.on_update(batch)),
+            Wake::Proposed(answer) => self.on_proposal_result(answer),
+            Wake::RunEnded(task, result) => self.on_run_ended(task, result),
+            Wake::SearchResult(searched) => self.on_search_result(searched),
+            Wake::Refreshed(refreshed) => self.on_refreshed(refreshed),
+            Wake::Inspection(inspected) => self.on_inspection(inspected),
             Wake::Load(event) => self.load.handle(event),
             Wake::LeaseLapsed => self.check_lease(),
-            Wake::Handover(event) => self.hear_of_handover(event),
-            Wake::ShutdownAsked => self.begin_farewell(),
+            Wake::Handover(event) => self.on_handover_event(event),
+            Wake::ShutdownAsked => self.begin_shutdown(),
             Wake::Reconfigured => self.reconfigure(),
             Wake::TimerDue => {}
         }
     }
 
     /// Handles a fatal error, after which no more updates arrive.
-    fn hear_stop(&mut self, error: Error) {
+    fn on_fatal_error(&mut self, error: Error) {
         if self.stopped.is_none() {
-            self.end_life(&error.to_string());
+            self.end_epoch(&error.to_string());
             self.stopped = Some(error);
         }
     }
 
     /// Does everything that is due.
-    fn act(&mut self, now: Instant) {
+    fn do_due_work(&mut self, now: Instant) {
         if self.paused_until.is_some_and(|until| until <= now) {
             self.paused_until = None;
         }
         self.search(now);
-        self.live(now);
+        self.maintain_epoch(now);
         self.enforce_timeouts(now);
         self.end_drain(now);
         self.report();
-        self.look(now);
+        self.refresh(now);
         self.inspect(now);
         self.confirm_adoption();
         self.offer();
@@ -286,17 +286,17 @@ impl Agent {
 
     /// Returns the earliest time at which the agent must wake without an event.
     fn next_timer(&self) -> Option<Instant> {
-        [self.paused_until, self.renewal_due(), self.search_due(), self.farewell_due()]
+        [self.paused_until, self.renewal_due(), self.search_due(), self.shutdown_due()]
             .into_iter()
-            .chain([self.drained_at, self.declared.look_due(), self.findings.inspection_due()])
+            .chain([self.drained_at, self.declared.refresh_due(), self.host_facts.inspection_due()])
             .chain([self.load.due(), self.disconnects.next_kill()])
             .flatten()
             .min()
     }
 
     fn is_done(&self, now: Instant) -> bool {
-        self.farewell.as_ref().is_some_and(|farewell| farewell.is_over(now))
-            || (self.stopped.is_some() && self.life == Life::Absent)
+        self.stopping.as_ref().is_some_and(|stopping| stopping.is_finished(now))
+            || (self.stopped.is_some() && self.phase == Phase::Unregistered)
     }
 }
 

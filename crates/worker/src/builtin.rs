@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::handover::{Parking, format};
 use crate::limits::{SLEEP_DEFAULT, STOP_TIMEOUT_DEFAULT};
 use crate::orders::{self, Orders};
-use crate::proc::Mark;
+use crate::proc::RunId;
 use crate::run::{self, sleep_until};
 use crate::stop::Stop;
 use crate::webhook;
@@ -67,7 +67,7 @@ pub(crate) fn instant(action: &str) -> Option<Exit> {
 /// Sleeps for as long as the parameter `seconds` says.
 pub(crate) async fn sleep(
     job: &Job,
-    mark: Mark,
+    run_id: RunId,
     parking: &Parking,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
@@ -77,12 +77,12 @@ pub(crate) async fn sleep(
         Err(reason) => return Some(run::could_not_start(reason)),
     };
     let stop = Stop::new(now, run::deadline(job), STOP_TIMEOUT_DEFAULT);
-    sleep_until_end(mark, end, stop, parking, &mut orders).await
+    sleep_until_end(run_id, end, stop, parking, &mut orders).await
 }
 
 /// Sleeps until `end`, or forever without one. Returns `None` if the lease is lost or the run is handed over.
 pub(crate) async fn sleep_until_end(
-    mark: Mark,
+    run_id: RunId,
     end: Option<Instant>,
     mut stop: Stop,
     parking: &Parking,
@@ -97,7 +97,7 @@ pub(crate) async fn sleep_until_end(
             ticket = parking.asked() => ticket,
         };
         let work = format::Work::Sleep { end: end.map(Into::into) };
-        if ticket.park(mark, &stop, |_| Ok(work)).await {
+        if ticket.park(run_id, &stop, |_| Ok(work)).await {
             return None;
         }
     }
@@ -123,8 +123,8 @@ mod tests {
     async fn slept(seconds: &str, orders: Orders) -> Option<Exit> {
         let (_sender, receiver) = watch::channel(orders);
         let job = job("sleep", &[("seconds", seconds)]);
-        let mark = Mark { lease: job.lease()?, job: job.id };
-        sleep(&job, mark, &Parking::default(), receiver).await
+        let run_id = RunId { lease: job.lease()?, job: job.id };
+        sleep(&job, run_id, &Parking::default(), receiver).await
     }
 
     fn own(code: i32) -> Exit {
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_length_that_is_none_is_said() {
+    async fn an_invalid_duration_fails_the_job() {
         for text in ["", "-1", "nan", "inf", "1e300", "ten", "5s"] {
             let exit = slept(text, Orders::default()).await.unwrap();
             let ExitCause::CouldNotStart(reason) = exit.cause else { panic!("{text}: {exit:?}") };

@@ -48,7 +48,7 @@ struct Tree {
 
 /// The limits that no cgroup can enforce, so that an rlimit must be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Lacking {
+pub(crate) struct MissingControllers {
     pub(crate) memory: bool,
     pub(crate) pids: bool,
 }
@@ -78,8 +78,8 @@ impl Cgroups {
     }
 
     /// Returns which limits of `confinement` have no cgroup controller.
-    pub(crate) fn lacking(&self, confinement: &Confinement) -> Lacking {
-        Lacking {
+    pub(crate) fn missing_controllers(&self, confinement: &Confinement) -> MissingControllers {
+        MissingControllers {
             memory: confinement.memory_bytes.is_some() && self.memory.is_none(),
             pids: confinement.pids.is_some() && self.pids.is_none(),
         }
@@ -96,7 +96,7 @@ impl Cgroups {
 
     /// Returns a group that only places the guardian, without a cgroup for the run.
     pub(crate) fn for_guardian(&self) -> Group {
-        Group { homes: self.all.iter().map(Tree::guardians).collect(), ..Group::default() }
+        Group { guardian_dirs: self.all.iter().map(Tree::guardians).collect(), ..Group::default() }
     }
 
     /// Describes the cgroup of a run. Its guardian creates it.
@@ -200,9 +200,9 @@ impl Tree {
 
     /// Moves this process to a cgroup beside those of its runs.
     fn move_in(&self) -> io::Result<()> {
-        let home = self.dir.join(mounts::REPLICA);
-        fs::create_dir_all(&home)?;
-        fs::write(home.join("cgroup.procs"), std::process::id().to_string())
+        let dir = self.dir.join(mounts::REPLICA);
+        fs::create_dir_all(&dir)?;
+        fs::write(dir.join("cgroup.procs"), std::process::id().to_string())
     }
 
     /// Enables the controllers that limit runs. Unavailable ones are skipped.
@@ -245,7 +245,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn runs_are_found_though_somebody_has_removed_an_empty_cgroup_of_the_worker() {
+    fn runs_are_listed_if_a_hierarchy_was_removed() {
         let root = tempfile::tempdir().unwrap();
         let tree = |name| Tree { dir: root.path().join(name), is_unified: false };
         fs::create_dir_all(tree("pids").run(LeaseId(7)).dir).unwrap();

@@ -47,8 +47,8 @@ pub(crate) async fn compact(
 
 impl Run {
     async fn run(&mut self) -> Result<Exit, Lost> {
-        let (mut rest, mut has_told) = (Duration::ZERO, false);
-        while self.goes_on_after(rest).await? {
+        let (mut rest, mut has_logged_rule) = (Duration::ZERO, false);
+        while self.continues_after(rest).await? {
             let start = Instant::now();
             let Some(Compacted { rule, removed }) = self.step().await? else {
                 rest = APPEND_RETRY_PAUSE;
@@ -56,9 +56,9 @@ impl Run {
             };
             // Leave at least half of the time to other proposals.
             rest = start.elapsed().max(COMPACTION_REST_MIN);
-            if !std::mem::replace(&mut has_told, true) {
+            if !std::mem::replace(&mut has_logged_rule, true) {
                 let off = "the job history is not compacted: jobHistoryCompactionEnabled is false";
-                self.say(rule.map_or(off.to_owned(), told)).await?;
+                self.write_line(rule.map_or(off.to_owned(), describe_retention)).await?;
             }
             if removed == Removed::default() {
                 break;
@@ -70,18 +70,18 @@ impl Run {
         }
         let seconds = self.started.elapsed().as_secs_f64();
         let text = format!("{}, in {seconds:.1} s", summary(self.removed));
-        self.say(text).await?;
+        self.write_line(text).await?;
         Ok(Exit { cause: self.stop.cause(), code: 0, signal: None })
     }
 
-    async fn goes_on_after(&mut self, rest: Duration) -> Result<bool, Lost> {
+    async fn continues_after(&mut self, rest: Duration) -> Result<bool, Lost> {
         let rest = tokio::time::sleep(rest);
         Ok(orders::until_stopped(rest, &mut self.stop, &mut self.orders).await?.is_some())
     }
 
     /// Runs one step. Returns `None` if it should be retried after a pause.
     async fn step(&mut self) -> Result<Option<Compacted>, Lost> {
-        let step = self.channel.cluster.compact(self.channel.mark.job);
+        let step = self.channel.cluster.compact(self.channel.run_id.job);
         match orders::unless_lost(step, &mut self.orders).await? {
             Ok(step) => Ok(Some(step)),
             Err(Error::Unavailable(why)) => {
@@ -96,7 +96,7 @@ impl Run {
     }
 
     /// Appends a line to the job's output, unless the lease is lost first.
-    async fn say(&mut self, text: String) -> Result<(), Lost> {
+    async fn write_line(&mut self, text: String) -> Result<(), Lost> {
         let lines = vec![Line { stream: Stream::Out, text }];
         let append = append_lines(self.channel.clone(), self.next_line, lines);
         let line_count = orders::unless_lost(append, &mut self.orders).await??;
@@ -113,7 +113,7 @@ fn summary(Removed { jobs, tombstones, lines, bytes }: Removed) -> String {
     )
 }
 
-fn told(by: Retention) -> String {
+fn describe_retention(by: Retention) -> String {
     let count = by.to_keep.map(|count| format!("at most {count} jobs"));
     let age = by.max_age.map(|age| format!("each for {} s after it finishes", age.as_ms() / 1_000));
     let rules: Vec<_> = count.into_iter().chain(age).collect();
@@ -130,7 +130,7 @@ mod tests {
     use stint_core::Span;
 
     #[test]
-    fn a_run_says_by_which_rule_and_what_it_removed() {
+    fn output_describes_the_rule_and_the_removals() {
         let by = |to_keep, max_age| Retention { to_keep, max_age };
         let hour = Span::from_ms(3_600_000);
         for (by, text) in [
@@ -141,9 +141,9 @@ mod tests {
                 "the settings keep at most 10 jobs, each for 3600 s after it finishes",
             ),
         ] {
-            assert_eq!(told(by), text);
+            assert_eq!(describe_retention(by), text);
         }
-        assert!(told(by(None, None)).contains("keep all jobs"));
+        assert!(describe_retention(by(None, None)).contains("keep all jobs"));
         let removed = Removed { jobs: 2, tombstones: 1, lines: 7, bytes: 900 };
         let text = "removed 2 jobs with 7 lines of output, and 1 tombstones of deleted jobs: \
                     900 bytes of records";

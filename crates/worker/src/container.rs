@@ -16,31 +16,31 @@ use tokio::time::{Instant, timeout};
 use crate::guardian::launch::Launch;
 use crate::guardian::wire::{End, Ended, Order, Report};
 use crate::handover::{Files, Ticket, format};
-use crate::limits::{ENGINE_LOOK_MAX, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX, OBEY_MAX};
+use crate::limits::{ENGINE_QUICK_TIMEOUT, KILL_TIMEOUT, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX};
 use crate::orders::{self, Orders, unless_lost, until_stopped};
 use crate::output::Output;
-use crate::proc::Mark;
-use crate::process::{self, Pipes, Process, Told as _};
+use crate::proc::RunId;
+use crate::process::{self, OrderSink as _, Pipes, Process};
 use crate::pump::{Lost, Pump};
 use crate::run::{
-    self, Context, Finish, Lines, NotStarted, Run, Running, SIGKILL, SIGNALED, sleep_until,
+    self, Context, Lines, NotStarted, Run, RunOutcome, Running, SIGKILL, SIGNALED, sleep_until,
 };
 use crate::stop::{Due, Stop};
 
 mod allowed;
 mod api;
 mod attached;
+mod cleaner;
 mod created;
 mod image;
 mod plan;
-mod tidy;
 
 pub use allowed::Containers;
 use attached::Attached;
+pub(crate) use cleaner::Cleaner;
 use created::{Created, Exited};
 use image::Progress;
 use plan::Plan;
-pub(crate) use tidy::Tidy;
 
 /// Runs the job in a container. The pull counts toward its deadline.
 pub(crate) async fn run(
@@ -54,9 +54,9 @@ pub(crate) async fn run(
     let plan = run.blocking(move |run| Plan::new(run, &copy)).await?;
     let mut progress = Progress { channel: run.channel(), line_count: job.line_count };
     let creating = async {
-        let image = image::provide(run, wanted, &plan, &mut progress).await;
+        let image = image::ensure_present(run, wanted, &plan, &mut progress).await;
         // Clean up after a failed pull too, since a full disk may be the cause.
-        context.tidy.begin(run, &plan.api);
+        context.cleaner.begin(run, &plan.api);
         image?;
         Created::new(&plan, &mut progress).await
     };
@@ -70,10 +70,10 @@ pub(crate) async fn run(
     let output = Output::new(pipes, action.output, progress.line_count).map_err(unreadable)?;
     let output = output.masked(run.mask());
     let lines = Lines::new(Pump::new(progress.channel, output, progress.line_count));
-    let launch = Launch::of_container(plan.named, &context.notes.cgroups);
+    let launch = Launch::of_container(plan.container_ref, &context.records.cgroups);
     let guardian = run.blocking(move |run| run::guard(run, launch, &[])).await?;
-    let running = Running { mark: run.mark(), guardian, lines, slot: plan.slot };
-    let mut watched = Watched { context, running, created, tasks: JoinSet::new(), said: None };
+    let running = Running { run_id: run.run_id(), guardian, lines, result_file: plan.result_file };
+    let mut watched = Watched { context, running, created, tasks: JoinSet::new(), reported: None };
     let exited = match until_stopped(watched.start(ends), &mut stop, orders).await {
         Ok(Some(Ok(attached))) => return Ok(watched.follow(attached, stop, orders).await),
         Ok(Some(Err(reason))) => Some(Err(reason)),
@@ -93,24 +93,24 @@ pub(crate) async fn adopt(
 ) -> io::Result<Option<Exit>> {
     let created = Created::restore(&saved);
     let attached = Attached::restore(saved.attached, &mut files)?;
-    let watched = Watched { context, running, created, tasks: JoinSet::new(), said: None };
+    let watched = Watched { context, running, created, tasks: JoinSet::new(), reported: None };
     Ok(watched.follow(attached, stop, orders).await)
 }
 
 /// Determines the outcome from the engine's exit status, if there is one, and the guardian's report.
-fn finish(exited: Option<Result<Exited, String>>, said: Finish, stop: &Stop) -> Finish {
+fn finish(exited: Option<Result<Exited, String>>, reported: RunOutcome, stop: &Stop) -> RunOutcome {
     match exited {
         Some(Ok(Exited { code, is_out_of_memory: false }))
-            if code == SIGNALED + SIGKILL && said == Finish::Lost =>
+            if code == SIGNALED + SIGKILL && reported == RunOutcome::Lost =>
         {
-            said
+            reported
         }
         Some(Ok(Exited { code, .. })) => {
             let is_by_order = stop.cause() != ExitCause::Own;
-            Finish::Ended(End { how: Ended::Code(code), is_by_order, is_lapsed: false })
+            RunOutcome::Ended(End { how: Ended::Code(code), is_by_order, is_lapsed: false })
         }
-        Some(Err(reason)) => Finish::Failed(reason),
-        None => said,
+        Some(Err(reason)) => RunOutcome::Failed(reason),
+        None => reported,
     }
 }
 
@@ -122,7 +122,7 @@ struct Watched<'a> {
     /// The request that sends it SIGTERM, and at its end the copying of its remaining output.
     tasks: JoinSet<()>,
     /// The guardian's report from when it began to remove the container.
-    said: Option<Finish>,
+    reported: Option<RunOutcome>,
 }
 
 /// Why supervising a container has stopped.
@@ -136,7 +136,7 @@ enum Outcome {
 impl Watched<'_> {
     async fn start(&mut self, ends: [std::os::fd::OwnedFd; 2]) -> Result<Attached, String> {
         let process = &self.running.guardian.process;
-        match process.heard().await {
+        match process.next_report().await {
             Some(Report::Started(_)) => {}
             Some(Report::Failed(reason)) => return Err(reason),
             Some(_) | None => return Err("its guardian is gone".to_owned()),
@@ -144,10 +144,10 @@ impl Watched<'_> {
         let mut attached = self.created.attach(ends).await?;
         if let Some(first) = self.created.start().await? {
             attached.watch(first);
-            process.link().tell(&Order::Hold(first.pid, first.started));
-            self.context.roots.insert(self.running.mark.lease, first.pid);
+            process.link().send_order(&Order::Hold(first.pid, first.started));
+            self.context.roots.insert(self.running.run_id.lease, first.pid);
             // If this fails, the container can still be found by its name.
-            self.context.notes.started(self.running.mark, first.pid).ok();
+            self.context.records.started(self.running.run_id, first.pid).ok();
         }
         Ok(attached)
     }
@@ -166,13 +166,13 @@ impl Watched<'_> {
                 // Without a lease the guardian removes it, and the agent cleans up from the run record.
                 Outcome::Lost => return None,
             };
-            let mark = self.running.mark;
+            let run_id = self.running.run_id;
             let save = |files: &mut Files| {
                 let guarded = self.running.save(files)?;
                 let container = self.created.save(attached.save(files)?);
                 Ok(format::Work::Container { guarded, container })
             };
-            if ticket.park(mark, &stop, save).await {
+            if ticket.park(run_id, &stop, save).await {
                 self.running.release();
                 return None;
             }
@@ -201,8 +201,8 @@ impl Watched<'_> {
             let is_signaling = !self.tasks.is_empty();
             tokio::select! {
                 biased;
-                said = last_word(&self.running.guardian.process, requires_fencing) => {
-                    self.said = Some(said);
+                reported = final_report(&self.running.guardian.process, requires_fencing) => {
+                    self.reported = Some(reported);
                     return Outcome::Ended(None);
                 }
                 exited = &mut exited => return Outcome::Ended(Some(exited)),
@@ -228,45 +228,53 @@ impl Watched<'_> {
         stop: &Stop,
         orders: &mut watch::Receiver<Orders>,
     ) -> Option<Exit> {
-        let Self { context, running, created, tasks, said } = self;
-        let Running { mark, guardian, mut lines, slot } = running;
+        let Self { context, running, created, tasks, reported } = self;
+        let Running { run_id, guardian, mut lines, result_file } = running;
         let removing = async {
-            let said = remove(context, mark, &guardian.process, said).await;
+            let reported = remove(context, run_id, &guardian.process, reported).await;
             wait_for_output(&created, tasks).await;
-            said
+            reported
         };
-        let said = unless_lost(lines.during(removing), orders).await.ok()?;
-        if said.is_lapsed(&context.lease) {
+        let reported = unless_lost(lines.during(removing), orders).await.ok()?;
+        if reported.is_lapsed(&context.lease) {
             return None;
         }
         let is_out_of_memory = matches!(exited, Some(Ok(Exited { is_out_of_memory: true, .. })));
         let note = is_out_of_memory.then(|| "the container ran out of memory".to_owned());
-        let exit = run::exit(finish(exited, said, stop), stop);
-        run::conclude(context, mark, (exit, note), (slot, lines), orders).await
+        let exit = run::exit(finish(exited, reported, stop), stop);
+        run::conclude(context, run_id, (exit, note), (result_file, lines), orders).await
     }
 }
 
 /// Waits until nothing of the container runs, and returns the guardian's report.
-async fn remove(context: &Context, mark: Mark, process: &Process, said: Option<Finish>) -> Finish {
+async fn remove(
+    context: &Context,
+    run_id: RunId,
+    process: &Process,
+    reported: Option<RunOutcome>,
+) -> RunOutcome {
     process.kill();
-    let said = match said {
-        Some(said) => said,
-        None => timeout(OBEY_MAX, last_word(process, false)).await.unwrap_or(Finish::Lost),
+    let reported = match reported {
+        Some(reported) => reported,
+        None => {
+            timeout(KILL_TIMEOUT, final_report(process, false)).await.unwrap_or(RunOutcome::Lost)
+        }
     };
-    if said != Finish::Lost && process::gone(process, ENGINE_LOOK_MAX, &mut None).await {
-        context.notes.end(mark.lease);
+    if reported != RunOutcome::Lost && process::gone(process, ENGINE_QUICK_TIMEOUT, &mut None).await
+    {
+        context.records.end(run_id.lease);
     } else {
-        end_by_force(context, mark).await;
+        kill_without_guardian(context, run_id).await;
     }
-    said
+    reported
 }
 
 /// Waits for the rest of the output as long as the log takes, but not for an engine that hangs.
 async fn wait_for_output(created: &Created, mut tasks: JoinSet<()>) {
     loop {
-        match timeout(ENGINE_LOOK_MAX, tasks.join_next()).await {
+        match timeout(ENGINE_QUICK_TIMEOUT, tasks.join_next()).await {
             Ok(Some(_)) => {}
-            Err(_) if timeout(ENGINE_LOOK_MAX, created.is_gone()).await == Ok(true) => {}
+            Err(_) if timeout(ENGINE_QUICK_TIMEOUT, created.is_gone()).await == Ok(true) => {}
             Ok(None) | Err(_) => return,
         }
     }
@@ -274,13 +282,13 @@ async fn wait_for_output(created: &Created, mut tasks: JoinSet<()>) {
 
 /// Waits until the guardian ends the container, or has ended itself.
 /// If fencing is required, a guardian that cannot trace the container fails the job.
-async fn last_word(process: &Process, requires_fencing: bool) -> Finish {
+async fn final_report(process: &Process, requires_fencing: bool) -> RunOutcome {
     static WARNED: Once = Once::new();
     loop {
-        match process.heard().await {
-            Some(Report::Ended(end)) => return Finish::Ended(end),
+        match process.next_report().await {
+            Some(Report::Ended(end)) => return RunOutcome::Ended(end),
             Some(Report::Unfenced(error)) if requires_fencing => {
-                return Finish::Failed(format!(
+                return RunOutcome::Failed(format!(
                     "its guardian cannot trace the container, which could outlive its lease: {error}; \
                      allow ptrace, or set worker.containers.require_fencing = false"
                 ));
@@ -293,20 +301,20 @@ async fn last_word(process: &Process, requires_fencing: bool) -> Finish {
                 );
             }),
             Some(_) => {}
-            None => return Finish::Lost,
+            None => return RunOutcome::Lost,
         }
     }
 }
 
-async fn end_by_force(context: &Context, mark: Mark) {
-    let (mut pause, mut is_told) = (LEFTOVER_PAUSE, false);
+async fn kill_without_guardian(context: &Context, run_id: RunId) {
+    let (mut pause, mut is_logged) = (LEFTOVER_PAUSE, false);
     loop {
-        let notes = Arc::clone(&context.notes);
-        match run::blocking(move || notes.end_runs(&BTreeSet::from([mark]))).await {
+        let records = Arc::clone(&context.records);
+        match run::blocking(move || records.end_runs(&BTreeSet::from([run_id]))).await {
             Ok(0) => return,
-            Err(error) if !is_told => {
-                is_told = true;
-                tracing::warn!(job = %mark.job, %error, "cannot remove a job's container; retrying");
+            Err(error) if !is_logged => {
+                is_logged = true;
+                tracing::warn!(job = %run_id.job, %error, "cannot remove a job's container; retrying");
             }
             Ok(_) | Err(_) => {}
         }

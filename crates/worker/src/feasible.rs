@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_told_under_the_key_that_asks_for_it() {
+    fn obstacles_name_their_action_key() {
         assert_eq!(missing("sh", |_| ()), "");
         assert_eq!(missing("/bin/sh", |action| action.working_dir = Some("/tmp".into())), "");
         for (command, expected) in [
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_script_that_the_kernel_cannot_start_is_told_with_the_reason() {
+    fn broken_shebang_lines_are_explained() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("script");
         for (text, expected) in [

@@ -31,14 +31,14 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use rustix::time::{Itimerspec, TimerfdTimerFlags, Timespec, timerfd_settime};
 
 use crate::clock::Boottime;
-use crate::limits::{CGROUP_PAUSE, CGROUP_TRIES, HUNT_PAUSE_MAX, HUNT_PAUSE_MIN};
+use crate::limits::{CGROUP_PAUSE, CGROUP_TRIES, KILL_PAUSE_MAX, KILL_PAUSE_MIN};
 
 mod begin;
 mod container;
+mod descendants;
 pub(crate) mod engine;
-mod fuse;
-mod hunt;
 mod inherited;
+mod kill_timer;
 pub(crate) mod launch;
 mod memory;
 mod pids;
@@ -59,17 +59,17 @@ pub(crate) const GUARDIAN: &str = "run-guardian";
 /// Runs the guardian if a worker started this process as one. Call it first in `main`, so that guardians stay
 /// small and start quickly.
 pub fn role() -> Option<ExitCode> {
-    play(false)
+    run_if_guardian(false)
 }
 
 /// Runs the guardian if `argv[0]` asks for it. `is_small` is true in the dedicated executable.
-fn play(is_small: bool) -> Option<ExitCode> {
+fn run_if_guardian(is_small: bool) -> Option<ExitCode> {
     (std::env::args_os().next()? == GUARDIAN).then(|| guard(is_small))
 }
 
 /// The `main` function of the dedicated guardian executable.
 pub fn guardian() -> ExitCode {
-    play(true).unwrap_or_else(usage)
+    run_if_guardian(true).unwrap_or_else(usage)
 }
 
 fn usage() -> ExitCode {
@@ -82,41 +82,44 @@ fn usage() -> ExitCode {
 fn control() -> io::Result<OwnedFd> {
     let control = rustix::io::fcntl_dupfd_cloexec(rustix::stdio::stdin(), 3)?;
     rustix::net::sockopt::socket_type(&control)?;
-    let_go_of_files()?;
+    redirect_stdio_to_null()?;
     Ok(control)
 }
 
 /// Redirects the standard streams to `/dev/null`.
-fn let_go_of_files() -> io::Result<()> {
-    let nothing = rustix::fs::open("/dev/null", OFlags::RDWR, Mode::empty())?;
-    rustix::stdio::dup2_stdin(&nothing)?;
-    rustix::stdio::dup2_stdout(&nothing)?;
-    Ok(rustix::stdio::dup2_stderr(&nothing)?)
+fn redirect_stdio_to_null() -> io::Result<()> {
+    let null = rustix::fs::open("/dev/null", OFlags::RDWR, Mode::empty())?;
+    rustix::stdio::dup2_stdin(&null)?;
+    rustix::stdio::dup2_stdout(&null)?;
+    Ok(rustix::stdio::dup2_stderr(&null)?)
 }
 
 fn guard(is_small: bool) -> ExitCode {
     let Ok(control) = control() else { return usage() };
-    if std::env::args_os().nth(1).is_none_or(|form| form != *program::form()) {
+    if std::env::args_os()
+        .nth(1)
+        .is_none_or(|protocol_hash| protocol_hash != *program::protocol_hash())
+    {
         let reason = "its guardian is from another build than its worker".to_owned();
-        wire::put(&control, &Report::Failed(reason).encode(), false).ok();
+        wire::send_packet(&control, &Report::Failed(reason).encode(), false).ok();
         return ExitCode::from(65);
     }
     // It was executed as `/proc/self/fd/N`, so its name would be a number.
     rustix::thread::set_name(c"run-guardian").ok();
     let closed = inherited::close_all_except(&control)
         .map_err(|error| format!("its guardian cannot close inherited files: {error}"));
-    let reason = match closed.and_then(|()| begin::hear(&control, None)) {
-        Ok(None) => return begin::try_out(&control, is_small),
+    let reason = match closed.and_then(|()| begin::receive_launch(&control, None)) {
+        Ok(None) => return begin::probe(&control, is_small),
         Ok(Some((launch, until))) => match begin::prepare(&launch, until) {
             Ok(Some(prepared)) => {
                 // The main executable is too large to lock. With a PID namespace no lock is needed, because
                 // the kill timer works without any page of the guardian.
                 if is_small && !launch.has_own_pids {
-                    memory::keep();
+                    memory::lock();
                 }
                 match &launch.container {
                     Some(named) => container::guard(&control, named, until, prepared),
-                    None => one_after_another(Run::new(control, launch, until, prepared)),
+                    None => guard_runs(GuardedRun::new(control, launch, until, prepared)),
                 }
                 return ExitCode::SUCCESS;
             }
@@ -128,15 +131,17 @@ fn guard(is_small: bool) -> ExitCode {
         },
         Err(reason) => reason,
     };
-    wire::put(&control, &Report::Failed(reason).encode(), false).ok();
+    wire::send_packet(&control, &Report::Failed(reason).encode(), false).ok();
     ExitCode::FAILURE
 }
 
 /// Guards this run, and any further runs that the worker sends.
-fn one_after_another(mut run: Run) {
+fn guard_runs(mut run: GuardedRun) {
     while run.begin() {
         match run.prepared.next(&run.control) {
-            Ok(Some((launch, until))) => run = Run::new(run.control, launch, until, run.prepared),
+            Ok(Some((launch, until))) => {
+                run = GuardedRun::new(run.control, launch, until, run.prepared);
+            }
             Ok(None) => return,
             Err(reason) => return run.report(&Report::Failed(reason)),
         }
@@ -144,7 +149,7 @@ fn one_after_another(mut run: Run) {
 }
 
 /// The guardian's state for one run.
-struct Run {
+struct GuardedRun {
     /// The socket to the worker.
     control: OwnedFd,
     prepared: Prepared,
@@ -172,7 +177,7 @@ struct Ending {
     pause: Duration,
 }
 
-impl Run {
+impl GuardedRun {
     fn new(control: OwnedFd, launch: Launch, until: Boottime, prepared: Prepared) -> Self {
         Self {
             control,
@@ -211,19 +216,19 @@ impl Run {
 
     /// Reads pending orders, and returns whether the job's program may start.
     fn may_begin(&mut self) -> bool {
-        self.hear();
+        self.handle_orders();
         self.ending.is_none() && self.until > Boottime::now()
     }
 
     /// Waits until all processes of the run are gone. Returns whether the guardian can be reused.
     fn watch(&mut self) -> bool {
         loop {
-            self.hear();
+            self.handle_orders();
             if self.until <= Boottime::now() && self.ending.is_none() {
                 self.is_lapsed = true;
                 self.end();
             }
-            self.hear_stage();
+            self.check_exec();
             self.reap();
             if self.is_empty {
                 break;
@@ -244,9 +249,9 @@ impl Run {
     }
 
     /// Carries out pending orders. A closed socket means that the worker is dead, and kills the run.
-    fn hear(&mut self) {
+    fn handle_orders(&mut self) {
         loop {
-            let packet = match wire::take(&self.control, false) {
+            let packet = match wire::receive_packet(&self.control, false) {
                 Ok(packet) => packet,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
                 Err(_) => None,
@@ -261,14 +266,14 @@ impl Run {
                 }
                 Some(Order::Terminate) => self.terminate(),
                 Some(Order::Kill) => {
-                    self.see_end();
+                    self.reap_leader();
                     self.is_by_order |= self.leader.is_some();
-                    self.tell_of_rest();
+                    self.report_leftovers();
                     self.end();
                 }
                 Some(Order::Pause) => self.pause(),
                 Some(Order::Resume) if self.until > Boottime::now() => {
-                    hunt::signal_descendants(Signal::CONT);
+                    descendants::signal_descendants(Signal::CONT);
                 }
                 Some(Order::Launch(_) | Order::Start | Order::Resume | Order::Hold(..)) => {}
                 None => {
@@ -282,7 +287,7 @@ impl Run {
     /// Sends SIGTERM, and SIGCONT so that a stopped process handles it. Does nothing if the leader has
     /// exited.
     fn terminate(&mut self) {
-        self.see_end();
+        self.reap_leader();
         if let Some(leader) = self.leader {
             self.is_by_order = true;
             kill_process_group(leader, Signal::TERM).ok();
@@ -292,18 +297,18 @@ impl Run {
 
     /// Stops a warm process, which must not act between jobs because it has no lease then.
     fn pause(&mut self) {
-        self.hear_stage();
-        let is_alone = self.leader.is_some() && hunt::is_alone(self.input_inode);
+        self.check_exec();
+        let is_alone = self.leader.is_some() && descendants::is_alone(self.input_inode);
         if is_alone {
-            hunt::signal_descendants(Signal::STOP);
+            descendants::signal_descendants(Signal::STOP);
         }
         self.report(&Report::Paused(is_alone));
     }
 
     /// Checks whether the forked child has executed the job's program, and reports that.
-    fn hear_stage(&mut self) {
+    fn check_exec(&mut self) {
         let Some((stage, leader)) = self.stage.as_ref().zip(self.leader) else { return };
-        let report = match wire::take(stage, false) {
+        let report = match wire::receive_packet(stage, false) {
             // A PID from the run's namespace would mean nothing to the worker.
             Ok(None) => Report::Started(Some(leader).filter(|_| !self.has_own_pids())),
             Ok(Some(packet)) => match Report::decode(&packet) {
@@ -323,9 +328,9 @@ impl Run {
 
     /// Reaps exited children. When no child is left, the whole run is gone.
     fn reap(&mut self) {
-        let look = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
+        let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
         loop {
-            let status = match waitid(Id::All, look) {
+            let status = match waitid(Id::All, flags) {
                 Ok(WaitStatus::StillAlive) | Err(nix::Error::EINTR) => return,
                 Ok(status) => status,
                 Err(nix::Error::ECHILD) => {
@@ -338,7 +343,7 @@ impl Run {
                 return;
             };
             if Some(pid) == self.leader {
-                self.see_end();
+                self.reap_leader();
             } else {
                 rustix::process::waitpid(Some(pid), rustix::process::WaitOptions::NOHANG).ok();
             }
@@ -347,15 +352,15 @@ impl Run {
 
     /// Reaps the leader if it has exited, and reports its status. Its descendants may still write output, so
     /// the worker decides when to kill them.
-    fn see_end(&mut self) {
+    fn reap_leader(&mut self) {
         let Some(leader) = self.leader else { return };
-        let look = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
+        let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
         let id = nix::unistd::Pid::from_raw(leader.as_raw_nonzero().get());
-        if !matches!(waitid(Id::Pid(id), look), Ok(status) if status != WaitStatus::StillAlive) {
+        if !matches!(waitid(Id::Pid(id), flags), Ok(status) if status != WaitStatus::StillAlive) {
             return;
         }
         // The leader has exited, so its start report is final. Send that first.
-        self.hear_stage();
+        self.check_exec();
         let options = rustix::process::WaitOptions::NOHANG;
         let status = rustix::process::waitpid(Some(leader), options).ok().flatten();
         self.leader = None;
@@ -375,9 +380,9 @@ impl Run {
     }
 
     /// Reports the processes that outlived the leader and are about to be killed.
-    fn tell_of_rest(&self) {
+    fn report_leftovers(&self) {
         if self.leader.is_none() && self.ending.is_none() {
-            let names = hunt::names();
+            let names = descendants::names();
             if !names.is_empty() {
                 self.report(&Report::Left(names));
             }
@@ -387,7 +392,7 @@ impl Run {
     /// Starts killing all processes of the run.
     fn end(&mut self) {
         if self.ending.is_none() {
-            let pause = HUNT_PAUSE_MIN;
+            let pause = KILL_PAUSE_MIN;
             self.ending = Some(Ending { next: Instant::now() + pause, pause });
             if self.has_own_pids() {
                 return pids::kill_all();
@@ -398,7 +403,7 @@ impl Run {
                 kill_process_group(leader, Signal::KILL).ok();
             }
             if self.is_lapsed || self.leader.is_none() {
-                hunt::kill_descendants().ok();
+                descendants::kill_descendants().ok();
             }
             self.launch.cgroup.kill();
         }
@@ -408,12 +413,12 @@ impl Run {
     fn kill_again(&mut self, now: Instant) {
         let has_own_pids = self.has_own_pids();
         let Some(ending) = self.ending.as_mut().filter(|ending| ending.next <= now) else { return };
-        ending.pause = (ending.pause * 2).min(HUNT_PAUSE_MAX);
+        ending.pause = (ending.pause * 2).min(KILL_PAUSE_MAX);
         if has_own_pids {
             pids::kill_all();
         } else {
             // If listing processes fails, the next pass retries.
-            hunt::kill_descendants().ok();
+            descendants::kill_descendants().ok();
             self.launch.cgroup.kill();
         }
         ending.next = Instant::now() + ending.pause;
@@ -436,12 +441,12 @@ impl Run {
     }
 
     fn has_own_pids(&self) -> bool {
-        self.prepared.fuse.is_outside()
+        self.prepared.kill_timer.is_in_parent()
     }
 
     fn report(&self, report: &Report) {
         // Never block. A dead worker needs no report, and a stopped one reads it later.
-        wire::put(&self.control, &report.encode(), false).ok();
+        wire::send_packet(&self.control, &report.encode(), false).ok();
     }
 }
 

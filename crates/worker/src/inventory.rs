@@ -9,7 +9,7 @@ use tokio::task::Id;
 
 use crate::limits::{ENDED_MAX, FINISH_MAX, FINISH_RESULT_BYTES_MAX};
 use crate::orders::Orders;
-use crate::proc::Mark;
+use crate::proc::RunId;
 
 /// The runs of one worker, by lease.
 #[derive(Debug, Default)]
@@ -30,8 +30,8 @@ struct Running {
 
 /// A run whose task has ended.
 #[derive(Debug)]
-pub(crate) struct Over {
-    pub(crate) mark: Mark,
+pub(crate) struct EndedRun {
+    pub(crate) run_id: RunId,
     pub(crate) has_process: bool,
     /// Whether it was told that its lease is lost.
     pub(crate) is_lost: bool,
@@ -41,27 +41,27 @@ impl Inventory {
     /// Adds a run that executes in `task`.
     pub(crate) fn begin(
         &mut self,
-        mark: Mark,
+        run_id: RunId,
         orders: watch::Sender<Orders>,
         task: Id,
         has_process: bool,
     ) {
-        let run = Running { job: mark.job, orders, task, has_process };
-        self.running.insert(mark.lease, run);
+        let run = Running { job: run_id.job, orders, task, has_process };
+        self.running.insert(run_id.lease, run);
     }
 
     /// Removes and returns the run of `task`.
-    pub(crate) fn end(&mut self, task: Id) -> Option<Over> {
+    pub(crate) fn end(&mut self, task: Id) -> Option<EndedRun> {
         let lease = *self.running.iter().find(|(_, run)| run.task == task)?.0;
         let Running { job, orders, has_process, .. } = self.running.remove(&lease)?;
         let is_lost = orders.borrow().is_lost;
-        Some(Over { mark: Mark { lease, job }, has_process, is_lost })
+        Some(EndedRun { run_id: RunId { lease, job }, has_process, is_lost })
     }
 
     /// Queues a result for reporting.
-    pub(crate) fn report(&mut self, mark: Mark, exit: Exit, result: Option<Arc<JobResult>>) {
-        self.unreported.insert(mark.lease);
-        self.ended.push_back(Finished { job: mark.job, lease: mark.lease, exit, result });
+    pub(crate) fn report(&mut self, run_id: RunId, exit: Exit, result: Option<Arc<JobResult>>) {
+        self.unreported.insert(run_id.lease);
+        self.ended.push_back(Finished { job: run_id.job, lease: run_id.lease, exit, result });
     }
 
     /// Takes as many queued results as fit into one log entry, or `None` if there are none.
@@ -96,13 +96,13 @@ impl Inventory {
     /// Changes the orders of one run, if it is still active.
     pub(crate) fn order(&self, lease: LeaseId, change: impl Fn(&mut Orders)) {
         if let Some(run) = self.running.get(&lease) {
-            tell(run, change);
+            update_orders(run, change);
         }
     }
 
     /// Changes the orders of all runs.
     pub(crate) fn order_all(&self, change: impl Fn(&mut Orders)) {
-        self.running.values().for_each(|run| tell(run, &change));
+        self.running.values().for_each(|run| update_orders(run, &change));
     }
 
     /// Returns the leases of the active runs.
@@ -126,13 +126,13 @@ impl Inventory {
     }
 
     /// Returns how many more jobs may be claimed under `runs_max` and the limit on unreported results.
-    pub(crate) fn room(&self, runs_max: usize) -> usize {
+    pub(crate) fn free_slots(&self, runs_max: usize) -> usize {
         let unreported = ENDED_MAX.saturating_sub(self.unreported.len());
         runs_max.saturating_sub(self.running.len()).min(unreported)
     }
 }
 
-fn tell(run: &Running, change: impl Fn(&mut Orders)) {
+fn update_orders(run: &Running, change: impl Fn(&mut Orders)) {
     run.orders.send_if_modified(|orders| {
         let before = *orders;
         change(orders);

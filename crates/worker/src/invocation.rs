@@ -44,27 +44,27 @@ impl Invocation {
     ) -> Result<Self, String> {
         let none = Parameters::new();
         let parameters = job.spec.parameters.as_ref().unwrap_or(&none);
-        let marks = [
+        let run_variables = [
             ("STINT_JOB_ID", job.id.to_string()),
             ("STINT_LEASE", run.lease.to_string()),
             ("STINT_ATTEMPT", job.attempt_in_chain(run).to_string()),
             ("STINT_WORKER_ID", run.worker.to_string()),
             ("STINT_ACTION", job.spec.action.clone()),
         ];
-        Self::of_run(action, parameters, marks, secret)
+        Self::resolve(action, parameters, run_variables, secret)
     }
 
     /// Resolves the process from a job's parameters and the variables that identify its run.
-    pub(crate) fn of_run(
+    pub(crate) fn resolve(
         action: &Action,
         parameters: &Parameters,
-        marks: [(&str, String); 5],
+        run_variables: [(&str, String); 5],
         secret: Secret<'_>,
     ) -> Result<Self, String> {
         stint_declare::validate_parameters(action.all_declarations(), parameters)?;
         let arguments = action.command.arguments(parameters, secret)?;
         let name = action.command.program().to_owned();
-        let mut environment = environment(action, marks, parameters, secret)?;
+        let mut environment = environment(action, run_variables, parameters, secret)?;
         // The users and programs of a container are those of its image.
         let (program, account) = if action.container.is_some() {
             (PathBuf::from(&name), None)
@@ -89,7 +89,7 @@ impl Invocation {
 /// Builds the environment. A client can set only the `STINT_PARAM_*` variables.
 fn environment(
     action: &Action,
-    marks: [(&str, String); 5],
+    run_variables: [(&str, String); 5],
     parameters: &Parameters,
     secret: Secret<'_>,
 ) -> Result<BTreeMap<String, String>, String> {
@@ -99,13 +99,13 @@ fn environment(
         let value = secrets::fill(value, secret).map_err(|why| format!("{name}: {why}"))?;
         variables.insert(name.clone(), value);
     }
-    variables.extend(marks.map(owned));
+    variables.extend(run_variables.map(owned));
     // The state machine checks this at submission, but the job may predate that check.
     stint_core::check_environment(parameters).map_err(|Mismatch { parameter, problem }| {
         format!("the parameter {parameter:?} {problem}")
     })?;
-    let told = parameters.iter().map(|(name, value)| (variable_name(name), value.to_owned()));
-    variables.extend(told);
+    let passed = parameters.iter().map(|(name, value)| (variable_name(name), value.to_owned()));
+    variables.extend(passed);
     Ok(variables)
 }
 
@@ -153,7 +153,7 @@ mod tests {
         let mut action = action(&["sh"]);
         action.environment.insert("GREETING".to_owned(), "hello".to_owned());
         let found = invocation(&action, &[("image-name", "a b"), ("PATH", "/evil")]).unwrap();
-        let who = account::resolve(&Confinement::default()).unwrap();
+        let identity = account::resolve(&Confinement::default()).unwrap();
         let expected: BTreeMap<_, _> = [
             ("PATH", PATH_DEFAULT),
             ("GREETING", "hello"),
@@ -167,7 +167,7 @@ mod tests {
         ]
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
         .into_iter()
-        .chain(who.variables.map(|(name, value)| (name.to_owned(), value)))
+        .chain(identity.variables.map(|(name, value)| (name.to_owned(), value)))
         .collect();
         assert_eq!(found.environment, expected);
         action.environment.insert("HOME".to_owned(), "/srv".to_owned());
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_knows_how_often_it_was_tried_before_by_other_jobs() {
+    fn the_attempt_number_counts_earlier_retries() {
         let mut job = Job::clone(&job("print", &[]));
         job.retry_chain = Some(RetryChain { first: JobId::from_bytes([1; 16]), attempts: 4 });
         let found = Invocation::new(&action(&["sh"]), &job, job.run().unwrap(), &|name| {
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_told_to_the_process_and_shown_to_nobody() {
+    fn secrets_reach_the_process_but_not_the_preview() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("smtp"), "hunter2\n").unwrap();
         let secrets = Secrets { directory: Some(dir.path().to_owned()), ..Secrets::default() };
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_that_would_be_one_variable_are_refused() {
+    fn colliding_parameter_names_are_refused() {
         let error = invocation(&action(&["sh"]), &[("a-b", "1"), ("a_b", "2")]).unwrap_err();
         assert!(error.contains("\"a_b\" and \"a-b\""), "{error}");
         assert!(invocation(&action(&["sh"]), &[("v", "a\0b")]).is_err());

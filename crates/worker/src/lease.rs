@@ -18,14 +18,14 @@ use tokio::time::Instant;
 
 use crate::clock::{Boottime, Clock};
 use crate::guardian::{self, wire::Order};
-use crate::proc::Mark;
-use crate::process::{Told, watched};
+use crate::proc::RunId;
+use crate::process::{OrderSink, watched};
 use crate::run::sleep_until;
 
 /// The lease of one worker.
 #[derive(Debug)]
 pub(crate) struct Lease {
-    held: Arc<Mutex<Held>>,
+    state: Arc<Mutex<LeaseState>>,
     clock: Clock,
     timer: Timer,
 }
@@ -40,22 +40,22 @@ enum Timer {
 }
 
 #[derive(Debug, Default)]
-struct Held {
+struct LeaseState {
     /// The lease deadline. `None` means that there is no lease.
     until: Option<Boottime>,
     /// The deadline before the last renewal.
-    former: Option<Boottime>,
+    previous: Option<Boottime>,
     /// When it lapsed, if it has.
     lapsed_at: Option<Boottime>,
     /// The last lease that the cluster had granted when the worker last reconnected.
     reconnected_at: LeaseId,
-    runs: BTreeMap<Mark, Guardian>,
+    runs: BTreeMap<RunId, Guardian>,
 }
 
 /// The guardian of one run.
 #[derive(Debug)]
 struct Guardian {
-    link: Arc<dyn Told>,
+    link: Arc<dyn OrderSink>,
     /// How long its run may outlive the lease.
     timeout: Duration,
     /// The last deadline that it was sent.
@@ -64,14 +64,14 @@ struct Guardian {
 
 /// A guardian's subscription to lease renewals. Dropping it unsubscribes.
 #[derive(Debug)]
-pub(crate) struct Guarded {
-    held: Arc<Mutex<Held>>,
-    mark: Mark,
+pub(crate) struct Subscription {
+    state: Arc<Mutex<LeaseState>>,
+    run_id: RunId,
 }
 
-impl Drop for Guarded {
+impl Drop for Subscription {
     fn drop(&mut self) {
-        lock(&self.held).runs.remove(&self.mark);
+        lock(&self.state).runs.remove(&self.run_id);
     }
 }
 
@@ -81,13 +81,13 @@ impl Lease {
         let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
         let timer = timerfd_create(TimerfdClockId::Boottime, flags)?;
         let timer = Timer::Machine(watched(timer)?);
-        Ok(Self { held: Arc::default(), clock: Clock::Machine, timer })
+        Ok(Self { state: Arc::default(), clock: Clock::Machine, timer })
     }
 
     /// Creates the state on the runtime's clock, for simulations.
     pub(crate) fn simulated() -> Self {
         let timer = Timer::Simulated(watch::Sender::new(None));
-        Self { held: Arc::default(), clock: Clock::Simulated(Instant::now()), timer }
+        Self { state: Arc::default(), clock: Clock::Simulated(Instant::now()), timer }
     }
 
     /// Returns the current time on the lease clock.
@@ -98,92 +98,92 @@ impl Lease {
     /// Extends the lease to `until`. An expired lease is never revived, because its runs have already been
     /// killed.
     pub(crate) fn renew(&self, until: Boottime) {
-        let mut held = lock(&self.held);
-        if held.until.is_some_and(|end| end < until && end > self.now()) {
-            held.former = held.until.replace(until);
+        let mut state = lock(&self.state);
+        if state.until.is_some_and(|end| end < until && end > self.now()) {
+            state.previous = state.until.replace(until);
             self.arm(until);
-            held.extend(until, self.now());
+            state.extend(until, self.now());
         }
     }
 
     /// Begins a new lease. No run of an earlier lease may be left.
     pub(crate) fn begin(&self, until: Boottime) {
-        let mut held = lock(&self.held);
-        assert!(held.runs.is_empty(), "{} runs of an earlier lease are left", held.runs.len());
-        *held = Held { until: Some(until), ..Held::default() };
+        let mut state = lock(&self.state);
+        assert!(state.runs.is_empty(), "{} runs of an earlier lease are left", state.runs.len());
+        *state = LeaseState { until: Some(until), ..LeaseState::default() };
         self.arm(until);
     }
 
     /// Ends a lease that has run out, and kills the runs without a timeout. Returns when it ran out.
     pub(crate) fn lapse(&self) -> Boottime {
-        let mut held = lock(&self.held);
-        held.lapse();
-        held.lapsed_at.unwrap_or_else(|| self.now())
+        let mut state = lock(&self.state);
+        state.lapse();
+        state.lapsed_at.unwrap_or_else(|| self.now())
     }
 
     /// Continues a lapsed lease until then, unless that has passed too. Returns whether it did.
     ///
     /// No run up to `last_lease` starts from now on: the cluster may have given its job to another worker.
     pub(crate) fn resume(&self, until: Boottime, last_lease: LeaseId) -> bool {
-        let (mut held, now) = (lock(&self.held), self.now());
+        let (mut state, now) = (lock(&self.state), self.now());
         if until <= now {
             return false;
         }
-        (held.until, held.former) = (Some(until), held.lapsed_at.take());
-        held.reconnected_at = held.reconnected_at.max(last_lease);
+        (state.until, state.previous) = (Some(until), state.lapsed_at.take());
+        state.reconnected_at = state.reconnected_at.max(last_lease);
         self.arm(until);
-        held.extend(until, now);
+        state.extend(until, now);
         true
     }
 
     /// Checks whether this run was claimed before the worker last reconnected.
     pub(crate) fn predates_reconnect(&self, run: LeaseId) -> bool {
-        run <= lock(&self.held).reconnected_at
+        run <= lock(&self.state).reconnected_at
     }
 
     /// Checks whether this run may be started now.
     pub(crate) fn may_start(&self, run: LeaseId) -> bool {
-        lock(&self.held).valid_for(run, self.now()).is_some()
+        lock(&self.state).valid_for(run, self.now()).is_some()
     }
 
     /// Returns whether there is an unexpired lease.
     pub(crate) fn is_valid(&self) -> bool {
-        lock(&self.held).valid(self.now()).is_some()
+        lock(&self.state).valid(self.now()).is_some()
     }
 
     /// Returns whether lease expiry may have killed a run. That is so if the lease has expired, or if the
     /// previous deadline has passed and a guardian may have missed the last renewal.
     pub(crate) fn may_have_killed(&self) -> bool {
-        let (held, now) = (lock(&self.held), self.now());
-        held.valid(now).is_none() || held.former.is_some_and(|end| end <= now)
+        let (state, now) = (lock(&self.state), self.now());
+        state.valid(now).is_none() || state.previous.is_some_and(|end| end <= now)
     }
 
     /// Passes renewals on to this guardian from now on, each extended by `timeout`. Returns when it has to
     /// kill its run, or `None` if the run may not start.
-    pub(crate) fn guard<T: Told + 'static>(
+    pub(crate) fn guard<T: OrderSink + 'static>(
         &self,
-        mark: Mark,
+        run_id: RunId,
         link: &Arc<T>,
         timeout: Duration,
-    ) -> Option<(Guarded, Boottime)> {
-        let mut held = lock(&self.held);
-        let until = held.valid_for(mark.lease, self.now())?.plus(timeout);
+    ) -> Option<(Subscription, Boottime)> {
+        let mut state = lock(&self.state);
+        let until = state.valid_for(run_id.lease, self.now())?.plus(timeout);
         let link: Arc<T> = Arc::clone(link);
-        held.runs.insert(mark, Guardian { link, timeout, until });
-        Some((Guarded { held: Arc::clone(&self.held), mark }, until))
+        state.runs.insert(run_id, Guardian { link, timeout, until });
+        Some((Subscription { state: Arc::clone(&self.state), run_id }, until))
     }
 
     /// Ends the lease early, and kills all runs immediately.
     pub(crate) fn end(&self) {
-        let mut held = lock(&self.held);
-        held.until = None;
-        held.runs.values().for_each(|run| run.link.tell(&Order::Kill));
+        let mut state = lock(&self.state);
+        state.until = None;
+        state.runs.values().for_each(|run| run.link.send_order(&Order::Kill));
     }
 
     /// Waits until the lease expires. Returns once per expiry. Cancel safe.
     pub(crate) async fn lapsed(&self) {
         loop {
-            if self.fired().await && self.is_over() {
+            if self.fired().await && self.expire_if_due() {
                 return;
             }
         }
@@ -217,13 +217,13 @@ impl Lease {
     }
 
     /// Ends the lease if its deadline has passed, and returns whether this call did so.
-    fn is_over(&self) -> bool {
-        let mut held = lock(&self.held);
-        let is_over = held.until.is_some_and(|until| until <= self.now());
-        if is_over {
-            held.lapse();
+    fn expire_if_due(&self) -> bool {
+        let mut state = lock(&self.state);
+        let expire_if_due = state.until.is_some_and(|until| until <= self.now());
+        if expire_if_due {
+            state.lapse();
         }
-        is_over
+        expire_if_due
     }
 
     /// Arms the timer. Call it with the lock held, so that the timer always has the latest deadline.
@@ -246,7 +246,7 @@ impl Drop for Lease {
     }
 }
 
-impl Held {
+impl LeaseState {
     fn valid(&self, now: Boottime) -> Option<Boottime> {
         self.until.filter(|until| *until > now)
     }
@@ -259,7 +259,7 @@ impl Held {
     fn extend(&mut self, until: Boottime, now: Boottime) {
         for run in self.runs.values_mut().filter(|run| run.until > now) {
             run.until = until.plus(run.timeout);
-            run.link.tell(&Order::Renew(run.until));
+            run.link.send_order(&Order::Renew(run.until));
         }
     }
 
@@ -267,14 +267,14 @@ impl Held {
         let Some(until) = self.until.take() else { return };
         self.lapsed_at = Some(until);
         for run in self.runs.values().filter(|run| run.timeout.is_zero()) {
-            run.link.tell(&Order::Kill);
+            run.link.send_order(&Order::Kill);
         }
     }
 }
 
-fn lock(held: &Mutex<Held>) -> MutexGuard<'_, Held> {
+fn lock(state: &Mutex<LeaseState>) -> MutexGuard<'_, LeaseState> {
     // A panic cannot leave the state inconsistent: each change is one assignment.
-    held.lock().unwrap_or_else(PoisonError::into_inner)
+    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -282,51 +282,55 @@ mod tests {
     use stint_core::JobId;
 
     use super::*;
-    use crate::testing::{heard, link};
+    use crate::testing::{link, received_orders};
 
-    const MARK: Mark = Mark { lease: LeaseId(3), job: JobId::from_bytes([3; 16]) };
+    const RUN_ID: RunId = RunId { lease: LeaseId(3), job: JobId::from_bytes([3; 16]) };
 
     fn soon(ms: u64) -> Boottime {
         Boottime::now().plus(Duration::from_millis(ms))
     }
 
     #[tokio::test]
-    async fn a_guardian_hears_of_the_lease_while_its_run_goes_on() {
+    async fn a_guardian_gets_renewals_while_subscribed() {
         let lease = Lease::new().unwrap();
         let (link, guardian) = link();
-        assert!(lease.guard(MARK, &link, Duration::ZERO).is_none(), "guarded without a lease");
+        assert!(lease.guard(RUN_ID, &link, Duration::ZERO).is_none(), "guarded without a lease");
         let (first, last) = (soon(60_000), soon(120_000));
         lease.begin(first);
-        let (guarded, until) = lease.guard(MARK, &link, Duration::ZERO).unwrap();
+        let (guarded, until) = lease.guard(RUN_ID, &link, Duration::ZERO).unwrap();
         assert_eq!(until, first);
         lease.renew(last);
         lease.renew(first);
-        assert_eq!(heard(&guardian), [Order::Renew(last)], "an older renewal was passed on");
+        assert_eq!(
+            received_orders(&guardian),
+            [Order::Renew(last)],
+            "an older renewal was passed on"
+        );
         lease.end();
-        assert_eq!((heard(&guardian), lease.is_valid()), (vec![Order::Kill], false));
+        assert_eq!((received_orders(&guardian), lease.is_valid()), (vec![Order::Kill], false));
         drop(guarded);
         lease.begin(last);
         lease.renew(soon(180_000));
-        assert_eq!(heard(&guardian), []);
+        assert_eq!(received_orders(&guardian), []);
     }
 
     #[tokio::test]
-    async fn a_lease_that_runs_out_kills_and_does_not_come_back_to_life() {
+    async fn an_expired_lease_is_not_revived() {
         let lease = Lease::new().unwrap();
         let (link, guardian) = link();
         lease.begin(soon(50));
-        let (_guarded, _) = lease.guard(MARK, &link, Duration::ZERO).unwrap();
+        let (_guarded, _) = lease.guard(RUN_ID, &link, Duration::ZERO).unwrap();
         let end = soon(100);
         lease.renew(end);
         lease.lapsed().await;
         assert!(Boottime::now() >= end, "the lease expired early");
         lease.renew(soon(60_000));
         assert!(!lease.is_valid(), "an expired lease was revived");
-        assert_eq!(heard(&guardian), [Order::Renew(end), Order::Kill]);
+        assert_eq!(received_orders(&guardian), [Order::Renew(end), Order::Kill]);
     }
 
     #[tokio::test]
-    async fn what_a_late_renewal_has_not_saved_was_killed_by_the_lease() {
+    async fn a_late_renewal_may_have_killed_runs() {
         let lease = Lease::new().unwrap();
         lease.begin(soon(50));
         assert!(!lease.may_have_killed());
@@ -344,14 +348,14 @@ mod tests {
         let (lease, (link, guardian)) = (Lease::new().unwrap(), link());
         let (first, timeout) = (soon(500), Duration::from_hours(1));
         lease.begin(first);
-        let (_guarded, until) = lease.guard(MARK, &link, timeout).unwrap();
+        let (_guarded, until) = lease.guard(RUN_ID, &link, timeout).unwrap();
         assert_eq!(until, first.plus(timeout));
         lease.lapsed().await;
-        assert_eq!((lease.lapse(), heard(&guardian)), (first, vec![]));
+        assert_eq!((lease.lapse(), received_orders(&guardian)), (first, vec![]));
         assert!(!lease.resume(first, LeaseId(7)), "a late answer revived the lease");
         let next = soon(60_000);
         assert!(lease.resume(next, LeaseId(7)));
-        assert_eq!(heard(&guardian), [Order::Renew(next.plus(timeout))]);
+        assert_eq!(received_orders(&guardian), [Order::Renew(next.plus(timeout))]);
         assert_eq!([7, 8].map(|run| lease.may_start(LeaseId(run))), [false, true]);
     }
 
@@ -362,12 +366,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_nobody_keeps_is_killed() {
+    async fn dropping_the_lease_kills_its_runs() {
         let lease = Lease::new().unwrap();
         let (link, guardian) = link();
         lease.begin(soon(60_000));
-        let _guarded = lease.guard(MARK, &link, Duration::ZERO).unwrap();
+        let _guarded = lease.guard(RUN_ID, &link, Duration::ZERO).unwrap();
         drop(lease);
-        assert_eq!(heard(&guardian), [Order::Kill]);
+        assert_eq!(received_orders(&guardian), [Order::Kill]);
     }
 }

@@ -95,7 +95,7 @@ pub(crate) const WEBHOOK_NEXT_ADDRESS_AFTER: Duration = Duration::from_secs(1);
 pub(crate) const WEBHOOK_HEADERS_MAX: usize = 32;
 
 /// The limit on a response's head, and on the body that becomes output. Enough for an error message.
-pub(crate) const WEBHOOK_ANSWER_BYTES_MAX: usize = 16 * 1024;
+pub(crate) const WEBHOOK_RESPONSE_BYTES_MAX: usize = 16 * 1024;
 
 /// The longest `Retry-After` that is honored. The receiver can ask again, and this bounds the effect of a
 /// wrong clock.
@@ -133,13 +133,13 @@ pub(crate) const LEFTOVER_LOG_INTERVAL: Duration = Duration::from_mins(1);
 /// jobs share one.
 pub(crate) const SWEEP_PAUSE: Duration = Duration::from_millis(250);
 /// The pause is at least this multiple of the search time, so that searches take at most a tenth of a core.
-pub(crate) const SWEEP_REST: u32 = 9;
+pub(crate) const SWEEP_PAUSE_FACTOR: u32 = 9;
 
 /// The time after the drain limit for killed runs to exit and flush their output.
 pub(crate) const DRAIN_GRACE: Duration = Duration::from_secs(1);
 
 /// How long a stopping worker tries to report its last runs and leave. Enough for a leader election.
-pub(crate) const FAREWELL_MAX: Duration = Duration::from_secs(5);
+pub(crate) const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The largest packet between a worker and a guardian. A few hold the longest command line, and the guardian
 /// stays small.
@@ -156,28 +156,28 @@ pub(crate) const HANDOVER_WAIT_MAX: Duration = Duration::from_secs(3);
 pub(crate) const HANDOVER_JOBS_NAMED_MAX: usize = 3;
 
 /// How long an otherwise idle guardian may take to read its launch.
-pub(crate) const LAUNCH_MAX: Duration = Duration::from_secs(10);
+pub(crate) const LAUNCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The kill timer fires this long after the lease deadline, when the guardian must be stopped. It is half the
 /// safety margin of the shortest lease.
-pub(crate) const FUSE_DELAY: Duration = Duration::from_millis(25);
+pub(crate) const KILL_TIMER_DELAY: Duration = Duration::from_millis(25);
 
 /// How long a guardian gets to carry out a kill before the worker does it.
-pub(crate) const OBEY_MAX: Duration = Duration::from_millis(500);
+pub(crate) const KILL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long the worker waits for a run's killed processes before it reports the result. Any still left are
 /// stuck in the kernel, for example on a dead disk.
-pub(crate) const GONE_MAX: Duration = Duration::from_secs(2);
+pub(crate) const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// After a run's first process exits, the others are killed once they are silent for this long. An output
 /// filter (`exec > >(...)`) needs a moment, and a daemon never exits.
-pub(crate) const LEFT_QUIET_MAX: Duration = Duration::from_secs(1);
+pub(crate) const DESCENDANTS_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// They are killed after this time even if they keep writing.
-pub(crate) const LEFT_MAX: Duration = Duration::from_secs(30);
+pub(crate) const DESCENDANTS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The most leftover processes that a job's note lists by name.
-pub(crate) const LEFT_NAMED_MAX: usize = 8;
+pub(crate) const DESCENDANTS_NAMED_MAX: usize = 8;
 
 /// An unterminated line is flushed after this time, so that a prompt is visible. The delay doubles for each
 /// further piece, so that progress dots do not become one line each.
@@ -187,13 +187,13 @@ pub(crate) const PIECE_AFTER_MAX: Duration = Duration::from_mins(1);
 
 /// The initial pause between searches for processes that survive the kill of their group and cgroup. It
 /// doubles each time.
-pub(crate) const HUNT_PAUSE_MIN: Duration = Duration::from_millis(5);
+pub(crate) const KILL_PAUSE_MIN: Duration = Duration::from_millis(5);
 /// The longest such pause. Any process still left is stuck in the kernel.
-pub(crate) const HUNT_PAUSE_MAX: Duration = Duration::from_secs(1);
+pub(crate) const KILL_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// Passes that stop processes before all are killed: more doublings than a fork bomb needs to fill any
 /// process table.
-pub(crate) const HUNT_PASSES_MAX: usize = 64;
+pub(crate) const STOP_PASSES_MAX: usize = 64;
 
 /// Attempts to remove a cgroup, which may be busy briefly after its last process is reaped.
 pub(crate) const CGROUP_TRIES: usize = 3;
@@ -231,7 +231,7 @@ pub(crate) const SECRET_WORD_BYTES_MIN: usize = 4;
 pub(crate) const SENDING_GRACE: Duration = Duration::from_secs(5);
 
 /// The interval between checks of the secrets and files that notifiers need.
-pub(crate) const SENDERS_LOOK_PAUSE: Duration = Duration::from_secs(2);
+pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long one address of a mail server may take to accept a connection, before the next is tried.
 pub(crate) const MAIL_CONNECT_MAX: Duration = Duration::from_secs(10);
@@ -268,16 +268,16 @@ pub(crate) const WARM_ANSWER_BYTES_MAX: usize = 64;
 pub(crate) const RESULT_FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// The timeout of a quick request to the container engine.
-pub(crate) const ENGINE_LOOK_MAX: Duration = Duration::from_secs(10);
+pub(crate) const ENGINE_QUICK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The timeout for an engine's response or the next progress update of a pull, which may unpack gigabytes.
-pub(crate) const ENGINE_ANSWER_MAX: Duration = Duration::from_mins(5);
+pub(crate) const ENGINE_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The largest engine response: a container with the largest environment, or a list of thousands.
-pub(crate) const ENGINE_ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
+pub(crate) const ENGINE_RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The bytes of a response that a guardian reads: the head and an error message.
-pub(crate) const ENGINE_LOOK_BYTES_MAX: u64 = 8 * 1024;
+pub(crate) const ENGINE_QUICK_BYTES_MAX: u64 = 8 * 1024;
 
 /// The pause between attempts to remove a container.
 pub(crate) const ENGINE_PAUSE: Duration = Duration::from_millis(200);
@@ -289,4 +289,4 @@ pub(crate) const PULL_PROGRESS_PAUSE: Duration = Duration::from_secs(5);
 pub(crate) const KEEP_IMAGES_DEFAULT: Duration = Duration::from_hours(7 * 24);
 
 /// The interval between collections of unused images and containers.
-pub(crate) const TIDY_PAUSE: Duration = Duration::from_hours(1);
+pub(crate) const CLEANUP_INTERVAL: Duration = Duration::from_hours(1);

@@ -20,21 +20,21 @@ use crate::orders::{self, Orders};
 use crate::pump::{Channel, Lost};
 use crate::run::{self, Context};
 use crate::stop::Stop;
-use crate::webhook::{Answer, RequestIds};
+use crate::webhook::{Outcome, RequestIds};
 
 mod direct;
 mod form;
 mod mail;
 mod message;
-mod outbox;
 mod plain;
+mod policy;
 mod post;
 #[cfg(test)]
 mod tests;
 
 pub use direct::{DirectSender, NotSent};
 use message::Message;
-pub(crate) use outbox::Outbox;
+pub(crate) use policy::SendPolicy;
 
 /// The last output line of a job whose message was accepted. Later attempts match on this text.
 const SENT: &str = "the message is sent";
@@ -43,18 +43,19 @@ const SENT: &str = "the message is sent";
 pub(crate) async fn send(
     context: Context,
     (job, attempt): (Arc<Job>, Attempt),
-    (outbox, sender): (Outbox, Arc<Sender>),
+    policy: SendPolicy,
+    sender: Arc<Sender>,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
     let cluster = &context.cluster;
     let Some(what) = notification(&job) else {
         return Some(run::could_not_start("this version cannot read the notification".to_owned()));
     };
-    let page_url = sender.page_url.as_deref().or(outbox.page_url.as_deref());
+    let page_url = sender.page_url.as_deref().or(policy.page_url.as_deref());
     let reading = gather(cluster, &job, what, page_url);
     let (known, mut message) = match unless_ordered(reading, &mut orders).await {
         Ok(read) => read,
-        Err(standing) => return standing.before_it_began(),
+        Err(current) => return current.exit_before_start(),
     };
     // An earlier attempt may have recorded its success, and lost its worker before it could end the job.
     if known.as_ref().is_some_and(|known| known.last_note.as_deref() == Some(SENT)) {
@@ -74,22 +75,22 @@ pub(crate) async fn send(
                 "no replica responded with the cluster ID, which the incident key needs".to_owned()
             );
         }
-        deliver(outbox, sender, &message, (ids, can_wait)).await
+        deliver(policy, sender, &message, ids, can_wait).await
     });
-    let mut answer = match with_grace(sending, &mut stop, &mut orders).await.ok()? {
-        Some(answered) => answered.unwrap_or_else(Answer::failure),
+    let mut outcome = match with_grace(sending, &mut stop, &mut orders).await.ok()? {
+        Some(answered) => answered.unwrap_or_else(Outcome::failure),
         None if stop.cause() == ExitCause::Deadline => {
-            Answer::failure("the server did not respond within the notifier's deadline".to_owned())
+            Outcome::failure("the server did not respond within the notifier's deadline".to_owned())
         }
         None => return Some(Exit { cause: stop.cause(), code: 0, signal: None }),
     };
-    if answer.is_success {
-        answer.lines.push(note(SENT));
-    } else if job.retries_left == 0 || answer.is_refused {
-        let (notifier, why) = (&message.what.notifier, reason(&answer));
+    if outcome.is_success {
+        outcome.lines.push(note(SENT));
+    } else if job.retries_left == 0 || outcome.is_refused {
+        let (notifier, why) = (&message.what.notifier, reason(&outcome));
         tracing::warn!(notifier, job = %job.id, why, "a notification could not be sent");
     }
-    answer.record(Channel::of(cluster, job.id, &attempt), job.line_count, &mut orders).await
+    outcome.record(Channel::of(cluster, job.id, &attempt), job.line_count, &mut orders).await
 }
 
 /// Runs the command of an action that is a notifier, with the message in its parameters.
@@ -97,13 +98,14 @@ pub(crate) async fn command(
     context: Context,
     (job, attempt): (Arc<Job>, Attempt),
     action: Arc<Action>,
-    (what, page_url): (Notification, Option<String>),
+    what: Notification,
+    page_url: Option<String>,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
     let reading = gather(&context.cluster, &job, what, page_url.as_deref());
     let message = match unless_ordered(reading, &mut orders).await {
         Ok((_, message)) => message,
-        Err(standing) => return standing.before_it_began(),
+        Err(current) => return current.exit_before_start(),
     };
     let (mut job, mut action) = (Arc::unwrap_or_clone(job), Arc::unwrap_or_clone(action));
     message.add_to(job.spec.parameters.get_or_insert_default());
@@ -113,13 +115,14 @@ pub(crate) async fn command(
 }
 
 async fn deliver(
-    outbox: Outbox,
+    policy: SendPolicy,
     sender: Arc<Sender>,
     message: &Message,
-    (ids, can_wait): (RequestIds, bool),
-) -> Result<Answer, String> {
+    ids: RequestIds,
+    can_wait: bool,
+) -> Result<Outcome, String> {
     let asked = Arc::clone(&sender);
-    let permit = tokio::task::spawn_blocking(move || outbox.permit(&asked)).await;
+    let permit = tokio::task::spawn_blocking(move || policy.permit(&asked)).await;
     let permit = permit.map_err(|error| error.to_string())??;
     match &sender.destination {
         Destination::Mail(mail) => Ok(mail::send(mail, &permit, message, can_wait).await),
@@ -202,8 +205,8 @@ async fn gather(
 }
 
 /// Returns the lines of a failed attempt as one line.
-fn reason(answer: &Answer) -> String {
-    answer.lines.iter().map(|line| line.text.as_str()).collect::<Vec<_>>().join("; ")
+fn reason(outcome: &Outcome) -> String {
+    outcome.lines.iter().map(|line| line.text.as_str()).collect::<Vec<_>>().join("; ")
 }
 
 fn note(text: impl Into<String>) -> Line {

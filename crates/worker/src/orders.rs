@@ -34,7 +34,7 @@ impl Orders {
     }
 
     /// Returns the exit of a run that was stopped before it started, or `None` if its lease is lost.
-    pub(crate) fn before_it_began(self) -> Option<Exit> {
+    pub(crate) fn exit_before_start(self) -> Option<Exit> {
         let now = Instant::now();
         let mut stop = Stop::new(now, None, Duration::ZERO);
         self.apply(now, &mut stop);
@@ -58,20 +58,20 @@ pub(crate) async fn until_stopped<T>(
     orders: &mut watch::Receiver<Orders>,
 ) -> Result<Option<T>, Lost> {
     tokio::pin!(work);
-    let mut standing = *orders.borrow_and_update();
+    let mut current = *orders.borrow_and_update();
     loop {
-        if standing.is_lost {
+        if current.is_lost {
             return Err(Lost);
         }
         let now = Instant::now();
-        standing.apply(now, stop);
+        current.apply(now, stop);
         let until = match stop.due(now) {
             Due::Nothing(until) => until,
             Due::Terminate | Due::Kill => return Ok(None),
         };
         tokio::select! {
             done = &mut work => return Ok(Some(done)),
-            new = next(orders) => standing = new,
+            new = next(orders) => current = new,
             () = sleep_until(until) => {}
         }
     }

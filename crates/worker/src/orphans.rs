@@ -17,13 +17,13 @@ use stint_core::{JobId, LeaseId};
 
 use crate::cgroup::{self, Cgroups};
 use crate::error::Error;
-use crate::guardian::engine::Named;
-use crate::proc::{self, Mark, Stat};
+use crate::guardian::engine::ContainerRef;
+use crate::proc::{self, RunId, Stat};
 use crate::result;
 
 /// The run records of one worker: one file per run, named after its lease.
 #[derive(Debug)]
-pub(crate) struct Notes {
+pub(crate) struct RunRecords {
     pub(crate) dir: PathBuf,
     /// Distinguishes this worker from others on the host.
     pub(crate) key: String,
@@ -35,24 +35,24 @@ pub(crate) struct Notes {
 
 /// The contents of a run record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Note {
-    mark: Mark,
+struct RunRecord {
+    run_id: RunId,
     boot_id: String,
     guardian: Option<Identity>,
     /// The leader of its process group.
     leader: Option<Identity>,
-    container: Option<Named>,
+    container: Option<ContainerRef>,
 }
 
 /// A PID and a start time, which identify a process within one boot.
 type Identity = (i32, u64);
 
-impl Notes {
+impl RunRecords {
     /// Opens the records in `data_dir`, creating the directory if needed.
     pub(crate) fn open(data_dir: &Path) -> Result<Self, Error> {
-        let notes = Self::reopen(data_dir)?;
-        result::remove_leftovers(&notes.dir);
-        Ok(notes)
+        let records = Self::reopen(data_dir)?;
+        result::remove_leftovers(&records.dir);
+        Ok(records)
     }
 
     /// Opens the records after an upgrade, keeping the result files of the runs that continue.
@@ -74,14 +74,18 @@ impl Notes {
     }
 
     /// Creates a run's record, before any of its processes starts.
-    pub(crate) fn begin(&self, mark: Mark) -> io::Result<()> {
-        let text = format!("job {}\nboot {}\n", mark.job, self.boot_id);
-        fs::write(self.path(mark.lease), text)
+    pub(crate) fn begin(&self, run_id: RunId) -> io::Result<()> {
+        let text = format!("job {}\nboot {}\n", run_id.job, self.boot_id);
+        fs::write(self.path(run_id.lease), text)
     }
 
     /// Records the container that is about to start.
-    pub(crate) fn contained(&self, mark: Mark, Named { socket, name }: &Named) -> io::Result<()> {
-        self.append(mark, &format!("container {name} {}\n", socket.display()))
+    pub(crate) fn contained(
+        &self,
+        run_id: RunId,
+        ContainerRef { socket, name }: &ContainerRef,
+    ) -> io::Result<()> {
+        self.append(run_id, &format!("container {name} {}\n", socket.display()))
     }
 
     /// Marks a run's processes as kept for later jobs, so that they are not leftovers.
@@ -94,22 +98,22 @@ impl Notes {
     }
 
     /// Records the run's guardian.
-    pub(crate) fn guarded(&self, mark: Mark, pid: Pid) -> io::Result<()> {
-        self.add(mark, "guardian", pid)
+    pub(crate) fn guarded(&self, run_id: RunId, pid: Pid) -> io::Result<()> {
+        self.add(run_id, "guardian", pid)
     }
 
     /// Records the run's first process.
-    pub(crate) fn started(&self, mark: Mark, pid: Pid) -> io::Result<()> {
-        self.add(mark, "leader", pid)
+    pub(crate) fn started(&self, run_id: RunId, pid: Pid) -> io::Result<()> {
+        self.add(run_id, "leader", pid)
     }
 
-    fn add(&self, mark: Mark, what: &str, pid: Pid) -> io::Result<()> {
+    fn add(&self, run_id: RunId, what: &str, pid: Pid) -> io::Result<()> {
         let Some(stat) = proc::stat(pid) else { return Ok(()) };
-        self.append(mark, &format!("{what} {} {}\n", pid.as_raw_nonzero(), stat.started))
+        self.append(run_id, &format!("{what} {} {}\n", pid.as_raw_nonzero(), stat.started))
     }
 
-    fn append(&self, mark: Mark, line: &str) -> io::Result<()> {
-        OpenOptions::new().append(true).open(self.path(mark.lease))?.write_all(line.as_bytes())
+    fn append(&self, run_id: RunId, line: &str) -> io::Result<()> {
+        OpenOptions::new().append(true).open(self.path(run_id.lease))?.write_all(line.as_bytes())
     }
 
     /// Removes the record and the cgroup of a run whose processes are all gone.
@@ -127,40 +131,41 @@ impl Notes {
     /// Kills the processes of every record and run cgroup, and returns how many there were. If there were
     /// none, removes the records.
     pub(crate) fn end_leftovers(&self) -> io::Result<usize> {
-        let (notes, cut_off) = self.read()?;
-        let others = self.cgroups.runs()?.into_iter().chain(cut_off);
-        let leases = notes.keys().copied().chain(others).collect();
-        self.end_all(&notes, &leases)
+        let (records, truncated) = self.read()?;
+        let others = self.cgroups.runs()?.into_iter().chain(truncated);
+        let leases = records.keys().copied().chain(others).collect();
+        self.end_all(&records, &leases)
     }
 
     /// Like `end_leftovers`, but only for these finished runs.
-    pub(crate) fn end_runs(&self, marks: &BTreeSet<Mark>) -> io::Result<usize> {
-        let leases: BTreeSet<_> = marks.iter().map(|mark| mark.lease).collect();
-        let (mut notes, _) = self.read()?;
-        notes.retain(|lease, _| leases.contains(lease));
-        self.end_all(&notes, &leases)
+    pub(crate) fn end_runs(&self, run_ids: &BTreeSet<RunId>) -> io::Result<usize> {
+        let leases: BTreeSet<_> = run_ids.iter().map(|run_id| run_id.lease).collect();
+        let (mut records, _) = self.read()?;
+        records.retain(|lease, _| leases.contains(lease));
+        self.end_all(&records, &leases)
     }
 
     fn end_all(
         &self,
-        notes: &BTreeMap<LeaseId, Note>,
+        records: &BTreeMap<LeaseId, RunRecord>,
         leases: &BTreeSet<LeaseId>,
     ) -> io::Result<usize> {
         if leases.is_empty() {
             return Ok(0);
         }
         let in_cgroups: usize = leases.iter().map(|lease| self.cgroups.kill(*lease)).sum();
-        let current: Vec<_> = notes.values().filter(|note| note.boot_id == self.boot_id).collect();
+        let current: Vec<_> =
+            records.values().filter(|record| record.boot_id == self.boot_id).collect();
         let processes = proc::all()?;
-        let strays = strays(&processes, &current);
-        for stray in &strays {
-            proc::signal(stray, Signal::KILL);
+        let live_processes = live_processes(&processes, &current);
+        for process in &live_processes {
+            proc::signal(process, Signal::KILL);
         }
         // Try every removal, even if one fails.
         let removals: Vec<_> =
-            notes.values().map(|note| self.remove_container(note, &processes)).collect();
+            records.values().map(|record| self.remove_container(record, &processes)).collect();
         removals.into_iter().collect::<io::Result<()>>()?;
-        let mut alive = in_cgroups.max(strays.len());
+        let mut alive = in_cgroups.max(live_processes.len());
         if alive == 0 {
             // Kill guardians last: while one lives, its descendants can be found through it.
             alive = guardians(&processes, &current)
@@ -176,20 +181,20 @@ impl Notes {
     }
 
     /// Removes the record's container. Fails if it may still run and its processes cannot be found.
-    fn remove_container(&self, note: &Note, processes: &[Stat]) -> io::Result<()> {
-        let Some(container) = &note.container else { return Ok(()) };
-        let is_current = note.boot_id == self.boot_id;
+    fn remove_container(&self, record: &RunRecord, processes: &[Stat]) -> io::Result<()> {
+        let Some(container) = &record.container else { return Ok(()) };
+        let is_current = record.boot_id == self.boot_id;
         // A stopped guardian that traces the container keeps the engine from seeing its exit.
-        for guardian in guardians(processes, &[note]).filter(|_| is_current) {
+        for guardian in guardians(processes, &[record]).filter(|_| is_current) {
             proc::signal(guardian, Signal::KILL);
         }
         match container.remove() {
-            Err(error) if is_current && note.leader.is_none() => Err(io::Error::other(format!(
+            Err(error) if is_current && record.leader.is_none() => Err(io::Error::other(format!(
                 "the container {} may still run, and the engine at {} does not remove it: {error}; \
                  start the engine, or remove {} if the container is gone",
                 container.name,
                 container.socket.display(),
-                self.path(note.mark.lease).display()
+                self.path(record.run_id.lease).display()
             ))),
             // Its processes are killed like those of any run, and a dead container is harmless.
             Ok(()) | Err(_) => Ok(()),
@@ -197,8 +202,8 @@ impl Notes {
     }
 
     /// Returns the run IDs of all records.
-    pub(crate) fn marks(&self) -> io::Result<BTreeSet<Mark>> {
-        Ok(self.read()?.0.into_values().map(|note| note.mark).collect())
+    pub(crate) fn run_ids(&self) -> io::Result<BTreeSet<RunId>> {
+        Ok(self.read()?.0.into_values().map(|record| record.run_id).collect())
     }
 
     /// Returns whether this run may have left processes.
@@ -213,8 +218,8 @@ impl Notes {
 
     /// Reads all records. Also returns the leases of truncated ones, whose runs cannot have started a
     /// process.
-    fn read(&self) -> io::Result<(BTreeMap<LeaseId, Note>, Vec<LeaseId>)> {
-        let (mut notes, mut cut_off) = (BTreeMap::new(), Vec::new());
+    fn read(&self) -> io::Result<(BTreeMap<LeaseId, RunRecord>, Vec<LeaseId>)> {
+        let (mut records, mut truncated) = (BTreeMap::new(), Vec::new());
         for entry in fs::read_dir(&self.dir)? {
             let entry = entry?;
             let name = entry.file_name();
@@ -227,51 +232,54 @@ impl Notes {
                 text => text?,
             };
             match parse(lease, &text) {
-                Some(note) => {
-                    notes.insert(lease, note);
+                Some(record) => {
+                    records.insert(lease, record);
                 }
-                None => cut_off.push(lease),
+                None => truncated.push(lease),
             }
         }
-        Ok((notes, cut_off))
+        Ok((records, truncated))
     }
 }
 
 /// Removes the containers that the records in `data_dir` name. The records stay for the worker's next start.
 pub(crate) fn remove_containers(data_dir: &Path) -> io::Result<()> {
-    let notes = Notes {
+    let records = RunRecords {
         dir: data_dir.join("runs"),
         key: String::new(),
         kept: Mutex::default(),
         boot_id: proc::boot_id()?,
         cgroups: Cgroups::default(),
     };
-    if !notes.dir.try_exists()? {
+    if !records.dir.try_exists()? {
         return Ok(());
     }
-    let (all, processes) = (notes.read()?.0, proc::all()?);
-    let current = all.values().filter(|note| note.boot_id == notes.boot_id);
-    let contained: Vec<_> = current.filter(|note| note.container.is_some()).collect();
+    let (all, processes) = (records.read()?.0, proc::all()?);
+    let current = all.values().filter(|record| record.boot_id == records.boot_id);
+    let contained: Vec<_> = current.filter(|record| record.container.is_some()).collect();
     // The engine may be slow or down. Where it is permitted, killing the container's init is enough.
     let is_init =
         |process: &&Stat| contained.iter().any(|it| it.leader == Some(process.identity()));
     for init in processes.iter().filter(is_init) {
         proc::signal(init, Signal::KILL);
     }
-    let removals: Vec<_> =
-        contained.iter().filter_map(|note| note.container.as_ref()).map(Named::remove).collect();
+    let removals: Vec<_> = contained
+        .iter()
+        .filter_map(|record| record.container.as_ref())
+        .map(ContainerRef::remove)
+        .collect();
     removals.into_iter().collect()
 }
 
-impl Drop for Notes {
+impl Drop for RunRecords {
     fn drop(&mut self) {
         self.cgroups.close();
     }
 }
 
 /// Returns the existing guardians of these runs, including zombies.
-fn guardians<'a>(processes: &'a [Stat], notes: &[&Note]) -> impl Iterator<Item = &'a Stat> {
-    let known: BTreeSet<_> = notes.iter().filter_map(|note| note.guardian).collect();
+fn guardians<'a>(processes: &'a [Stat], records: &[&RunRecord]) -> impl Iterator<Item = &'a Stat> {
+    let known: BTreeSet<_> = records.iter().filter_map(|record| record.guardian).collect();
     processes.iter().filter(move |process| known.contains(&process.identity()))
 }
 
@@ -280,12 +288,12 @@ fn guardians<'a>(processes: &'a [Stat], notes: &[&Note]) -> impl Iterator<Item =
 /// PID reuse cannot cause a false match: the kernel does not reuse the ID of a group or session that has
 /// members, and a recorded process is matched by its start time too. A group whose leader is gone is found
 /// only by the run ID in the environment.
-fn strays(processes: &[Stat], notes: &[&Note]) -> Vec<Stat> {
-    let marks: BTreeSet<_> = notes.iter().map(|note| note.mark).collect();
-    let leaders: BTreeSet<_> = notes.iter().filter_map(|note| note.leader).collect();
+fn live_processes(processes: &[Stat], records: &[&RunRecord]) -> Vec<Stat> {
+    let run_ids: BTreeSet<_> = records.iter().map(|record| record.run_id).collect();
+    let leaders: BTreeSet<_> = records.iter().filter_map(|record| record.leader).collect();
     let is_leader = |process: &&Stat| leaders.contains(&process.identity());
     let groups: BTreeSet<_> = processes.iter().filter(is_leader).map(Stat::number).collect();
-    let guardians: Vec<_> = guardians(processes, notes).copied().collect();
+    let guardians: Vec<_> = guardians(processes, records).copied().collect();
     let sessions: BTreeSet<_> = guardians.iter().map(Stat::number).collect();
     let descendants: BTreeSet<_> = guardians
         .iter()
@@ -298,26 +306,26 @@ fn strays(processes: &[Stat], notes: &[&Note]) -> Vec<Stat> {
             && (groups.contains(&process.group)
                 || sessions.contains(&process.session)
                 || descendants.contains(&process.number())
-                || proc::mark(process.pid).is_some_and(|mark| marks.contains(&mark)))
+                || proc::run_id(process.pid).is_some_and(|run_id| run_ids.contains(&run_id)))
     };
     processes.iter().filter(belongs).copied().collect()
 }
 
-fn parse(lease: LeaseId, text: &str) -> Option<Note> {
+fn parse(lease: LeaseId, text: &str) -> Option<RunRecord> {
     let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
     let identity = |name: &str| {
         let (pid, started) = field(name)?.split_once(' ')?;
         Some((pid.parse().ok()?, started.parse().ok()?))
     };
     let job: JobId = field("job ")?.parse().ok()?;
-    Some(Note {
-        mark: Mark { lease, job },
+    Some(RunRecord {
+        run_id: RunId { lease, job },
         boot_id: field("boot ")?.to_owned(),
         guardian: identity("guardian "),
         leader: identity("leader "),
         container: field("container ")
             .and_then(|rest| rest.split_once(' '))
-            .map(|(name, socket)| Named { socket: socket.into(), name: name.to_owned() }),
+            .map(|(name, socket)| ContainerRef { socket: socket.into(), name: name.to_owned() }),
     })
 }
 
@@ -330,48 +338,48 @@ mod tests {
 
     const JOB: JobId = JobId::from_bytes([9; 16]);
 
-    fn mark(lease: u64) -> Mark {
-        Mark { lease: LeaseId(lease), job: JOB }
+    fn run_id(lease: u64) -> RunId {
+        RunId { lease: LeaseId(lease), job: JOB }
     }
 
     fn pid_of(child: &Child) -> Pid {
         Pid::from_child(child)
     }
 
-    fn end_all(notes: &Notes) {
+    fn end_all(records: &RunRecords) {
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
-        while notes.end_leftovers().unwrap() > 0 {
+        while records.end_leftovers().unwrap() > 0 {
             assert!(std::time::Instant::now() < deadline, "leftovers do not end");
             std::thread::yield_now();
         }
     }
 
-    fn count_of(notes: &Notes) -> usize {
-        fs::read_dir(&notes.dir).unwrap().count()
+    fn count_of(records: &RunRecords) -> usize {
+        fs::read_dir(&records.dir).unwrap().count()
     }
 
     #[test]
-    fn the_group_of_a_note_is_ended_with_all_its_members() {
+    fn a_recorded_process_group_is_killed() {
         let dir = tempfile::tempdir().unwrap();
-        let notes = Notes::open(dir.path()).unwrap();
-        notes.begin(mark(1)).unwrap();
+        let records = RunRecords::open(dir.path()).unwrap();
+        records.begin(run_id(1)).unwrap();
         // Neither process has the run ID, so only the group identifies them.
         let mut leader =
             Command::new("sh").args(["-c", "sleep 600 & wait"]).process_group(0).spawn().unwrap();
-        notes.started(mark(1), pid_of(&leader)).unwrap();
-        end_all(&notes);
+        records.started(run_id(1), pid_of(&leader)).unwrap();
+        end_all(&records);
         assert_eq!(leader.wait().unwrap().code(), None);
         let group = pid_of(&leader).as_raw_nonzero().get();
         let alive = proc::all().unwrap().into_iter().filter(|p| p.group == group && !p.is_zombie);
         assert_eq!(alive.count(), 0);
-        assert_eq!(count_of(&notes), 0);
+        assert_eq!(count_of(&records), 0);
     }
 
     #[test]
-    fn what_left_its_group_is_found_by_its_mark() {
+    fn an_escaped_process_is_found_by_its_run_id() {
         let dir = tempfile::tempdir().unwrap();
-        let notes = Notes::open(dir.path()).unwrap();
-        notes.begin(mark(71)).unwrap();
+        let records = RunRecords::open(dir.path()).unwrap();
+        records.begin(run_id(71)).unwrap();
         let file = dir.path().join("pid");
         let script = format!(
             "setsid sh -c 'echo $$ > {0}.new; mv {0}.new {0}; exec sleep 600' &",
@@ -389,37 +397,37 @@ mod tests {
             std::thread::yield_now();
         }
         let escaped: i32 = fs::read_to_string(&file).unwrap().trim().parse().unwrap();
-        end_all(&notes);
+        end_all(&records);
         let left = proc::stat(Pid::from_raw(escaped).unwrap()).filter(|stat| !stat.is_zombie);
         assert_eq!(left, None);
     }
 
     #[test]
-    fn a_process_that_has_got_the_number_since_is_left_alone() {
+    fn a_reused_pid_is_not_killed() {
         let dir = tempfile::tempdir().unwrap();
-        let notes = Notes::open(dir.path()).unwrap();
+        let records = RunRecords::open(dir.path()).unwrap();
         let mut other = Command::new("sleep").arg("600").process_group(0).spawn().unwrap();
         let pid = pid_of(&other).as_raw_nonzero();
         let started = proc::stat(pid_of(&other)).unwrap().started;
         for (lease, boot_id, started) in
-            [(1, notes.boot_id.as_str(), started - 1), (2, "an earlier boot", started)]
+            [(1, records.boot_id.as_str(), started - 1), (2, "an earlier boot", started)]
         {
             let text = format!("job {JOB}\nboot {boot_id}\nleader {pid} {started}\n");
-            fs::write(notes.path(LeaseId(lease)), text).unwrap();
+            fs::write(records.path(LeaseId(lease)), text).unwrap();
         }
-        assert_eq!(notes.end_leftovers().unwrap(), 0);
+        assert_eq!(records.end_leftovers().unwrap(), 0);
         assert_eq!(other.try_wait().unwrap(), None);
-        assert_eq!(count_of(&notes), 0);
+        assert_eq!(count_of(&records), 0);
         other.kill().unwrap();
         other.wait().unwrap();
     }
 
     #[test]
-    fn a_note_that_was_cut_off_is_no_run() {
+    fn a_truncated_record_is_removed() {
         let dir = tempfile::tempdir().unwrap();
-        let notes = Notes::open(dir.path()).unwrap();
-        fs::write(notes.path(LeaseId(5)), "job 0909").unwrap();
-        assert_eq!(notes.end_leftovers().unwrap(), 0);
-        assert_eq!(count_of(&notes), 0);
+        let records = RunRecords::open(dir.path()).unwrap();
+        fs::write(records.path(LeaseId(5)), "job 0909").unwrap();
+        assert_eq!(records.end_leftovers().unwrap(), 0);
+        assert_eq!(count_of(&records), 0);
     }
 }

@@ -46,30 +46,30 @@ pub(crate) fn lines_of(bytes: &[u8], line_bytes_max: usize) -> Vec<Line> {
 #[derive(Debug)]
 pub(crate) struct Output {
     sources: [Option<Source>; 2],
-    is_errs_turn: bool,
+    is_stderr_next: bool,
     allowance: Allowance,
     waiting: VecDeque<Line>,
     waiting_bytes: usize,
     /// The note to append after all of the run's own output.
     last: Option<Line>,
     spool: Option<Spool>,
-    pulse: Arc<Pulse>,
+    activity: Arc<Activity>,
     mask: Mask,
 }
 
 /// Tracks whether a run is still writing output.
 #[derive(Debug, Default)]
-pub(crate) struct Pulse {
+pub(crate) struct Activity {
     reads: AtomicU64,
     /// The buffer is full, so it is unknown whether the run has more to write.
-    is_held_up: AtomicBool,
+    is_buffer_full: AtomicBool,
 }
 
-impl Pulse {
+impl Activity {
     /// Returns whether nothing was read since the last call, although the buffer had space.
     pub(crate) fn is_quiet(&self, before: &mut u64) -> bool {
         let reads = self.reads.load(Ordering::Relaxed);
-        std::mem::replace(before, reads) == reads && !self.is_held_up.load(Ordering::Relaxed)
+        std::mem::replace(before, reads) == reads && !self.is_buffer_full.load(Ordering::Relaxed)
     }
 }
 
@@ -98,13 +98,13 @@ impl Output {
                 Some(Source::new(pipes.out, Stream::Out, limits)?),
                 pipes.err.map(|err| Source::new(err, Stream::Err, limits)).transpose()?,
             ],
-            is_errs_turn: false,
+            is_stderr_next: false,
             allowance: Allowance::new(limits, line_count),
             waiting: VecDeque::new(),
             waiting_bytes: 0,
             last: None,
             spool: None,
-            pulse: Arc::default(),
+            activity: Arc::default(),
             mask: Mask::default(),
         })
     }
@@ -124,28 +124,28 @@ impl Output {
     }
 
     /// Returns a handle for checking whether the run is still writing.
-    pub(crate) fn pulse(&self) -> Arc<Pulse> {
-        Arc::clone(&self.pulse)
+    pub(crate) fn activity(&self) -> Arc<Activity> {
+        Arc::clone(&self.activity)
     }
 
     /// Reads more output, or the end of a stream. Waits forever if the buffer is full and there is no spool.
     /// Cancel safe.
     pub(crate) async fn read(&mut self) {
-        self.wait_for_room().await;
+        self.wait_for_space().await;
         let [out, err] = &mut self.sources;
         let piece_at = [&*out, &*err].into_iter().flatten().filter_map(|source| source.piece_at);
         let piece_at = piece_at.min();
         // Prefer stdout, which was usually written first. After a full read, switch, so that one stream
         // cannot starve the other.
-        let (first, second) = if self.is_errs_turn { (err, out) } else { (out, err) };
+        let (first, second) = if self.is_stderr_next { (err, out) } else { (out, err) };
         let (source, got) = tokio::select! {
             biased;
             got = Source::read(first) => (first, got),
             got = Source::read(second) => (second, got),
             () = sleep_until(piece_at) => return self.take_pieces(Instant::now()),
         };
-        self.is_errs_turn = got == Some(READ_BYTES) && !self.is_errs_turn;
-        self.pulse.reads.fetch_add(1, Ordering::Relaxed);
+        self.is_stderr_next = got == Some(READ_BYTES) && !self.is_stderr_next;
+        self.activity.reads.fetch_add(1, Ordering::Relaxed);
         let mut lines = Vec::new();
         match (source.as_mut(), got) {
             // The output limit is reached, so skip the splitting.
@@ -158,7 +158,7 @@ impl Output {
         for line in lines {
             self.accept(line);
         }
-        self.say_last();
+        self.append_final_note();
     }
 
     /// Takes the next lines, as many as fit into one log entry, or `None` if there are none yet.
@@ -178,7 +178,7 @@ impl Output {
     }
 
     /// Returns whether all output has been read and taken.
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn is_drained(&self) -> bool {
         self.has_read_all() && self.waiting.is_empty()
     }
 
@@ -199,7 +199,7 @@ impl Output {
             });
         }
         self.last = last;
-        self.say_last();
+        self.append_final_note();
     }
 
     /// Discards buffered and future output. The pipes are still drained.
@@ -210,8 +210,8 @@ impl Output {
         self.waiting_bytes = 0;
     }
 
-    async fn wait_for_room(&mut self) {
-        while !self.has_room() {
+    async fn wait_for_space(&mut self) {
+        while !self.has_space() {
             let memory = self.memory();
             let until = match self.spool.as_mut().map(|spool| spool.step(memory)) {
                 Some(Step::Read) => break,
@@ -223,10 +223,10 @@ impl Output {
                 Some(Step::WaitUntil(at)) => Some(at),
                 None => None,
             };
-            self.pulse.is_held_up.store(true, Ordering::Relaxed);
+            self.activity.is_buffer_full.store(true, Ordering::Relaxed);
             sleep_until(until).await;
         }
-        self.pulse.is_held_up.store(false, Ordering::Relaxed);
+        self.activity.is_buffer_full.store(false, Ordering::Relaxed);
     }
 
     /// Returns the bytes of memory that the waiting lines take.
@@ -234,7 +234,7 @@ impl Output {
         self.waiting_bytes + self.waiting.len() * LINE_OVERHEAD_BYTES
     }
 
-    fn has_room(&self) -> bool {
+    fn has_space(&self) -> bool {
         self.waiting.len() < BATCH_LINES_MAX && self.waiting_bytes < BATCH_BYTES_MAX
     }
 
@@ -247,7 +247,7 @@ impl Output {
     }
 
     /// Appends the final note once all output is read. It does not count against the output limits.
-    fn say_last(&mut self) {
+    fn append_final_note(&mut self) {
         if self.has_read_all() {
             self.waiting.extend(self.last.take());
         }
@@ -280,7 +280,7 @@ impl Source {
         let masked = mask.push(&mut self.held, self.buffer.get(..count).unwrap_or_default());
         self.splitter.push(&masked, lines);
         let waits = self.piece_at.filter(|_| lines.is_empty());
-        self.piece_at = self.splitter.unended().map(|pieces| {
+        self.piece_at = self.splitter.pending_pieces().map(|pieces| {
             let after = PIECE_AFTER.saturating_mul(1 << pieces.min(16)).min(PIECE_AFTER_MAX);
             waits.unwrap_or_else(|| Instant::now() + after)
         });
@@ -307,8 +307,8 @@ impl Source {
         match pipe {
             Pipe::Open(pipe) => pipe.read(buffer).await.ok(),
             Pipe::Closing { end, bytes_left } => {
-                let room = buffer.len().min(*bytes_left);
-                let count = rustix::io::read(end, buffer.get_mut(..room)?).ok()?;
+                let space = buffer.len().min(*bytes_left);
+                let count = rustix::io::read(end, buffer.get_mut(..space)?).ok()?;
                 *bytes_left -= count;
                 Some(count)
             }

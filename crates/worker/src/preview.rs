@@ -39,7 +39,7 @@ impl Preview {
                 parameters.insert(parameter.clone(), default.clone());
             }
         }
-        let marks = [
+        let run_variables = [
             ("STINT_JOB_ID", "<the job's id>".to_owned()),
             ("STINT_LEASE", "<the lease number>".to_owned()),
             ("STINT_ATTEMPT", "<the attempt number>".to_owned()),
@@ -47,7 +47,7 @@ impl Preview {
             ("STINT_ACTION", name.to_owned()),
         ];
         let secret = |name: &str| Ok(format!("<the secret {name}>"));
-        let mut invocation = Invocation::of_run(action, &parameters, marks, &secret)?;
+        let mut invocation = Invocation::resolve(action, &parameters, run_variables, &secret)?;
         invocation
             .environment
             .insert(crate::result::VARIABLE.to_owned(), "<the result file>".to_owned());

@@ -9,7 +9,7 @@ use stint_core::{JobId, LeaseId};
 
 /// The identity of a run. Its processes inherit it through their environment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Mark {
+pub(crate) struct RunId {
     pub(crate) lease: LeaseId,
     pub(crate) job: JobId,
 }
@@ -121,14 +121,14 @@ pub(crate) fn signal(process: &Stat, signal: Signal) -> bool {
 }
 
 /// Reads the run ID from a process's environment.
-pub(crate) fn mark(pid: Pid) -> Option<Mark> {
+pub(crate) fn run_id(pid: Pid) -> Option<RunId> {
     let environment = fs::read(format!("/proc/{}/environ", pid.as_raw_nonzero())).ok()?;
     let value = |name: &str| {
         let mut variables = environment.split(|byte| *byte == 0);
         variables.find_map(|variable| str::from_utf8(variable.strip_prefix(name.as_bytes())?).ok())
     };
     let lease = LeaseId(value("STINT_LEASE=")?.parse().ok()?);
-    Some(Mark { lease, job: value("STINT_JOB_ID=")?.parse().ok()? })
+    Some(RunId { lease, job: value("STINT_JOB_ID=")?.parse().ok()? })
 }
 
 /// Parses the fields after the name, which may contain spaces and parentheses.
@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_with_parentheses_is_no_trouble() {
+    fn stat_parses_a_name_with_parentheses() {
         let pid = Pid::from_raw(7).unwrap();
         let text = "7 (a) R) Z 1 5 6 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 4711 0 0";
         let expected = Stat {
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn descendants_are_found_through_those_between() {
+    fn descendants_include_grandchildren() {
         let script = "sh -c 'sleep 600 & echo $!; wait'";
         let mut child = Command::new("sh")
             .args(["-c", script])

@@ -17,9 +17,9 @@ use tokio::io::unix::AsyncFd;
 use crate::guardian::launch::Launch;
 use crate::guardian::program::Program;
 use crate::guardian::wire::{self, Order, Report};
-use crate::limits::{GONE_MAX, LAUNCH_MAX, LEFTOVER_PAUSE};
-use crate::orphans::Notes;
-use crate::proc::{self, Mark};
+use crate::limits::{EXIT_TIMEOUT, LAUNCH_TIMEOUT, LEFTOVER_PAUSE};
+use crate::orphans::RunRecords;
+use crate::proc::{self, RunId};
 
 /// The read ends of a run's output pipes.
 #[derive(Debug)]
@@ -60,14 +60,14 @@ impl Link {
 }
 
 /// A receiver of orders and lease renewals: a guardian, or its stand-in in a simulation.
-pub(crate) trait Told: std::fmt::Debug + Send + Sync {
+pub(crate) trait OrderSink: std::fmt::Debug + Send + Sync {
     /// Sends an order without blocking. It is dropped if the guardian's socket is full.
-    fn tell(&self, order: &Order);
+    fn send_order(&self, order: &Order);
 }
 
-impl Told for Link {
-    fn tell(&self, order: &Order) {
-        if let Err(error) = wire::put(&self.0, &order.encode(), false) {
+impl OrderSink for Link {
+    fn send_order(&self, order: &Order) {
+        if let Err(error) = wire::send_packet(&self.0, &order.encode(), false) {
             // The task that reads this socket notices if the guardian has died.
             tracing::debug!(%error, ?order, "cannot send an order to a guardian");
         }
@@ -90,7 +90,7 @@ impl Process {
     /// Starts an idle guardian. Must be called within a runtime.
     pub(crate) fn new(program: &Program) -> io::Result<Self> {
         let (ours, theirs) = wire::pair()?;
-        set_socket_timeout(&ours, Timeout::Send, Some(LAUNCH_MAX))?;
+        set_socket_timeout(&ours, Timeout::Send, Some(LAUNCH_TIMEOUT))?;
         let link = Arc::new(Link::new(ours)?);
         let mut command = program.command();
         let guardian = command.stdin(theirs).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
@@ -139,29 +139,29 @@ impl Process {
 
     /// Returns whether the guardian is alive and has no pending report.
     pub(crate) fn is_unchanged(&self) -> bool {
-        let look = RecvFlags::PEEK | RecvFlags::DONTWAIT;
-        recv(&self.link.0, &mut [0_u8; 1], look) == Err(rustix::io::Errno::AGAIN)
+        let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
+        recv(&self.link.0, &mut [0_u8; 1], flags) == Err(rustix::io::Errno::AGAIN)
     }
 
     /// Sends SIGTERM to the process group, and wakes it if it is stopped.
     pub(crate) fn terminate(&self) {
-        self.link.tell(&Order::Terminate);
+        self.link.send_order(&Order::Terminate);
     }
 
     /// Sends SIGKILL to everything.
     pub(crate) fn kill(&self) {
-        self.link.tell(&Order::Kill);
+        self.link.send_order(&Order::Kill);
     }
 
     /// Waits for the next report. Returns `None` if the guardian is gone, in which case processes may be
     /// left. Cancel safe.
-    pub(crate) async fn heard(&self) -> Option<Report> {
+    pub(crate) async fn next_report(&self) -> Option<Report> {
         loop {
             let Ok(mut ready) = self.link.0.readable().await else {
                 // The runtime is shutting down.
                 return std::future::pending().await;
             };
-            match wire::take(&self.link.0, false) {
+            match wire::receive_packet(&self.link.0, false) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => ready.clear_ready(),
                 Ok(Some(packet)) => {
                     if let Some(report) = Report::decode(&packet) {
@@ -181,28 +181,28 @@ impl Process {
     }
 
     /// Dismisses and reaps the guardian of a run whose processes are gone.
-    pub(crate) async fn part(mut self) {
+    pub(crate) async fn dismiss(mut self) {
         // It may be waiting for another run.
         self.kill();
         // It closes its socket only when it exits, so the wait below is short.
-        while self.heard().await.is_some() {}
+        while self.next_report().await.is_some() {}
         self.is_owned = !reap(self.guardian, WaitIdOptions::empty());
     }
 }
 
 /// Kills a run without its guardian's help. Repeats until no process is found, or until the rest must be
 /// stuck in the kernel.
-pub(crate) fn end_by_force(notes: &Notes, mark: Mark) {
-    let give_up_at = Instant::now() + GONE_MAX;
-    let marks = BTreeSet::from([mark]);
+pub(crate) fn kill_without_guardian(records: &RunRecords, run_id: RunId) {
+    let give_up_at = Instant::now() + EXIT_TIMEOUT;
+    let run_ids = BTreeSet::from([run_id]);
     loop {
-        match notes.end_runs(&marks) {
+        match records.end_runs(&run_ids) {
             Ok(0) => return,
             Ok(count) => {
-                tracing::info!(job = %mark.job, count, "killed processes without their guardian")
+                tracing::info!(job = %run_id.job, count, "killed processes without their guardian");
             }
             Err(error) => {
-                tracing::error!(job = %mark.job, %error, "cannot list processes");
+                tracing::error!(job = %run_id.job, %error, "cannot list processes");
             }
         }
         if Instant::now() >= give_up_at {
@@ -264,7 +264,7 @@ pub(crate) fn watched(file: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
 pub(crate) async fn gone(process: &Process, limit: Duration, left: &mut Option<String>) -> bool {
     let until_gone = async {
         loop {
-            match process.heard().await {
+            match process.next_report().await {
                 Some(
                     Report::Started(_)
                     | Report::Failed(_)

@@ -18,7 +18,7 @@ use crate::limits::{
     APPEND_RETRY_PAUSE, FULL_DISK_GRACE, FULL_DISK_TAIL_BYTES, LINE_OVERHEAD_BYTES,
 };
 use crate::output::Output;
-use crate::proc::Mark;
+use crate::proc::RunId;
 
 /// The run has lost its lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub(crate) struct Channel {
     pub(crate) cluster: Cluster,
     pub(crate) worker: WorkerId,
     pub(crate) epoch: Epoch,
-    pub(crate) mark: Mark,
+    pub(crate) run_id: RunId,
     /// Whether output is buffered during an outage.
     pub(crate) spools: bool,
 }
@@ -40,7 +40,7 @@ impl Channel {
     pub(crate) fn of(cluster: &Cluster, job: JobId, attempt: &Attempt) -> Self {
         let Attempt { worker, epoch, lease, .. } = *attempt;
         let spools = attempt.traits.disconnect_timeout.is_some();
-        Self { cluster: Arc::clone(cluster), worker, epoch, mark: Mark { lease, job }, spools }
+        Self { cluster: Arc::clone(cluster), worker, epoch, run_id: RunId { lease, job }, spools }
     }
 }
 
@@ -89,7 +89,7 @@ impl Pump {
                 let (channel, lines) = (self.channel.clone(), self.batch.clone());
                 self.append = Some(Box::pin(append(channel, self.next, lines)));
             }
-            if self.append.is_none() && self.output.is_over() && self.is_closed {
+            if self.append.is_none() && self.output.is_drained() && self.is_closed {
                 return Ok(());
             }
             tokio::select! {
@@ -118,7 +118,7 @@ impl Pump {
         let is_stuck = self.full_since.is_some_and(|since| since.elapsed() >= FULL_DISK_GRACE);
         if is_stuck && self.is_closed && self.output.has_read_all() {
             self.batch.extend(std::iter::from_fn(|| self.output.take()).flatten());
-            self.batch = tail(self.channel.mark.job, std::mem::take(&mut self.batch));
+            self.batch = tail(self.channel.run_id.job, std::mem::take(&mut self.batch));
             self.is_tail = true;
         }
     }
@@ -177,7 +177,7 @@ pub(crate) async fn append_lines(
             Appended::LineCount(count) => return Ok(Some(count)),
             Appended::DiskFull if !is_tail => {
                 if full_since.get_or_insert_with(Instant::now).elapsed() >= FULL_DISK_GRACE {
-                    (lines, is_tail) = (tail(channel.mark.job, lines), true);
+                    (lines, is_tail) = (tail(channel.run_id.job, lines), true);
                 }
             }
             Appended::DiskFull | Appended::TooManyLines => return Ok(None),
@@ -210,8 +210,8 @@ async fn append(channel: Channel, mut first: u64, lines: Vec<Line>) -> Result<Ap
         let command = Command::AppendLines {
             worker: channel.worker,
             epoch: channel.epoch,
-            job: channel.mark.job,
-            lease: channel.mark.lease,
+            job: channel.run_id.job,
+            lease: channel.run_id.lease,
             first,
             lines: lines.clone(),
         };
@@ -227,7 +227,7 @@ async fn append(channel: Channel, mut first: u64, lines: Vec<Line>) -> Result<Ap
             Ok(Err(Refusal::TooManyLines { .. })) => return Ok(Appended::TooManyLines),
             Ok(Ok(_) | Err(_)) => return Err(Lost),
             Err(error) => {
-                tracing::debug!(job = %channel.mark.job, %error, "cannot append output; retrying");
+                tracing::debug!(job = %channel.run_id.job, %error, "cannot append output; retrying");
                 tokio::time::sleep(APPEND_RETRY_PAUSE).await;
                 if error.is_disk_full() {
                     return Ok(Appended::DiskFull);

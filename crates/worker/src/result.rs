@@ -19,37 +19,37 @@ use stint_core::{JobResult, LeaseId};
 use crate::account::Account;
 use crate::handover::format;
 use crate::limits::RESULT_FILE_BYTES_MAX;
-use crate::proc::Mark;
+use crate::proc::RunId;
 
 /// The environment variable with the file's path.
 pub(crate) const VARIABLE: &str = "STINT_RESULT";
 
 /// The extension of a result file in the directory of run records.
-const HERE: &str = "result";
+const LOCAL_EXTENSION: &str = "result";
 
 /// The extension of a symlink there to a result in the temporary directory, for cleanup after a crash.
-const ELSEWHERE: &str = "elsewhere";
+const LINK_EXTENSION: &str = "elsewhere";
 
 /// The result file of one run. Dropping this removes it.
 #[derive(Debug)]
-pub(crate) struct Slot {
+pub(crate) struct ResultFile {
     path: PathBuf,
     /// If the job runs as another user, that user's ID and the symlink to the file.
     lent: Option<(u32, PathBuf)>,
 }
 
-impl Slot {
+impl ResultFile {
     /// Prepares the file for a process that runs as `account`. `dir` is private to the worker.
     pub(crate) fn for_process(
         dir: &Path,
         lease: LeaseId,
         account: Option<&Account>,
     ) -> Result<Self, String> {
-        let Some(account) = account else { return Ok(Self::here(dir, lease)) };
+        let Some(account) = account else { return Ok(Self::local(dir, lease)) };
         let random =
             getrandom::u64().map_err(|error| format!("cannot generate a file name: {error}"))?;
         let path = std::env::temp_dir().join(format!("stint-result-{lease}-{random:016x}"));
-        let link = dir.join(format!("{lease}.{ELSEWHERE}"));
+        let link = dir.join(format!("{lease}.{LINK_EXTENSION}"));
         // Ignore errors: a job without a result still runs, and any other gets an error when it writes.
         symlink(&path, &link)
             .and_then(|()| create(&path))
@@ -60,27 +60,27 @@ impl Slot {
 
     /// Creates a file to mount in a container. It is world-writable, because only the image knows its user.
     pub(crate) fn for_container(dir: &Path, lease: LeaseId) -> Result<Self, String> {
-        let slot = Self::here(dir, lease);
-        create(&slot.path)
+        let result_file = Self::local(dir, lease);
+        create(&result_file.path)
             .and_then(|file| file.set_permissions(fs::Permissions::from_mode(0o666)))
-            .map_err(|error| format!("its worker cannot create {}: {error}", slot.path()))?;
-        Ok(slot)
+            .map_err(|error| format!("its worker cannot create {}: {error}", result_file.path()))?;
+        Ok(result_file)
     }
 
     /// Returns whether the container of this lease has a result file.
     pub(crate) fn exists(dir: &Path, lease: LeaseId) -> bool {
-        dir.join(format!("{lease}.{HERE}")).try_exists().unwrap_or(true)
+        dir.join(format!("{lease}.{LOCAL_EXTENSION}")).try_exists().unwrap_or(true)
     }
 
-    fn here(dir: &Path, lease: LeaseId) -> Self {
-        Self { path: dir.join(format!("{lease}.{HERE}")), lent: None }
+    fn local(dir: &Path, lease: LeaseId) -> Self {
+        Self { path: dir.join(format!("{lease}.{LOCAL_EXTENSION}")), lent: None }
     }
 
-    pub(crate) fn save(&self) -> format::Slot {
-        format::Slot { path: self.path.clone(), lent: self.lent.clone() }
+    pub(crate) fn save(&self) -> format::ResultFile {
+        format::ResultFile { path: self.path.clone(), lent: self.lent.clone() }
     }
 
-    pub(crate) fn restore(saved: format::Slot) -> Self {
+    pub(crate) fn restore(saved: format::ResultFile) -> Self {
         Self { path: saved.path, lent: saved.lent }
     }
 
@@ -94,7 +94,11 @@ impl Slot {
     }
 
     /// Reads the result. The error text continues the phrase "its result".
-    pub(crate) fn read(&self, results_dir: Option<&Path>, mark: Mark) -> Result<JobResult, String> {
+    pub(crate) fn read(
+        &self,
+        results_dir: Option<&Path>,
+        run_id: RunId,
+    ) -> Result<JobResult, String> {
         let (file, bytes) = self.open()?;
         if bytes > RESULT_FILE_BYTES_MAX {
             return Err(format!("has {bytes} bytes, more than {RESULT_FILE_BYTES_MAX}"));
@@ -112,8 +116,8 @@ impl Slot {
                  worker.results_dir to keep such results as files"
             ));
         };
-        let path = dir.join(format!("{}-{}", mark.job, mark.lease));
-        keep(small.as_slice().chain(file), dir, &path).map_err(|error| {
+        let path = dir.join(format!("{}-{}", run_id.job, run_id.lease));
+        store(small.as_slice().chain(file), dir, &path).map_err(|error| {
             fs::remove_file(&path).ok();
             format!("cannot be stored in {}: {error}", dir.display())
         })
@@ -138,7 +142,7 @@ impl Slot {
     }
 }
 
-impl Drop for Slot {
+impl Drop for ResultFile {
     fn drop(&mut self) {
         fs::remove_file(&self.path).ok();
         if let Some((_, link)) = &self.lent {
@@ -151,10 +155,10 @@ impl Drop for Slot {
 pub(crate) fn remove_leftovers(dir: &Path) {
     for path in fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
         let ending = path.extension().unwrap_or_default();
-        if ending == ELSEWHERE {
+        if ending == LINK_EXTENSION {
             fs::read_link(&path).and_then(fs::remove_file).ok();
         }
-        if ending == ELSEWHERE || ending == HERE {
+        if ending == LINK_EXTENSION || ending == LOCAL_EXTENSION {
             fs::remove_file(&path).ok();
         }
     }
@@ -165,7 +169,7 @@ fn create(path: &Path) -> io::Result<File> {
 }
 
 /// Copies a result to `path` in `dir`, and syncs it before the log refers to it.
-fn keep(from: impl Read, dir: &Path, path: &Path) -> io::Result<JobResult> {
+fn store(from: impl Read, dir: &Path, path: &Path) -> io::Result<JobResult> {
     let location = path.to_string_lossy().into_owned();
     if location.len() > RESULT_LOCATION_BYTES_MAX {
         return Err(io::Error::other("the path is too long"));
@@ -195,17 +199,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_of_another_user_is_no_result_and_a_crash_leaves_none_behind() {
+    fn a_result_owned_by_another_user_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
-        let mark = Mark { lease: LeaseId(3), job: JobId::from_bytes([3; 16]) };
+        let run_id = RunId { lease: LeaseId(3), job: JobId::from_bytes([3; 16]) };
         let other = Account { uid: 54_321, gid: 54_321, groups: Vec::new(), label: String::new() };
-        let slot = Slot::for_process(dir.path(), mark.lease, Some(&other)).unwrap();
-        assert!(!slot.is_used());
-        fs::remove_file(&slot.path).unwrap();
-        fs::write(&slot.path, "the worker's own").unwrap();
-        assert!(slot.read(None, mark).unwrap_err().contains("owned by the job's user"));
+        let result_file = ResultFile::for_process(dir.path(), run_id.lease, Some(&other)).unwrap();
+        assert!(!result_file.is_used());
+        fs::remove_file(&result_file.path).unwrap();
+        fs::write(&result_file.path, "the worker's own").unwrap();
+        assert!(result_file.read(None, run_id).unwrap_err().contains("owned by the job's user"));
         remove_leftovers(dir.path());
-        assert!(!slot.path.exists());
+        assert!(!result_file.path.exists());
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
     }
 }

@@ -9,7 +9,7 @@ use stint_declare::Action;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::access::{self, Given};
+use crate::access::{self, TokenOutcome};
 use crate::container;
 use crate::guardian::wire::{End, Ended};
 use crate::handover::format::Background;
@@ -19,9 +19,9 @@ use crate::limits::STOP_TIMEOUT_DEFAULT;
 use crate::mask::Mask;
 use crate::orders::{self, Orders};
 use crate::output::Output;
-use crate::proc::Mark;
+use crate::proc::RunId;
 use crate::pump::{Channel, Lost, Pump};
-use crate::result::Slot;
+use crate::result::ResultFile;
 use crate::stop::Stop;
 
 mod adopt;
@@ -58,18 +58,20 @@ pub(crate) async fn command(
     action: Arc<Action>,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
-    let mut standing = *orders.borrow_and_update();
+    let mut current = *orders.borrow_and_update();
     let mut access = Vec::new();
-    if standing == Orders::default() && attempt.traits.has_children {
-        match access::give(&context.cluster, job.id, &attempt, &mut orders).await {
-            Given::Access(given) => access.extend(given.by(context.ca.as_deref()).variables()),
-            Given::Lost => return None,
-            Given::NotWanted(new) => standing = new,
-            Given::Failed(reason) => return Some(could_not_start(reason)),
+    if current == Orders::default() && attempt.traits.has_children {
+        match access::issue_token(&context.cluster, job.id, &attempt, &mut orders).await {
+            TokenOutcome::Access(given) => {
+                access.extend(given.with_ca(context.ca.as_deref()).variables());
+            }
+            TokenOutcome::Lost => return None,
+            TokenOutcome::Stopped(new) => current = new,
+            TokenOutcome::Failed(reason) => return Some(could_not_start(reason)),
         }
     }
-    if standing != Orders::default() {
-        return standing.before_it_began();
+    if current != Orders::default() {
+        return current.exit_before_start();
     }
     let run = Arc::new(Run { context, job, attempt, action, access, mask: OnceLock::new() });
     let exit = match &run.action.container {
@@ -84,21 +86,21 @@ async fn as_process(
     orders: &mut watch::Receiver<Orders>,
 ) -> Result<Option<Exit>, NotStarted> {
     let Run { context, job, action, .. } = &**run;
-    let rounds = (context.spare.round(), context.warm.round());
+    let generations = (context.spare.generation(), context.warm.generation());
     // This can block on files, the user database and the spawn.
-    let Started { guardian, pipes, warm, slot } = run.blocking(start::process).await?;
+    let Started { guardian, pipes, warm, result_file } = run.blocking(start::process).await?;
     let output = Output::new(pipes, action.output, job.line_count)
         .map_err(|error| format!("cannot read its output: {error}"))?;
     let lines = Lines::new(Pump::new(run.channel(), output.masked(run.mask()), job.line_count));
-    let running = Running { mark: run.mark(), guardian, lines, slot };
+    let running = Running { run_id: run.run_id(), guardian, lines, result_file };
     let stop = Stop::new(Instant::now(), deadline(job), stop_timeout(job));
     let background = if action.waits_for_background { Background::Wait } else { Background::Kill };
-    Ok(Followed { context, running, warm, stop, background }.follow(rounds, orders).await)
+    Ok(Followed { context, running, warm, stop, background }.follow(generations, orders).await)
 }
 
 impl Run {
-    pub(crate) fn mark(&self) -> Mark {
-        Mark { lease: self.attempt.lease, job: self.job.id }
+    pub(crate) fn run_id(&self) -> RunId {
+        RunId { lease: self.attempt.lease, job: self.job.id }
     }
 
     pub(crate) fn channel(&self) -> Channel {
@@ -156,21 +158,23 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
 /// if the lease is lost meanwhile.
 pub(crate) async fn conclude(
     context: &Context,
-    mark: Mark,
+    run_id: RunId,
     (mut exit, mut note): (Exit, Option<String>),
-    (slot, lines): (Slot, Lines),
+    (result_file, lines): (ResultFile, Lines),
     orders: &mut watch::Receiver<Orders>,
 ) -> Option<Exit> {
     let secrets = lines.pump.output.mask().clone();
-    if slot.is_used() {
+    if result_file.is_used() {
         let results_dir = context.results_dir.clone();
-        let read = blocking(move || slot.read(results_dir.as_deref(), mark));
+        let read = blocking(move || result_file.read(results_dir.as_deref(), run_id));
         match orders::unless_lost(read, orders).await.ok()? {
             Ok(JobResult::Inline(text)) => {
-                context
-                    .put_result(mark.lease, JobResult::Inline(secrets.text(&text).as_str().into()));
+                context.put_result(
+                    run_id.lease,
+                    JobResult::Inline(secrets.text(&text).as_str().into()),
+                );
             }
-            Ok(result) => context.put_result(mark.lease, result),
+            Ok(result) => context.put_result(run_id.lease, result),
             // Fail the job, so that a client does not see success without the result.
             Err(why) if exit.cause == ExitCause::Own && exit.code == 0 => {
                 exit = could_not_start(format!("it ran, but its result {why}"));
@@ -184,7 +188,7 @@ pub(crate) async fn conclude(
 
 /// The outcome of a run, according to its guardian.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Finish {
+pub(crate) enum RunOutcome {
     Ended(End),
     /// It could not start, for this reason.
     Failed(String),
@@ -192,7 +196,7 @@ pub(crate) enum Finish {
     Lost,
 }
 
-impl Finish {
+impl RunOutcome {
     /// Returns whether lease expiry killed the run, through its guardian or the kill timer.
     pub(crate) fn is_lapsed(&self, lease: &Lease) -> bool {
         match self {
@@ -208,15 +212,17 @@ pub(crate) const SIGNALED: i32 = 128;
 pub(crate) const SIGKILL: i32 = 9;
 
 /// Converts an outcome to an exit. The cause is the job's own unless the worker had signaled it.
-pub(crate) fn exit(finish: Finish, stop: &Stop) -> Exit {
+pub(crate) fn exit(finish: RunOutcome, stop: &Stop) -> Exit {
     let End { how, is_by_order, .. } = match finish {
-        Finish::Ended(end) => end,
-        Finish::Failed(reason) => return could_not_start(reason),
-        Finish::Lost if stop.cause() == ExitCause::Own => {
+        RunOutcome::Ended(end) => end,
+        RunOutcome::Failed(reason) => return could_not_start(reason),
+        RunOutcome::Lost if stop.cause() == ExitCause::Own => {
             let reason = "it started, but its exit status is unknown: its guardian was killed, which killed the job";
             return could_not_start(reason.to_owned());
         }
-        Finish::Lost => End { how: Ended::Signal(SIGKILL), is_by_order: true, is_lapsed: false },
+        RunOutcome::Lost => {
+            End { how: Ended::Signal(SIGKILL), is_by_order: true, is_lapsed: false }
+        }
     };
     let cause = if is_by_order { stop.cause() } else { ExitCause::Own };
     match how {
@@ -310,30 +316,30 @@ mod tests {
     use crate::stop::Due;
 
     #[test]
-    fn a_process_that_has_ended_by_itself_keeps_its_own_result() {
+    fn an_unsignaled_process_keeps_its_own_exit() {
         let now = Instant::now();
         let mut stop = Stop::new(now, Some(Duration::ZERO), Duration::ZERO);
         assert_eq!(stop.due(now), Due::Terminate);
-        let end = |how, is_by_order| Finish::Ended(End { how, is_by_order, is_lapsed: false });
+        let end = |how, is_by_order| RunOutcome::Ended(End { how, is_by_order, is_lapsed: false });
         for (end, cause, code, signal) in [
             (end(Ended::Code(3), false), ExitCause::Own, 3, None),
             (end(Ended::Code(3), true), ExitCause::Deadline, 3, None),
             (end(Ended::Signal(15), true), ExitCause::Deadline, 143, Some(15)),
             (end(Ended::Signal(11), false), ExitCause::Own, 139, Some(11)),
-            (Finish::Lost, ExitCause::Deadline, 137, Some(9)),
+            (RunOutcome::Lost, ExitCause::Deadline, 137, Some(9)),
         ] {
             assert_eq!(exit(end.clone(), &stop), Exit { cause, code, signal }, "{end:?}");
         }
         let left_alone = Stop::new(now, None, Duration::ZERO);
-        assert!(matches!(exit(Finish::Lost, &left_alone).cause, ExitCause::CouldNotStart(_)));
+        assert!(matches!(exit(RunOutcome::Lost, &left_alone).cause, ExitCause::CouldNotStart(_)));
     }
 
     #[test]
-    fn a_run_whose_guardian_was_killed_at_the_end_of_the_lease_has_no_result() {
+    fn a_guardian_lost_at_lease_expiry_has_no_result() {
         let lease = Lease::simulated();
         lease.begin(lease.now().plus(Duration::from_mins(1)));
-        assert!(!Finish::Lost.is_lapsed(&lease));
+        assert!(!RunOutcome::Lost.is_lapsed(&lease));
         lease.end();
-        assert!(Finish::Lost.is_lapsed(&lease));
+        assert!(RunOutcome::Lost.is_lapsed(&lease));
     }
 }

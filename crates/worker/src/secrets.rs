@@ -78,7 +78,7 @@ mod tests {
     use crate::webhook::Secret;
 
     #[test]
-    fn a_secret_is_found_by_its_name_or_told_to_be_missing() {
+    fn secrets_are_looked_up_by_name() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("smtp"), "pass word\r\n").unwrap();
         fs::write(dir.path().join("bytes"), [0xff, 0xfe]).unwrap();
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_take_the_places_of_their_names_and_nothing_else_changes() {
+    fn only_secret_placeholders_are_replaced() {
         let secret = |name: &str| {
             if name == "none" {
                 Err("none".to_owned())

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use crate::guardian::wire::Order;
 use crate::orders::{self, Orders};
 use crate::output::Output;
-use crate::process::{Pipes, Told};
+use crate::process::{OrderSink, Pipes};
 use crate::pump::{Channel, Lost, Pump};
 use crate::run::{self, Context, Lines, could_not_start, sleep_until};
 use crate::stop::{Due, Stop};
@@ -49,8 +49,8 @@ impl RunOutput {
 #[derive(Debug)]
 struct Link(mpsc::UnboundedSender<Order>);
 
-impl Told for Link {
-    fn tell(&self, order: &Order) {
+impl OrderSink for Link {
+    fn send_order(&self, order: &Order) {
         // The run may have ended.
         self.0.send(order.clone()).ok();
     }
@@ -66,14 +66,15 @@ pub(crate) async fn command(
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
     let mut stop = Stop::new(Instant::now(), run::deadline(&job), run::stop_timeout(&job));
-    let standing = *orders.borrow_and_update();
-    if standing != Orders::default() {
-        return standing.before_it_began();
+    let current = *orders.borrow_and_update();
+    if current != Orders::default() {
+        return current.exit_before_start();
     }
     let channel = Channel::of(&context.cluster, job.id, &attempt);
-    let (tell, told) = mpsc::unbounded_channel();
+    let (sender, inbox) = mpsc::unbounded_channel();
     let timeout = run::disconnect_timeout(&attempt);
-    let (_guarded, until) = context.lease.guard(channel.mark, &Arc::new(Link(tell)), timeout)?;
+    let (_guarded, until) =
+        context.lease.guard(channel.run_id, &Arc::new(Link(sender)), timeout)?;
     let (pipes, output) = match pipes() {
         Ok(pipes) => pipes,
         Err(error) => return Some(could_not_start(format!("cannot create a pipe: {error}"))),
@@ -84,7 +85,7 @@ pub(crate) async fn command(
     };
     let mut lines = Lines::new(Pump::new(channel, lines, job.line_count));
     let left = until.since(context.lease.now());
-    let guarded = Guarded { context: &context, told, killed_at: Instant::now() + left };
+    let guarded = SimulatedGuardian { context: &context, inbox, killed_at: Instant::now() + left };
     let running = runner.run(&job, &attempt, output);
     let exit = guarded.supervise(running, &mut stop, &mut orders, &mut lines).await?;
     if lines.flush(None, &mut orders).await == Err(Lost) {
@@ -99,14 +100,14 @@ fn pipes() -> io::Result<(Pipes, RunOutput)> {
 }
 
 /// A simulated guardian.
-struct Guarded<'a> {
+struct SimulatedGuardian<'a> {
     context: &'a Context,
-    told: mpsc::UnboundedReceiver<Order>,
+    inbox: mpsc::UnboundedReceiver<Order>,
     /// The lease deadline.
     killed_at: Instant,
 }
 
-impl Guarded<'_> {
+impl SimulatedGuardian<'_> {
     /// Drives the run until it exits or is stopped. Returns `None` if the lease is lost.
     async fn supervise(
         mut self,
@@ -125,7 +126,7 @@ impl Guarded<'_> {
             tokio::select! {
                 biased;
                 () = tokio::time::sleep_until(self.killed_at) => return None,
-                order = self.told.recv() => match order {
+                order = self.inbox.recv() => match order {
                     Some(Order::Renew(until)) => {
                         let left = until.since(self.context.lease.now());
                         self.killed_at = Instant::now() + left;

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deadline_is_sigterm_and_the_stop_timeout_later_sigkill() {
+    fn a_deadline_sends_sigterm_then_sigkill() {
         let start = Instant::now();
         let mut stop = Stop::new(start, Some(5 * SECOND), 3 * SECOND);
         assert_eq!(stop.due(start), Due::Nothing(Some(start + 5 * SECOND)));
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ends_a_run_first_stays_the_reason() {
+    fn the_first_stop_reason_wins() {
         let start = Instant::now();
         let mut canceled = Stop::new(start, Some(5 * SECOND), 3 * SECOND);
         canceled.ask(start + SECOND, Reason::Canceled);
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_shortens_the_stop_timeout_and_never_stretches_it() {
+    fn a_limit_only_shortens_the_stop_timeout() {
         let start = Instant::now();
         let mut stop = Stop::new(start, None, 60 * SECOND);
         stop.ask(start, Reason::Shutdown);
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn times_beyond_the_clock_never_come() {
+    fn overflowing_times_never_fire() {
         let start = Instant::now();
         let mut stop = Stop::new(start, Some(Duration::MAX), Duration::MAX);
         assert_eq!(stop.due(start), Due::Nothing(None));

@@ -24,11 +24,11 @@ pub(crate) async fn replica() -> (TempDir, Replica) {
     let store = Store::open(&dir.path().join("store"), identity).expect("a store");
     let peer_listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let peer_address = peer_listener.local_addr().expect("an address").to_string();
-    let founder = Member { client_address: peer_address.clone(), peer_address };
+    let member = Member { client_address: peer_address.clone(), peer_address };
     let config = Config {
         id,
         cluster: identity.cluster,
-        initial_members: BTreeMap::from([(id, founder)]),
+        initial_members: BTreeMap::from([(id, member)]),
         peer_listener: peer_listener.into(),
         wall_clock: stint_consensus::WallClock::default(),
         memory: stint_consensus::Memory::default(),
@@ -84,7 +84,7 @@ pub(crate) fn link() -> (Arc<Link>, OwnedFd) {
 }
 
 /// Reads the orders that a guardian has been sent.
-pub(crate) fn heard(guardian: &OwnedFd) -> Vec<Order> {
-    let packets = std::iter::from_fn(|| wire::take(guardian, false).ok().flatten());
+pub(crate) fn received_orders(guardian: &OwnedFd) -> Vec<Order> {
+    let packets = std::iter::from_fn(|| wire::receive_packet(guardian, false).ok().flatten());
     packets.map(|packet| Order::decode(&packet).expect("an order")).collect()
 }

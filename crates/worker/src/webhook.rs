@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::builtin::TRAITS;
-use crate::limits::{STOP_TIMEOUT_DEFAULT, WEBHOOK_ANSWER_BYTES_MAX, WEBHOOK_URL_BYTES_MAX};
+use crate::limits::{STOP_TIMEOUT_DEFAULT, WEBHOOK_RESPONSE_BYTES_MAX, WEBHOOK_URL_BYTES_MAX};
 use crate::mask::Held;
 use crate::orders::{self, Orders};
 use crate::output::lines_of;
@@ -136,11 +136,11 @@ pub(crate) async fn deliver(
         return Some(Exit { cause: stop.cause(), code: 0, signal: None });
     };
     let channel = Channel::of(&context.cluster, job.id, &attempt);
-    answered.unwrap_or_else(Answer::failure).record(channel, job.line_count, &mut orders).await
+    answered.unwrap_or_else(Outcome::failure).record(channel, job.line_count, &mut orders).await
 }
 
 /// The outcome of a delivery attempt.
-pub(crate) struct Answer {
+pub(crate) struct Outcome {
     pub(crate) is_success: bool,
     /// Whether a notifier's server has refused the message permanently, so that a retry is pointless.
     pub(crate) is_refused: bool,
@@ -149,7 +149,7 @@ pub(crate) struct Answer {
     pub(crate) lines: Vec<Line>,
 }
 
-impl Answer {
+impl Outcome {
     /// Returns the outcome of an attempt that got no response.
     pub(crate) fn failure(why: String) -> Self {
         Self {
@@ -177,20 +177,20 @@ impl Answer {
     }
 }
 
-async fn post(delivery: Delivery, webhooks: Arc<Webhooks>) -> Result<Answer, String> {
+async fn post(delivery: Delivery, webhooks: Arc<Webhooks>) -> Result<Outcome, String> {
     let (timeout, shown) = (delivery.timeout, delivery.shown.clone());
-    let answer = tokio::time::timeout(timeout, exchange(delivery, webhooks)).await;
+    let outcome = tokio::time::timeout(timeout, exchange(delivery, webhooks)).await;
     let late = |_| Err(format!("no complete response within {timeout:?}"));
-    let answer = answer.unwrap_or_else(late).map_err(|why| format!("POST {shown}: {why}"))?;
+    let outcome = outcome.unwrap_or_else(late).map_err(|why| format!("POST {shown}: {why}"))?;
     // The submitter of such a job decides about its retries.
-    Ok(Answer { is_refused: false, ..answer })
+    Ok(Outcome { is_refused: false, ..outcome })
 }
 
 /// Sends the request, without a timeout.
 pub(crate) async fn exchange(
     delivery: Delivery,
     webhooks: Arc<Webhooks>,
-) -> Result<Answer, String> {
+) -> Result<Outcome, String> {
     let addresses = reachable(&delivery.host, delivery.port, &webhooks.allow).await?;
     let stream = connect::first_to_answer(addresses).await?;
     let stream = if delivery.is_encrypted {
@@ -203,17 +203,17 @@ pub(crate) async fn exchange(
         ClientStream::Left(stream)
     };
     let (mut sender, connection) = http1::Builder::new()
-        .max_buf_size(WEBHOOK_ANSWER_BYTES_MAX)
+        .max_buf_size(WEBHOOK_RESPONSE_BYTES_MAX)
         .handshake(TokioIo::new(stream))
         .await
         .map_err(|error| error.to_string())?;
     let talk = async {
-        let answer = sender.send_request(delivery.request).await;
-        let answer = answer.map_err(|error| format!("no response: {error}"))?;
-        let status = answer.status();
-        let wait = if status.is_success() { None } else { retry_after::of(answer.headers()) };
-        // An oversized body is skipped. The status decides the outcome.
-        let body = Limited::new(answer.into_body(), WEBHOOK_ANSWER_BYTES_MAX).collect().await;
+        let response = sender.send_request(delivery.request).await;
+        let response = response.map_err(|error| format!("no response: {error}"))?;
+        let status = response.status();
+        let wait = if status.is_success() { None } else { retry_after::of(response.headers()) };
+        // An oversized body is skipped. The status decides the response.
+        let body = Limited::new(response.into_body(), WEBHOOK_RESPONSE_BYTES_MAX).collect().await;
         let mut lines =
             vec![Line { stream: Stream::Note, text: format!("POST {}: {status}", delivery.shown) }];
         if let Some(wait) = wait {
@@ -231,11 +231,11 @@ pub(crate) async fn exchange(
             }
         }
         let is_refused = is_permanent(status.as_u16());
-        Ok(Answer { is_success: status.is_success(), is_refused, wait, lines })
+        Ok(Outcome { is_success: status.is_success(), is_refused, wait, lines })
     };
     tokio::pin!(talk);
     tokio::select! {
-        answer = &mut talk => answer,
+        outcome = &mut talk => outcome,
         // The server may close right after responding, so finish reading what has arrived.
         _ = connection => talk.await,
     }

@@ -18,7 +18,7 @@ use crate::guardian::program::Program;
 use crate::handover::{Adoption, Handover, Parcel};
 use crate::lease::Lease;
 use crate::notify::DirectSender;
-use crate::orphans::Notes;
+use crate::orphans::RunRecords;
 use crate::run::Context;
 
 /// A running worker.
@@ -42,8 +42,8 @@ impl Worker {
     /// created.
     pub fn start(link: Link, config: Config) -> Result<Self, Error> {
         config.check()?;
-        let notes = Notes::open(&config.data_dir)?;
-        Ok(Self::spawn(link, config, notes, |_| Ok(()))?.0)
+        let records = RunRecords::open(&config.data_dir)?;
+        Ok(Self::spawn(link, config, records, |_| Ok(()))?.0)
     }
 
     /// Continues the epoch and the runs that the previous program of this process has handed over. The lease keeps
@@ -62,18 +62,18 @@ impl Worker {
         if ttl != config.ttl {
             tracing::warn!(?ttl, configured = ?config.ttl, "lease_ttl needs a restart to change");
         }
-        let notes = Notes::reopen(&config.data_dir)?;
+        let records = RunRecords::reopen(&config.data_dir)?;
         let adopt = |agent: &mut Agent| agent.adopt(handover).map_err(Error::Handover);
-        Self::spawn(link, Config { ttl, ..config }, notes, adopt)
+        Self::spawn(link, Config { ttl, ..config }, records, adopt)
     }
 
     fn spawn<T>(
         link: Link,
         config: Config,
-        notes: Notes,
+        records: RunRecords,
         prepare: impl FnOnce(&mut Agent) -> Result<T, Error>,
     ) -> Result<(Self, T), Error> {
-        let notes = Arc::new(notes);
+        let records = Arc::new(records);
         let lease = if config.runner.is_some() { Ok(Lease::simulated()) } else { Lease::new() };
         let lease = lease.map_err(|source| Error::Io {
             what: "create a timer for",
@@ -89,8 +89,8 @@ impl Worker {
             None => Program::find(),
         };
         let context =
-            Context::new(link.cluster, Arc::new(lease), notes, Arc::new(program), &config);
-        warn_of_limits(&config, &context.notes.cgroups);
+            Context::new(link.cluster, Arc::new(lease), records, Arc::new(program), &config);
+        warn_of_limits(&config, &context.records.cgroups);
         let (shutdown, asked) = oneshot::channel();
         let (sender, configs) = watch::channel(config);
         let (failed, failure) = watch::channel(None);
@@ -173,15 +173,15 @@ impl Reloader {
 /// Warns about action limits that this host cannot enforce as intended.
 pub(crate) fn warn_of_limits(config: &Config, cgroups: &Cgroups) {
     for (name, Action { confinement, .. }) in &config.actions {
-        let lacking = cgroups.lacking(confinement);
-        if lacking.memory {
+        let missing_controllers = cgroups.missing_controllers(confinement);
+        if missing_controllers.memory {
             tracing::warn!(
                 action = name,
                 "no memory cgroup is available: the memory limit applies to the address space of each \
                  process instead"
             );
         }
-        if lacking.pids {
+        if missing_controllers.pids {
             tracing::warn!(
                 action = name,
                 "no pids cgroup is available: the process limit counts all processes of the job's \

@@ -6,13 +6,13 @@ mod declared;
 mod ends;
 #[path = "agent/harness.rs"]
 mod harness;
+#[path = "agent/hostile.rs"]
+mod hostile;
 #[path = "agent/lease.rs"]
 mod lease;
-#[path = "agent/machines.rs"]
-mod machines;
 #[path = "agent/pids.rs"]
 mod pids;
+#[path = "agent/remote.rs"]
+mod remote;
 #[path = "agent/runs.rs"]
 mod runs;
-#[path = "agent/zoo.rs"]
-mod zoo;

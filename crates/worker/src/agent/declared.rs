@@ -22,8 +22,8 @@ use crate::accepts::Accepts;
 use crate::config::apply_default_user;
 use crate::container::Containers;
 use crate::feasible::{Abilities, Verdict};
-use crate::limits::{APPEND_RETRY_PAUSE, SENDERS_LOOK_PAUSE};
-use crate::notify::Outbox;
+use crate::limits::{APPEND_RETRY_PAUSE, RECHECK_INTERVAL};
+use crate::notify::SendPolicy;
 
 use super::Agent;
 
@@ -34,7 +34,7 @@ const NAMES_MAX: usize = 8;
 #[derive(Debug, Default)]
 pub(super) struct Declared {
     /// The catalog number up to which all declarations are known.
-    looked: u64,
+    catalog_number: u64,
     /// The actions that passed the operator's policy.
     accepted: BTreeMap<String, Arc<Action>>,
     /// The actions whose `where` excludes this worker.
@@ -50,20 +50,20 @@ pub(super) struct Declared {
     /// All senders that parse, even refused ones: the policy is checked again for each message.
     senders: BTreeMap<String, Arc<Sender>>,
     /// When the next periodic recheck is due.
-    look_at: Option<Instant>,
+    refresh_at: Option<Instant>,
     /// Whether the declarations may have changed since the last refresh.
-    may_be_news: bool,
+    is_stale: bool,
     /// At most one refresh, which parses definitions and reads the disk.
-    looks: JoinSet<Option<Looked>>,
+    refreshes: JoinSet<Option<Refreshed>>,
 }
 
 /// The result of a refresh.
 #[derive(Debug)]
-pub(super) struct Looked {
+pub(super) struct Refreshed {
     number: u64,
     /// The full catalog, if it was fetched.
     all: Option<Vec<CatalogEntry>>,
-    judged: Vec<(String, Result<Action, String>)>,
+    decisions: Vec<(String, Result<Action, String>)>,
     /// Whether this worker can run the actions that were accepted or checked again.
     verdicts: Vec<(String, Verdict)>,
     /// All senders that parse, and whether this worker sends for each.
@@ -75,23 +75,23 @@ struct Rules {
     accepts: Accepts,
     containers: Containers,
     default_user: Option<String>,
-    outbox: Outbox,
+    policy: SendPolicy,
 }
 
 impl Declared {
     /// Creates a view that needs its first refresh.
-    pub(super) fn unseen() -> Self {
-        Self { may_be_news: true, ..Self::default() }
+    pub(super) fn stale() -> Self {
+        Self { is_stale: true, ..Self::default() }
     }
 
     /// Records that the declarations may have changed.
-    pub(super) fn note(&mut self) {
-        self.may_be_news = true;
+    pub(super) fn invalidate(&mut self) {
+        self.is_stale = true;
     }
 
     /// Returns whether no refresh is due or in progress.
     pub(super) fn is_known(&self) -> bool {
-        !self.may_be_news && self.looks.is_empty()
+        !self.is_stale && self.refreshes.is_empty()
     }
 
     /// Returns the action, if it is accepted.
@@ -117,24 +117,24 @@ impl Declared {
     }
 
     /// Returns when the next periodic recheck is due.
-    pub(super) fn look_due(&self) -> Option<Instant> {
-        self.look_at.filter(|_| self.looks.is_empty())
+    pub(super) fn refresh_due(&self) -> Option<Instant> {
+        self.refresh_at.filter(|_| self.refreshes.is_empty())
     }
 
     /// Discards all decisions, for example after a policy change. Returns the actions that were accepted.
-    pub(super) fn begin_anew(&mut self) -> BTreeMap<String, Arc<Action>> {
+    pub(super) fn reset(&mut self) -> BTreeMap<String, Arc<Action>> {
         let senders = std::mem::take(&mut self.senders);
-        std::mem::replace(self, Self { senders, ..Self::unseen() }).accepted
+        std::mem::replace(self, Self { senders, ..Self::stale() }).accepted
     }
 
     /// Returns the refresh tasks.
-    pub(super) fn looks(&mut self) -> &mut JoinSet<Option<Looked>> {
-        &mut self.looks
+    pub(super) fn refreshes(&mut self) -> &mut JoinSet<Option<Refreshed>> {
+        &mut self.refreshes
     }
 
     /// Returns the offer for the cluster, or `None` before the first refresh or if the refusals do not fit.
     pub(super) fn offer(&self) -> Option<DeclaredOffer> {
-        if self.looked == 0 {
+        if self.catalog_number == 0 {
             return None;
         }
         let bytes = |refused: &BTreeMap<String, String>| {
@@ -153,7 +153,7 @@ impl Declared {
             return None;
         };
         refused.extend(self.unable_within(free_bytes));
-        Some(DeclaredOffer { number: self.looked, refused: Arc::new(refused) })
+        Some(DeclaredOffer { number: self.catalog_number, refused: Arc::new(refused) })
     }
 
     /// Returns as many of the actions that it cannot run as fit. Jobs of the rest are claimed and fail, so
@@ -188,11 +188,11 @@ impl Declared {
     }
 
     /// Applies a refresh. Returns whether the offer has changed.
-    fn take(&mut self, looked: Looked) -> bool {
-        let mut is_news = self.looked != looked.number;
-        self.looked = looked.number;
-        for (name, judged) in looked.judged {
-            match judged {
+    fn take(&mut self, refreshed: Refreshed) -> bool {
+        let mut has_changes = self.catalog_number != refreshed.number;
+        self.catalog_number = refreshed.number;
+        for (name, decisions) in refreshed.decisions {
+            match decisions {
                 Ok(action) => {
                     self.refused.remove(&name);
                     self.accepted.insert(name, Arc::new(action));
@@ -206,14 +206,14 @@ impl Declared {
                 }
             }
         }
-        for (name, verdict) in looked.verdicts {
-            is_news |= self.take_verdict(name, verdict);
+        for (name, verdict) in refreshed.verdicts {
+            has_changes |= self.take_verdict(name, verdict);
         }
         self.senders.clear();
-        for (name, sender, judged) in looked.senders {
-            let reason = judged.err();
+        for (name, sender, decisions) in refreshed.senders {
+            let reason = decisions.err();
             if self.refused.remove(&name) != reason {
-                is_news = true;
+                has_changes = true;
                 let is_sending = reason.is_none();
                 tracing::info!(
                     action = name,
@@ -225,83 +225,83 @@ impl Declared {
             self.refused.extend(reason.map(|reason| (name.clone(), reason)));
             self.senders.insert(name, sender);
         }
-        is_news
+        has_changes
     }
 
     /// Forgets the actions that are no longer in the catalog.
     fn forget_removed(&mut self, all: &[CatalogEntry]) {
-        let is_there = |name: &String| all.binary_search_by(|one| one.name.cmp(name)).is_ok();
-        let others = all.iter().filter(|one| one.is_for_others);
-        self.for_others = others.map(|one| one.name.clone()).collect();
-        self.accepted.retain(|name, _| is_there(name));
-        self.senders.retain(|name, _| is_there(name));
-        self.refused.retain(|name, _| is_there(name));
-        self.unable.retain(|name, _| is_there(name));
-        self.rechecked.retain(is_there);
+        let exists = |name: &String| all.binary_search_by(|entry| entry.name.cmp(name)).is_ok();
+        let others = all.iter().filter(|entry| entry.is_for_others);
+        self.for_others = others.map(|entry| entry.name.clone()).collect();
+        self.accepted.retain(|name, _| exists(name));
+        self.senders.retain(|name, _| exists(name));
+        self.refused.retain(|name, _| exists(name));
+        self.unable.retain(|name, _| exists(name));
+        self.rechecked.retain(exists);
     }
 }
 
 impl Agent {
     /// Starts a refresh if the declarations may have changed or a recheck is due.
-    pub(super) fn look(&mut self, now: Instant) {
-        let is_due = self.declared.look_at.is_some_and(|at| at <= now);
-        if !(self.declared.may_be_news || is_due) || !self.declared.looks.is_empty() {
+    pub(super) fn refresh(&mut self, now: Instant) {
+        let is_due = self.declared.refresh_at.is_some_and(|at| at <= now);
+        if !(self.declared.is_stale || is_due) || !self.declared.refreshes.is_empty() {
             return;
         }
-        let may_be_news = std::mem::take(&mut self.declared.may_be_news);
-        let (accepts, outbox) = (self.config.accepts.clone(), Outbox::of(&self.config));
-        let is_wanted = accepts != Accepts::Nothing || outbox.is_open();
+        let is_stale = std::mem::take(&mut self.declared.is_stale);
+        let (accepts, policy) = (self.config.accepts.clone(), SendPolicy::of(&self.config));
+        let is_wanted = accepts != Accepts::Nothing || policy.is_enabled();
         let (containers, default_user) =
             (self.config.containers.clone(), self.config.default_user.clone());
-        let rules = Rules { accepts, containers, default_user, outbox };
+        let rules = Rules { accepts, containers, default_user, policy };
         let abilities = Abilities::new(&self.config, &self.context.program);
         let rechecked: BTreeMap<_, _> = (self.declared.rechecked.iter())
             .filter_map(|name| Some((name.clone(), Arc::clone(self.declared.get(name)?))))
             .collect();
-        let (cluster, looked) = (Arc::clone(self.cluster()), self.declared.looked);
+        let (cluster, current) = (Arc::clone(self.cluster()), self.declared.catalog_number);
         let senders = self.declared.senders.clone();
-        self.declared.look_at = None;
-        self.declared.looks.spawn(async move {
-            let known = if is_wanted { looked } else { u64::MAX };
-            let catalog = if may_be_news { Some(fetch(&cluster, known).await?) } else { None };
-            let number = catalog.as_ref().filter(|_| is_wanted).map_or(looked, |all| all.number);
+        self.declared.refresh_at = None;
+        self.declared.refreshes.spawn(async move {
+            let known = if is_wanted { current } else { u64::MAX };
+            let catalog = if is_stale { Some(fetch(&cluster, known).await?) } else { None };
+            let number = catalog.as_ref().filter(|_| is_wanted).map_or(current, |all| all.number);
             let all = catalog.map(|catalog| catalog.actions);
-            let is_quick = number == looked && senders.is_empty() && rechecked.is_empty();
-            let look =
-                move || Looked::at(number, all, senders, &rules).checked(abilities, rechecked);
-            if is_quick { Some(look()) } else { tokio::task::spawn_blocking(look).await.ok() }
+            let is_quick = number == current && senders.is_empty() && rechecked.is_empty();
+            let refresh =
+                move || Refreshed::at(number, all, senders, &rules).checked(abilities, rechecked);
+            if is_quick { Some(refresh()) } else { tokio::task::spawn_blocking(refresh).await.ok() }
         });
     }
 
     /// Applies a finished refresh, and schedules a new offer if anything has changed.
-    pub(super) fn hear_look(&mut self, looked: Option<Looked>) {
-        let Some(mut looked) = looked else { return self.declared.note() };
-        if looked.number != self.declared.looked {
-            self.context.cool();
+    pub(super) fn on_refreshed(&mut self, refreshed: Option<Refreshed>) {
+        let Some(mut refreshed) = refreshed else { return self.declared.invalidate() };
+        if refreshed.number != self.declared.catalog_number {
+            self.context.clear_pools();
         }
-        let all = looked.all.take();
-        let mut is_news = self.declared.take(looked);
+        let all = refreshed.all.take();
+        let mut has_changes = self.declared.take(refreshed);
         if let Some(all) = all {
             self.declared.forget_removed(&all);
-            self.findings.doubt();
-            let names = all.into_iter().filter(|one| !one.is_leaving).map(|one| one.name);
-            let hidden: Vec<_> = names.filter(|name| self.actions.contains_key(name)).collect();
+            self.host_facts.invalidate();
+            let names = all.into_iter().filter(|entry| !entry.is_leaving).map(|entry| entry.name);
+            let shadowed: Vec<_> = names.filter(|name| self.actions.contains_key(name)).collect();
             if let Some(replica) = self.context.cluster.host() {
-                replica.warn(warning(&hidden, "replica"));
+                replica.warn(warning(&shadowed, "replica"));
             } else {
-                let former =
-                    std::mem::replace(&mut self.declared.warning, warning(&hidden, "worker"));
-                is_news |= former != self.declared.warning;
+                let previous =
+                    std::mem::replace(&mut self.declared.warning, warning(&shadowed, "worker"));
+                has_changes |= previous != self.declared.warning;
             }
         }
-        if is_news {
-            self.untold.add();
+        if has_changes {
+            self.pending_offer.add();
         }
         let has_files = |sender: &Arc<Sender>| sender.ca.is_some() || !sender.secrets().is_empty();
-        let watches_senders =
-            Outbox::of(&self.config).is_open() && self.declared.senders.values().any(has_files);
+        let watches_senders = SendPolicy::of(&self.config).is_enabled()
+            && self.declared.senders.values().any(has_files);
         if watches_senders || !self.declared.rechecked.is_empty() {
-            self.declared.look_at = Some(Instant::now() + SENDERS_LOOK_PAUSE);
+            self.declared.refresh_at = Some(Instant::now() + RECHECK_INTERVAL);
         }
     }
 }
@@ -322,7 +322,7 @@ async fn fetch(cluster: &Cluster, known: u64) -> Option<Catalog> {
     Some(all)
 }
 
-impl Looked {
+impl Refreshed {
     /// Checks the entries that come with a definition, and rechecks the known `senders`.
     fn at(
         number: u64,
@@ -330,22 +330,22 @@ impl Looked {
         mut senders: BTreeMap<String, Arc<Sender>>,
         rules: &Rules,
     ) -> Self {
-        let mut judged = Vec::new();
-        for one in all.iter().flatten() {
-            let Some(definition) = &one.definition else { continue };
-            let name = one.name.clone();
+        let mut decisions = Vec::new();
+        for entry in all.iter().flatten() {
+            let Some(definition) = &entry.definition else { continue };
+            let name = entry.name.clone();
             senders.remove(&name);
             match name.strip_prefix(SENDER_PREFIX).map(|of| Sender::parse(of, definition)) {
-                None => judged.push((name, judge(rules, &one.name, definition))),
-                Some(Err(problems)) => judged.push((name, Err(unreadable(&problems)))),
+                None => decisions.push((name, check_policy(rules, &entry.name, definition))),
+                Some(Err(problems)) => decisions.push((name, Err(describe_parse_error(&problems)))),
                 Some(Ok(sender)) => drop(senders.insert(name, Arc::new(sender))),
             }
         }
         let senders = senders.into_iter().map(|(name, sender)| {
-            let judged = rules.outbox.judge(&sender);
-            (name, sender, judged)
+            let decisions = rules.policy.check_policy(&sender);
+            (name, sender, decisions)
         });
-        Self { number, all, judged, verdicts: Vec::new(), senders: senders.collect() }
+        Self { number, all, decisions, verdicts: Vec::new(), senders: senders.collect() }
     }
 
     /// Adds whether this worker can run the newly accepted actions, and the unchanged ones of `rechecked`.
@@ -354,9 +354,9 @@ impl Looked {
         mut abilities: Abilities,
         mut rechecked: BTreeMap<String, Arc<Action>>,
     ) -> Self {
-        for (name, judged) in &self.judged {
+        for (name, decisions) in &self.decisions {
             rechecked.remove(name);
-            if let Ok(action) = judged {
+            if let Ok(action) = decisions {
                 self.verdicts.push((name.clone(), abilities.check(action)));
             }
         }
@@ -367,30 +367,30 @@ impl Looked {
 }
 
 /// Describes a definition that does not parse, because a newer version declared it with an unknown key.
-fn unreadable(problems: &[Problem]) -> String {
+fn describe_parse_error(problems: &[Problem]) -> String {
     let problems: Vec<_> = problems.iter().map(ToString::to_string).collect();
     format!("this version cannot read it: {}", problems.join("; "))
 }
 
-fn judge(rules: &Rules, name: &str, definition: &str) -> Result<Action, String> {
-    let mut action = Action::parse(name, definition).map_err(|all| unreadable(&all))?;
+fn check_policy(rules: &Rules, name: &str, definition: &str) -> Result<Action, String> {
+    let mut action = Action::parse(name, definition).map_err(|all| describe_parse_error(&all))?;
     action.check(name)?;
     apply_default_user(&mut action, rules.default_user.as_deref());
-    rules.accepts.judge(&action)?;
+    rules.accepts.check_policy(&action)?;
     rules.containers.offers(&action)?;
     Ok(action)
 }
 
 /// Returns a warning if local actions shadow declared ones.
-fn warning(hidden: &[String], whose: &str) -> Option<String> {
-    let names: Vec<_> = hidden.iter().take(NAMES_MAX).map(|name| format!("\"{name}\"")).collect();
-    let others = match hidden.len().saturating_sub(NAMES_MAX) {
+fn warning(shadowed: &[String], owner: &str) -> Option<String> {
+    let names: Vec<_> = shadowed.iter().take(NAMES_MAX).map(|name| format!("\"{name}\"")).collect();
+    let others = match shadowed.len().saturating_sub(NAMES_MAX) {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    (!hidden.is_empty()).then(|| {
+    (!shadowed.is_empty()).then(|| {
         format!(
-            "the cluster declares {}{others}, but this {whose}'s configuration has actions with the same \
+            "the cluster declares {}{others}, but this {owner}'s configuration has actions with the same \
              names, which take precedence here; remove or rename the local ones",
             names.join(", ")
         )
@@ -405,43 +405,43 @@ mod tests {
     fn a_warning_names_some_actions_and_counts_the_others() {
         let names = |count: usize| (0..count).map(|n| format!("a{n}")).collect::<Vec<_>>();
         assert_eq!(warning(&[], "worker"), None);
-        let told = warning(&names(10), "worker").unwrap();
-        assert!(told.contains("\"a7\" and 2 more") && !told.contains("a8"), "{told}");
+        let text = warning(&names(10), "worker").unwrap();
+        assert!(text.contains("\"a7\" and 2 more") && !text.contains("a8"), "{text}");
     }
 
-    fn looked(number: u64, judged: &[(&str, Result<(), &str>)]) -> Looked {
+    fn refreshed(number: u64, decisions: &[(&str, Result<(), &str>)]) -> Refreshed {
         let command = stint_declare::CommandLine::parse(&["/bin/true".to_owned()]).unwrap();
-        let judged = judged.iter().map(|(name, result)| {
+        let decisions = decisions.iter().map(|(name, result)| {
             let action = result.map(|()| Action::new(command.clone())).map_err(str::to_owned);
             ((*name).to_owned(), action)
         });
-        Looked {
+        Refreshed {
             number,
             all: None,
-            judged: judged.collect(),
+            decisions: decisions.collect(),
             verdicts: Vec::new(),
             senders: Vec::new(),
         }
     }
 
     #[test]
-    fn what_is_refused_is_told_with_the_reason_or_without_if_there_is_too_much() {
+    fn long_refusal_reasons_are_shortened() {
         let mut declared = Declared::default();
         assert_eq!(declared.offer(), None, "no refresh yet");
-        declared.take(looked(3, &[("a", Ok(())), ("b", Err("why"))]));
+        declared.take(refreshed(3, &[("a", Ok(())), ("b", Err("why"))]));
         let offer = declared.offer().unwrap();
         assert_eq!((offer.number, offer.refused["b"].as_str()), (3, "why"));
-        declared.take(looked(4, &[("a", Err("no more")), ("b", Ok(()))]));
+        declared.take(refreshed(4, &[("a", Err("no more")), ("b", Ok(()))]));
         assert!(declared.get("a").is_none() && declared.get("b").is_some());
         let long = "x".repeat(REFUSED_ACTIONS_BYTES_MAX);
-        declared.take(looked(5, &[("a", Err(&long))]));
+        declared.take(refreshed(5, &[("a", Err(&long))]));
         assert_eq!(declared.offer().unwrap().refused["a"], "see its log");
     }
 
     #[test]
     fn many_actions_that_it_cannot_run_do_not_stop_the_rest() {
         let mut declared = Declared::default();
-        declared.take(looked(1, &[("a", Ok(()))]));
+        declared.take(refreshed(1, &[("a", Ok(()))]));
         for number in 0..10_000 {
             let verdict = Verdict { obstacle: Some("x".repeat(100)), may_change: false };
             declared.take_verdict(format!("action-{number}"), verdict);

@@ -12,11 +12,11 @@ use stint_core::{Epoch, Exit, ExitCause, Finished, LeaseId, Previous};
 use tokio::time::Instant;
 
 use super::Agent;
-use super::life::Life;
+use super::phase::Phase;
 use crate::claim_count::ClaimCount;
 use crate::clock::Boottime;
 use crate::config::Config;
-use crate::proc::Mark;
+use crate::proc::RunId;
 
 /// The agent's bookkeeping for runs that outlive the lease.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ pub(super) struct Disconnects {
     /// The running runs that were ordered to die because their time was up.
     killed: BTreeSet<LeaseId>,
     /// Lost runs that are reported as soon as none of their processes is left.
-    lost: Vec<Mark>,
+    lost: Vec<RunId>,
     /// Only remote workers have to prove that their earlier runs have ended.
     pub(super) claims: Option<Arc<ClaimCount>>,
 }
@@ -90,7 +90,7 @@ impl Disconnects {
 impl Agent {
     /// Checks whether this epoch is worth keeping after the lease has lapsed.
     pub(super) fn outlives_lease(&self) -> bool {
-        !self.disconnects.kept.is_empty() || matches!(self.life, Life::Disconnected(_))
+        !self.disconnects.kept.is_empty() || matches!(self.phase, Phase::Disconnected(_))
     }
 
     /// Returns the evidence for a registration that this worker's earlier runs have ended.
@@ -103,9 +103,9 @@ impl Agent {
     /// Kills the runs that end with the lease, and keeps the others.
     pub(super) fn disconnect(&mut self, epoch: Epoch) {
         let ended_at = self.context.lease.lapse();
-        self.life = Life::Disconnected(epoch);
+        self.phase = Phase::Disconnected(epoch);
         self.renewal.at = Instant::now();
-        self.context.cool();
+        self.context.clear_pools();
         self.load.admission.lost_lease();
         let (kept, others): (Vec<_>, Vec<_>) =
             self.inventory.running().partition(|lease| self.disconnects.kept.contains_key(lease));
@@ -126,18 +126,18 @@ impl Agent {
 
     /// Handles the cluster's acceptance of a reconnect that was sent at `sent`.
     pub(super) fn reconnected(&mut self, sent: Boottime, last_lease: LeaseId) {
-        let Life::Disconnected(epoch) = self.life else { return self.renewed(sent) };
+        let Phase::Disconnected(epoch) = self.phase else { return self.renewed(sent) };
         self.enforce_timeouts(Instant::now());
         if self.context.lease.resume(self.lease_end(sent), last_lease) {
             tracing::info!(%epoch, "the worker has reconnected");
-            self.life = Life::Living(epoch);
+            self.phase = Phase::Active(epoch);
             self.disconnects.kept.values_mut().for_each(|run| run.kill_at = None);
         }
     }
 
     /// Ends the runs without a guardian whose timeout has passed, and reports lost runs that are gone.
     pub(super) fn enforce_timeouts(&mut self, now: Instant) {
-        if matches!(self.life, Life::Disconnected(_)) {
+        if matches!(self.phase, Phase::Disconnected(_)) {
             let is_due = |(lease, run): (&LeaseId, &mut Kept)| {
                 run.kill_at.take_if(|at| *at <= now).map(|_| *lease)
             };
@@ -146,9 +146,11 @@ impl Agent {
             }
         }
         // The report lets another worker start the job at once.
-        for mark in self.disconnects.lost.extract_if(.., |mark| !self.ended_marks.contains(mark)) {
+        for run_id in
+            self.disconnects.lost.extract_if(.., |run_id| !self.runs_to_sweep.contains(run_id))
+        {
             let exit = Exit { cause: ExitCause::LeaseLost, code: 0, signal: None };
-            self.inventory.report(mark, exit, None);
+            self.inventory.report(run_id, exit, None);
         }
     }
 
@@ -158,24 +160,29 @@ impl Agent {
     }
 
     /// Declines a job whose claim may have expired during a disconnect. Returns whether it did.
-    pub(super) fn declines(&mut self, mark: Mark) -> bool {
-        let is_doubtful = matches!(self.life, Life::Disconnected(_))
-            || self.context.lease.predates_reconnect(mark.lease);
-        if is_doubtful {
-            self.disconnects.lost.push(mark);
+    pub(super) fn declines(&mut self, run_id: RunId) -> bool {
+        let may_have_expired = matches!(self.phase, Phase::Disconnected(_))
+            || self.context.lease.predates_reconnect(run_id.lease);
+        if may_have_expired {
+            self.disconnects.lost.push(run_id);
         }
-        is_doubtful
+        may_have_expired
     }
 
     /// Handles the end of a run if it was lost and the epoch continues. Returns whether it did.
-    pub(super) fn ends_as_lost(&mut self, mark: Mark, has_exit: bool, was_ordered: bool) -> bool {
-        let was_killed = self.disconnects.killed.remove(&mark.lease);
+    pub(super) fn ends_as_lost(
+        &mut self,
+        run_id: RunId,
+        has_exit: bool,
+        was_ordered: bool,
+    ) -> bool {
+        let was_killed = self.disconnects.killed.remove(&run_id.lease);
         if was_killed || !has_exit && !was_ordered && self.outlives_lease() {
-            self.disconnects.lost.push(mark);
+            self.disconnects.lost.push(run_id);
             return true;
         }
         if !has_exit {
-            self.disconnects.kept.remove(&mark.lease);
+            self.disconnects.kept.remove(&run_id.lease);
         }
         false
     }

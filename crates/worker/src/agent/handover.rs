@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::Agent;
-use super::life::Life;
+use super::phase::Phase;
 use crate::clock::Boottime;
 use crate::error::Error;
 use crate::handover::{Adoption, Handover, Parcel, Parked, format};
@@ -102,7 +102,7 @@ impl Agent {
         self.upgrade.requester.clone()
     }
 
-    pub(super) fn hear_of_handover(&mut self, event: Event) {
+    pub(super) fn on_handover_event(&mut self, event: Event) {
         match event {
             Event::Requested(request) => {
                 self.upgrade.outgoing = Some(Outgoing {
@@ -143,10 +143,10 @@ impl Agent {
     /// Advances a handover. Returns it once the worker's state is in its parcel.
     pub(super) fn hand_over(&mut self, now: Instant) -> Option<Outgoing> {
         let mut outgoing = self.upgrade.outgoing.take()?;
-        if self.farewell.is_some() || outgoing.request.reply.is_closed() {
+        if self.stopping.is_some() || outgoing.request.reply.is_closed() {
             return None;
         }
-        let Life::Living(epoch) = self.life else {
+        let Phase::Active(epoch) = self.phase else {
             outgoing.fail(Error::Busy("the worker has no lease from the cluster".to_owned()));
             return None;
         };
@@ -181,7 +181,7 @@ impl Agent {
             ttl_ms: u64::try_from(self.config.ttl.as_millis()).unwrap_or(u64::MAX),
             renewed_at: renewed_at.into(),
             last_lease: self.last_lease.0,
-            offer_number: self.untold.number,
+            offer_number: self.pending_offer.number,
             disconnect_timeouts_ms: self.disconnects.timeouts_ms(),
             runs: outgoing.parked.values_mut().map(take).collect::<io::Result<_>>()?,
         };
@@ -204,30 +204,34 @@ impl Agent {
     pub(crate) fn adopt(&mut self, handover: Handover) -> io::Result<Adoption> {
         let Handover { worker, mut files } = handover;
         let (epoch, runs) = (Epoch(worker.epoch), worker.runs.len());
-        self.life = Life::Living(epoch);
+        self.phase = Phase::Active(epoch);
         self.last_lease = LeaseId(worker.last_lease);
-        self.untold.number = worker.offer_number;
+        self.pending_offer.number = worker.offer_number;
         self.renewed(worker.renewed_at.into());
-        self.ended_marks = self.context.notes.marks()?;
+        self.runs_to_sweep = self.context.records.run_ids()?;
         let mut guardians = BTreeSet::new();
         for saved in worker.runs {
-            let mark = saved.mark.parse()?;
+            let run_id = saved.id.parse()?;
             let guardian = saved.work.guardian();
             if let Some(guardian) = guardian {
-                self.ended_marks.remove(&guardian.mark.parse()?);
+                self.runs_to_sweep.remove(&guardian.run_id.parse()?);
                 guardians.insert(guardian.pid);
                 // The action is not handed over, so each run's size is estimated separately.
-                self.load.admission.started(mark.lease, &mark.lease.to_string(), Instant::now());
+                self.load.admission.started(
+                    run_id.lease,
+                    &run_id.lease.to_string(),
+                    Instant::now(),
+                );
             }
             let has_process = guardian.is_some();
             let files = files.split_front(saved.file_count);
             let (sender, orders) = watch::channel(Orders::default());
-            let timeout = worker.disconnect_timeouts_ms.get(&mark.lease.0).copied();
+            let timeout = worker.disconnect_timeouts_ms.get(&run_id.lease.0).copied();
             let timeout = Duration::from_millis(timeout.unwrap_or(0));
-            self.disconnects.add(mark.lease, timeout, has_process);
+            self.disconnects.add(run_id.lease, timeout, has_process);
             let run =
-                run::adopt(self.context.clone(), (epoch, mark, timeout), (saved, files), orders);
-            self.inventory.begin(mark, sender, self.runs.spawn(run).id(), has_process);
+                run::adopt(self.context.clone(), (epoch, run_id, timeout), (saved, files), orders);
+            self.inventory.begin(run_id, sender, self.runs.spawn(run).id(), has_process);
         }
         process::reap_children_except(&guardians)?;
         let (confirm, confirmed) = oneshot::channel();
@@ -235,7 +239,7 @@ impl Agent {
             tracing::info!(%epoch, runs, "adopted the runs of the previous program");
             self.upgrade.incoming = Some(Incoming { epoch, runs, can_offer: false, confirm });
         } else {
-            self.end_life("its lease expired during the upgrade");
+            self.end_epoch("its lease expired during the upgrade");
         }
         Ok(Adoption(confirmed))
     }
@@ -243,14 +247,16 @@ impl Agent {
     /// Advances an adoption: the worker offers what this program can run, and claims once the cluster knows that.
     pub(super) fn confirm_adoption(&mut self) {
         let Some(mut incoming) = self.upgrade.incoming.take() else { return };
-        if self.life.epoch() != Some(incoming.epoch) {
+        if self.phase.epoch() != Some(incoming.epoch) {
             return;
         }
-        if !incoming.can_offer && self.declared.is_known() && self.findings.inspections.is_empty() {
+        if !incoming.can_offer && self.declared.is_known() && self.host_facts.inspections.is_empty()
+        {
             incoming.can_offer = true;
-            self.untold.add();
+            self.pending_offer.add();
         }
-        if incoming.can_offer && self.untold.is_empty() && self.upgrade.renewed_at.is_some() {
+        if incoming.can_offer && self.pending_offer.is_empty() && self.upgrade.renewed_at.is_some()
+        {
             incoming.confirm.send(incoming.runs).ok();
         } else {
             self.upgrade.incoming = Some(incoming);

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Agent;
-use super::life::Life;
+use super::phase::Phase;
 use crate::admission::{Admission, Sample, Sampler};
 use crate::config::Config;
 
@@ -162,7 +162,7 @@ impl Agent {
     /// A failed report is harmless and is not retried before the next repeat. That includes a cluster
     /// whose replicas are too old to understand it.
     fn report_load(&mut self, now: Instant) {
-        let (Life::Living(epoch), load) = (self.life, &mut self.load) else { return };
+        let (Phase::Active(epoch), load) = (self.phase, &mut self.load) else { return };
         let (report, previous) = (load.saturation(), load.reported.as_ref());
         let is_due = previous.map(|(previous, _)| previous) != report.as_ref()
             || previous.is_some_and(|(_, repeat_at)| *repeat_at <= now);

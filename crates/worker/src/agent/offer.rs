@@ -4,13 +4,13 @@ use stint_core::{Command, Offer};
 
 use crate::worker::warn_of_limits;
 
-use super::answers::Ask;
-use super::life::Life;
+use super::phase::Phase;
+use super::proposals::Proposal;
 use super::{Agent, shared};
 
 /// Tracks whether the cluster has the worker's latest offer.
 #[derive(Debug, Default)]
-pub(super) struct Untold {
+pub(super) struct PendingOffer {
     /// The number of changes so far. The cluster ignores an offer that commits after a newer one.
     pub(super) number: u64,
     state: State,
@@ -20,47 +20,47 @@ pub(super) struct Untold {
 enum State {
     /// The cluster has the latest offer.
     #[default]
-    Told,
-    Untold,
-    UnderWay,
+    Synced,
+    Pending,
+    InFlight,
     /// An offer is in flight, and it is already outdated.
-    UnderWayAndMore,
+    InFlightAndStale,
 }
 
-impl Untold {
+impl PendingOffer {
     pub(super) fn add(&mut self) {
         self.number += 1;
         self.state = match self.state {
-            State::Told | State::Untold => State::Untold,
-            State::UnderWay | State::UnderWayAndMore => State::UnderWayAndMore,
+            State::Synced | State::Pending => State::Pending,
+            State::InFlight | State::InFlightAndStale => State::InFlightAndStale,
         };
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.state == State::Told
+        self.state == State::Synced
     }
 
     /// Returns whether an offer must be sent now, and if so marks it as in flight.
     fn take(&mut self) -> bool {
-        let is_due = self.state == State::Untold;
+        let is_due = self.state == State::Pending;
         if is_due {
-            self.state = State::UnderWay;
+            self.state = State::InFlight;
         }
         is_due
     }
 
     /// Records the outcome of the offer in flight.
-    pub(super) fn answered(&mut self, has_arrived: bool) {
+    pub(super) fn answered(&mut self, is_delivered: bool) {
         self.state = match self.state {
-            State::UnderWay if has_arrived => State::Told,
-            State::Told => State::Told,
-            State::Untold | State::UnderWay | State::UnderWayAndMore => State::Untold,
+            State::InFlight if is_delivered => State::Synced,
+            State::Synced => State::Synced,
+            State::Pending | State::InFlight | State::InFlightAndStale => State::Pending,
         };
     }
 
     /// Drops the pending offer, because the next registration includes it.
     pub(super) fn forget(&mut self) {
-        self.state = State::Told;
+        self.state = State::Synced;
     }
 }
 
@@ -68,35 +68,36 @@ impl Agent {
     /// Switches to the latest configuration. Existing runs keep the one that they started with.
     pub(super) fn reconfigure(&mut self) {
         let config = self.configs.borrow_and_update().clone();
-        warn_of_limits(&config, &self.context.notes.cgroups);
+        warn_of_limits(&config, &self.context.records.cgroups);
         let rule = self.config.accepts.rule();
-        let declared = self.declared.begin_anew().into_iter();
+        let declared = self.declared.reset().into_iter();
         let declared = declared.map(|(name, action)| (name, (action, rule.clone())));
         let own = std::mem::replace(&mut self.actions, shared(&config.actions)).into_iter();
-        self.former_actions = declared.chain(own.map(|(name, own)| (name, (own, None)))).collect();
+        self.previous_actions =
+            declared.chain(own.map(|(name, own)| (name, (own, None)))).collect();
         self.config = config;
-        self.untold.add();
-        self.findings.doubt();
-        self.context.cool();
+        self.pending_offer.add();
+        self.host_facts.invalidate();
+        self.context.clear_pools();
     }
 
     /// Sends a changed offer within the current epoch. Registering again would start a new epoch and kill all
     /// runs.
     pub(super) fn offer(&mut self) {
-        let (Life::Arrived(epoch) | Life::Living(epoch)) = self.life else { return };
+        let (Phase::Registered(epoch) | Phase::Active(epoch)) = self.phase else { return };
         let may_offer = self.paused_until.is_none() && self.upgrade.knows_its_actions();
-        if !may_offer || !self.untold.take() {
+        if !may_offer || !self.pending_offer.take() {
             return;
         }
         let offer = Offer {
             worker: self.me,
             epoch,
-            number: self.untold.number,
+            number: self.pending_offer.number,
             capacity: self.config.capacity.clone(),
             actions: self.config.offers(),
             profile: Some(self.profile()),
             declared: self.declared.offer(),
         };
-        self.propose(Ok(()), Ask::Offer, Command::Offer(Box::new(offer)));
+        self.propose(Ok(()), Proposal::Offer, Command::Offer(Box::new(offer)));
     }
 }

@@ -24,42 +24,42 @@ use super::Agent;
 
 /// Facts that the worker has detected about its host.
 #[derive(Debug, Default)]
-pub(super) struct Findings {
+pub(super) struct HostFacts {
     /// The automatic labels.
     labels: Labels,
     place: u64,
     clock: Option<String>,
-    inspected: Inspected,
+    inspected: Inspection,
     inspect_at: Option<Instant>,
     /// At most one inspection, which reads the disk and queries the container engine.
-    pub(super) inspections: JoinSet<Inspected>,
+    pub(super) inspections: JoinSet<Inspection>,
 }
 
 /// Facts that can change without notice, and are therefore polled.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Inspected {
+pub(super) struct Inspection {
     engine: Option<String>,
     obstacles: Vec<String>,
 }
 
-impl Findings {
-    pub(super) fn new(config: &Config, is_machine: bool) -> Self {
+impl HostFacts {
+    pub(super) fn new(config: &Config, is_remote: bool) -> Self {
         if config.runner.is_some() {
-            return Self { place: is_machine.into(), ..Self::default() };
+            return Self { place: is_remote.into(), ..Self::default() };
         }
         let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         let labels =
             [("os", std::env::consts::OS), ("arch", std::env::consts::ARCH), ("host", host.trim())];
         Self {
             labels: labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
-            place: if is_machine { place(&config.data_dir) } else { 0 },
+            place: if is_remote { place(&config.data_dir) } else { 0 },
             inspect_at: Some(Instant::now()),
             ..Self::default()
         }
     }
 
     /// Schedules an inspection now.
-    pub(super) fn doubt(&mut self) {
+    pub(super) fn invalidate(&mut self) {
         self.inspect_at = self.inspect_at.map(|_| Instant::now());
     }
 
@@ -70,7 +70,7 @@ impl Findings {
 
 impl Agent {
     pub(super) fn profile(&self) -> Arc<Profile> {
-        let Findings { labels, place, clock, inspected, .. } = &self.findings;
+        let HostFacts { labels, place, clock, inspected, .. } = &self.host_facts;
         let mut labels = labels.clone();
         labels.extend(inspected.engine.clone().map(|engine| ("engine".to_owned(), engine)));
         labels.extend(self.config.labels.clone());
@@ -85,8 +85,8 @@ impl Agent {
         })
     }
 
-    pub(super) fn hear_of_clock(&mut self, minutes_ahead: i64) {
-        self.findings.clock = (minutes_ahead != 0).then(|| {
+    pub(super) fn on_clock_skew(&mut self, minutes_ahead: i64) {
+        self.host_facts.clock = (minutes_ahead != 0).then(|| {
             let how = if minutes_ahead > 0 { "ahead of" } else { "behind" };
             let (hours, minutes) = (minutes_ahead.abs() / 60, minutes_ahead.abs() % 60);
             let warning = format!(
@@ -96,14 +96,14 @@ impl Agent {
             tracing::warn!(warning, "the worker's clock is wrong");
             warning
         });
-        self.untold.add();
+        self.pending_offer.add();
     }
 
     pub(super) fn inspect(&mut self, now: Instant) {
-        if self.findings.inspection_due().is_none_or(|at| at > now) {
+        if self.host_facts.inspection_due().is_none_or(|at| at > now) {
             return;
         }
-        self.findings.inspect_at = Some(now + INSPECTION_PAUSE);
+        self.host_facts.inspect_at = Some(now + INSPECTION_PAUSE);
         let all = self.declared.for_this_worker().chain(&self.actions);
         let actions = all.map(|(name, action)| (name.clone(), Arc::clone(action))).collect();
         let containers = self.config.containers.clone();
@@ -111,19 +111,19 @@ impl Agent {
         let inspect = move || {
             let obstacles = cannot_start(&actions, &mut abilities);
             let obstacles = runs_as_root(&actions).into_iter().chain(obstacles).collect();
-            Inspected { engine: containers.engine(), obstacles }
+            Inspection { engine: containers.engine(), obstacles }
         };
-        self.findings.inspections.spawn_blocking(inspect);
+        self.host_facts.inspections.spawn_blocking(inspect);
     }
 
-    pub(super) fn hear_inspection(&mut self, inspected: Inspected) {
-        let former = std::mem::replace(&mut self.findings.inspected, inspected);
-        let found = self.findings.inspected.obstacles.iter();
-        for warning in found.filter(|warning| !former.obstacles.contains(warning)) {
+    pub(super) fn on_inspection(&mut self, inspected: Inspection) {
+        let previous = std::mem::replace(&mut self.host_facts.inspected, inspected);
+        let found = self.host_facts.inspected.obstacles.iter();
+        for warning in found.filter(|warning| !previous.obstacles.contains(warning)) {
             tracing::warn!(warning, "an action has a problem on this worker");
         }
-        if former != self.findings.inspected {
-            self.untold.add();
+        if previous != self.host_facts.inspected {
+            self.pending_offer.add();
         }
     }
 }

@@ -14,34 +14,34 @@ use tokio::task::{AbortHandle, Id, JoinError};
 use tokio::time::Instant;
 
 use crate::accepts::Rule;
-use crate::notify::{self, Outbox};
+use crate::notify::{self, SendPolicy};
 use crate::orders::Orders;
-use crate::proc::Mark;
+use crate::proc::RunId;
 use crate::pump::Channel;
 use crate::{builtin, compaction, run, simulated, webhook};
 
 use super::Agent;
-use super::answers::Ask;
-use super::life::Life;
+use super::phase::Phase;
+use super::proposals::Proposal;
 
 impl Agent {
     /// Claims the offered jobs, or tells the dispatcher which kind of work the worker can take.
     pub(super) fn claim(&mut self, now: Instant) {
         let offered = self.offered.take();
-        let Life::Living(epoch) = self.life else { return };
+        let Phase::Active(epoch) = self.phase else { return };
         let is_held_back =
-            self.in_flight.is_claim || self.paused_until.is_some() || self.farewell.is_some();
+            self.in_flight.is_claim || self.paused_until.is_some() || self.stopping.is_some();
         if is_held_back || !self.upgrade.may_claim() || !self.context.lease.is_valid() {
             return;
         }
         let slots = self.load.admission.slots(now).unwrap_or(0);
-        let room = self.inventory.room(self.config.runs_max).min(slots);
-        let room = u32::try_from(room).unwrap_or(u32::MAX);
-        let want = if room > 0 { Want::Jobs } else { Want::Notifications };
-        if let Some(max) = offered.map(|share| share.min(room)) {
+        let free_slots = self.inventory.free_slots(self.config.runs_max).min(slots);
+        let free_slots = u32::try_from(free_slots).unwrap_or(u32::MAX);
+        let want = if free_slots > 0 { Want::Jobs } else { Want::Notifications };
+        if let Some(max) = offered.map(|share| share.min(free_slots)) {
             self.in_flight.is_claim = true;
-            let place = failpoint!("worker::work::claim");
-            self.propose(place, Ask::Claim, Command::Claim { worker: self.me, epoch, max });
+            let injected = failpoint!("worker::work::claim");
+            self.propose(injected, Proposal::Claim, Command::Claim { worker: self.me, epoch, max });
         } else if self.wanted.replace(want) != Some(want) {
             self.cluster().want(want);
         }
@@ -49,21 +49,21 @@ impl Agent {
 
     /// Reports the next batch of finished runs.
     pub(super) fn report(&mut self) {
-        let (Life::Arrived(epoch) | Life::Living(epoch)) = self.life else { return };
+        let (Phase::Registered(epoch) | Phase::Active(epoch)) = self.phase else { return };
         if self.in_flight.is_finish || self.paused_until.is_some() {
             return;
         }
         if let Some(runs) = self.inventory.take_ended() {
             self.in_flight.is_finish = true;
             let command = Command::Finish { worker: self.me, epoch, runs: runs.clone() };
-            self.propose(failpoint!("worker::work::finish"), Ask::Finish(runs), command);
+            self.propose(failpoint!("worker::work::finish"), Proposal::Finish(runs), command);
         }
     }
 
-    pub(super) fn hear_news(&mut self, news: Update) {
-        match news {
+    pub(super) fn on_update(&mut self, update: Update) {
+        match update {
             Update::Resync { epoch, leases } => self.reconcile(epoch, &leases),
-            Update::WorkerState(standing) => self.hear_of_itself(standing),
+            Update::WorkerState(state) => self.on_worker_state(state),
             Update::Offered { max } => {
                 self.offered = self.wanted.take().map(|_| max).or(self.offered);
             }
@@ -72,53 +72,53 @@ impl Agent {
                 self.inventory.order(lease, |orders| orders.is_canceled = true);
             }
             Update::Lost(lease) => self.inventory.order(lease, |orders| orders.is_lost = true),
-            Update::Declared => self.declared.note(),
-            Update::Upgraded => self.untold.add(),
-            Update::ClockAhead(minutes) => self.hear_of_clock(minutes),
-            Update::Stopped(error) => self.hear_stop(error),
+            Update::Declared => self.declared.invalidate(),
+            Update::Upgraded => self.pending_offer.add(),
+            Update::ClockAhead(minutes) => self.on_clock_skew(minutes),
+            Update::Stopped(error) => self.on_fatal_error(error),
         }
     }
 
     /// Resynchronizes after missed updates. Runs whose lease is not in `given` are killed.
-    fn reconcile(&mut self, epoch: Epoch, given: &BTreeSet<LeaseId>) {
+    fn reconcile(&mut self, epoch: Epoch, granted: &BTreeSet<LeaseId>) {
         (self.wanted, self.offered) = (None, None);
-        self.declared.note();
-        if self.life.epoch() != Some(epoch) {
+        self.declared.invalidate();
+        if self.phase.epoch() != Some(epoch) {
             return;
         }
-        for lease in self.inventory.running().filter(|lease| !given.contains(lease)) {
+        for lease in self.inventory.running().filter(|lease| !granted.contains(lease)) {
             self.inventory.order(lease, |orders| orders.is_lost = true);
         }
     }
 
     /// Handles the end of a run's task.
-    pub(super) fn hear_end(&mut self, task: Id, result: Result<Option<Exit>, JoinError>) {
+    pub(super) fn on_run_ended(&mut self, task: Id, result: Result<Option<Exit>, JoinError>) {
         // A run that its guardian killed at lease expiry may end before the expiry event arrives. That signal
         // must not be reported as the job's result.
         self.check_lease();
         let Some(ended) = self.inventory.end(task) else { return };
-        let left = self.context.take_result(ended.mark.lease);
-        self.load.admission.ended(ended.mark.lease, Instant::now());
-        self.context.roots.remove(ended.mark.lease);
-        if self.life == Life::Settling {
+        let left = self.context.take_result(ended.run_id.lease);
+        self.load.admission.ended(ended.run_id.lease, Instant::now());
+        self.context.roots.remove(ended.run_id.lease);
+        if self.phase == Phase::CleaningUp {
             // One search covers all leftovers once the last run has ended.
             return;
         }
-        if ended.has_process && self.context.notes.has(ended.mark.lease) {
-            self.ended_marks.insert(ended.mark);
+        if ended.has_process && self.context.records.has(ended.run_id.lease) {
+            self.runs_to_sweep.insert(ended.run_id);
         }
         if let Ok(exit) = &result
-            && self.ends_as_lost(ended.mark, exit.is_some(), ended.is_lost)
+            && self.ends_as_lost(ended.run_id, exit.is_some(), ended.is_lost)
         {
             return;
         }
         match result {
-            Ok(Some(exit)) => self.inventory.report(ended.mark, exit, left),
+            Ok(Some(exit)) => self.inventory.report(ended.run_id, exit, left),
             Ok(None) if ended.is_lost => {}
-            Ok(None) => self.end_life("a run has lost its lease"),
+            Ok(None) => self.end_epoch("a run has lost its lease"),
             Err(error) => {
-                tracing::error!(job = %ended.mark.job, %error, "a run crashed, which is a bug");
-                self.end_life("a run crashed");
+                tracing::error!(job = %ended.run_id.job, %error, "a run crashed, which is a bug");
+                self.end_epoch("a run crashed");
             }
         }
     }
@@ -126,23 +126,23 @@ impl Agent {
     /// Starts a claimed job. Duplicates and claims of other epochs are ignored.
     fn take(&mut self, job: &Arc<Job>, is_notification: bool) {
         let Some(attempt) = job.run() else { return };
-        let is_ours = attempt.worker == self.me && Some(attempt.epoch) == self.life.epoch();
+        let is_ours = attempt.worker == self.me && Some(attempt.epoch) == self.phase.epoch();
         if !is_ours || attempt.lease <= self.last_lease {
             return;
         }
         self.last_lease = attempt.lease;
-        let mark = Mark { lease: attempt.lease, job: job.id };
-        if self.declines(mark) {
+        let run_id = RunId { lease: attempt.lease, job: job.id };
+        if self.declines(run_id) {
             return;
         }
-        if self.farewell.is_some() {
+        if self.stopping.is_some() {
             let exit = Exit { cause: ExitCause::Shutdown, code: 0, signal: None };
-            self.inventory.report(mark, exit, None);
+            self.inventory.report(run_id, exit, None);
             return;
         }
         if let Some(exit) = builtin::instant(&job.spec.action) {
             self.load.admission.started_built_in(true, Instant::now());
-            self.inventory.report(mark, exit, None);
+            self.inventory.report(run_id, exit, None);
             return;
         }
         let (sender, orders) = watch::channel(Orders::default());
@@ -157,12 +157,12 @@ impl Agent {
                 let limits = OutputLimits::default();
                 self.runs.spawn(simulated::command(context, claimed, limits, runner, orders))
             } else {
-                let by = (Outbox::of(&self.config), Arc::clone(sender));
-                self.runs.spawn(notify::send(context, claimed, by, orders))
+                let (policy, sender) = (SendPolicy::of(&self.config), Arc::clone(sender));
+                self.runs.spawn(notify::send(context, claimed, policy, sender, orders))
             }
         } else if job.spec.action == "sleep" {
             let (job, parking) = (Arc::clone(job), self.context.parking.clone());
-            self.runs.spawn(async move { builtin::sleep(&job, mark, &parking, orders).await })
+            self.runs.spawn(async move { builtin::sleep(&job, run_id, &parking, orders).await })
         } else if job.spec.action == "webhook" {
             let claimed = (Arc::clone(job), attempt.clone());
             let (context, webhooks) = (self.context.clone(), Arc::clone(&self.config.webhooks));
@@ -172,23 +172,23 @@ impl Agent {
             self.runs.spawn(compaction::compact(channel, Arc::clone(job), orders))
         } else {
             let reason = format!("this worker does not offer \"{}\"", job.spec.action);
-            self.inventory.report(mark, run::could_not_start(reason), None);
+            self.inventory.report(run_id, run::could_not_start(reason), None);
             return;
         };
         if has_process {
-            self.load.admission.started(mark.lease, name, Instant::now());
+            self.load.admission.started(run_id.lease, name, Instant::now());
         } else {
             self.load.admission.started_built_in(false, Instant::now());
         }
-        self.disconnects.add(mark.lease, run::disconnect_timeout(attempt), has_process);
-        self.inventory.begin(mark, sender, task.id(), has_process);
+        self.disconnects.add(run_id.lease, run::disconnect_timeout(attempt), has_process);
+        self.inventory.begin(run_id, sender, task.id(), has_process);
     }
 
     /// Returns the action with this name, and for a declared one the rule that its start must pass.
     fn find_action(&self, name: &str) -> Option<(Arc<Action>, Option<Rule>)> {
         let own = self.actions.get(name).map(|action| (Arc::clone(action), None));
         own.or_else(|| Some((Arc::clone(self.declared.get(name)?), self.config.accepts.rule())))
-            .or_else(|| self.former_actions.get(name).cloned())
+            .or_else(|| self.previous_actions.get(name).cloned())
     }
 
     fn start_command(
@@ -203,27 +203,27 @@ impl Agent {
         if let Some(runner) = context.runner.clone() {
             self.runs.spawn(simulated::command(context, claimed, action.output, runner, orders))
         } else if let Some(what) = what {
-            let told = (what, self.config.page_url.clone());
-            self.runs.spawn(notify::command(context, claimed, action, told, orders))
+            let page_url = self.config.page_url.clone();
+            self.runs.spawn(notify::command(context, claimed, action, what, page_url, orders))
         } else {
             self.runs.spawn(run::command(context, claimed, action, orders))
         }
     }
 
-    fn hear_of_itself(&mut self, standing: WorkerState) {
+    fn on_worker_state(&mut self, state: WorkerState) {
         // An update about an older epoch is a replay after a resync.
-        let Some(epoch) = self.life.epoch().filter(|epoch| standing.epoch >= *epoch) else {
+        let Some(epoch) = self.phase.epoch().filter(|epoch| state.epoch >= *epoch) else {
             return;
         };
-        if standing.epoch == epoch && standing.status == WorkerStatus::Running {
-            self.drained_at = standing.stops_in.and_then(|left| Instant::now().checked_add(left));
-        } else if self.farewell.is_some() && standing.status == WorkerStatus::Shutdown {
+        if state.epoch == epoch && state.status == WorkerStatus::Running {
+            self.drained_at = state.stops_in.and_then(|left| Instant::now().checked_add(left));
+        } else if self.stopping.is_some() && state.status == WorkerStatus::Shutdown {
             self.left();
-        } else if standing.epoch > epoch
-            || standing.status != WorkerStatus::Dead
+        } else if state.epoch > epoch
+            || state.status != WorkerStatus::Dead
             || !self.outlives_lease()
         {
-            self.end_life("the cluster has ended its epoch");
+            self.end_epoch("the cluster has ended its epoch");
         }
     }
 }

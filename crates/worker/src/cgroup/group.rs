@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Group {
     /// The cgroups of the guardian.
-    pub(crate) homes: Vec<PathBuf>,
+    pub(crate) guardian_dirs: Vec<PathBuf>,
     /// The cgroups of the run's processes.
     pub(crate) members: Vec<Member>,
     /// The control files to write, with their values.
@@ -56,10 +56,10 @@ impl Group {
 
     /// Creates the cgroup, and moves this process to the guardians' cgroup.
     pub(crate) fn create(&self) -> io::Result<()> {
-        for home in &self.homes {
+        for guardian_dir in &self.guardian_dirs {
             // It may have been removed while empty.
-            fs::create_dir_all(home)?;
-            fs::write(home.join("cgroup.procs"), "0")?;
+            fs::create_dir_all(guardian_dir)?;
+            fs::write(guardian_dir.join("cgroup.procs"), "0")?;
         }
         for member in &self.members {
             fs::create_dir_all(&member.dir)?;

@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn the_least_of_all_cgroups_around_a_process_counts() {
+    fn the_lowest_ancestor_limit_applies() {
         let root = tempfile::tempdir().expect("a directory");
         let own = root.path().join("slice/service");
         fs::create_dir_all(&own).expect("directories");

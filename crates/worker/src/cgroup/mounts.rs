@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cgroup_of_a_container_is_found_though_it_is_not_the_root() {
+    fn a_cgroup_is_found_below_a_non_root_mount() {
         let inside = mounts(
             "40 30 0:26 /docker/7f /sys/fs/cgroup/pids rw - cgroup cgroup rw,pids\n",
             "8:pids:/docker/7f/inner\n",
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_a_worker_has_moved_is_where_it_was_started() {
+    fn the_workers_own_move_is_ignored() {
         for (now, started) in [
             ("service/stint-1-2/replica", "service"),
             ("stint-1-2/replica", ""),

@@ -9,7 +9,7 @@ use stint_declare::{Action, Container, Volume};
 
 use crate::feasible::service;
 use crate::guardian::engine;
-use crate::limits::{KEEP_IMAGES_DEFAULT, TIDY_PAUSE};
+use crate::limits::{CLEANUP_INTERVAL, KEEP_IMAGES_DEFAULT};
 
 /// The container settings of a worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,8 +45,9 @@ impl Containers {
     pub fn engine(&self) -> Option<String> {
         let socket = self.socket.as_ref()?;
         // Ping instead of asking for the version, which takes Podman seconds.
-        let is_podman = || matches!(engine::ask(socket, "GET /libpod/_ping"), Ok((200, _)));
-        let why = match engine::ask(socket, "GET /_ping") {
+        let is_podman =
+            || matches!(engine::send_request(socket, "GET /libpod/_ping"), Ok((200, _)));
+        let why = match engine::send_request(socket, "GET /_ping") {
             Ok((200, _)) if is_podman() => return Some("podman".to_owned()),
             Ok((200, _)) => return Some("docker".to_owned()),
             Ok((status, _)) => format!("status {status}"),
@@ -67,7 +68,7 @@ impl Containers {
                 socket.display()
             ));
         }
-        if self.keep_images < TIDY_PAUSE {
+        if self.keep_images < CLEANUP_INTERVAL {
             return Err(
                 "worker.containers.keep_images: must be at least 1h, the interval between \
                         image cleanups"
@@ -183,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_listed_is_mounted_whatever_links_say() {
+    fn only_listed_volumes_are_mounted() {
         let dir = tempfile::tempdir().unwrap();
         for name in ["rw/sub", "ro/sub", "rw-other"] {
             std::fs::create_dir_all(dir.path().join(name)).unwrap();

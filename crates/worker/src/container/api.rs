@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::net::UnixStream;
 use tokio::task::JoinSet;
 
-use crate::limits::{ENGINE_ANSWER_BYTES_MAX, ENGINE_ANSWER_MAX};
+use crate::limits::{ENGINE_RESPONSE_BYTES_MAX, ENGINE_TIMEOUT};
 
 /// A client for the engine at a socket path.
 #[derive(Debug, Clone)]
@@ -24,7 +24,7 @@ pub(super) enum Error {
     #[error(
         "cannot connect to the container engine at {0}: {1}; start it, or correct worker.containers.socket"
     )]
-    Absent(PathBuf, std::io::Error),
+    Unreachable(PathBuf, std::io::Error),
     #[error("the container engine stopped responding: {0}")]
     Broken(String),
     #[error("{1}")]
@@ -32,7 +32,7 @@ pub(super) enum Error {
 }
 
 /// A response body.
-pub(super) struct Answer {
+pub(super) struct ResponseBody {
     body: Incoming,
     _connection: JoinSet<hyper::Result<()>>,
 }
@@ -40,7 +40,7 @@ pub(super) struct Answer {
 impl Api {
     /// Sends a request and returns the whole response, with a timeout.
     pub(super) async fn call(&self, request: Builder, body: String) -> Result<Value, Error> {
-        in_time(async { self.open(request, body).await?.json().await }).await
+        with_timeout(async { self.open(request, body).await?.json().await }).await
     }
 
     pub(super) async fn get(&self, path: String) -> Result<Value, Error> {
@@ -48,33 +48,33 @@ impl Api {
     }
 
     /// Sends a request and waits for the response head, without a timeout.
-    pub(super) async fn open(&self, request: Builder, body: String) -> Result<Answer, Error> {
+    pub(super) async fn open(&self, request: Builder, body: String) -> Result<ResponseBody, Error> {
         let request = request.header("host", "engine").header("content-type", "application/json");
         let request = request.body(Full::new(Bytes::from(body))).map_err(broken)?;
         let stream = UnixStream::connect(&self.0)
             .await
-            .map_err(|error| Error::Absent(self.0.clone(), error))?;
+            .map_err(|error| Error::Unreachable(self.0.clone(), error))?;
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
         let mut task = JoinSet::new();
         task.spawn(connection);
         let (head, body) = sender.send_request(request).await.map_err(broken)?.into_parts();
-        let answer = Answer { body, _connection: task };
+        let response = ResponseBody { body, _connection: task };
         if head.status.is_success() {
-            return Ok(answer);
+            return Ok(response);
         }
-        let said = answer.json().await?;
+        let json = response.json().await?;
         let message =
-            text(&said, "/message").map_or_else(|| head.status.to_string(), str::to_owned);
+            text(&json, "/message").map_or_else(|| head.status.to_string(), str::to_owned);
         Err(Error::Refused(head.status, message))
     }
 }
 
-impl Answer {
+impl ResponseBody {
     /// Appends the next chunk to `bytes`. Returns false at the end of the body.
     pub(super) async fn read(&mut self, bytes: &mut Vec<u8>) -> Result<bool, Error> {
-        if bytes.len() > ENGINE_ANSWER_BYTES_MAX {
-            return Err(broken(format!("a response exceeds {ENGINE_ANSWER_BYTES_MAX} bytes")));
+        if bytes.len() > ENGINE_RESPONSE_BYTES_MAX {
+            return Err(broken(format!("a response exceeds {ENGINE_RESPONSE_BYTES_MAX} bytes")));
         }
         let Some(frame) = self.body.frame().await else { return Ok(false) };
         bytes.extend_from_slice(&frame.map_err(broken)?.into_data().unwrap_or_default());
@@ -89,9 +89,11 @@ impl Answer {
     }
 }
 
-pub(super) async fn in_time<T>(asking: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    let late = |_| broken(format!("timed out after {} s", ENGINE_ANSWER_MAX.as_secs()));
-    tokio::time::timeout(ENGINE_ANSWER_MAX, Box::pin(asking)).await.map_err(late)?
+pub(super) async fn with_timeout<T>(
+    request: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let late = |_| broken(format!("timed out after {} s", ENGINE_TIMEOUT.as_secs()));
+    tokio::time::timeout(ENGINE_TIMEOUT, Box::pin(request)).await.map_err(late)?
 }
 
 pub(super) fn text<'a>(value: &'a Value, pointer: &str) -> Option<&'a str> {

@@ -16,7 +16,7 @@ use tokio::net::UnixStream;
 use tokio::net::unix::pipe::Sender;
 
 use crate::handover::{Files, format};
-use crate::limits::{ENGINE_ANSWER_BYTES_MAX, ENGINE_LOOK_BYTES_MAX, READ_BYTES};
+use crate::limits::{ENGINE_QUICK_BYTES_MAX, ENGINE_RESPONSE_BYTES_MAX, READ_BYTES};
 use crate::proc::Stat;
 use crate::process::watched;
 
@@ -46,7 +46,7 @@ impl Attached {
              Host: engine\r\nContent-Length: 0\r\n\r\n"
         );
         socket.write_all(request.as_bytes()).await?;
-        let mut response = (&mut socket).take(ENGINE_LOOK_BYTES_MAX);
+        let mut response = (&mut socket).take(ENGINE_QUICK_BYTES_MAX);
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
             head.push(response.read_u8().await?);
@@ -99,7 +99,7 @@ impl Attached {
             let (front, _) = bytes.as_slices();
             let text = front.get(..self.frame_left).unwrap_or(front);
             let pipe = if self.is_stderr { err } else { out };
-            let reads_ahead = self.has_ended && bytes.len() < ENGINE_ANSWER_BYTES_MAX;
+            let reads_ahead = self.has_ended && bytes.len() < ENGINE_RESPONSE_BYTES_MAX;
             tokio::select! {
                 biased;
                 () = end_of(first.as_ref()), if !self.has_ended => self.has_ended = true,

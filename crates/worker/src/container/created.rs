@@ -6,7 +6,7 @@ use http::{Request, StatusCode};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 
-use super::api::{Answer, Api, Error, in_time, number, text};
+use super::api::{Api, Error, ResponseBody, number, text, with_timeout};
 use super::attached::Attached;
 use super::image::Progress;
 use super::plan::Plan;
@@ -29,14 +29,14 @@ pub(super) struct Exited {
 
 impl Created {
     pub(super) async fn new(plan: &Plan, progress: &mut Progress) -> Result<Self, String> {
-        let name = &plan.named.name;
+        let name = &plan.container_ref.name;
         let request = Request::post(format!("/containers/create?name={name}"));
-        let answer = plan.api.call(request, plan.body.to_string()).await;
-        let answer = answer.map_err(|error| format!("cannot create its container: {error}"))?;
+        let response = plan.api.call(request, plan.body.to_string()).await;
+        let response = response.map_err(|error| format!("cannot create its container: {error}"))?;
         // For example, a limit that the kernel does not support.
-        for warning in answer.get("Warnings").and_then(Value::as_array).into_iter().flatten() {
+        for warning in response.get("Warnings").and_then(Value::as_array).into_iter().flatten() {
             progress
-                .say(&format!("the engine warns: {}", warning.as_str().unwrap_or_default()))
+                .write_note(&format!("the engine warns: {}", warning.as_str().unwrap_or_default()))
                 .await;
         }
         Ok(Self { api: plan.api.clone(), path: format!("/containers/{name}") })
@@ -48,7 +48,9 @@ impl Created {
             let attached = Attached::open(&self.api.0, &self.path, ends).await;
             attached.map_err(|error| Error::Broken(error.to_string()))
         };
-        in_time(attaching).await.map_err(|error| format!("cannot attach to its container: {error}"))
+        with_timeout(attaching)
+            .await
+            .map_err(|error| format!("cannot attach to its container: {error}"))
     }
 
     pub(super) fn save(&self, attached: format::Attached) -> format::Container {
@@ -61,7 +63,7 @@ impl Created {
 
     /// Starts the container, and returns its first process if this worker can see it.
     pub(super) async fn start(&self) -> Result<Option<Stat>, String> {
-        in_time(self.post("start"))
+        with_timeout(self.post("start"))
             .await
             .map_err(|error| format!("cannot start its container: {error}"))?;
         Ok(self.inspect().await.ok().as_ref().and_then(first_process))
@@ -72,7 +74,7 @@ impl Created {
             return;
         }
         // It may have exited already, and it is killed later in any case.
-        in_time(self.post("kill?signal=SIGTERM")).await.ok();
+        with_timeout(self.post("kill?signal=SIGTERM")).await.ok();
     }
 
     /// Sends SIGTERM to the process group of the container's program, because Podman's init passes it to that
@@ -90,12 +92,12 @@ impl Created {
 
     pub(super) async fn wait(&self) -> Result<Exited, String> {
         let unseen = |why: &str| format!("it started, but its exit status is unknown: {why}");
-        let answer = async { self.post("wait").await?.json().await };
-        let answer = answer.await.map_err(|error| unseen(&error.to_string()))?;
-        if let Some(why) = text(&answer, "/Error/Message").filter(|why| !why.is_empty()) {
+        let response = async { self.post("wait").await?.json().await };
+        let response = response.await.map_err(|error| unseen(&error.to_string()))?;
+        if let Some(why) = text(&response, "/Error/Message").filter(|why| !why.is_empty()) {
             return Err(unseen(why));
         }
-        let code = number(&answer, "/StatusCode")
+        let code = number(&response, "/StatusCode")
             .ok_or_else(|| unseen("the engine returned no exit code"))?;
         let is_killed =
             |found: Value| found.pointer("/State/OOMKilled") == Some(&Value::Bool(true));
@@ -113,7 +115,7 @@ impl Created {
         self.api.get(format!("{}/json", self.path)).await
     }
 
-    async fn post(&self, what: &str) -> Result<Answer, Error> {
+    async fn post(&self, what: &str) -> Result<ResponseBody, Error> {
         self.api.open(Request::post(format!("{}/{what}", self.path)), String::new()).await
     }
 }

@@ -9,7 +9,7 @@ use stint_core::{Line, Stream};
 use stint_declare::{Container, OutputLimits, Pull};
 use tokio::time::Instant;
 
-use super::api::{Api, Error, in_time, number, text};
+use super::api::{Api, Error, number, text, with_timeout};
 use super::plan::Plan;
 use crate::limits::PULL_PROGRESS_PAUSE;
 use crate::output::lines_of;
@@ -23,7 +23,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) async fn say(&mut self, text: &str) {
+    pub(super) async fn write_note(&mut self, text: &str) {
         let lines =
             lines_of(format!("{text}\n").as_bytes(), OutputLimits::default().line_bytes_max);
         let lines =
@@ -36,7 +36,7 @@ impl Progress {
 }
 
 /// Ensures that the engine has the image, following the pull policy.
-pub(super) async fn provide(
+pub(super) async fn ensure_present(
     run: &Arc<Run>,
     wanted: &Container,
     plan: &Plan,
@@ -52,18 +52,18 @@ pub(super) async fn provide(
             ));
         }
         (Pull::Missing, None) | (Pull::Always, _) => {
-            progress.say(&format!("pulling {image}")).await;
-            let cannot = |why: &str| format!("cannot pull {image}: {why}{}", advice(why));
+            progress.write_note(&format!("pulling {image}")).await;
+            let cannot = |why: &str| format!("cannot pull {image}: {why}{}", hint(why));
             pull(plan, image, progress).await.map_err(|error| cannot(&error.to_string()))?;
             let id = find(&plan.api, image)
                 .await?
                 .ok_or_else(|| cannot("the engine aborted the pull"))?;
-            progress.say(&format!("pulled {image}: {id}")).await;
+            progress.write_note(&format!("pulled {image}: {id}")).await;
             id
         }
     };
     let is_new = before.as_ref() != Some(&id);
-    run.blocking(move |run| run.context.tidy.note_use(&id, is_new)).await;
+    run.blocking(move |run| run.context.cleaner.record_use(&id, is_new)).await;
     Ok(())
 }
 
@@ -85,20 +85,20 @@ async fn pull(plan: &Plan, image: &str, progress: &mut Progress) -> Result<(), E
     if let Some(credentials) = &plan.credentials {
         request = request.header("x-registry-auth", credentials);
     }
-    let mut answer = in_time(plan.api.open(request, String::new())).await?;
-    let (mut bytes, mut layers, mut tell_at) = (Vec::new(), Layers::default(), Instant::now());
-    while in_time(answer.read(&mut bytes)).await? {
+    let mut response = with_timeout(plan.api.open(request, String::new())).await?;
+    let (mut bytes, mut layers, mut report_at) = (Vec::new(), Layers::default(), Instant::now());
+    while with_timeout(response.read(&mut bytes)).await? {
         let whole = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
         for line in bytes.drain(..whole).as_slice().split(|byte| *byte == b'\n') {
-            let said: Value = serde_json::from_slice(line).unwrap_or_default();
-            if let Some(why) = text(&said, "/errorDetail/message").or(text(&said, "/error")) {
+            let json: Value = serde_json::from_slice(line).unwrap_or_default();
+            if let Some(why) = text(&json, "/errorDetail/message").or(text(&json, "/error")) {
                 return Err(Error::Refused(StatusCode::OK, why.to_owned()));
             }
-            layers.hear(&said);
+            layers.update(&json);
         }
-        if !layers.0.is_empty() && tell_at <= Instant::now() {
-            progress.say(&format!("pulling {image}: {}", layers.summary())).await;
-            tell_at = Instant::now() + PULL_PROGRESS_PAUSE;
+        if !layers.0.is_empty() && report_at <= Instant::now() {
+            progress.write_note(&format!("pulling {image}: {}", layers.summary())).await;
+            report_at = Instant::now() + PULL_PROGRESS_PAUSE;
         }
     }
     Ok(())
@@ -109,14 +109,14 @@ async fn pull(plan: &Plan, image: &str, progress: &mut Progress) -> Result<(), E
 struct Layers(BTreeMap<String, (u64, bool)>);
 
 impl Layers {
-    fn hear(&mut self, said: &Value) {
-        let is_done = match text(said, "/status") {
+    fn update(&mut self, json: &Value) {
+        let is_done = match text(json, "/status") {
             Some("Pulling fs layer" | "Downloading") => false,
             Some("Download complete" | "Already exists") => true,
             Some(_) | None => return,
         };
-        let layer = self.0.entry(text(said, "/id").unwrap_or_default().to_owned()).or_default();
-        *layer = (number(said, "/progressDetail/current").unwrap_or(layer.0), is_done);
+        let layer = self.0.entry(text(json, "/id").unwrap_or_default().to_owned()).or_default();
+        *layer = (number(json, "/progressDetail/current").unwrap_or(layer.0), is_done);
     }
 
     fn summary(&self) -> String {
@@ -127,7 +127,7 @@ impl Layers {
 }
 
 /// Returns a hint for a common error of engines and registries.
-fn advice(why: &str) -> &'static str {
+fn hint(why: &str) -> &'static str {
     let says = |words: &[&str]| words.iter().any(|word| why.contains(word));
     if says(&["no space left"]) {
         "; free up space on the engine's disk, or shorten worker.containers.keep_images"

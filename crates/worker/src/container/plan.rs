@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use stint_declare::{Confinement, Container, Volume};
 
 use super::api::Api;
-use crate::guardian::engine::Named;
+use crate::guardian::engine::ContainerRef;
 use crate::invocation::Invocation;
-use crate::result::{self, Slot};
+use crate::result::{self, ResultFile};
 use crate::run::Run;
 
 /// The path of the result file inside a container.
@@ -20,11 +20,11 @@ const CA: &str = "/run/stint/ca.pem";
 /// A fully resolved container specification.
 pub(super) struct Plan {
     pub(super) api: Api,
-    pub(super) named: Named,
+    pub(super) container_ref: ContainerRef,
     pub(super) body: Value,
     /// The registry credentials, encoded for the engine.
     pub(super) credentials: Option<String>,
-    pub(super) slot: Slot,
+    pub(super) result_file: ResultFile,
 }
 
 impl Plan {
@@ -33,9 +33,9 @@ impl Plan {
         let Run { context, job, attempt, action, .. } = run;
         let (socket, mut volumes) = context.containers.admit(wanted)?;
         let Invocation { name, arguments, mut environment, confinement, .. } = run.invocation()?;
-        let slot = Slot::for_container(&context.notes.dir, attempt.lease)?;
+        let result_file = ResultFile::for_container(&context.records.dir, attempt.lease)?;
         volumes.push(Volume {
-            source: slot.path(),
+            source: result_file.path(),
             target: RESULT.to_owned(),
             is_read_only: false,
         });
@@ -43,9 +43,9 @@ impl Plan {
         // Mount only the worker's own CA file. An action could set the variable to any host path.
         if let Some(ca) = context.ca.as_ref().and_then(|ca| ca.canonicalize().ok())
             && !action.environment.contains_key("STINT_CA")
-            && let Some(told) = environment.get_mut("STINT_CA")
+            && let Some(variable) = environment.get_mut("STINT_CA")
         {
-            CA.clone_into(told);
+            CA.clone_into(variable);
             let source = ca.to_string_lossy().into_owned();
             volumes.push(Volume { source, target: CA.to_owned(), is_read_only: true });
         }
@@ -53,14 +53,14 @@ impl Plan {
         environment.insert("TINI_KILL_PROCESS_GROUP".to_owned(), "1".to_owned());
         let environment: Vec<_> =
             environment.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let who: Vec<_> = confinement.user.iter().chain(&confinement.group).cloned().collect();
+        let user: Vec<_> = confinement.user.iter().chain(&confinement.group).cloned().collect();
         let has_command = !action.command.is_image_default();
         let body = json!({
             "Image": wanted.image,
             "Entrypoint": has_command.then_some([name]),
             "Cmd": has_command.then_some(arguments),
             "Env": environment,
-            "User": who.join(":"),
+            "User": user.join(":"),
             "WorkingDir": action.working_dir.as_ref().map(|dir| dir.to_string_lossy()),
             "Labels": {
                 "stint.job": job.id.to_string(),
@@ -78,10 +78,10 @@ impl Plan {
         let name = format!("stint-{}-{}", job.id, attempt.lease);
         Ok(Self {
             api: Api(socket.clone()),
-            named: Named { socket, name },
+            container_ref: ContainerRef { socket, name },
             body,
             credentials,
-            slot,
+            result_file,
         })
     }
 }
@@ -89,7 +89,7 @@ impl Plan {
 /// Returns the owner label. It includes the worker's key, since workers of two clusters can share an ID and
 /// an engine.
 pub(super) fn owner(run: &Run) -> String {
-    format!("{}-{}", run.attempt.worker, run.context.notes.key)
+    format!("{}-{}", run.attempt.worker, run.context.records.key)
 }
 
 fn host_config(wanted: &Container, volumes: &[Volume], confinement: &Confinement) -> Value {
@@ -129,6 +129,6 @@ fn credentials(run: &Run, secret: &str, image: &str) -> Result<String, String> {
     })?;
     let host = image.split_once('/').map(|(host, _)| host);
     let host = host.filter(|host| host.contains(['.', ':']) || *host == "localhost");
-    let said = json!({ "username": user, "password": password, "serveraddress": host });
-    Ok(URL_SAFE.encode(said.to_string()))
+    let json = json!({ "username": user, "password": password, "serveraddress": host });
+    Ok(URL_SAFE.encode(json.to_string()))
 }

@@ -21,7 +21,7 @@ pub(crate) struct Abilities {
     is_simulated: bool,
     can_switch_user: bool,
     /// The step at which making a PID namespace fails.
-    lacks_pids: Option<String>,
+    pid_namespace_error: Option<String>,
     secrets: Secrets,
     known_secrets: BTreeMap<String, Option<String>>,
     known_accounts: BTreeMap<(Option<String>, Option<String>), Verdict>,
@@ -41,7 +41,7 @@ impl Abilities {
         Self {
             is_simulated: config.runner.is_some(),
             can_switch_user: service::is_capable(CapabilitySet::SETUID | CapabilitySet::SETGID),
-            lacks_pids: program.lacks_pids().map(str::to_owned),
+            pid_namespace_error: program.pid_namespace_error().map(str::to_owned),
             secrets: config.secrets(),
             known_secrets: BTreeMap::new(),
             known_accounts: BTreeMap::new(),
@@ -70,7 +70,7 @@ impl Abilities {
     }
 
     fn check_process(&mut self, confinement: &Confinement) -> Verdict {
-        if let (Some(true), Some(step)) = (confinement.private_pids, &self.lacks_pids) {
+        if let (Some(true), Some(step)) = (confinement.private_pids, &self.pid_namespace_error) {
             return unprivileged(&format!(
                 "it has private_pids = true, and this worker cannot {step}"
             ));

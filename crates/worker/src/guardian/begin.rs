@@ -9,16 +9,16 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
 use rustix::time::{TimerfdClockId, TimerfdFlags, timerfd_create};
 
-use super::fuse::Fuse;
+use super::kill_timer::KillTimer;
 use super::launch::Launch;
 use super::wire::{self, Order, Report};
 use super::{arm, memory, pids};
 use crate::clock::Boottime;
-use crate::limits::LAUNCH_MAX;
+use crate::limits::LAUNCH_TIMEOUT;
 
 /// The resources that a guardian needs before it starts a run.
 pub(super) struct Prepared {
-    pub(super) fuse: Fuse,
+    pub(super) kill_timer: KillTimer,
     /// The mount namespace to return to, if the run gets its own.
     pub(super) mounts: Option<pids::Mounts>,
     /// Fires when the lease expires.
@@ -31,20 +31,20 @@ pub(super) struct Prepared {
 /// Receives the next launch and its lease deadline, or `None` if the worker withdraws. The run's standard
 /// streams replace those of this process. A reused guardian passes its kill timer, which must be renewed
 /// while it waits.
-pub(super) fn hear(
+pub(super) fn receive_launch(
     control: &OwnedFd,
-    mut fuse: Option<&mut Fuse>,
+    mut kill_timer: Option<&mut KillTimer>,
 ) -> Result<Option<(Launch, Boottime)>, String> {
     let mut until = None;
     let (mut bytes, mut files) = (Vec::new(), Vec::new());
     loop {
-        let packet = wire::take_with_files(control, true, &mut files).ok().flatten();
+        let packet = wire::receive_with_files(control, true, &mut files).ok().flatten();
         match packet.as_deref().and_then(Order::decode) {
             Some(Order::Launch(part)) => bytes.extend(part),
             Some(Order::Renew(later)) => {
                 until = Some(later);
-                if let Some(fuse) = &mut fuse {
-                    fuse.renew(later);
+                if let Some(kill_timer) = &mut kill_timer {
+                    kill_timer.renew(later);
                 }
             }
             Some(Order::Pause | Order::Resume | Order::Hold(..)) => {}
@@ -64,12 +64,12 @@ pub(super) fn hear(
 
 /// Goes through the preparations without a run, and reports what this host does not permit. The worker uses
 /// this as a probe (`program`).
-pub(super) fn try_out(control: &OwnedFd, is_small: bool) -> ExitCode {
-    if let Err(reason) = pids::enter(Boottime::now().plus(LAUNCH_MAX), 1) {
-        wire::put(control, &Report::Failed(reason).encode(), false).ok();
+pub(super) fn probe(control: &OwnedFd, is_small: bool) -> ExitCode {
+    if let Err(reason) = pids::enter(Boottime::now().plus(LAUNCH_TIMEOUT), 1) {
+        wire::send_packet(control, &Report::Failed(reason).encode(), false).ok();
     }
-    let is_kept = is_small && memory::keep();
-    if is_kept { ExitCode::SUCCESS } else { ExitCode::from(memory::NOT_KEPT) }
+    let is_locked = is_small && memory::lock();
+    if is_locked { ExitCode::SUCCESS } else { ExitCode::from(memory::NOT_LOCKED) }
 }
 
 /// Prepares a run. With a PID namespace this forks: the child is the guardian, and the parent returns `None`
@@ -83,55 +83,56 @@ pub(super) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Prepare
     } else {
         rustix::process::setsid().ok();
     }
-    let mut heard = SigSet::empty();
+    let mut blocked = SigSet::empty();
     for signal in [Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP] {
-        heard.add(signal);
+        blocked.add(signal);
     }
-    heard.thread_block().map_err(|error| cannot("block signals", error.into()))?;
+    blocked.thread_block().map_err(|error| cannot("block signals", error.into()))?;
     launch.cgroup.create().map_err(|error| cannot("create a cgroup", error))?;
     let mounts = launch.has_own_pids.then(pids::Mounts::of_this_process).flatten();
-    let fuse = if launch.has_own_pids {
+    let kill_timer = if launch.has_own_pids {
         pids::enter(until, launch.last_pid)?
     } else {
-        Some(Fuse::waking(until)?)
+        Some(KillTimer::waking(until)?)
     };
-    let Some(fuse) = fuse else { return Ok(None) };
+    let Some(kill_timer) = kill_timer else { return Ok(None) };
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))
         .map_err(|error| cannot("become a subreaper", error.into()))?;
-    let signals = SignalFd::with_flags(&heard, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
+    let signals = SignalFd::with_flags(&blocked, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
         .map_err(|error| cannot("create a signalfd", error.into()))?;
     let timer = timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC)
         .and_then(|timer| arm(&timer, until).map(|()| timer))
         .map_err(|error| cannot("set a timer", error.into()))?;
-    Ok(Some(Prepared { fuse, mounts, timer, signals }))
+    Ok(Some(Prepared { kill_timer, mounts, timer, signals }))
 }
 
 impl Prepared {
     /// Moves the lease deadline to `until`.
     pub(super) fn renew(&mut self, until: Boottime) {
         arm(&self.timer, until).ok();
-        self.fuse.renew(until);
+        self.kill_timer.renew(until);
     }
 
     /// Leaves the mount namespace of a finished run, and returns whether the guardian can be reused.
     pub(super) fn leave(&self) -> bool {
-        !self.fuse.is_outside() || self.mounts.as_ref().is_some_and(pids::Mounts::restore)
+        !self.kill_timer.is_in_parent() || self.mounts.as_ref().is_some_and(pids::Mounts::restore)
     }
 
     /// Receives the next run, and prepares what runs cannot share: the cgroup and the mounts.
     pub(super) fn next(&mut self, control: &OwnedFd) -> Result<Option<(Launch, Boottime)>, String> {
-        let Some((mut launch, until)) = hear(control, Some(&mut self.fuse))? else {
+        let Some((mut launch, until)) = receive_launch(control, Some(&mut self.kill_timer))? else {
             return Ok(None);
         };
         self.renew(until);
         // This process is already in the guardians' cgroup.
-        launch.cgroup.homes.clear();
+        launch.cgroup.guardian_dirs.clear();
         launch
             .cgroup
             .create()
             .map_err(|error| format!("its guardian cannot create a cgroup: {error}"))?;
-        if self.fuse.is_outside() {
-            pids::show(launch.last_pid).map_err(|what| format!("its guardian cannot {what}"))?;
+        if self.kill_timer.is_in_parent() {
+            pids::mount_proc(launch.last_pid)
+                .map_err(|what| format!("its guardian cannot {what}"))?;
         }
         Ok(Some((launch, until)))
     }

@@ -15,7 +15,7 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use super::begin::Prepared;
-use super::engine::Named;
+use super::engine::ContainerRef;
 use super::wire::{self, End, Ended, Order, Report};
 use crate::clock::Boottime;
 use crate::limits::ENGINE_PAUSE;
@@ -24,15 +24,15 @@ use crate::proc;
 /// Guards the container, and returns when it is removed or at least dead.
 pub(super) fn guard(
     control: &OwnedFd,
-    container: &Named,
+    container: &ContainerRef,
     mut until: Boottime,
     mut prepared: Prepared,
 ) {
-    let report = |report: Report| wire::put(control, &report.encode(), false).ok();
+    let report = |report: Report| wire::send_packet(control, &report.encode(), false).ok();
     report(Report::Started(None));
     let mut held = None;
     let is_lapsed = loop {
-        match wire::take(control, false).map(|packet| Order::decode(&packet?)) {
+        match wire::receive_packet(control, false).map(|packet| Order::decode(&packet?)) {
             Ok(Some(Order::Renew(later))) => {
                 until = until.max(later);
                 prepared.renew(until);
@@ -48,7 +48,7 @@ pub(super) fn guard(
                     break true;
                 }
                 wait(control, &prepared);
-                pass_on(WaitPidFlag::WNOHANG);
+                forward_signals(WaitPidFlag::WNOHANG);
             }
             // The worker has ordered the kill, or has died.
             Ok(_) | Err(_) => break false,
@@ -61,13 +61,13 @@ pub(super) fn guard(
         matches!(pidfd_send_signal(held, Signal::KILL), Ok(()) | Err(rustix::io::Errno::SRCH))
     });
     if is_dead {
-        pass_on(WaitPidFlag::empty());
+        forward_signals(WaitPidFlag::empty());
     }
     while container.remove().is_err() {
         if is_dead {
             return;
         }
-        pass_on(WaitPidFlag::WNOHANG);
+        forward_signals(WaitPidFlag::WNOHANG);
         std::thread::sleep(ENGINE_PAUSE);
     }
     report(Report::Gone);
@@ -91,7 +91,7 @@ fn trace(pid: Pid, started: u64) -> Result<(), String> {
 }
 
 /// Forwards signals to the traced process, and lets its parent see its exit.
-fn pass_on(flags: WaitPidFlag) {
+fn forward_signals(flags: WaitPidFlag) {
     loop {
         match waitpid(None, Some(flags | WaitPidFlag::__WALL)) {
             Ok(WaitStatus::Stopped(pid, signal)) => ptrace::cont(pid, signal).ok(),

@@ -5,24 +5,24 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
-use crate::limits::{ENGINE_LOOK_BYTES_MAX, ENGINE_LOOK_MAX};
+use crate::limits::{ENGINE_QUICK_BYTES_MAX, ENGINE_QUICK_TIMEOUT};
 
 /// The container of one run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Named {
+pub(crate) struct ContainerRef {
     /// The engine's socket.
     pub(crate) socket: PathBuf,
     /// Derived from the job and lease IDs, so that no lookup is needed.
     pub(crate) name: String,
 }
 
-impl Named {
+impl ContainerRef {
     /// Kills and removes the container. After that, not even a worker that wakes up late can start it.
     pub(crate) fn remove(&self) -> io::Result<()> {
         let Self { socket, name } = self;
         // Kill first, because Podman's removal has a grace period.
-        ask(socket, &format!("POST /containers/{name}/kill"))?;
-        match ask(socket, &format!("DELETE /containers/{name}?force=1&v=1"))? {
+        send_request(socket, &format!("POST /containers/{name}/kill"))?;
+        match send_request(socket, &format!("DELETE /containers/{name}?force=1&v=1"))? {
             (200..300 | 404, _) => Ok(()),
             (status, text) => Err(io::Error::other(format!("status {status}: {text}"))),
         }
@@ -30,15 +30,15 @@ impl Named {
 }
 
 /// Sends a request, given as method and path, and returns the response's status and body.
-pub(crate) fn ask(socket: &Path, request: &str) -> io::Result<(u16, String)> {
+pub(crate) fn send_request(socket: &Path, request: &str) -> io::Result<(u16, String)> {
     let mut stream = UnixStream::connect(socket)?;
-    stream.set_read_timeout(Some(ENGINE_LOOK_MAX))?;
+    stream.set_read_timeout(Some(ENGINE_QUICK_TIMEOUT))?;
     let head = format!("{request} HTTP/1.0\r\nHost: engine\r\nContent-Length: 0\r\n\r\n");
     stream.write_all(head.as_bytes())?;
-    let mut answer = Vec::new();
-    stream.take(ENGINE_LOOK_BYTES_MAX).read_to_end(&mut answer)?;
-    let answer = String::from_utf8_lossy(&answer);
-    let read = answer.split_once("\r\n\r\n").and_then(|(head, body)| {
+    let mut response = Vec::new();
+    stream.take(ENGINE_QUICK_BYTES_MAX).read_to_end(&mut response)?;
+    let response = String::from_utf8_lossy(&response);
+    let read = response.split_once("\r\n\r\n").and_then(|(head, body)| {
         Some((head.split(' ').nth(1)?.parse().ok()?, body.trim().to_owned()))
     });
     read.ok_or_else(|| io::Error::other("the response is not HTTP"))

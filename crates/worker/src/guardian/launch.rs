@@ -9,9 +9,9 @@ use stint_core::LeaseId;
 use stint_declare::Confinement;
 
 use crate::account::Account;
-use crate::cgroup::{Cgroups, Group, Lacking, Member};
+use crate::cgroup::{Cgroups, Group, Member, MissingControllers};
 use crate::clock::Boottime;
-use crate::guardian::engine::Named;
+use crate::guardian::engine::ContainerRef;
 use crate::guardian::program::Program;
 use crate::invocation::Invocation;
 use crate::proc;
@@ -38,7 +38,7 @@ pub(crate) struct Launch {
     /// PIDs in the namespace continue from this one.
     pub(crate) last_pid: u32,
     /// If set, the guardian starts no process and guards this container.
-    pub(crate) container: Option<Named>,
+    pub(crate) container: Option<ContainerRef>,
 }
 
 /// The limits that the forked child sets before it executes the job's program.
@@ -55,14 +55,14 @@ pub(crate) struct Limits {
 
 impl Limits {
     /// Returns the limits of `confinement` that no cgroup enforces.
-    fn new(confinement: &Confinement, lacking: Lacking) -> Self {
+    fn new(confinement: &Confinement, missing_controllers: MissingControllers) -> Self {
         let Confinement { umask, nice, memory_bytes, pids, cpu_time, open_files, .. } =
             *confinement;
         Self {
             umask: umask.map(u64::from),
             nice: nice.map(|nice| u64::try_from(nice.clamp(-20, 19) + 20).unwrap_or_default()),
-            address_space: memory_bytes.filter(|_| lacking.memory),
-            processes: pids.filter(|_| lacking.pids),
+            address_space: memory_bytes.filter(|_| missing_controllers.memory),
+            processes: pids.filter(|_| missing_controllers.pids),
             // `RLIMIT_CPU` is in whole seconds.
             cpu_seconds: cpu_time
                 .map(|time| time.as_millis().div_ceil(1_000))
@@ -85,20 +85,23 @@ impl Launch {
     pub(crate) fn new(
         invocation: Invocation,
         lease: LeaseId,
-        (cgroups, guardian): (&Cgroups, &Program),
+        cgroups: &Cgroups,
+        guardian: &Program,
     ) -> Result<Self, String> {
         let Invocation { name, program, arguments, environment, working_dir, account, confinement } =
             invocation;
-        let mut limits = Limits::new(&confinement, cgroups.lacking(&confinement));
+        let mut limits = Limits::new(&confinement, cgroups.missing_controllers(&confinement));
         limits.processes = limits
             .processes
             .map(|count| count.saturating_add(threads_beside_run(account.as_ref())));
         let cgroup = cgroups.group(lease, &confinement);
-        let has_own_pids = match (confinement.private_pids, guardian.lacks_pids()) {
+        let has_own_pids = match (confinement.private_pids, guardian.pid_namespace_error()) {
             (Some(true), Some(why)) => {
                 return Err(format!("cannot start \"{name}\" with private_pids: cannot {why}"));
             }
-            (wanted, lacking) => wanted.unwrap_or(true) && lacking.is_none(),
+            (wanted, missing_controllers) => {
+                wanted.unwrap_or(true) && missing_controllers.is_none()
+            }
         };
         Ok(Self {
             until: Boottime::now(),
@@ -117,7 +120,7 @@ impl Launch {
     }
 
     /// Builds the launch for the guardian of a container.
-    pub(crate) fn of_container(container: Named, cgroups: &Cgroups) -> Self {
+    pub(crate) fn of_container(container: ContainerRef, cgroups: &Cgroups) -> Self {
         Self {
             until: Boottime::now(),
             name: String::new(),
@@ -169,7 +172,7 @@ impl Launch {
         for limit in [umask, nice, address_space, processes, cpu_seconds, open_files] {
             to.list(limit, |to, limit| to.number(*limit));
         }
-        to.list(&cgroup.homes, |to, home| to.path(home));
+        to.list(&cgroup.guardian_dirs, |to, guardian_dir| to.path(guardian_dir));
         to.list(&cgroup.members, |to, member| {
             to.path(&member.dir);
             to.number(u64::from(member.is_unified));
@@ -180,7 +183,7 @@ impl Launch {
         });
         to.number(u64::from(*has_own_pids));
         to.number(u64::from(*last_pid));
-        to.list(container, |to, Named { socket, name }| {
+        to.list(container, |to, ContainerRef { socket, name }| {
             to.path(socket);
             to.text(name);
         });
@@ -216,7 +219,7 @@ impl Launch {
                 open_files: from.list::<_, Vec<_>>(Reader::number)?.pop(),
             },
             cgroup: Group {
-                homes: from.list(Reader::path)?,
+                guardian_dirs: from.list(Reader::path)?,
                 members: from.list(|from| {
                     Some(Member { dir: from.path()?, is_unified: from.number()? == 1 })
                 })?,
@@ -225,7 +228,9 @@ impl Launch {
             has_own_pids: from.number()? == 1,
             last_pid: from.small()?,
             container: from
-                .list::<_, Vec<_>>(|from| Some(Named { socket: from.path()?, name: from.text()? }))?
+                .list::<_, Vec<_>>(|from| {
+                    Some(ContainerRef { socket: from.path()?, name: from.text()? })
+                })?
                 .pop(),
         };
         from.0.is_empty().then_some(launch)
@@ -309,7 +314,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_launch_is_the_same_after_its_way_to_the_guardian() {
+    fn a_launch_round_trips() {
         let plain = Launch {
             until: Boottime::now(),
             name: "sh".to_owned(),
@@ -333,7 +338,7 @@ mod tests {
             }),
             limits: Limits { umask: Some(0o27), nice: Some(39), ..Limits::default() },
             cgroup: Group {
-                homes: vec!["/g".into()],
+                guardian_dirs: vec!["/g".into()],
                 members: vec![
                     Member { dir: "/a".into(), is_unified: true },
                     Member { dir: "/b".into(), is_unified: false },
@@ -341,7 +346,7 @@ mod tests {
                 settings: vec![("/a/pids.max".into(), "5".to_owned())],
             },
             has_own_pids: true,
-            container: Some(Named { socket: "/s".into(), name: "n".to_owned() }),
+            container: Some(ContainerRef { socket: "/s".into(), name: "n".to_owned() }),
             ..plain.clone()
         };
         for launch in [plain, full] {

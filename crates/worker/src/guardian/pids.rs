@@ -15,52 +15,52 @@ use std::os::fd::OwnedFd;
 
 use fork::{Fork, fork};
 use nix::sched::{CloneFlags, setns, unshare};
-use nix::sys::signal::{Signal as Sent, kill};
+use nix::sys::signal::{Signal as NixSignal, kill};
 use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_change};
 use rustix::process::{
     Pid, Signal, WaitOptions, chroot, fchdir, set_parent_process_death_signal, setsid, waitpid,
 };
 
-use super::fuse::Fuse;
+use super::kill_timer::KillTimer;
 use super::wire::{self, Order};
 use crate::clock::Boottime;
 
 /// Forks into a new PID namespace. Returns the kill timer in the child, which is PID 1. In the parent,
 /// returns `None` after the namespace is gone.
-pub(super) fn enter(until: Boottime, number: u32) -> Result<Option<Fuse>, String> {
+pub(super) fn enter(until: Boottime, number: u32) -> Result<Option<KillTimer>, String> {
     let (outside, inside) = wire::pair().map_err(|error| format!("create sockets: {error}"))?;
-    let fuse = Fuse::killing(until)?;
-    unshare(CloneFlags::CLONE_NEWPID).map_err(|error| lacking("PID namespace", error))?;
+    let kill_timer = KillTimer::killing(until)?;
+    unshare(CloneFlags::CLONE_NEWPID).map_err(|error| unshare_error("PID namespace", error))?;
     match fork().map_err(|error| format!("start a process: {error}"))? {
         Fork::Parent(first) => {
             drop(inside);
-            hold(fuse, &outside, first);
+            hold(kill_timer, &outside, first);
             Ok(None)
         }
         Fork::Child => {
             // A fork does not inherit timers, so there is none to delete.
-            std::mem::forget(fuse);
+            std::mem::forget(kill_timer);
             drop(outside);
             set_parent_process_death_signal(Some(Signal::KILL))
                 .map_err(|error| format!("set its parent death signal: {error}"))?;
-            if matches!(wire::take(&inside, false), Ok(None)) {
+            if matches!(wire::receive_packet(&inside, false), Ok(None)) {
                 // The parent died before the death signal was set.
                 return Ok(None);
             }
             setsid().ok();
-            show(number)?;
-            Ok(Some(Fuse::Outside(inside)))
+            mount_proc(number)?;
+            Ok(Some(KillTimer::InParent(inside)))
         }
     }
 }
 
 /// Applies the guardian's renewals to the kill timer until the guardian exits.
-fn hold(mut fuse: Fuse, guardian: &OwnedFd, first: i32) {
+fn hold(mut kill_timer: KillTimer, guardian: &OwnedFd, first: i32) {
     // Close the run's pipes, so that their reader does not wait for this process.
-    super::let_go_of_files().ok();
-    while let Ok(Some(packet)) = wire::take(guardian, true) {
+    super::redirect_stdio_to_null().ok();
+    while let Ok(Some(packet)) = wire::receive_packet(guardian, true) {
         if let Some(Order::Renew(until)) = Order::decode(&packet) {
-            fuse.renew(until);
+            kill_timer.renew(until);
         }
     }
     waitpid(Pid::from_raw(first), WaitOptions::empty()).ok();
@@ -69,8 +69,8 @@ fn hold(mut fuse: Fuse, guardian: &OwnedFd, first: i32) {
 /// Mounts a `/proc` for this namespace, and makes PIDs continue from `number`.
 ///
 /// If PIDs restarted in each run, a stale PID file would match a process of the next run.
-pub(super) fn show(number: u32) -> Result<(), String> {
-    unshare(CloneFlags::CLONE_NEWNS).map_err(|error| lacking("mount namespace", error))?;
+pub(super) fn mount_proc(number: u32) -> Result<(), String> {
+    unshare(CloneFlags::CLONE_NEWNS).map_err(|error| unshare_error("mount namespace", error))?;
     // Keep the new mount from propagating to the host.
     mount_change("/proc", MountPropagationFlags::PRIVATE)
         .and_then(|()| {
@@ -103,7 +103,7 @@ impl Mounts {
     }
 }
 
-fn lacking(what: &str, error: nix::Error) -> String {
+fn unshare_error(what: &str, error: nix::Error) -> String {
     format!("create a {what}: {}", io::Error::from(error))
 }
 
@@ -111,6 +111,6 @@ fn lacking(what: &str, error: nix::Error) -> String {
 pub(super) fn kill_all() {
     // Outside the namespace, `kill(-1)` would hit every process on the host.
     if std::process::id() == 1 {
-        kill(nix::unistd::Pid::from_raw(-1), Sent::SIGKILL).ok();
+        kill(nix::unistd::Pid::from_raw(-1), NixSignal::SIGKILL).ok();
     }
 }

@@ -15,9 +15,9 @@ use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::process::{Pid, Resource, getppid, getrlimit};
 
 use super::GUARDIAN;
-use super::memory::NOT_KEPT;
+use super::memory::NOT_LOCKED;
 use super::wire::{self, Report};
-use crate::limits::LAUNCH_MAX;
+use crate::limits::LAUNCH_TIMEOUT;
 
 /// The small executable is named like the main one, plus this suffix.
 const SUFFIX: &str = "-guardian";
@@ -26,10 +26,10 @@ const SUFFIX: &str = "-guardian";
 const THIS: &str = "/proc/self/exe";
 
 /// A hash of the sources that define the guardian protocol. Builds with the same hash are compatible.
-const FORM: u64 = hash(include_bytes!("wire.rs"), hash(include_bytes!("launch.rs"), SEED));
+const PROTOCOL_HASH: u64 = hash(include_bytes!("wire.rs"), hash(include_bytes!("launch.rs"), SEED));
 
 /// The initial PID namespace, which has the same inode on every host.
-const PIDS_OF_THE_MACHINE: &str = "pid:[4026531836]";
+const INITIAL_PID_NAMESPACE: &str = "pid:[4026531836]";
 
 const SEED: u64 = 0xcbf2_9ce4_8422_2325;
 
@@ -46,8 +46,8 @@ const fn hash(text: &[u8], mut hash: u64) -> u64 {
 }
 
 /// Returns the protocol hash as the worker passes it to a guardian.
-pub(super) fn form() -> String {
-    format!("{FORM:016x}")
+pub(super) fn protocol_hash() -> String {
+    format!("{PROTOCOL_HASH:016x}")
 }
 
 /// The guardian executable.
@@ -57,7 +57,7 @@ pub(crate) struct Program {
     /// Keeps the probed file open, in case an upgrade replaces it.
     _held: Option<File>,
     /// The step at which guardians fail to create a PID namespace.
-    lacking: Option<String>,
+    pid_namespace_error: Option<String>,
 }
 
 impl Program {
@@ -84,7 +84,7 @@ impl Program {
     }
 
     fn this() -> Self {
-        let mut program = Self { path: THIS.into(), _held: None, lacking: None };
+        let mut program = Self { path: THIS.into(), _held: None, pid_namespace_error: None };
         if let Err(error) = program.check() {
             tracing::warn!(%error, "cannot probe this program as a guardian");
         }
@@ -92,15 +92,15 @@ impl Program {
     }
 
     /// Returns the step at which creating a PID namespace fails, if any.
-    pub(crate) fn lacks_pids(&self) -> Option<&str> {
-        self.lacking.as_deref()
+    pub(crate) fn pid_namespace_error(&self) -> Option<&str> {
+        self.pid_namespace_error.as_deref()
     }
 
     /// Opens the file, if it is a compatible guardian.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         let held = File::open(path)?;
         let path = format!("/proc/self/fd/{}", held.as_raw_fd()).into();
-        let mut program = Self { path, _held: Some(held), lacking: None };
+        let mut program = Self { path, _held: Some(held), pid_namespace_error: None };
         if !program.check()? {
             tracing::warn!(
                 limit = ?getrlimit(Resource::Memlock).current,
@@ -115,23 +115,23 @@ impl Program {
     /// namespace, and returns whether it can lock its memory.
     fn check(&mut self) -> io::Result<bool> {
         let (ours, theirs) = wire::pair()?;
-        set_socket_timeout(&ours, Timeout::Recv, Some(LAUNCH_MAX))?;
+        set_socket_timeout(&ours, Timeout::Recv, Some(LAUNCH_TIMEOUT))?;
         let mut command = self.command();
         command.stdin(Stdio::from(theirs)).stdout(Stdio::null()).stderr(Stdio::null());
         let mut child = command.spawn()?;
         // The command holds a copy of the guardian's end.
         drop(command);
         rustix::net::shutdown(&ours, rustix::net::Shutdown::Write)?;
-        let said = match wire::take(&ours, true) {
-            Ok(said) => said,
+        let reply = match wire::receive_packet(&ours, true) {
+            Ok(reply) => reply,
             Err(error) => {
                 child.kill()?;
                 child.wait()?;
                 return Err(io::Error::new(error.kind(), "it does not respond like a guardian"));
             }
         };
-        let is_kept = understood(child)?;
-        if let Some(Report::Failed(reason)) = said.as_deref().and_then(Report::decode) {
+        let is_locked = wait_for_probe(child)?;
+        if let Some(Report::Failed(reason)) = reply.as_deref().and_then(Report::decode) {
             if !is_supervised() {
                 tracing::warn!(
                     "a job's processes can outlive a worker that is killed together with their \
@@ -139,20 +139,20 @@ impl Program {
                      or as root with `user` set for its actions"
                 );
             }
-            self.lacking = Some(reason);
+            self.pid_namespace_error = Some(reason);
         } else {
             tracing::info!(
                 "jobs run in their own PID namespaces, unless their action sets \
                  private_pids = false"
             );
         }
-        Ok(is_kept)
+        Ok(is_locked)
     }
 
     /// Returns the command that starts a guardian. The caller sets its standard input to the control socket.
     pub(crate) fn command(&self) -> Command {
         let mut command = Command::new(&self.path);
-        command.arg0(GUARDIAN).arg(form()).env_clear().current_dir("/");
+        command.arg0(GUARDIAN).arg(protocol_hash()).env_clear().current_dir("/");
         // All of its memory is locked, so keep glibc from growing the heap in advance. Other C libraries
         // ignore this.
         command.env("GLIBC_TUNABLES", "glibc.malloc.top_pad=4096");
@@ -169,13 +169,13 @@ fn is_supervised() -> bool {
     // The first process of a container, or the only child of its small init.
     let is_main = number == "1" || getppid().is_none_or(Pid::is_init);
     let is_contained = std::fs::read_link("/proc/self/ns/pid")
-        .is_ok_and(|namespace| namespace.as_os_str() != PIDS_OF_THE_MACHINE);
+        .is_ok_and(|namespace| namespace.as_os_str() != INITIAL_PID_NAMESPACE);
     is_service || is_main && is_contained
 }
 
-fn understood(mut child: Child) -> io::Result<bool> {
+fn wait_for_probe(mut child: Child) -> io::Result<bool> {
     let code = child.wait()?.code();
-    if code == Some(0) || code == Some(NOT_KEPT.into()) {
+    if code == Some(0) || code == Some(NOT_LOCKED.into()) {
         return Ok(code == Some(0));
     }
     Err(io::Error::other("it is from another build than this program"))
@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_that_is_no_guardian_of_this_build_is_not_used() {
+    fn an_incompatible_guardian_is_rejected() {
         for (path, why) in [
             ("/nonexistent", "No such file"),
             // It always fails.
@@ -198,10 +198,10 @@ mod tests {
     }
 
     #[test]
-    fn the_form_follows_the_sources() {
+    fn the_protocol_hash_is_fnv_1a() {
         assert_ne!(hash(b"a", SEED), hash(b"b", SEED));
         // The reference test vector of FNV-1a.
         assert_eq!(hash(b"foobar", SEED), 0x8594_4171_f739_67e8);
-        assert_eq!(form().len(), 16);
+        assert_eq!(protocol_hash().len(), 16);
     }
 }

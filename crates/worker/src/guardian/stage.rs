@@ -32,21 +32,21 @@ pub(super) fn spawn(launch: &Launch) -> io::Result<(OwnedFd, Pid)> {
     let guardian = getpid();
     let Fork::Parent(number) = fork()? else {
         drop(ours);
-        let reason = become_it(launch, guardian);
+        let reason = exec_job(launch, guardian);
         // If the guardian is gone, the reason is not needed.
-        wire::put(&theirs, &Report::Failed(reason).encode(), true).ok();
+        wire::send_packet(&theirs, &Report::Failed(reason).encode(), true).ok();
         std::process::exit(1);
     };
     let pid = Pid::from_raw(number).ok_or(io::ErrorKind::InvalidData)?;
     // The child does this too. Whichever runs first, the group can be killed from here on.
     setpgid(Some(pid), Some(pid)).ok();
     // Close the run's pipes, so that their reader does not wait for the guardian.
-    super::let_go_of_files()?;
+    super::redirect_stdio_to_null()?;
     Ok((ours, pid))
 }
 
 /// Executes the job's program. Returns only on failure, with the reason.
-fn become_it(launch: &Launch, guardian: Pid) -> String {
+fn exec_job(launch: &Launch, guardian: Pid) -> String {
     let name = &launch.name;
     match prepare(launch, guardian) {
         Ok(mut command) => format!("cannot start \"{name}\": {}", command.exec()),
@@ -64,18 +64,19 @@ fn prepare(launch: &Launch, guardian: Pid) -> Result<Command, String> {
     fs::write("/proc/self/oom_score_adj", OOM_SCORE).ok();
     limit(launch.limits)?;
     if let Some(account) = &launch.account {
-        change_to(account).map_err(|error| format!("cannot become {}: {error}", account.label))?;
+        switch_user(account)
+            .map_err(|error| format!("cannot become {}: {error}", account.label))?;
     }
     // Switching users clears the death signal, so set it afterwards.
     set_parent_process_death_signal(Some(Signal::KILL))
-        .map_err(|error| format!("cannot set its parent death signal: {}", words(error)))?;
+        .map_err(|error| format!("cannot set its parent death signal: {}", io_error(error)))?;
     if getppid() != Some(guardian) {
         return Err("its guardian is gone".to_owned());
     }
     std::env::set_current_dir(dir).map_err(|error| {
-        let is_there =
+        let exists =
             !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
-        let why = if is_there { error.to_string() } else { "there is no such directory".into() };
+        let why = if exists { error.to_string() } else { "there is no such directory".into() };
         format!("cannot start in {}: {why}", dir.display())
     })?;
     // The job must not inherit the guardian's blocked signals.
@@ -84,7 +85,7 @@ fn prepare(launch: &Launch, guardian: Pid) -> Result<Command, String> {
         .map_err(|error| format!("cannot unblock signals: {error}"))?;
     if let Some(bytes) = launch.limits.address_space {
         // Set this last, because this process's own allocations may fail from here on.
-        bound(Resource::As, bytes, bytes)?;
+        set_rlimit(Resource::As, bytes, bytes)?;
     }
     Ok(command)
 }
@@ -97,28 +98,29 @@ fn limit(limits: Limits) -> Result<(), String> {
     if let Some(nice) = nice.and_then(|nice| i32::try_from(nice).ok()) {
         let nice = nice - 20;
         setpriority_process(None, nice)
-            .map_err(|error| format!("cannot set the nice value {nice}: {}", words(error)))?;
+            .map_err(|error| format!("cannot set the nice value {nice}: {}", io_error(error)))?;
     }
     if let Some(count) = processes {
-        bound(Resource::Nproc, count, count)?;
+        set_rlimit(Resource::Nproc, count, count)?;
     }
     if let Some(seconds) = cpu_seconds {
-        bound(Resource::Cpu, seconds, seconds.saturating_add(CPU_GRACE_SECONDS))?;
+        set_rlimit(Resource::Cpu, seconds, seconds.saturating_add(CPU_GRACE_SECONDS))?;
     }
     if let Some(count) = open_files {
-        bound(Resource::Nofile, count, count)?;
+        set_rlimit(Resource::Nofile, count, count)?;
     }
     Ok(())
 }
 
-fn bound(resource: Resource, soft: u64, hard: u64) -> Result<(), String> {
+fn set_rlimit(resource: Resource, soft: u64, hard: u64) -> Result<(), String> {
     let limit = Rlimit { current: Some(soft), maximum: Some(hard) };
-    setrlimit(resource, limit)
-        .map_err(|error| format!("cannot set the limit {resource:?} to {soft}: {}", words(error)))
+    setrlimit(resource, limit).map_err(|error| {
+        format!("cannot set the limit {resource:?} to {soft}: {}", io_error(error))
+    })
 }
 
 /// Switches the user and groups of this thread, which `exec` passes on to the program.
-fn change_to(account: &Account) -> io::Result<()> {
+fn switch_user(account: &Account) -> io::Result<()> {
     let groups: Vec<_> = account.groups.iter().map(|group| Gid::from_raw(*group)).collect();
     set_thread_groups(&groups)?;
     set_thread_gid(Gid::from_raw(account.gid))?;
@@ -126,6 +128,6 @@ fn change_to(account: &Account) -> io::Result<()> {
     Ok(())
 }
 
-fn words(error: rustix::io::Errno) -> io::Error {
+fn io_error(error: rustix::io::Errno) -> io::Error {
     error.into()
 }

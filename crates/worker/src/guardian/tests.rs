@@ -1,19 +1,19 @@
 //! Tests of a guardian's checks before it starts a run.
 
 use super::*;
-use fuse::Fuse;
+use kill_timer::KillTimer;
 use launch::{Launch, Limits};
 use nix::sys::signal::SigSet;
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use rustix::time::{TimerfdClockId, TimerfdFlags, timerfd_create};
 
 /// Returns a prepared guardian, the worker's socket, and the socket of the parent that holds the kill timer.
-fn guardian(until: Boottime) -> (Run, OwnedFd, OwnedFd) {
+fn guardian(until: Boottime) -> (GuardedRun, OwnedFd, OwnedFd) {
     let (control, worker) = wire::pair().unwrap();
     let (inside, outside) = wire::pair().unwrap();
     let flags = SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK;
     let prepared = Prepared {
-        fuse: Fuse::Outside(inside),
+        kill_timer: KillTimer::InParent(inside),
         mounts: None,
         timer: timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC).unwrap(),
         signals: SignalFd::with_flags(&SigSet::empty(), flags).unwrap(),
@@ -32,11 +32,11 @@ fn guardian(until: Boottime) -> (Run, OwnedFd, OwnedFd) {
         last_pid: 0,
         container: None,
     };
-    (Run::new(control, launch, until, prepared), worker, outside)
+    (GuardedRun::new(control, launch, until, prepared), worker, outside)
 }
 
 #[test]
-fn a_run_whose_lease_is_over_does_not_begin() {
+fn a_run_does_not_start_after_lease_expiry() {
     let (mut run, _worker, _outside) = guardian(Boottime::now());
     assert!(!run.may_begin());
     assert!(run.ending.is_none(), "refused for another reason than the lease");
@@ -51,11 +51,11 @@ fn a_run_whose_worker_is_gone_does_not_begin() {
 }
 
 #[test]
-fn a_renewal_goes_on_to_who_holds_the_fuse() {
+fn a_renewal_reaches_the_kill_timer() {
     let (mut run, worker, outside) = guardian(Boottime::now());
     let later = Order::Renew(Boottime::now().plus(Duration::from_mins(1)));
-    wire::put(&worker, &later.encode(), false).unwrap();
+    wire::send_packet(&worker, &later.encode(), false).unwrap();
     assert!(run.may_begin(), "it was renewed in time");
-    let heard = wire::take(&outside, false).unwrap();
-    assert_eq!(heard.as_deref().and_then(Order::decode), Some(later));
+    let received = wire::receive_packet(&outside, false).unwrap();
+    assert_eq!(received.as_deref().and_then(Order::decode), Some(later));
 }

@@ -86,28 +86,28 @@ pub(crate) fn pair() -> io::Result<(OwnedFd, OwnedFd)> {
     Ok(socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?)
 }
 
-/// Sends one packet atomically. Blocks on a full socket only if `waits`.
-pub(crate) fn put(socket: impl AsFd, packet: &[u8], waits: bool) -> io::Result<()> {
-    let wait = if waits { SendFlags::empty() } else { SendFlags::DONTWAIT };
+/// Sends one packet atomically. Blocks on a full socket only if `blocking`.
+pub(crate) fn send_packet(socket: impl AsFd, packet: &[u8], blocking: bool) -> io::Result<()> {
+    let wait = if blocking { SendFlags::empty() } else { SendFlags::DONTWAIT };
     retry_on_intr(|| send(&socket, packet, SendFlags::NOSIGNAL | wait))?;
     Ok(())
 }
 
-/// Receives one packet, or `None` if the peer has closed. Blocks only if `waits`.
-pub(crate) fn take(socket: impl AsFd, waits: bool) -> io::Result<Option<Vec<u8>>> {
-    take_with_files(socket, waits, &mut Vec::new())
+/// Receives one packet, or `None` if the peer has closed. Blocks only if `blocking`.
+pub(crate) fn receive_packet(socket: impl AsFd, blocking: bool) -> io::Result<Option<Vec<u8>>> {
+    receive_with_files(socket, blocking, &mut Vec::new())
 }
 
 /// Receives one packet, and appends its descriptors to `files`.
-pub(super) fn take_with_files(
+pub(super) fn receive_with_files(
     socket: impl AsFd,
-    waits: bool,
+    blocking: bool,
     files: &mut Vec<OwnedFd>,
 ) -> io::Result<Option<Vec<u8>>> {
-    let wait = if waits { RecvFlags::empty() } else { RecvFlags::DONTWAIT };
+    let wait = if blocking { RecvFlags::empty() } else { RecvFlags::DONTWAIT };
     // Peek at the length first. After a fork, each page of a maximum-size buffer would be copied.
-    let look = wait | RecvFlags::PEEK | RecvFlags::TRUNC;
-    let receive = || retry_on_intr(|| recv(&socket, &mut [0_u8; 1], look));
+    let peek = wait | RecvFlags::PEEK | RecvFlags::TRUNC;
+    let receive = || retry_on_intr(|| recv(&socket, &mut [0_u8; 1], peek));
     let received = match receive() {
         // The peer closed with unread data. The kernel reports that once, before it delivers the peer's
         // remaining packets.
@@ -119,14 +119,14 @@ pub(super) fn take_with_files(
         Ok((_, count)) => vec![0; count],
         Err(error) => return Err(error.into()),
     };
-    let mut room = [MaybeUninit::uninit(); FILES_BYTES];
-    let mut beside = RecvAncillaryBuffer::new(&mut room);
+    let mut space = [MaybeUninit::uninit(); FILES_BYTES];
+    let mut control = RecvAncillaryBuffer::new(&mut space);
     let mut receive = || {
-        recvmsg(&socket, &mut [IoSliceMut::new(&mut packet)], &mut beside, RecvFlags::CMSG_CLOEXEC)
+        recvmsg(&socket, &mut [IoSliceMut::new(&mut packet)], &mut control, RecvFlags::CMSG_CLOEXEC)
     };
     // The other end may have closed just now.
     receive().or_else(|_| receive())?;
-    for message in beside.drain() {
+    for message in control.drain() {
         if let RecvAncillaryMessage::ScmRights(received) = message {
             files.extend(received);
         }
@@ -137,15 +137,15 @@ pub(super) fn take_with_files(
 /// Sends an encoded launch, and then `Start` with the run's standard streams.
 pub(crate) fn launch(socket: impl AsFd, launch: &[u8], files: &[OwnedFd]) -> io::Result<()> {
     for part in launch.chunks(PACKET_BYTES_MAX - 1) {
-        put(&socket, &Order::Launch(part.to_vec()).encode(), true)?;
+        send_packet(&socket, &Order::Launch(part.to_vec()).encode(), true)?;
     }
     let files: Vec<_> = files.iter().map(AsFd::as_fd).collect();
-    let mut room = [MaybeUninit::uninit(); FILES_BYTES];
-    let mut beside = SendAncillaryBuffer::new(&mut room);
-    let fits = beside.push(SendAncillaryMessage::ScmRights(&files));
+    let mut space = [MaybeUninit::uninit(); FILES_BYTES];
+    let mut control = SendAncillaryBuffer::new(&mut space);
+    let fits = control.push(SendAncillaryMessage::ScmRights(&files));
     assert!(fits, "a run is given {} files", files.len());
     let start = Order::Start.encode();
-    retry_on_intr(|| sendmsg(&socket, &[IoSlice::new(&start)], &mut beside, SendFlags::NOSIGNAL))?;
+    retry_on_intr(|| sendmsg(&socket, &[IoSlice::new(&start)], &mut control, SendFlags::NOSIGNAL))?;
     Ok(())
 }
 
@@ -205,7 +205,7 @@ impl Report {
             Self::Left(names) => [b"L", names.as_bytes()].concat(),
             Self::Gone => b"G".to_vec(),
             Self::Spare => b"S".to_vec(),
-            Self::Paused(is_so) => vec![b'Z', u8::from(*is_so)],
+            Self::Paused(is_paused) => vec![b'Z', u8::from(*is_paused)],
             Self::OutOfMemory => b"M".to_vec(),
             Self::Unfenced(reason) => [b"U", reason.as_bytes()].concat(),
         }
@@ -242,19 +242,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_said_is_heard_though_its_sender_ended_with_something_unread() {
+    fn packets_arrive_after_a_connection_reset() {
         let (worker, guardian) = pair().unwrap();
         let renewal = Order::Renew(Boottime::now());
-        put(&worker, &renewal.encode(), false).unwrap();
-        put(&guardian, &Report::Gone.encode(), false).unwrap();
+        send_packet(&worker, &renewal.encode(), false).unwrap();
+        send_packet(&guardian, &Report::Gone.encode(), false).unwrap();
         drop(guardian);
-        let heard = take(&worker, false).unwrap();
-        assert_eq!(heard.as_deref().and_then(Report::decode), Some(Report::Gone));
-        assert_eq!(take(&worker, true).unwrap(), None);
+        let received = receive_packet(&worker, false).unwrap();
+        assert_eq!(received.as_deref().and_then(Report::decode), Some(Report::Gone));
+        assert_eq!(receive_packet(&worker, true).unwrap(), None);
     }
 
     #[test]
-    fn what_is_said_is_what_is_heard() {
+    fn orders_and_reports_round_trip() {
         let (one, other) = pair().unwrap();
         let orders = [
             Order::Launch(vec![1, 2, 3]),
@@ -267,8 +267,8 @@ mod tests {
             Order::Hold(Pid::INIT, 4711),
         ];
         for order in orders {
-            put(&one, &order.encode(), false).unwrap();
-            let packet = take(&other, false).unwrap().unwrap();
+            send_packet(&one, &order.encode(), false).unwrap();
+            let packet = receive_packet(&other, false).unwrap().unwrap();
             assert_eq!(Order::decode(&packet), Some(order));
         }
         let end = |how, is_by_order, is_lapsed| Report::Ended(End { how, is_by_order, is_lapsed });
@@ -287,25 +287,26 @@ mod tests {
             Report::Unfenced("no".to_owned()),
         ];
         for report in reports {
-            put(&other, &report.encode(), false).unwrap();
-            let packet = take(&one, false).unwrap().unwrap();
+            send_packet(&other, &report.encode(), false).unwrap();
+            let packet = receive_packet(&one, false).unwrap().unwrap();
             assert_eq!(Report::decode(&packet), Some(report));
         }
         drop(one);
         // Block, because another test's child may hold a copy between its fork and exec.
-        assert_eq!(take(&other, true).unwrap(), None);
+        assert_eq!(receive_packet(&other, true).unwrap(), None);
     }
 
     #[test]
-    fn a_guardian_that_does_not_read_costs_its_worker_nothing() {
+    fn sending_to_a_full_socket_does_not_block() {
         let (one, _other) = pair().unwrap();
         let renewal = Order::Renew(Boottime::now()).encode();
-        let refused = (0..1_000_000).find_map(|_| put(&one, &renewal, false).err()).unwrap();
+        let refused =
+            (0..1_000_000).find_map(|_| send_packet(&one, &renewal, false).err()).unwrap();
         assert_eq!(refused.kind(), io::ErrorKind::WouldBlock);
     }
 
     #[test]
-    fn nonsense_is_nothing() {
+    fn invalid_packets_are_rejected() {
         for packet in [b"".as_slice(), b"X", b"R123", b"E", b"E\0\0\0", b"P1"] {
             assert_eq!((Order::decode(packet), Report::decode(packet)), (None, None), "{packet:?}");
         }

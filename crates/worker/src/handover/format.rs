@@ -3,7 +3,7 @@
 //! Every later build must read what a release has written: add fields with a default, and never rename or remove
 //! one. Raise [`Handover::FORMAT`](super::Handover::FORMAT) with each change after a release, so that older
 //! builds refuse to take over. The guardians of adopted runs can be of any earlier release, so the format also
-//! covers the orders `Renew`, `Terminate` and `Kill`, all reports (`guardian/wire.rs`), and the notes of runs.
+//! covers the orders `Renew`, `Terminate` and `Kill`, all reports (`guardian/wire.rs`), and the run records.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -37,7 +37,8 @@ pub(crate) struct Worker {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Run {
-    pub(crate) mark: Mark,
+    #[serde(rename = "mark")]
+    pub(crate) id: RunId,
     /// The number of its descriptors. They follow those of the previous run.
     pub(crate) file_count: usize,
     pub(crate) stop: Stop,
@@ -65,7 +66,7 @@ pub(crate) enum Background {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Mark {
+pub(crate) struct RunId {
     pub(crate) job: String,
     pub(crate) lease: u64,
 }
@@ -102,19 +103,20 @@ pub(crate) enum Reason {
 pub(crate) struct Guarded {
     pub(crate) guardian: Guardian,
     pub(crate) pump: Pump,
-    pub(crate) result: Slot,
+    pub(crate) result: ResultFile,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Guardian {
     pub(crate) pid: i32,
     pub(crate) socket: FileIndex,
-    /// The mark of its note and cgroup: for a warm process, that of its first job.
-    pub(crate) mark: Mark,
+    /// The run ID of its record and cgroup: for a warm process, that of its first job.
+    #[serde(rename = "mark")]
+    pub(crate) run_id: RunId,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Slot {
+pub(crate) struct ResultFile {
     pub(crate) path: PathBuf,
     pub(crate) lent: Option<(u32, PathBuf)>,
 }
@@ -180,7 +182,8 @@ pub(crate) enum Stream {
 pub(crate) struct Warm {
     pub(crate) socket: FileIndex,
     pub(crate) unsent: Vec<u8>,
-    pub(crate) heard: Vec<u8>,
+    #[serde(rename = "heard")]
+    pub(crate) received: Vec<u8>,
     pub(crate) turn: Turn,
 }
 
@@ -224,16 +227,16 @@ impl Work {
     }
 }
 
-impl Mark {
-    pub(crate) fn parse(&self) -> io::Result<proc::Mark> {
+impl RunId {
+    pub(crate) fn parse(&self) -> io::Result<proc::RunId> {
         let invalid = |_| io::Error::other(format!("invalid job ID {:?}", self.job));
-        Ok(proc::Mark { lease: LeaseId(self.lease), job: self.job.parse().map_err(invalid)? })
+        Ok(proc::RunId { lease: LeaseId(self.lease), job: self.job.parse().map_err(invalid)? })
     }
 }
 
-impl From<proc::Mark> for Mark {
-    fn from(mark: proc::Mark) -> Self {
-        Self { job: mark.job.to_string(), lease: mark.lease.0 }
+impl From<proc::RunId> for RunId {
+    fn from(run_id: proc::RunId) -> Self {
+        Self { job: run_id.job.to_string(), lease: run_id.lease.0 }
     }
 }
 

@@ -9,7 +9,7 @@ use stint_core::LeaseId;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{Files, format};
-use crate::proc::Mark;
+use crate::proc::RunId;
 use crate::stop::Stop;
 
 /// The agent's request to park, shared by all runs of a worker.
@@ -55,20 +55,20 @@ impl Ticket {
     /// removing anything.
     pub(crate) async fn park(
         self,
-        mark: Mark,
+        run_id: RunId,
         stop: &Stop,
         save: impl FnOnce(&mut Files) -> io::Result<format::Work>,
     ) -> bool {
         let mut files = Files::default();
         let saved = save(&mut files).map(|work| format::Run {
-            mark: mark.into(),
+            id: run_id.into(),
             file_count: files.count(),
             stop: stop.save(),
             work,
         });
         let (release, released) = oneshot::channel();
         // If the agent has given up already, this drops `release`.
-        self.0.send(Parked { lease: mark.lease, saved, files, release }).ok();
+        self.0.send(Parked { lease: run_id.lease, saved, files, release }).ok();
         released.await.is_ok()
     }
 }

@@ -15,7 +15,7 @@ use crate::limits::PACKET_FILES_MAX;
 fn format_1_is_read_without_loss() {
     let golden = include_str!("format-1.json");
     let worker: format::Worker = serde_json::from_str(golden).unwrap();
-    assert!(worker.runs.iter().all(|run| run.mark.parse().is_ok()));
+    assert!(worker.runs.iter().all(|run| run.id.parse().is_ok()));
     assert_eq!(serde_json::to_value(worker).unwrap(), golden.parse::<Value>().unwrap());
     assert!(Handover::is_readable(1));
     assert!(!Handover::is_readable(Handover::FORMAT + 1));

@@ -8,7 +8,7 @@ use stint_declare::Sender;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::{Message, Outbox, deliver, reason};
+use super::{Message, SendPolicy, deliver, reason};
 use crate::config::Config;
 use crate::webhook::RequestIds;
 
@@ -28,7 +28,7 @@ pub struct NotSent {
 impl DirectSender {
     /// Returns whether the worker's configuration lets it send at all.
     pub fn is_enabled(&self) -> bool {
-        Outbox::of(&self.0.borrow()).is_open()
+        SendPolicy::of(&self.0.borrow()).is_enabled()
     }
 
     /// Makes one attempt, within the sender's deadline. `id` is the same for all attempts of a message.
@@ -42,17 +42,17 @@ impl DirectSender {
         (id, attempt): (JobId, u32),
         cluster: [u8; 16],
     ) -> Result<(), NotSent> {
-        let outbox = Outbox::of(&self.0.borrow());
-        let page_url = sender.page_url.as_deref().or(outbox.page_url.as_deref());
+        let policy = SendPolicy::of(&self.0.borrow());
+        let page_url = sender.page_url.as_deref().or(policy.page_url.as_deref());
         let cluster = Some(format!("{:032x}", u128::from_be_bytes(cluster)));
         let message = Message { cluster, ..Message::new(id, what, "", page_url) };
         let deadline = Duration::from_millis(sender.deadline().as_ms());
         let ids = RequestIds { job: id, first: id, attempt };
-        let sending = Box::pin(deliver(outbox, sender, &message, (ids, false)));
+        let sending = Box::pin(deliver(policy, sender, &message, ids, false));
         let late = |_| Err(format!("the server did not respond within {deadline:?}"));
         match timeout(deadline, sending).await.unwrap_or_else(late) {
-            Ok(answer) if answer.is_success => Ok(()),
-            Ok(answer) => Err(NotSent { why: reason(&answer), is_permanent: answer.is_refused }),
+            Ok(outcome) if outcome.is_success => Ok(()),
+            Ok(outcome) => Err(NotSent { why: reason(&outcome), is_permanent: outcome.is_refused }),
             Err(why) => Err(NotSent { why, is_permanent: false }),
         }
     }

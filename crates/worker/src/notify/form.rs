@@ -32,8 +32,8 @@ impl Body {
             Form::Ntfy => ntfy(message),
             Form::Template(template) => {
                 let mut message = message.clone();
-                message.what.output = plain::inert(&message.what.output);
-                message.what.detail = plain::inert(&message.what.detail);
+                message.what.output = plain::defuse(&message.what.output);
+                message.what.detail = plain::defuse(&message.what.detail);
                 let text = template.fill(&|field| message.field(field), secret)?;
                 Self::new(text, template.encoding())
             }
@@ -123,8 +123,8 @@ fn teams(message: &Message) -> Value {
 /// Builds a `PagerDuty` event from the subject's current state. Otherwise a delayed or retried message could
 /// open an incident that nothing resolves.
 fn pagerduty(message: &Message, routing_key: &str) -> Value {
-    let is_of_health = message.is_of_failure() || message.is_of_success();
-    let key = dedup_key(message, is_of_health);
+    let affects_health = message.is_failure() || message.is_success();
+    let key = dedup_key(message, affects_health);
     if resolves(message) {
         return json!({"routing_key": routing_key, "event_action": "resolve", "dedup_key": key});
     }
@@ -137,7 +137,7 @@ fn pagerduty(message: &Message, routing_key: &str) -> Value {
         "payload": {
             "summary": message.title(),
             "source": "stint",
-            "severity": if is_of_health { "error" } else { lesser },
+            "severity": if affects_health { "error" } else { lesser },
             "timestamp": message.field(Field::At),
             "class": message.field(Field::Event),
             "custom_details": whole(message),
@@ -148,12 +148,12 @@ fn pagerduty(message: &Message, routing_key: &str) -> Value {
 
 /// Returns whether a message closes the incident of its subject.
 pub(super) fn resolves(message: &Message) -> bool {
-    (message.is_of_failure() || message.is_of_success()) && !message.what.is_failing
+    (message.is_failure() || message.is_success()) && !message.what.is_failing
 }
 
 /// Returns the incident key. Events that no recovery resolves get their own key, so that they cannot hide a
 /// failure. Names have no spaces, so keys are unambiguous.
-fn dedup_key(message: &Message, is_of_health: bool) -> String {
+fn dedup_key(message: &Message, affects_health: bool) -> String {
     let subject = match &message.what.subject {
         _ if message.what.occasion == Occasion::Test => message.id.to_string(),
         Subject::Action(name) => format!("action {name}"),
@@ -163,7 +163,7 @@ fn dedup_key(message: &Message, is_of_health: bool) -> String {
             format!("schedule {} {}", cron.action, cron.name.as_deref().unwrap_or_default())
         }
     };
-    let occasion = if is_of_health { Occasion::Failure } else { message.what.occasion };
+    let occasion = if affects_health { Occasion::Failure } else { message.what.occasion };
     // Two clusters may share a service, and have actions with the same name.
     let cluster = message.cluster.as_ref().map(|id| format!("{id} ")).unwrap_or_default();
     format!("stint {cluster}{} {}", occasion.name(), subject.trim_end())

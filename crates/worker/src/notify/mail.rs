@@ -14,16 +14,16 @@ use lettre::transport::smtp::extension::ClientId;
 use lettre::transport::smtp::response::Response;
 use lettre::transport::smtp::{Error, commands};
 use mail_builder::MessageBuilder;
-use mail_builder::headers::address::Address as Named;
+use mail_builder::headers::address::Address as HeaderAddress;
 use mail_builder::headers::raw::Raw;
 use stint_core::{Line, Occasion, Stream};
 use stint_declare::{Mail, MailTls, Mailbox};
 
 use super::message::Message;
 use super::note;
-use super::outbox::Permit;
+use super::policy::Permit;
 use crate::limits::{MAIL_CONNECT_MAX, MAIL_QUIT_MAX, MESSAGE_BYTES_MAX};
-use crate::webhook::{Answer, reachable};
+use crate::webhook::{Outcome, reachable};
 
 /// Why a mail was not sent.
 struct Failure {
@@ -44,17 +44,17 @@ pub(super) async fn send(
     permit: &Permit,
     message: &Message,
     can_wait: bool,
-) -> Answer {
+) -> Outcome {
     let of_server = |what: String| format!("mail server {}: {what}", mail.server());
-    let failed = |Failure { why, is_permanent }| Answer {
+    let failed = |Failure { why, is_permanent }| Outcome {
         is_refused: is_permanent,
-        ..Answer::failure(of_server(why))
+        ..Outcome::failure(of_server(why))
     };
     let mut session = match Session::open(mail, permit).await {
         Ok(session) => session,
         Err(failure) => return failed(failure),
     };
-    let sent = session.send(&letter(mail, message), can_wait).await;
+    let sent = session.send(&build_mail(mail, message), can_wait).await;
     // The result of `QUIT` does not affect the delivery.
     tokio::time::timeout(MAIL_QUIT_MAX, session.connection.abort()).await.ok();
     let (reply, refused) = match sent {
@@ -69,7 +69,7 @@ pub(super) async fn send(
         lines.push(Line { stream: Stream::Err, text: of_server(why) });
     }
     lines.push(note(of_server(reply)));
-    Answer { is_success, is_refused: false, wait: None, lines }
+    Outcome { is_success, is_refused: false, wait: None, lines }
 }
 
 /// A connection to a mail server.
@@ -82,17 +82,23 @@ struct Session<'a> {
 impl<'a> Session<'a> {
     /// Connects with the configured TLS mode.
     async fn open(mail: &'a Mail, permit: &'a Permit) -> Result<Self, Failure> {
-        let said = |error: Error| permit.redact(&error.to_string(), &[]);
+        let describe = |error: Error| permit.redact(&error.to_string(), &[]);
         let addresses = reachable(&mail.host, mail.port, &permit.reach.allow).await?;
         let tls = || tls(mail.host.clone(), permit.reach.ca.clone());
         let implicit = if mail.tls == MailTls::Implicit { Some(tls().await?) } else { None };
         let hello = ClientId::Domain(domain(mail).to_owned());
-        let patience = Some(MAIL_CONNECT_MAX);
-        let connecting =
-            AsyncSmtpConnection::connect_tokio1(&*addresses, patience, &hello, implicit, None);
-        let mut connection = connecting
-            .await
-            .map_err(|error| Failure { is_permanent: error.is_permanent(), why: said(error) })?;
+        let connect_timeout = Some(MAIL_CONNECT_MAX);
+        let connecting = AsyncSmtpConnection::connect_tokio1(
+            &*addresses,
+            connect_timeout,
+            &hello,
+            implicit,
+            None,
+        );
+        let mut connection = connecting.await.map_err(|error| Failure {
+            is_permanent: error.is_permanent(),
+            why: describe(error),
+        })?;
         if mail.tls == MailTls::Starttls {
             if !connection.can_starttls() {
                 return Err("it does not offer STARTTLS; set tls = \"none\" to send unencrypted"
@@ -100,7 +106,7 @@ impl<'a> Session<'a> {
                     .into());
             }
             let secured = connection.starttls(tls().await?, &hello).await;
-            secured.map_err(|error| format!("TLS handshake failed: {}", said(error)))?;
+            secured.map_err(|error| format!("TLS handshake failed: {}", describe(error)))?;
         }
         Ok(Self { connection, mail, permit })
     }
@@ -108,7 +114,7 @@ impl<'a> Session<'a> {
     /// Sends the mail. Returns the final reply, and the failures of rejected recipients.
     async fn send(
         &mut self,
-        letter: &[u8],
+        bytes: &[u8],
         can_wait: bool,
     ) -> Result<(String, Vec<Failure>), Failure> {
         self.log_in().await?;
@@ -134,7 +140,7 @@ impl<'a> Session<'a> {
         }
         let reply = self.connection.command(commands::Data).await;
         self.expect("the message", reply, &[354])?;
-        let reply = self.connection.message(letter).await;
+        let reply = self.connection.message(bytes).await;
         Ok((self.expect("the message", reply, &[250])?, refused))
     }
 
@@ -175,28 +181,28 @@ impl<'a> Session<'a> {
     ) -> Result<String, Failure> {
         let is_permanent = reply.as_ref().is_err_and(Error::is_permanent);
         let is_good = reply.as_ref().is_ok_and(|reply| codes.contains(&reply.code().into()));
-        let words = match reply {
+        let text = match reply {
             Ok(reply) => format!("{} {}", reply.code(), reply.first_line().unwrap_or_default()),
             Err(error) => error.to_string(),
         };
-        let words = self.permit.redact(&words, &[]);
+        let text = self.permit.redact(&text, &[]);
         if is_good {
-            Ok(words)
+            Ok(text)
         } else {
-            Err(Failure { why: format!("{what} was rejected: {words}"), is_permanent })
+            Err(Failure { why: format!("{what} was rejected: {text}"), is_permanent })
         }
     }
 }
 
 /// Builds the mail, including its headers.
-pub(super) fn letter(mail: &Mail, message: &Message) -> Vec<u8> {
-    let named = |one: &Mailbox| Named::new_address(one.name.clone(), one.address.clone());
+pub(super) fn build_mail(mail: &Mail, message: &Message) -> Vec<u8> {
+    let named = |one: &Mailbox| HeaderAddress::new_address(one.name.clone(), one.address.clone());
     let title = message.title();
     MessageBuilder::new()
         .message_id(format!("{}@{}", message.id, domain(mail)))
         .date(message.at().timestamp())
         .from(named(&mail.from))
-        .to(Named::new_list(mail.to.iter().map(named).collect()))
+        .to(HeaderAddress::new_list(mail.to.iter().map(named).collect()))
         .subject(format!("[stint] {title}"))
         // Suppresses out-of-office replies (RFC 3834).
         .header("Auto-Submitted", Raw::new("auto-generated"))
@@ -206,7 +212,7 @@ pub(super) fn letter(mail: &Mail, message: &Message) -> Vec<u8> {
 }
 
 /// Loads CA certificates from a file.
-pub(super) fn authorities(file: &Path) -> Result<Certificate, String> {
+pub(super) fn load_ca(file: &Path) -> Result<Certificate, String> {
     let wrong = |why: String| format!("the `ca` file {}: {why}", file.display());
     // Reading a pipe could block forever.
     if !file.is_file() {
@@ -221,7 +227,7 @@ async fn tls(host: String, ca: Option<PathBuf>) -> Result<TlsParameters, String>
     let load = move || {
         let mut tls = TlsParameters::builder(host);
         if let Some(file) = ca {
-            tls = tls.add_root_certificate(authorities(&file)?);
+            tls = tls.add_root_certificate(load_ca(&file)?);
         }
         tls.build_rustls().map_err(|error| error.to_string())
     };

@@ -70,10 +70,10 @@ impl Message {
         let on = if host.is_empty() { String::new() } else { format!(" on {host}") };
         // A message that was held back or retried must not leave a stale state as the last word.
         let since = match (self.what.is_failing, is_condition) {
-            (false, true) if self.is_of_failure() => ", resolved since",
-            (true, true) if self.is_of_success() => ", but it is back",
-            (false, false) if self.is_of_failure() => ", and has recovered since",
-            (true, false) if self.is_of_success() => ", but has failed again",
+            (false, true) if self.is_failure() => ", resolved since",
+            (true, true) if self.is_success() => ", but it is back",
+            (false, false) if self.is_failure() => ", and has recovered since",
+            (true, false) if self.is_success() => ", but has failed again",
             _ => "",
         };
         plain::line(&format!("{title}{on}{count}{since}"))
@@ -82,21 +82,21 @@ impl Message {
     /// Returns a line such as `Action: backup` for each known detail.
     pub(super) fn facts(&self) -> Vec<String> {
         let Notification { occasion, subject, detail, folded, is_failing, .. } = &self.what;
-        let said_if = |is_said: bool, text: &str| if is_said { text } else { "" }.to_owned();
+        let text_if = |condition: bool, text: &str| if condition { text } else { "" }.to_owned();
         let is_unnamed = matches!(subject, Subject::Schedule(CronKey { name: None, .. }));
         let exit_code = self.field(Field::ExitCode);
         let count = format!("{folded} similar messages were suppressed; this is the latest");
         let facts = [
-            ("Action", said_if(*occasion != Occasion::Test, &self.field(Field::Action))),
-            ("Schedule", self.field(Field::Schedule) + &said_if(is_unnamed, "(unnamed)")),
+            ("Action", text_if(*occasion != Occasion::Test, &self.field(Field::Action))),
+            ("Schedule", self.field(Field::Schedule) + &text_if(is_unnamed, "(unnamed)")),
             ("Check", self.field(Field::Check)),
             ("Host", self.field(Field::Host)),
             ("When", self.at().format("%F %T UTC").to_string()),
-            ("Reason", said_if(*detail != format!("exit code {exit_code}"), detail)),
+            ("Reason", text_if(*detail != format!("exit code {exit_code}"), detail)),
             ("Exit code", exit_code),
-            ("Count", said_if(*folded > 1, &count)),
-            ("Since then", said_if(self.is_of_failure() && !is_failing, "it has recovered")),
-            ("Since then", said_if(self.is_of_success() && *is_failing, "it has failed again")),
+            ("Count", text_if(*folded > 1, &count)),
+            ("Since then", text_if(self.is_failure() && !is_failing, "it has recovered")),
+            ("Since then", text_if(self.is_success() && *is_failing, "it has failed again")),
             ("Job", self.field(Field::Job)),
             ("Retry", self.field(Field::Retry)),
         ];
@@ -157,11 +157,11 @@ impl Message {
     }
 
     /// Returns whether the message reports a problem that a later success resolves.
-    pub(super) fn is_of_failure(&self) -> bool {
+    pub(super) fn is_failure(&self) -> bool {
         matches!(self.what.occasion, Occasion::Failure | Occasion::Missing)
     }
 
-    pub(super) fn is_of_success(&self) -> bool {
+    pub(super) fn is_success(&self) -> bool {
         matches!(self.what.occasion, Occasion::Recovery | Occasion::Success)
     }
 

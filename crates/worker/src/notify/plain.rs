@@ -47,14 +47,14 @@ pub(super) fn tail(text: &str, bytes_max: usize) -> String {
 
 /// Defuses text for a chat with unknown markup. A zero-width space breaks up mentions, tags and link targets.
 /// Backticks, which could close a code span, become apostrophes.
-pub(super) fn inert(text: &str) -> String {
-    let mut inert = String::with_capacity(text.len());
+pub(super) fn defuse(text: &str) -> String {
+    let mut defuse = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
-            '`' => inert.push('\''),
-            '@' | '<' | ']' => inert.extend([c, '\u{200b}']),
-            c => inert.push(c),
+            '`' => defuse.push('\''),
+            '@' | '<' | ']' => defuse.extend([c, '\u{200b}']),
+            c => defuse.push(c),
         }
     }
-    inert
+    defuse
 }

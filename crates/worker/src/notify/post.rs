@@ -8,8 +8,8 @@ use stint_declare::{Form, Webhook};
 
 use super::form::{self, Body};
 use super::message::Message;
-use super::outbox::Permit;
-use crate::webhook::{Answer, Delivery, RequestIds, Url, exchange, is_permanent};
+use super::policy::Permit;
+use crate::webhook::{Delivery, Outcome, RequestIds, Url, exchange, is_permanent};
 
 /// Teams connectors answer 200 even if they have dropped the message. The body then has this, and the real status.
 const TEAMS_ERROR: &str = "Microsoft Teams endpoint returned HTTP error ";
@@ -25,12 +25,12 @@ pub(super) async fn send(
     permit: &Permit,
     message: &Message,
     ids: RequestIds,
-) -> Result<Answer, String> {
+) -> Result<Outcome, String> {
     let body = |message: &Message| Body::of(&webhook.form, message, &|name| permit.secret(name));
-    let answer = post(webhook, permit, body(message)?, ids).await?;
+    let outcome = post(webhook, permit, body(message)?, ids).await?;
     let is_paged = matches!(webhook.form, Form::PagerDuty { .. });
-    if !(answer.is_success && is_paged && form::resolves(message) && message.cluster.is_some()) {
-        return Ok(answer);
+    if !(outcome.is_success && is_paged && form::resolves(message) && message.cluster.is_some()) {
+        return Ok(outcome);
     }
     // The incident may have been opened before keys had the cluster's id. PagerDuty drops an unmatched resolve.
     let without_id = Message { cluster: None, ..message.clone() };
@@ -42,33 +42,33 @@ async fn post(
     permit: &Permit,
     body: Body,
     ids: RequestIds,
-) -> Result<Answer, String> {
+) -> Result<Outcome, String> {
     let mut headers = headers(webhook, permit)?;
     for (name, text) in &body.headers {
         headers.entry(*name).or_insert(value(name, text)?);
     }
     let key = webhook.sign.as_deref().map(|name| permit.fill(name)).transpose()?;
     let key = key.as_ref().map(String::as_bytes);
-    let mut delivery = Delivery::new(place(webhook, permit)?, (headers, body.text), key, ids)?;
+    let mut delivery = Delivery::new(place(webhook, permit)?, headers, body.text, key, ids)?;
     let (shown, path) = origin_and_path(&webhook.url);
     shown.clone_into(&mut delivery.shown);
     let host = delivery.host.clone();
-    let mut answer = exchange(delivery, Arc::clone(&permit.reach)).await.map_err(|why| {
+    let mut outcome = exchange(delivery, Arc::clone(&permit.reach)).await.map_err(|why| {
         let why = if shown.contains('{') { why.replace(&host, "***") } else { why };
         format!("POST {shown}: {why}")
     })?;
-    let reply = answer.lines.extract_if(.., |line| line.stream == Stream::Out);
+    let reply = outcome.lines.extract_if(.., |line| line.stream == Stream::Out);
     let reply: Vec<_> = reply.map(|line| line.text).collect();
     if let Some((_, rest)) = reply.iter().find_map(|line| line.split_once(TEAMS_ERROR)) {
         let status = rest.get(..3).and_then(|digits| digits.parse().ok());
-        (answer.is_success, answer.is_refused) = (false, status.is_some_and(is_permanent));
+        (outcome.is_success, outcome.is_refused) = (false, status.is_some_and(is_permanent));
     }
-    if !answer.is_success && !reply.is_empty() {
+    if !outcome.is_success && !reply.is_empty() {
         let private: Vec<_> = webhook.headers.values().map(String::as_str).chain([path]).collect();
         let text = permit.redact(&reply.join("\n"), &private);
-        answer.lines.push(Line { stream: Stream::Err, text });
+        outcome.lines.push(Line { stream: Stream::Err, text });
     }
-    Ok(answer)
+    Ok(outcome)
 }
 
 /// Splits a declared URL, with its secret placeholders, into origin and path.

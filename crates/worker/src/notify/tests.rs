@@ -38,13 +38,13 @@ fn json(keys: &str, message: &Message) -> Value {
 const PAGERDUTY: &str = "form = 'pagerduty', routing_key = '{secret:key}'";
 
 #[test]
-fn a_mail_has_what_one_needs_at_night() {
+fn a_mail_has_all_details_of_a_failure() {
     let mut message = message(Occasion::Failure, true, HOSTILE);
     message.what.folded = 7;
     let sender = Sender::parse("ops", "mail = { to = 'a@b.org', from = 'c@d.org', server = 'mx' }");
     let Destination::Mail(mail) = sender.unwrap().destination else { panic!("no mail") };
-    let letter = String::from_utf8(mail::letter(&mail, &message)).unwrap().replace("\r\n", "\n");
-    let (head, text) = letter.split_once("\n\n").unwrap();
+    let raw = String::from_utf8(mail::build_mail(&mail, &message)).unwrap().replace("\r\n", "\n");
+    let (head, text) = raw.split_once("\n\n").unwrap();
     assert!(head.contains(&format!("Message-ID: <{}@d.org>", message.id)), "{head}");
     assert!(head.contains("text/plain") && !head.contains("Bcc"), "{head}");
     let job = message.what.job.unwrap();
@@ -59,7 +59,7 @@ fn a_mail_has_what_one_needs_at_night() {
 }
 
 #[test]
-fn what_a_job_has_printed_stands_only_where_no_markup_is_read() {
+fn job_output_is_never_parsed_as_markup() {
     let message = message(Occasion::Failure, true, HOSTILE);
     for (keys, place, kind) in [
         ("form = 'slack'", "/blocks/0/elements/1/elements/0", "text"),
@@ -78,7 +78,7 @@ fn what_a_job_has_printed_stands_only_where_no_markup_is_read() {
 }
 
 #[test]
-fn a_message_fits_its_service_and_keeps_the_end_of_the_output() {
+fn long_output_is_cut_to_the_services_limit() {
     for line in ["\"".repeat(20_000), "\"".repeat(150), "€".repeat(7_000)] {
         let output = format!("{line}\n").repeat(60) + &line + "the end";
         let mut message = message(Occasion::Failure, true, &output);
@@ -116,7 +116,7 @@ fn an_incident_is_open_while_its_subject_is_failing() {
 }
 
 #[test]
-fn a_notifier_gives_administrators_nothing_that_the_operator_keeps_from_them() {
+fn notifiers_cannot_bypass_the_operators_policy() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("url"), "https://chat.example/T0K3N/abcd\n").unwrap();
     let some = || Accepts::Only(Rule { directories: Some(Vec::new()), users: None });
@@ -133,11 +133,11 @@ fn a_notifier_gives_administrators_nothing_that_the_operator_keeps_from_them() {
     ] {
         let secrets_dir = Some(dir.path().to_owned());
         let config = Config { accepts, notifiers, secrets_dir, ..Config::new("/".into()) };
-        let judged = Outbox::of(&config).permit(&sender(keys)).map(|permit| {
+        let decision = SendPolicy::of(&config).permit(&sender(keys)).map(|permit| {
             assert_eq!(permit.redact("no\n%2FT0K3N\\/abcd", &[]), "no %2F***\\/***");
             if permit.reach.allow.is_empty() { "guarded" } else { "anywhere" }.to_owned()
         });
-        let (Ok(judged) | Err(judged)) = judged;
-        assert!(judged.contains(expected), "{expected}: {judged}");
+        let (Ok(decision) | Err(decision)) = decision;
+        assert!(decision.contains(expected), "{expected}: {decision}");
     }
 }

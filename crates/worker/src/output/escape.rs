@@ -6,10 +6,10 @@
 //! to right.
 
 /// The suffix of a piece that continues in the next line.
-pub(super) const GOES_ON: &str = r"\x..";
+pub(super) const CONTINUATION: &str = r"\x..";
 
 /// Escapes as much of a line as fits into `bytes_max`. Returns the text and the number of bytes consumed. If
-/// some are left, the text ends in [`GOES_ON`].
+/// some are left, the text ends in [`CONTINUATION`].
 pub(super) fn escape(bytes: &[u8], bytes_max: usize) -> (String, usize) {
     if bytes.len() <= bytes_max
         && !bytes.contains(&b'\\')
@@ -17,7 +17,7 @@ pub(super) fn escape(bytes: &[u8], bytes_max: usize) -> (String, usize) {
     {
         return (text.to_owned(), bytes.len());
     }
-    let cut_max = bytes_max.saturating_sub(GOES_ON.len());
+    let cut_max = bytes_max.saturating_sub(CONTINUATION.len());
     let mut text = String::with_capacity(bytes.len().min(bytes_max));
     // The last cut that leaves space for the suffix, as text length and bytes consumed.
     let mut cut = (0, 0);
@@ -27,7 +27,7 @@ pub(super) fn escape(bytes: &[u8], bytes_max: usize) -> (String, usize) {
         unit.write(&mut text);
         if text.len() > bytes_max {
             text.truncate(cut.0.min(length_before));
-            text.push_str(GOES_ON);
+            text.push_str(CONTINUATION);
             return (text, cut.1);
         }
         rest = rest.get(unit.len()..).unwrap_or_default();
@@ -93,7 +93,7 @@ mod tests {
 
     /// Returns the decoded bytes, and whether the line continues.
     fn unescape(text: &str) -> (Vec<u8>, bool) {
-        let (text, goes_on) = match text.strip_suffix(GOES_ON) {
+        let (text, continues) = match text.strip_suffix(CONTINUATION) {
             Some(text) => (text, true),
             None => (text, false),
         };
@@ -109,11 +109,11 @@ mod tests {
                 rest = &rest[1..];
             }
         }
-        (bytes, goes_on)
+        (bytes, continues)
     }
 
     #[test]
-    fn text_stays_as_it_is_and_other_bytes_are_escaped() {
+    fn only_invalid_utf_8_is_escaped() {
         for (bytes, expected) in [
             (&b"plain"[..], "plain"),
             ("grün ☃ 𝄞".as_bytes(), "grün ☃ 𝄞"),
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn no_byte_is_lost_whatever_the_bytes_and_the_bound() {
+    fn escaping_round_trips_at_any_limit() {
         // A xorshift generator: every run of the test tries the same lines.
         let mut seed = 0x9e37_79b9_7f4a_7c15_u64;
         let mut random = |below: u64| {
@@ -153,10 +153,10 @@ mod tests {
             loop {
                 let (text, taken) = escape(rest, bytes_max);
                 assert!(text.len() <= bytes_max, "{text:?} is longer than {bytes_max}");
-                let (piece, goes_on) = unescape(&text);
+                let (piece, continues) = unescape(&text);
                 bytes.extend(piece);
                 rest = &rest[taken..];
-                assert_eq!(goes_on, !rest.is_empty(), "{line:?} at {bytes_max}");
+                assert_eq!(continues, !rest.is_empty(), "{line:?} at {bytes_max}");
                 if rest.is_empty() {
                     break;
                 }

@@ -19,11 +19,11 @@ impl Output {
             allowance,
             waiting,
             mask,
-            is_errs_turn: _,
+            is_stderr_next: _,
             waiting_bytes: _,
             last: _,
             spool: _,
-            pulse: _,
+            activity: _,
         } = self;
         let mut save =
             |source: Option<&Source>| source.map(|source| source.save(files)).transpose();
@@ -41,13 +41,13 @@ impl Output {
         let waiting: Vec<Line> = saved.waiting.into_iter().map(Into::into).collect();
         Ok(Self {
             sources: [out?, err?],
-            is_errs_turn: false,
+            is_stderr_next: false,
             allowance: Allowance::restore(&saved.allowance),
             waiting_bytes: waiting.iter().map(|line| line.text.len()).sum(),
             waiting: waiting.into(),
             last: None,
             spool: None,
-            pulse: Arc::default(),
+            activity: Arc::default(),
             mask: Mask::new(saved.secrets),
         })
     }

@@ -2,7 +2,7 @@
 
 use stint_core::{Line, Stream};
 
-use super::escape::{GOES_ON, escape};
+use super::escape::{CONTINUATION, escape};
 use crate::handover::format;
 
 /// Splits one stream at line feeds. An overlong line becomes several pieces.
@@ -49,20 +49,20 @@ impl Splitter {
     }
 
     /// Returns how many pieces of the unterminated line were flushed, or `None` if there is nothing to flush.
-    pub(super) fn unended(&self) -> Option<u32> {
-        (self.rest.len() > torn(&self.rest)).then_some(self.pieces)
+    pub(super) fn pending_pieces(&self) -> Option<u32> {
+        (self.rest.len() > incomplete_char_len(&self.rest)).then_some(self.pieces)
     }
 
     /// Flushes the unterminated line as a piece.
     pub(super) fn piece(&mut self) -> Option<Line> {
-        self.unended()?;
+        self.pending_pieces()?;
         self.pieces = self.pieces.saturating_add(1);
-        let whole = self.rest.len() - torn(&self.rest);
-        let most = self.line_bytes_max.saturating_sub(GOES_ON.len());
+        let whole = self.rest.len() - incomplete_char_len(&self.rest);
+        let most = self.line_bytes_max.saturating_sub(CONTINUATION.len());
         let (mut text, taken) = escape(self.rest.get(..whole)?, most);
         self.rest.drain(..taken);
         if taken == whole {
-            text.push_str(GOES_ON);
+            text.push_str(CONTINUATION);
         }
         Some(Line { stream: self.stream, text })
     }
@@ -94,7 +94,7 @@ impl Splitter {
 }
 
 /// Returns the length of an incomplete UTF-8 character at the end of `bytes`.
-fn torn(bytes: &[u8]) -> usize {
+fn incomplete_char_len(bytes: &[u8]) -> usize {
     for (count, byte) in (1..=3).zip(bytes.iter().rev()) {
         let length = match byte {
             0xc2..=0xdf => 2,
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_what_line_feeds_end() {
+    fn lines_are_split_at_line_feeds() {
         for (chunks, expected) in [
             (&[&b""[..]][..], &[][..]),
             (&[b"a\nb\n"], &["a", "b"]),
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_line_goes_on_in_the_next() {
+    fn a_long_line_is_split_into_pieces() {
         assert_eq!(split(&[b"0123456789\n"], 10), ["0123456789"]);
         assert_eq!(split(&[b"0123456789a\nb"], 10), [r"012345\x..", "6789a", "b"]);
         assert_eq!(split(&[&[b'x'; 8], &[b'x'; 8]], 10), [r"xxxxxx\x..", "xxxxxxxxxx"]);
@@ -151,19 +151,19 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_goes_on_comes_in_pieces_and_nothing_of_it_is_lost() {
+    fn an_unterminated_line_is_flushed_without_loss() {
         let mut splitter = Splitter::new(Stream::Out, 64);
         let mut lines = Vec::new();
-        assert_eq!((splitter.unended(), splitter.piece()), (None, None));
+        assert_eq!((splitter.pending_pieces(), splitter.piece()), (None, None));
         splitter.push(b"a\nPass\xc3", &mut lines);
-        assert_eq!(splitter.unended(), Some(0));
+        assert_eq!(splitter.pending_pieces(), Some(0));
         lines.extend(splitter.piece());
-        assert_eq!(splitter.unended(), None, "half a character is not a piece");
+        assert_eq!(splitter.pending_pieces(), None, "half a character is not a piece");
         splitter.push(b"\xa4: ", &mut lines);
-        assert_eq!(splitter.unended(), Some(1));
+        assert_eq!(splitter.pending_pieces(), Some(1));
         lines.extend(splitter.piece());
         splitter.push(b"\nb", &mut lines);
-        assert_eq!(splitter.unended(), Some(0), "another line");
+        assert_eq!(splitter.pending_pieces(), Some(0), "another line");
         splitter.push(&[b'x'; 63], &mut lines);
         lines.extend(splitter.piece());
         lines.extend(splitter.finish());

@@ -24,7 +24,7 @@ fn start(script: &str, limits: OutputLimits) -> (Child, Output) {
 /// Reads all lines, checking the size of each batch.
 async fn drain(output: &mut Output) -> Vec<Line> {
     let mut lines = Vec::new();
-    while !output.is_over() {
+    while !output.is_drained() {
         if let Some(batch) = output.take() {
             assert!(batch.len() <= BATCH_LINES_MAX);
             assert!(batch.iter().map(|line| line.text.len()).sum::<usize>() <= BATCH_BYTES_MAX);
@@ -55,9 +55,9 @@ async fn both_streams_are_read_to_their_ends() {
 }
 
 #[tokio::test]
-async fn a_process_that_nobody_reads_is_slowed_by_its_pipe() {
+async fn a_full_buffer_stops_reading() {
     let (process, mut output) = start("yes", OutputLimits::default());
-    while output.has_room() {
+    while output.has_space() {
         output.read().await;
     }
     let held = output.waiting.len();
@@ -69,7 +69,7 @@ async fn a_process_that_nobody_reads_is_slowed_by_its_pipe() {
 }
 
 #[tokio::test]
-async fn what_is_in_the_pipes_at_the_end_is_read_though_somebody_holds_them_open() {
+async fn closing_drains_pipes_that_are_held_open() {
     // The sleeper has left the group and holds both pipes.
     let script = "here=$(mktemp); setsid sh -c \"echo \\$\\$ >&2; rm $here; exec sleep 600\" & \
                   while [ -e $here ]; do :; done; \
@@ -101,7 +101,7 @@ async fn what_is_in_the_pipes_at_the_end_is_read_though_somebody_holds_them_open
 }
 
 #[tokio::test]
-async fn a_prompt_is_seen_while_the_process_waits_and_what_is_said_at_the_end_comes_last() {
+async fn a_prompt_is_flushed_before_its_line_ends() {
     let script = "printf 'Password: '; read answer; echo; echo ok";
     let (mut process, mut output) = start(script, OutputLimits::default());
     let batch = loop {
@@ -121,7 +121,7 @@ async fn a_prompt_is_seen_while_the_process_waits_and_what_is_said_at_the_end_co
 }
 
 #[tokio::test]
-async fn too_much_output_ends_in_one_note_and_does_not_stop_the_process() {
+async fn excess_output_is_dropped_with_one_note() {
     let few = OutputLimits { lines_max: 5, ..OutputLimits::default() };
     let (mut process, mut output) = start("seq 1 100000; echo end >&2", few);
     let lines = drain(&mut output).await;

@@ -8,52 +8,52 @@ use stint_core::{Epoch, Exit};
 use tokio::sync::watch;
 
 use super::follow::Followed;
-use super::pool::Round;
+use super::pool::Generation;
 use super::start::Guardian;
 use super::warm::Warm;
 use super::{Context, Lines};
 use crate::guardian::wire::Order;
 use crate::handover::{Files, format};
 use crate::orders::Orders;
-use crate::proc::Mark;
-use crate::process::{Process, Told as _};
+use crate::proc::RunId;
+use crate::process::{OrderSink as _, Process};
 use crate::pump::{Channel, Pump};
-use crate::result::Slot;
+use crate::result::ResultFile;
 use crate::stop::Stop;
 use crate::{builtin, container};
 
 /// A process or container that has a guardian.
 pub(crate) struct Running {
-    pub(crate) mark: Mark,
+    pub(crate) run_id: RunId,
     pub(crate) guardian: Guardian,
     pub(crate) lines: Lines,
-    pub(crate) slot: Slot,
+    pub(crate) result_file: ResultFile,
 }
 
 /// Continues a run that the previous program has saved. Returns like [`command`](super::command).
 pub(crate) async fn adopt(
     context: Context,
-    (epoch, mark, timeout): (Epoch, Mark, Duration),
+    (epoch, run_id, timeout): (Epoch, RunId, Duration),
     (saved, mut files): (format::Run, Files),
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
     let stop = Stop::restore(saved.stop);
     let continuing = async {
         let mut restore =
-            |saved| Running::restore(&context, (epoch, mark, timeout), saved, &mut files);
+            |saved| Running::restore(&context, (epoch, run_id, timeout), saved, &mut files);
         io::Result::Ok(match saved.work {
             format::Work::Sleep { end } => {
                 let end = end.map(Into::into);
-                builtin::sleep_until_end(mark, end, stop, &context.parking, &mut orders).await
+                builtin::sleep_until_end(run_id, end, stop, &context.parking, &mut orders).await
             }
             format::Work::Process { guarded, warm, background } => {
                 let running = restore(guarded)?;
                 let warm =
                     warm.map(|warm| Warm::restore(&context, warm, &mut files)).transpose()?;
                 // A guardian of another build cannot be given a new run.
-                let rounds = (Round::PAST, Round::PAST);
+                let generations = (Generation::PAST, Generation::PAST);
                 Followed { context: &context, running, warm, stop, background }
-                    .follow(rounds, &mut orders)
+                    .follow(generations, &mut orders)
                     .await
             }
             format::Work::Container { guarded, container } => {
@@ -63,46 +63,46 @@ pub(crate) async fn adopt(
         })
     };
     Box::pin(continuing).await.unwrap_or_else(|error| {
-        tracing::error!(job = %mark.job, %error, "cannot adopt a run after the upgrade");
+        tracing::error!(job = %run_id.job, %error, "cannot adopt a run after the upgrade");
         None
     })
 }
 
 impl Running {
     pub(crate) fn save(&mut self, files: &mut Files) -> io::Result<format::Guarded> {
-        let Guardian { process, mark, .. } = &self.guardian;
+        let Guardian { process, run_id, .. } = &self.guardian;
         let guardian = format::Guardian {
             pid: process.guardian().as_raw_nonzero().get(),
             socket: files.add(process.socket())?,
-            mark: (*mark).into(),
+            run_id: (*run_id).into(),
         };
         Ok(format::Guarded {
             guardian,
             pump: self.lines.pump.save(files)?,
-            result: self.slot.save(),
+            result: self.result_file.save(),
         })
     }
 
     /// Lets go of the run without killing it or removing its result file.
     pub(crate) fn release(self) {
         self.guardian.process.release();
-        std::mem::forget(self.slot);
+        std::mem::forget(self.result_file);
     }
 
     fn restore(
         context: &Context,
-        (epoch, mark, timeout): (Epoch, Mark, Duration),
+        (epoch, run_id, timeout): (Epoch, RunId, Duration),
         saved: format::Guarded,
         files: &mut Files,
     ) -> io::Result<Self> {
-        let slot = Slot::restore(saved.result);
+        let result_file = ResultFile::restore(saved.result);
         let guardian = Guardian::adopt(context, &saved.guardian, timeout, files)?;
-        context.roots.insert(mark.lease, guardian.process.guardian());
+        context.roots.insert(run_id.lease, guardian.process.guardian());
         let cluster = std::sync::Arc::clone(&context.cluster);
         let channel =
-            Channel { worker: cluster.me(), cluster, epoch, mark, spools: !timeout.is_zero() };
+            Channel { worker: cluster.me(), cluster, epoch, run_id, spools: !timeout.is_zero() };
         let lines = Lines::new(Pump::restore(channel, saved.pump, files)?);
-        Ok(Self { mark, guardian, lines, slot })
+        Ok(Self { run_id, guardian, lines, result_file })
     }
 }
 
@@ -115,11 +115,11 @@ impl Guardian {
     ) -> io::Result<Self> {
         let pid = Pid::from_raw(saved.pid).ok_or(io::ErrorKind::InvalidData)?;
         let process = Process::adopt(pid, files.take(saved.socket)?)?;
-        let mark = saved.mark.parse()?;
-        let guarded = context.lease.guard(mark, process.link(), disconnect_timeout);
+        let run_id = saved.run_id.parse()?;
+        let guarded = context.lease.guard(run_id, process.link(), disconnect_timeout);
         let (guarded, until) = guarded.ok_or_else(|| io::Error::other("the lease has expired"))?;
         // The agent may have renewed the lease before this task started.
-        process.link().tell(&Order::Renew(until));
-        Ok(Self { process, mark, has_own_pids: false, disconnect_timeout, _guarded: guarded })
+        process.link().send_order(&Order::Renew(until));
+        Ok(Self { process, run_id, has_own_pids: false, disconnect_timeout, _guarded: guarded })
     }
 }

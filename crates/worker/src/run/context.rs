@@ -13,12 +13,12 @@ use super::warm::{self, Warm};
 use crate::accepts::Rule;
 use crate::admission::Roots;
 use crate::config::Config;
-use crate::container::{Containers, Tidy};
+use crate::container::{Cleaner, Containers};
 use crate::guardian::program::Program;
 use crate::handover::Parking;
 use crate::lease::Lease;
 use crate::limits::{SPARE_IDLE_MAX, SPARE_MAX, WARM_IDLE_MAX, WARM_MAX};
-use crate::orphans::Notes;
+use crate::orphans::RunRecords;
 use crate::secrets::Secrets;
 use crate::simulated::Runner;
 
@@ -27,7 +27,7 @@ use crate::simulated::Runner;
 pub(crate) struct Context {
     pub(crate) cluster: Cluster,
     pub(crate) lease: Arc<Lease>,
-    pub(crate) notes: Arc<Notes>,
+    pub(crate) records: Arc<RunRecords>,
     /// The guardian executable.
     pub(crate) program: Arc<Program>,
     /// The CA certificate for jobs that may submit children.
@@ -38,7 +38,7 @@ pub(crate) struct Context {
     /// The rule that the run must pass, if its action is declared and this worker restricts those.
     pub(super) rule: Option<Arc<Rule>>,
     pub(crate) containers: Arc<Containers>,
-    pub(crate) tidy: Arc<Tidy>,
+    pub(crate) cleaner: Arc<Cleaner>,
     /// Where admission control finds the processes of each run.
     pub(crate) roots: Arc<Roots>,
     pub(crate) parking: Parking,
@@ -55,21 +55,21 @@ impl Context {
     pub(crate) fn new(
         cluster: Cluster,
         lease: Arc<Lease>,
-        notes: Arc<Notes>,
+        records: Arc<RunRecords>,
         program: Arc<Program>,
         config: &Config,
     ) -> Self {
         Self {
             cluster,
             lease,
-            notes,
+            records,
             program,
             ca: config.ca.as_deref().map(Arc::from),
             runner: config.runner.clone(),
             secrets: config.secrets(),
             rule: None,
             containers: Arc::new(config.containers.clone()),
-            tidy: Arc::new(Tidy::new(&config.data_dir)),
+            cleaner: Arc::new(Cleaner::new(&config.data_dir)),
             results_dir: config.results_dir.as_deref().map(Arc::from),
             parking: Parking::default(),
             spare: Pool::new(SPARE_MAX, SPARE_IDLE_MAX, drop),
@@ -100,7 +100,7 @@ impl Context {
     }
 
     /// Kills idle guardians and warm processes. Busy ones are not reused after their job.
-    pub(crate) fn cool(&self) {
+    pub(crate) fn clear_pools(&self) {
         self.spare.clear();
         self.warm.clear();
     }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use stint_core::{Exit, ExitCause, JobResult};
 use tokio::sync::watch;
 
-use super::pool::Round;
+use super::pool::Generation;
 use super::warm::{self, Warm};
-use super::watched::{Rest, Watched, clear};
-use super::{Context, Finish, Running, conclude, exit};
+use super::watched::{Descendants, Watched, clear};
+use super::{Context, RunOutcome, Running, conclude, exit};
 use crate::feasible::service;
 use crate::guardian::wire::{End, Ended};
 use crate::handover::format::{self, Background};
@@ -30,13 +30,13 @@ pub(super) struct Followed<'a> {
 
 /// The state of a run after its first process has ended or answered.
 struct Finished {
-    finish: Finish,
+    finish: RunOutcome,
     /// Whether the lease is still the worker's.
-    is_ours: bool,
+    has_lease: bool,
     /// Whether the end of the lease has killed the run.
     is_lapsed: bool,
     /// `None` for a warm process that waits for another job.
-    rest: Option<Rest>,
+    rest: Option<Descendants>,
     /// Whether the first process ended without any order from the worker.
     is_undisturbed: bool,
 }
@@ -46,7 +46,7 @@ impl Followed<'_> {
     /// the lease is lost or the run is handed over.
     pub(super) async fn follow(
         mut self,
-        (spare_round, warm_round): (Round, Round),
+        (spare_generation, warm_generation): (Generation, Generation),
         orders: &mut watch::Receiver<Orders>,
     ) -> Option<Exit> {
         let Some(finished) = self.until_finished(orders).await else {
@@ -54,42 +54,43 @@ impl Followed<'_> {
             return None;
         };
         let Self { context, running, warm, stop, .. } = self;
-        let Running { mark: job_mark, guardian, mut lines, slot } = running;
-        let (notes, mark) = (&context.notes, guardian.mark);
-        let (mut left, mut stays) = (None, None);
+        let Running { run_id: job_run_id, guardian, mut lines, result_file } = running;
+        let (records, run_id) = (&context.records, guardian.run_id);
+        let (mut left, mut reusable) = (None, None);
         let is_out_of_memory = guardian.process.take_out_of_memory();
         match finished.rest {
-            None => stays = warm.map(|warm| (guardian, warm)),
+            None => reusable = warm.map(|warm| (guardian, warm)),
             // Reuse only an undisturbed guardian: an order still in flight must not hit the next run.
-            Some(Rest::Spare) if finished.is_undisturbed => {
-                notes.end(mark.lease);
-                context.spare.put(spare_round, guardian);
+            Some(Descendants::Spare) if finished.is_undisturbed => {
+                records.end(run_id.lease);
+                context.spare.put(spare_generation, guardian);
             }
             Some(rest) => {
-                left = lines.during(clear(guardian.process, rest, Arc::clone(notes), mark)).await;
+                left =
+                    lines.during(clear(guardian.process, rest, Arc::clone(records), run_id)).await;
             }
         }
         let left = left.map(|names| format!("killed processes that the job left running: {names}"));
         // A kill at lease expiry is not the job's result.
-        if !finished.is_ours || finished.is_lapsed {
+        if !finished.has_lease || finished.is_lapsed {
             return None;
         }
         let mut exit = exit(finished.finish, &stop);
         if is_out_of_memory {
             // A failed job's result is shown as its reason. One that the job has written replaces this.
-            context.put_result(job_mark.lease, JobResult::Inline(OUT_OF_MEMORY.into()));
+            context.put_result(job_run_id.lease, JobResult::Inline(OUT_OF_MEMORY.into()));
         }
         let cause = is_out_of_memory.then(|| OUT_OF_MEMORY.to_owned());
         let cause = cause.or_else(|| blame_sandbox(&mut exit));
         let ended = (exit, left.into_iter().chain(cause).reduce(|a, b| format!("{a}; {b}")));
-        let exit = conclude(context, job_mark, ended, (slot, lines), orders).await;
+        let exit = conclude(context, job_run_id, ended, (result_file, lines), orders).await;
         // Pool the warm process only now that its pipes are empty.
-        match stays {
-            Some(stays) if exit.is_some() => {
-                notes.keep(mark.lease);
-                context.warm.put(warm_round, stays);
+        match reusable {
+            Some(reusable) if exit.is_some() => {
+                records.keep(run_id.lease);
+                context.warm.put(warm_generation, reusable);
             }
-            Some(stays) => warm::end(stays),
+            Some(reusable) => warm::end(reusable),
             None => {}
         }
         exit
@@ -97,11 +98,11 @@ impl Followed<'_> {
 
     /// Waits for the first process and for those it leaves behind. Returns `None` if the run is handed over.
     async fn until_finished(&mut self, orders: &mut watch::Receiver<Orders>) -> Option<Finished> {
-        let (is_ours, finish) = self.until_first_ends(orders).await?;
+        let (has_lease, finish) = self.until_first_ends(orders).await?;
         let lease = &self.context.lease;
         let is_lapsed = finish.is_lapsed(lease);
-        let is_undisturbed = is_ours && self.stop.cause() == ExitCause::Own;
-        let mut finished = Finished { finish, is_ours, is_lapsed, rest: None, is_undisturbed };
+        let is_undisturbed = has_lease && self.stop.cause() == ExitCause::Own;
+        let mut finished = Finished { finish, has_lease, is_lapsed, rest: None, is_undisturbed };
         let warm = self.warm.as_ref().filter(|_| is_undisturbed);
         let is_missed = warm.is_some_and(Warm::has_missed_its_job);
         let watched = Watched::of(self.context, &self.running.guardian);
@@ -109,30 +110,30 @@ impl Followed<'_> {
             // Closing its input tells a warm process to exit.
             self.warm = None;
             let waits = self.background != Background::Kill && is_undisturbed && !is_lapsed;
-            let (is_ours, rest) = match finished.finish {
-                Finish::Ended(end) if waits && !is_missed => {
+            let (has_lease, rest) = match finished.finish {
+                RunOutcome::Ended(end) if waits && !is_missed => {
                     self.background = match end.how {
                         Ended::Code(code) => Background::AfterCode(code),
                         Ended::Signal(signal) => Background::AfterSignal(signal),
                     };
                     let waited = self.until_background_ends(&mut finished.finish, orders).await?;
                     // The guardian does not report whether the end of the lease killed them.
-                    finished.is_lapsed = waited.1 != Rest::Spare && lease.may_have_killed();
+                    finished.is_lapsed = waited.1 != Descendants::Spare && lease.may_have_killed();
                     waited
                 }
-                Finish::Ended(_) if is_ours => {
+                RunOutcome::Ended(_) if has_lease => {
                     let lines = &mut self.running.lines;
-                    let pulse = lines.pump.output.pulse();
-                    watched.wait_for_rest(&pulse, &mut self.stop, orders, lines).await
+                    let activity = lines.pump.output.activity();
+                    watched.wait_for_rest(&activity, &mut self.stop, orders, lines).await
                 }
-                Finish::Ended(_) | Finish::Failed(_) => (is_ours, Rest::Ending),
-                Finish::Lost => (is_ours, Rest::Unknown),
+                RunOutcome::Ended(_) | RunOutcome::Failed(_) => (has_lease, Descendants::Ending),
+                RunOutcome::Lost => (has_lease, Descendants::Unknown),
             };
-            (finished.is_ours, finished.rest) = (is_ours, Some(rest));
+            (finished.has_lease, finished.rest) = (has_lease, Some(rest));
         }
         if is_missed {
             let reason = "its warm process ended without reading this job";
-            finished.finish = Finish::Failed(reason.to_owned());
+            finished.finish = RunOutcome::Failed(reason.to_owned());
         }
         Some(finished)
     }
@@ -140,7 +141,7 @@ impl Followed<'_> {
     async fn until_first_ends(
         &mut self,
         orders: &mut watch::Receiver<Orders>,
-    ) -> Option<(bool, Finish)> {
+    ) -> Option<(bool, RunOutcome)> {
         let how = loop {
             match self.background {
                 Background::AfterCode(code) => break Ended::Code(code),
@@ -154,14 +155,14 @@ impl Followed<'_> {
                 Err(ticket) => self.park(ticket).await?,
             }
         };
-        Some((true, Finish::Ended(End { how, is_by_order: false, is_lapsed: false })))
+        Some((true, RunOutcome::Ended(End { how, is_by_order: false, is_lapsed: false })))
     }
 
     async fn until_background_ends(
         &mut self,
-        finish: &mut Finish,
+        finish: &mut RunOutcome,
         orders: &mut watch::Receiver<Orders>,
-    ) -> Option<(bool, Rest)> {
+    ) -> Option<(bool, Descendants)> {
         loop {
             let Running { guardian, lines, .. } = &mut self.running;
             let watched = Watched::of(self.context, guardian);
@@ -178,13 +179,13 @@ impl Followed<'_> {
 
     /// Saves the run and waits. Returns `None` if it is handed over.
     async fn park(&mut self, ticket: Ticket) -> Option<()> {
-        let mark = self.running.mark;
+        let run_id = self.running.run_id;
         let save = |files: &mut Files| {
             let guarded = self.running.save(files)?;
             let warm = self.warm.as_ref().map(|warm| warm.save(files)).transpose()?;
             Ok(format::Work::Process { guarded, warm, background: self.background })
         };
-        (!ticket.park(mark, &self.stop, save).await).then_some(())
+        (!ticket.park(run_id, &self.stop, save).await).then_some(())
     }
 }
 

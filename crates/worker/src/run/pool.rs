@@ -12,21 +12,21 @@ pub(super) struct Pool<T> {
     count_max: usize,
     idle_max: Duration,
     /// Disposes of an item without blocking.
-    end: fn(T),
+    dispose: fn(T),
     state: Mutex<State<T>>,
 }
 
 /// A generation of a pool. Clearing the pool starts the next one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Round(u64);
+pub(super) struct Generation(u64);
 
-impl Round {
+impl Generation {
     /// A generation that is never current, for processes that must not be reused.
     pub(super) const PAST: Self = Self(u64::MAX);
 }
 
 struct State<T> {
-    round: Round,
+    generation: Generation,
     /// The items with their expiry times, earliest first.
     waiting: VecDeque<(Instant, T)>,
     /// The task that expires items. It runs while there are any.
@@ -34,57 +34,58 @@ struct State<T> {
 }
 
 impl<T: Send + 'static> Pool<T> {
-    pub(super) fn new(count_max: usize, idle_max: Duration, end: fn(T)) -> Arc<Self> {
-        let state = Mutex::new(State { round: Round(0), waiting: VecDeque::new(), timer: None });
-        Arc::new(Self { count_max, idle_max, end, state })
+    pub(super) fn new(count_max: usize, idle_max: Duration, dispose: fn(T)) -> Arc<Self> {
+        let state =
+            Mutex::new(State { generation: Generation(0), waiting: VecDeque::new(), timer: None });
+        Arc::new(Self { count_max, idle_max, dispose, state })
     }
 
-    pub(super) fn round(&self) -> Round {
-        self.lock().round
+    pub(super) fn generation(&self) -> Generation {
+        self.lock().generation
     }
 
     /// Adds an item, or disposes of it if the pool was cleared after it was started or taken.
-    pub(super) fn put(self: &Arc<Self>, round: Round, one: T) {
+    pub(super) fn put(self: &Arc<Self>, generation: Generation, item: T) {
         let mut state = self.lock();
-        if round != state.round {
-            return (self.end)(one);
+        if generation != state.generation {
+            return (self.dispose)(item);
         }
-        state.waiting.push_back((Instant::now() + self.idle_max, one));
+        state.waiting.push_back((Instant::now() + self.idle_max, item));
         if state.waiting.len() > self.count_max
             && let Some((_, oldest)) = state.waiting.pop_front()
         {
-            (self.end)(oldest);
+            (self.dispose)(oldest);
         }
         if state.timer.is_none() {
-            state.timer.insert(JoinSet::new()).spawn(Self::keep_time(Arc::downgrade(self)));
+            state.timer.insert(JoinSet::new()).spawn(Self::expire_loop(Arc::downgrade(self)));
         }
     }
 
     /// Takes the newest matching item, so that surplus ones expire.
     pub(super) fn take(&self, fits: impl Fn(&T) -> bool) -> Option<T> {
         let waiting = &mut self.lock().waiting;
-        let place = waiting.iter().rposition(|(_, one)| fits(one))?;
-        waiting.remove(place).map(|(_, one)| one)
+        let index = waiting.iter().rposition(|(_, item)| fits(item))?;
+        waiting.remove(index).map(|(_, item)| item)
     }
 
     /// Disposes of all items and starts the next generation.
     pub(super) fn clear(&self) {
         let mut state = self.lock();
-        state.round.0 += 1;
-        state.waiting.drain(..).for_each(|(_, one)| (self.end)(one));
+        state.generation.0 += 1;
+        state.waiting.drain(..).for_each(|(_, item)| (self.dispose)(item));
     }
 
-    async fn keep_time(pool: Weak<Self>) {
-        while let Some(next) = pool.upgrade().and_then(|pool| pool.end_old()) {
+    async fn expire_loop(pool: Weak<Self>) {
+        while let Some(next) = pool.upgrade().and_then(|pool| pool.expire()) {
             tokio::time::sleep_until(next).await;
         }
     }
 
     /// Disposes of expired items, and returns the next expiry time.
-    fn end_old(&self) -> Option<Instant> {
+    fn expire(&self) -> Option<Instant> {
         let (mut state, now) = (self.lock(), Instant::now());
         let old = state.waiting.partition_point(|(until, _)| *until <= now);
-        state.waiting.drain(..old).for_each(|(_, one)| (self.end)(one));
+        state.waiting.drain(..old).for_each(|(_, item)| (self.dispose)(item));
         if state.waiting.is_empty() {
             state.timer = None;
         }
@@ -103,21 +104,21 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_one_too_many_or_too_old_or_of_a_former_round_is_ended() {
+    async fn surplus_expired_and_stale_items_are_dropped() {
         let pool = Pool::new(1, Duration::from_millis(1), drop);
-        let put = |round| {
-            let (one, ended) = oneshot::channel::<()>();
-            pool.put(round, one);
+        let put = |generation| {
+            let (item, ended) = oneshot::channel::<()>();
+            pool.put(generation, item);
             ended
         };
         for _ in 0..2 {
-            let round = pool.round();
-            let (mut first, mut second) = (put(round), put(round));
+            let generation = pool.generation();
+            let (mut first, mut second) = (put(generation), put(generation));
             assert_eq!(first.try_recv(), Err(TryRecvError::Closed));
             assert_eq!(second.try_recv(), Err(TryRecvError::Empty));
             tokio::time::timeout(Duration::from_mins(1), second).await.unwrap().unwrap_err();
             pool.clear();
-            assert_eq!(put(round).try_recv(), Err(TryRecvError::Closed));
+            assert_eq!(put(generation).try_recv(), Err(TryRecvError::Closed));
         }
     }
 }

@@ -11,10 +11,10 @@ use super::warm::{self, Warm};
 use super::{Context, Run, could_not_start, disconnect_timeout};
 use crate::feasible::service;
 use crate::guardian::launch::Launch;
-use crate::lease::Guarded;
-use crate::proc::Mark;
+use crate::lease::Subscription;
+use crate::proc::RunId;
 use crate::process::{Pipes, Process};
-use crate::result::{self, Slot};
+use crate::result::{self, ResultFile};
 
 /// Without a CPU cgroup, runs beyond this many start at the lowest priority. Otherwise they could starve
 /// the worker if they all began to compute at once.
@@ -27,12 +27,12 @@ const NICE_MAX: i32 = 19;
 pub(crate) struct Guardian {
     pub(crate) process: Process,
     /// The run ID of its record. For a warm process, that of its first job.
-    pub(super) mark: Mark,
+    pub(super) run_id: RunId,
     pub(super) has_own_pids: bool,
     /// The timeout that its kill time includes. A guardian never moves that time back, so it can be reused
     /// only for runs with the same timeout.
     pub(super) disconnect_timeout: Duration,
-    pub(super) _guarded: Guarded,
+    pub(super) _guarded: Subscription,
 }
 
 /// A process that has received its job.
@@ -40,21 +40,21 @@ pub(super) struct Started {
     pub(super) guardian: Guardian,
     pub(super) pipes: Pipes,
     pub(super) warm: Option<Warm>,
-    pub(super) slot: Slot,
+    pub(super) result_file: ResultFile,
 }
 
 /// The reason why a run did not start.
 pub(crate) enum NotStarted {
     Failed(String),
     /// The lease has expired.
-    TooLate,
+    LeaseExpired,
 }
 
 impl NotStarted {
     pub(super) fn exit(self) -> Option<Exit> {
         match self {
             Self::Failed(reason) => Some(could_not_start(reason)),
-            Self::TooLate => None,
+            Self::LeaseExpired => None,
         }
     }
 }
@@ -67,19 +67,20 @@ impl From<String> for NotStarted {
 
 /// Gives the job to a warm process, or to a new one.
 pub(super) fn process(run: &Run) -> Result<Started, NotStarted> {
-    let Context { lease, notes, program, roots, .. } = &run.context;
+    let Context { lease, records, program, roots, .. } = &run.context;
     let mut invocation = run.invocation().map_err(service::with_sandbox)?;
-    let slot = Slot::for_process(&notes.dir, run.attempt.lease, invocation.account.as_ref())?;
-    invocation.environment.insert(result::VARIABLE.to_owned(), slot.path());
+    let result_file =
+        ResultFile::for_process(&records.dir, run.attempt.lease, invocation.account.as_ref())?;
+    invocation.environment.insert(result::VARIABLE.to_owned(), result_file.path());
     if !lease.may_start(run.attempt.lease) {
-        return Err(NotStarted::TooLate);
+        return Err(NotStarted::LeaseExpired);
     }
     let is_reused = run.action.reuse > 0;
     if is_reused {
         invocation.environment.insert(warm::VARIABLE.to_owned(), "1".to_owned());
         if let Some((guardian, warm, pipes)) = warm::resume(run, &invocation) {
             roots.insert(run.attempt.lease, guardian.process.guardian());
-            return Ok(Started { guardian, pipes, warm: Some(warm), slot });
+            return Ok(Started { guardian, pipes, warm: Some(warm), result_file });
         }
     }
     let no_files = |error: io::Error| format!("its guardian cannot be started: {error}");
@@ -87,13 +88,13 @@ pub(super) fn process(run: &Run) -> Result<Started, NotStarted> {
     let warm = is_reused.then(|| Warm::new(run, &invocation, &pipes));
     let (warm, input) = warm.transpose().map_err(no_files)?.unzip();
     let files: Vec<_> = ends.into_iter().chain(input).collect();
-    if !notes.cgroups.weighs_cpu() && roots.count() >= NORMAL_PRIORITY_RUNS_MAX {
+    if !records.cgroups.weighs_cpu() && roots.count() >= NORMAL_PRIORITY_RUNS_MAX {
         invocation.confinement.nice.get_or_insert(NICE_MAX);
     }
-    let launch = Launch::new(invocation, run.attempt.lease, (&notes.cgroups, program))?;
+    let launch = Launch::new(invocation, run.attempt.lease, &records.cgroups, program)?;
     let guardian = guard(run, launch, &files)?;
     roots.insert(run.attempt.lease, guardian.process.guardian());
-    Ok(Started { guardian, pipes, warm, slot })
+    Ok(Started { guardian, pipes, warm, result_file })
 }
 
 /// Records the run, and hands it to a guardian with its standard streams.
@@ -102,27 +103,32 @@ pub(crate) fn guard(
     mut launch: Launch,
     files: &[OwnedFd],
 ) -> Result<Guardian, NotStarted> {
-    let (Context { lease, notes, .. }, mark) = (&run.context, run.mark());
+    let (Context { lease, records, .. }, run_id) = (&run.context, run.run_id());
     let disconnect_timeout = disconnect_timeout(&run.attempt);
     let failed = |what: &str, error: io::Error| {
-        notes.end(mark.lease);
+        records.end(run_id.lease);
         NotStarted::Failed(format!("{what}: {error}"))
     };
     failpoint!("worker::run::note")
         .map_err(io::Error::from)
-        .and_then(|()| notes.begin(mark))
-        .and_then(|()| launch.container.iter().try_for_each(|named| notes.contained(mark, named)))
+        .and_then(|()| records.begin(run_id))
+        .and_then(|()| {
+            launch
+                .container
+                .iter()
+                .try_for_each(|container_ref| records.contained(run_id, container_ref))
+        })
         .map_err(|error| failed("its worker cannot record the run", error))?;
     let process = failpoint!("worker::run::guardian")
         .map_err(io::Error::from)
         .and_then(|()| spare_or_new(&run.context, &launch, disconnect_timeout))
         .map_err(|error| failed("its guardian cannot be started", error))?;
     // After a crash, this lets the worker find whatever the guardian has started.
-    notes
-        .guarded(mark, process.guardian())
+    records
+        .guarded(run_id, process.guardian())
         .map_err(|error| failed("its worker cannot record its guardian", error))?;
     let (guarded, until) =
-        lease.guard(mark, process.link(), disconnect_timeout).ok_or(NotStarted::TooLate)?;
+        lease.guard(run_id, process.link(), disconnect_timeout).ok_or(NotStarted::LeaseExpired)?;
     launch.until = until;
     // A guardian starts nothing after an incomplete launch.
     failpoint!("worker::run::launch")
@@ -131,7 +137,7 @@ pub(crate) fn guard(
         .map_err(|error| failed("its guardian does not respond", error))?;
     Ok(Guardian {
         process,
-        mark,
+        run_id,
         has_own_pids: launch.has_own_pids,
         disconnect_timeout,
         _guarded: guarded,

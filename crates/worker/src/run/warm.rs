@@ -15,14 +15,14 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
 use super::start::Guardian;
-use super::watched::{Rest, clear};
+use super::watched::{Descendants, clear};
 use super::{Context, Run};
 use crate::guardian::wire::Order;
 use crate::handover::{Files, format};
 use crate::invocation::Invocation;
 use crate::limits::WARM_ANSWER_BYTES_MAX;
-use crate::orphans::Notes;
-use crate::process::{Pipes, Told as _};
+use crate::orphans::RunRecords;
+use crate::process::{OrderSink as _, Pipes};
 
 /// The variable that tells a process that it may be reused.
 pub(super) const VARIABLE: &str = "STINT_REUSE";
@@ -31,10 +31,10 @@ pub(super) const VARIABLE: &str = "STINT_REUSE";
 pub(super) struct Warm {
     /// `None` after an upgrade: the process finishes its job and gets no other.
     reuse: Option<Reuse>,
-    notes: Arc<Notes>,
+    records: Arc<RunRecords>,
     socket: UnixStream,
     unsent: Vec<u8>,
-    heard: Vec<u8>,
+    received: Vec<u8>,
     turn: Turn,
 }
 
@@ -69,14 +69,14 @@ pub(super) fn resume(run: &Run, invocation: &Invocation) -> Option<(Guardian, Wa
         if let Some(reuse) = &mut warm.reuse
             && reuse.action == run.action
             && guardian.disconnect_timeout == super::disconnect_timeout(&run.attempt)
-            && lasting(&reuse.invocation) == lasting(invocation)
+            && without_job_variables(&reuse.invocation) == without_job_variables(invocation)
             && guardian.process.is_unchanged()
             && let Ok(pipes) = reuse.pipes.try_clone()
         {
             warm.unsent = reuse.next_job(invocation);
-            warm.heard.clear();
+            warm.received.clear();
             warm.turn = Turn::Working;
-            guardian.process.link().tell(&Order::Resume);
+            guardian.process.link().send_order(&Order::Resume);
             return Some((guardian, warm, pipes));
         }
         end((guardian, warm));
@@ -87,30 +87,31 @@ pub(super) fn resume(run: &Run, invocation: &Invocation) -> Option<(Guardian, Wa
 /// a new epoch starts only when no records are left.
 pub(super) fn end((guardian, warm): (Guardian, Warm)) {
     guardian.process.kill();
-    tokio::spawn(clear(guardian.process, Rest::Ending, warm.notes, guardian.mark));
+    tokio::spawn(clear(guardian.process, Descendants::Ending, warm.records, guardian.run_id));
 }
 
 /// Returns the invocation without per-job variables. It still changes when a secret does.
-fn lasting(invocation: &Invocation) -> Invocation {
-    let mut lasting = invocation.clone();
-    lasting.environment.retain(|name, _| !is_of_job(name));
-    lasting
+fn without_job_variables(invocation: &Invocation) -> Invocation {
+    let mut without_job_variables = invocation.clone();
+    without_job_variables.environment.retain(|name, _| !is_job_variable(name));
+    without_job_variables
 }
 
-fn is_of_job(variable: &str) -> bool {
+fn is_job_variable(variable: &str) -> bool {
     variable.starts_with("STINT_")
 }
 
 impl Reuse {
     /// Counts another job, and returns the line that gives it to the process.
     fn next_job(&mut self, invocation: &Invocation) -> Vec<u8> {
-        let former = std::mem::replace(&mut self.invocation, invocation.clone()).environment;
-        let unset = former.into_keys().map(|name| (name, Value::Null));
+        let previous = std::mem::replace(&mut self.invocation, invocation.clone()).environment;
+        let unset = previous.into_keys().map(|name| (name, Value::Null));
         let set = invocation
             .environment
             .iter()
             .map(|(name, value)| (name.clone(), value.as_str().into()));
-        let variables: Map<_, _> = unset.chain(set).filter(|(name, _)| is_of_job(name)).collect();
+        let variables: Map<_, _> =
+            unset.chain(set).filter(|(name, _)| is_job_variable(name)).collect();
         self.jobs += 1;
         format!("{}\n", Value::Object(variables)).into_bytes()
     }
@@ -134,10 +135,10 @@ impl Warm {
         };
         let warm = Self {
             reuse: Some(reuse),
-            notes: Arc::clone(&run.context.notes),
+            records: Arc::clone(&run.context.records),
             socket: UnixStream::from_std(ours)?,
             unsent: Vec::new(),
-            heard: Vec::new(),
+            received: Vec::new(),
             turn: Turn::Working,
         };
         Ok((warm, theirs.into()))
@@ -150,8 +151,8 @@ impl Warm {
             Turn::Silent => format::Turn::Silent,
             Turn::Deaf => format::Turn::Deaf,
         };
-        let (unsent, heard) = (self.unsent.clone(), self.heard.clone());
-        Ok(format::Warm { socket: files.add(&self.socket)?, unsent, heard, turn })
+        let (unsent, received) = (self.unsent.clone(), self.received.clone());
+        Ok(format::Warm { socket: files.add(&self.socket)?, unsent, received, turn })
     }
 
     pub(super) fn restore(
@@ -159,7 +160,7 @@ impl Warm {
         saved: format::Warm,
         files: &mut Files,
     ) -> io::Result<Self> {
-        let format::Warm { socket, unsent, heard, turn } = saved;
+        let format::Warm { socket, unsent, received, turn } = saved;
         let turn = match turn {
             format::Turn::Working => Turn::Working,
             format::Turn::Answered => Turn::Answered,
@@ -167,7 +168,14 @@ impl Warm {
             format::Turn::Deaf => Turn::Deaf,
         };
         let socket = UnixStream::from_std(files.take(socket)?.into())?;
-        Ok(Self { reuse: None, notes: Arc::clone(&context.notes), socket, unsent, heard, turn })
+        Ok(Self {
+            reuse: None,
+            records: Arc::clone(&context.records),
+            socket,
+            unsent,
+            received,
+            turn,
+        })
     }
 
     /// Waits for the job's exit code, or an error for an invalid reply. Waits forever if there is no reply or
@@ -187,8 +195,8 @@ impl Warm {
             let count = self.socket.write(&self.unsent).await?;
             self.unsent.drain(..count);
         }
-        while !self.heard.contains(&b'\n') && self.heard.len() < WARM_ANSWER_BYTES_MAX {
-            if self.socket.read_buf(&mut self.heard).await? == 0 {
+        while !self.received.contains(&b'\n') && self.received.len() < WARM_ANSWER_BYTES_MAX {
+            if self.socket.read_buf(&mut self.received).await? == 0 {
                 return Ok(Turn::Silent);
             }
         }
@@ -196,7 +204,7 @@ impl Warm {
     }
 
     fn code(&self) -> Result<u8, String> {
-        let text = String::from_utf8_lossy(&self.heard);
+        let text = String::from_utf8_lossy(&self.received);
         text.trim().parse().map_err(|_| {
             format!("its warm process answered {text:?}: write one exit code, 0 to 255, on a line")
         })

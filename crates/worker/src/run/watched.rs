@@ -8,21 +8,21 @@ use tokio::time::Instant;
 
 use super::start::Guardian;
 use super::warm::Warm;
-use super::{Context, Finish, Lines, sleep_until};
+use super::{Context, Lines, RunOutcome, sleep_until};
 use crate::guardian::wire::{End, Ended, Order, Report};
 use crate::handover::{Parking, Ticket};
-use crate::limits::{GONE_MAX, LEFT_MAX, LEFT_QUIET_MAX, OBEY_MAX};
+use crate::limits::{DESCENDANTS_IDLE_TIMEOUT, DESCENDANTS_TIMEOUT, EXIT_TIMEOUT, KILL_TIMEOUT};
 use crate::orders::{self, Orders};
-use crate::orphans::Notes;
-use crate::output::Pulse;
-use crate::proc::Mark;
-use crate::process::{self, Process, Told as _};
+use crate::orphans::RunRecords;
+use crate::output::Activity;
+use crate::proc::RunId;
+use crate::process::{self, OrderSink as _, Process};
 use crate::pump::Lost;
 use crate::stop::{Due, Stop};
 
 /// The state of a run's other processes after the first has exited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Rest {
+pub(super) enum Descendants {
     Gone,
     /// They are gone, and the guardian can be reused.
     Spare,
@@ -35,15 +35,15 @@ pub(super) enum Rest {
 /// The supervisor of an active run.
 pub(super) struct Watched<'a> {
     process: &'a Process,
-    notes: &'a Notes,
+    records: &'a RunRecords,
     parking: &'a Parking,
-    mark: Mark,
+    run_id: RunId,
 }
 
 impl<'a> Watched<'a> {
     pub(super) fn of(context: &'a Context, guardian: &'a Guardian) -> Self {
-        let Context { notes, parking, .. } = context;
-        Self { process: &guardian.process, notes, parking, mark: guardian.mark }
+        let Context { records, parking, .. } = context;
+        Self { process: &guardian.process, records, parking, run_id: guardian.run_id }
     }
 
     /// Sends signals as they become due, until the first process exits. Returns whether the lease is still
@@ -54,8 +54,8 @@ impl<'a> Watched<'a> {
         stop: &mut Stop,
         orders: &mut watch::Receiver<Orders>,
         lines: &mut Lines,
-    ) -> Result<(bool, Finish), Ticket> {
-        let mut is_ours = true;
+    ) -> Result<(bool, RunOutcome), Ticket> {
+        let mut has_lease = true;
         // The deadline for the guardian to carry out a kill.
         let mut dead_by = None;
         loop {
@@ -73,26 +73,26 @@ impl<'a> Watched<'a> {
             tokio::select! {
                 biased;
                 answer = Warm::answer(warm.as_deref_mut()) => {
-                    return Ok((is_ours, self.answered(answer, stop)));
+                    return Ok((has_lease, self.answered(answer, stop)));
                 }
-                heard = self.process.heard() => if let Some(finish) = self.finish(heard) {
-                    return Ok((is_ours, finish));
+                report = self.process.next_report() => if let Some(finish) = self.finish(report) {
+                    return Ok((has_lease, finish));
                 },
                 () = sleep_until(dead_by), if dead_by.is_some() => {
-                    let job = self.mark.job;
+                    let job = self.run_id.job;
                     tracing::warn!(%job, "a guardian is unresponsive; killing its run directly");
-                    return Ok((is_ours, Finish::Lost));
+                    return Ok((has_lease, RunOutcome::Lost));
                 }
                 new = orders::next(orders) => {
                     new.apply(Instant::now(), stop);
                     if new.is_lost {
-                        is_ours = false;
+                        has_lease = false;
                         self.kill(&mut dead_by);
                     }
                 }
                 ticket = self.parking.asked(), if dead_by.is_none() => return Err(ticket),
                 Lost = lines.lost() => {
-                    is_ours = false;
+                    has_lease = false;
                     self.kill(&mut dead_by);
                 }
                 () = sleep_until(until) => {}
@@ -105,50 +105,50 @@ impl<'a> Watched<'a> {
     /// and return at once.
     pub(super) async fn wait_for_rest(
         &self,
-        pulse: &Pulse,
+        activity: &Activity,
         stop: &mut Stop,
         orders: &mut watch::Receiver<Orders>,
         lines: &mut Lines,
-    ) -> (bool, Rest) {
+    ) -> (bool, Descendants) {
         let mut reads = 0;
-        pulse.is_quiet(&mut reads);
-        let kill_at = Instant::now() + LEFT_MAX;
-        let mut look_at = Instant::now() + LEFT_QUIET_MAX;
-        let mut is_ours = true;
+        activity.is_quiet(&mut reads);
+        let kill_at = Instant::now() + DESCENDANTS_TIMEOUT;
+        let mut check_at = Instant::now() + DESCENDANTS_IDLE_TIMEOUT;
+        let mut has_lease = true;
         loop {
             let now = Instant::now();
             let Due::Nothing(until) = stop.due(now) else { break };
             if now >= kill_at {
                 break;
             }
-            if now >= look_at {
-                if pulse.is_quiet(&mut reads) {
+            if now >= check_at {
+                if activity.is_quiet(&mut reads) {
                     break;
                 }
-                look_at = now + LEFT_QUIET_MAX;
+                check_at = now + DESCENDANTS_IDLE_TIMEOUT;
             }
-            let until = until.map_or(look_at, |until| until.min(look_at)).min(kill_at);
+            let until = until.map_or(check_at, |until| until.min(check_at)).min(kill_at);
             tokio::select! {
                 biased;
-                heard = self.process.heard() => match heard {
-                    Some(Report::Gone) => return (true, Rest::Gone),
-                    Some(Report::Spare) => return (true, Rest::Spare),
-                    None => return (true, Rest::Unknown),
+                report = self.process.next_report() => match report {
+                    Some(Report::Gone) => return (true, Descendants::Gone),
+                    Some(Report::Spare) => return (true, Descendants::Spare),
+                    None => return (true, Descendants::Unknown),
                     Some(_) => {}
                 },
                 new = orders::next(orders) => {
-                    is_ours = !new.is_lost;
+                    has_lease = !new.is_lost;
                     break;
                 }
                 Lost = lines.lost() => {
-                    is_ours = false;
+                    has_lease = false;
                     break;
                 }
                 () = sleep_until(Some(until)) => {}
             }
         }
         self.process.kill();
-        (is_ours, Rest::Ending)
+        (has_lease, Descendants::Ending)
     }
 
     /// Waits until the processes that the first one left behind have ended too. A deadline, a cancellation
@@ -156,17 +156,17 @@ impl<'a> Watched<'a> {
     /// they did not end by themselves.
     pub(super) async fn wait_for_background(
         &self,
-        finish: &mut Finish,
+        finish: &mut RunOutcome,
         stop: &mut Stop,
         orders: &mut watch::Receiver<Orders>,
         lines: &mut Lines,
-    ) -> (bool, Rest) {
+    ) -> (bool, Descendants) {
         let gone = async {
             loop {
-                match self.process.heard().await {
-                    Some(Report::Gone) => return Rest::Gone,
-                    Some(Report::Spare) => return Rest::Spare,
-                    None => return Rest::Unknown,
+                match self.process.next_report().await {
+                    Some(Report::Gone) => return Descendants::Gone,
+                    Some(Report::Spare) => return Descendants::Spare,
+                    None => return Descendants::Unknown,
                     Some(_) => {}
                 }
             }
@@ -177,71 +177,75 @@ impl<'a> Watched<'a> {
             Lost = lines.lost() => Err(Lost),
         };
         if let Ok(Some(rest)) = waited {
-            if rest == Rest::Unknown {
-                *finish = Finish::Lost;
+            if rest == Descendants::Unknown {
+                *finish = RunOutcome::Lost;
             }
             return (true, rest);
         }
-        if let Finish::Ended(end) = finish {
+        if let RunOutcome::Ended(end) = finish {
             end.is_by_order = true;
         }
         self.process.kill();
-        (waited.is_ok(), Rest::Ending)
+        (waited.is_ok(), Descendants::Ending)
     }
 
     /// Pauses a warm process until its next job, and returns whether that succeeded.
     pub(super) async fn pause(&self) -> bool {
-        self.process.link().tell(&Order::Pause);
+        self.process.link().send_order(&Order::Pause);
         let answer = async {
             loop {
-                let heard = self.process.heard().await;
-                if let Some(Report::Paused(is_so)) = heard {
-                    return is_so;
+                let report = self.process.next_report().await;
+                if let Some(Report::Paused(is_paused)) = report {
+                    return is_paused;
                 }
-                if self.finish(heard).is_some() {
+                if self.finish(report).is_some() {
                     return false;
                 }
             }
         };
-        tokio::time::timeout(GONE_MAX, answer).await.unwrap_or(false)
+        tokio::time::timeout(EXIT_TIMEOUT, answer).await.unwrap_or(false)
     }
 
     /// Converts a warm process's reply to an outcome.
-    fn answered(&self, answer: Result<u8, String>, stop: &Stop) -> Finish {
+    fn answered(&self, answer: Result<u8, String>, stop: &Stop) -> RunOutcome {
         match answer {
             Ok(code) => {
                 let is_by_order = stop.cause() != ExitCause::Own;
-                Finish::Ended(End { how: Ended::Code(code.into()), is_by_order, is_lapsed: false })
+                RunOutcome::Ended(End {
+                    how: Ended::Code(code.into()),
+                    is_by_order,
+                    is_lapsed: false,
+                })
             }
             Err(reason) => {
                 self.process.kill();
-                Finish::Failed(reason)
+                RunOutcome::Failed(reason)
             }
         }
     }
 
     fn kill(&self, dead_by: &mut Option<Instant>) {
         self.process.kill();
-        dead_by.get_or_insert_with(|| Instant::now() + OBEY_MAX);
+        dead_by.get_or_insert_with(|| Instant::now() + KILL_TIMEOUT);
     }
 
     /// Handles a report, and returns the outcome if it ends the run.
-    fn finish(&self, heard: Option<Report>) -> Option<Finish> {
-        match heard {
+    fn finish(&self, report: Option<Report>) -> Option<RunOutcome> {
+        match report {
             Some(Report::Started(pid)) => {
-                let noted = pid.map_or(Ok(()), |pid| self.notes.started(self.mark, pid));
+                let noted = pid.map_or(Ok(()), |pid| self.records.started(self.run_id, pid));
                 if let Err(error) = noted {
                     // The process can still be found by its guardian and its run ID.
-                    tracing::warn!(job = %self.mark.job, %error, "cannot record a run's PID");
+                    tracing::warn!(job = %self.run_id.job, %error, "cannot record a run's PID");
                 }
                 None
             }
-            Some(Report::Failed(reason)) => Some(Finish::Failed(reason)),
-            Some(Report::Ended(end)) => Some(Finish::Ended(end)),
+            Some(Report::Failed(reason)) => Some(RunOutcome::Failed(reason)),
+            Some(Report::Ended(end)) => Some(RunOutcome::Ended(end)),
             Some(
                 Report::Left(_) | Report::Paused(_) | Report::OutOfMemory | Report::Unfenced(_),
             ) => None,
-            Some(Report::Gone | Report::Spare) | None => Some(Finish::Lost),
+            Some(Report::Gone | Report::Spare) | None => Some(RunOutcome::Lost),
         }
     }
 }
@@ -250,21 +254,21 @@ impl<'a> Watched<'a> {
 /// the first one and were killed.
 pub(super) async fn clear(
     process: Process,
-    rest: Rest,
-    notes: Arc<Notes>,
-    mark: Mark,
+    rest: Descendants,
+    records: Arc<RunRecords>,
+    run_id: RunId,
 ) -> Option<String> {
     let mut left = None;
     let is_gone = match rest {
-        Rest::Gone | Rest::Spare => true,
-        Rest::Ending => process::gone(&process, GONE_MAX, &mut left).await,
-        Rest::Unknown => false,
+        Descendants::Gone | Descendants::Spare => true,
+        Descendants::Ending => process::gone(&process, EXIT_TIMEOUT, &mut left).await,
+        Descendants::Unknown => false,
     };
     if is_gone {
-        process.part().await;
-        notes.end(mark.lease);
+        process.dismiss().await;
+        records.end(run_id.lease);
     } else {
-        let ending = move || process::end_by_force(&notes, mark);
+        let ending = move || process::kill_without_guardian(&records, run_id);
         // It fails only on a bug, and the agent searches again in any case.
         tokio::task::spawn_blocking(ending).await.ok();
         drop(process);

@@ -71,14 +71,15 @@ impl Delivery {
             })
         });
         let delivery =
-            Self::new(place, (headers, payload), secret.transpose()?, RequestIds::of(job, run))?;
+            Self::new(place, headers, payload, secret.transpose()?, RequestIds::of(job, run))?;
         Ok(Self { timeout: timeout(given("timeout"))?, ..delivery })
     }
 
     /// Builds a request, adding the worker's standard headers.
     pub(crate) fn new(
         Url { uri, host, port, is_encrypted }: Url,
-        (mut headers, payload): (HeaderMap, String),
+        mut headers: HeaderMap,
+        payload: String,
         secret: Option<&[u8]>,
         ids: RequestIds,
     ) -> Result<Self, String> {
@@ -230,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_retry_has_the_key_of_the_first_job_and_counts_on() {
+    fn a_retry_keeps_the_idempotency_key() {
         let mut retry = Job::clone(&job("webhook", &[("url", "https://a")]));
         let first = JobId::from_bytes([1; 16]);
         retry.retry_chain = Some(RetryChain { first, attempts: 2 });
@@ -241,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_job_says_in_headers_stays_and_no_body_has_a_length_and_no_type() {
+    fn custom_headers_override_the_defaults() {
         let url = ("url", "https://a");
         let bare = delivery(&[url]).unwrap();
         assert_eq!(header(&bare, "content-length"), Some("0"));
@@ -255,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_what_the_parameters_say() {
+    fn a_request_follows_the_parameters() {
         let sent = delivery(&[
             ("url", "https://Hooks.example:8443/a/b?token=x"),
             ("payload", "{}"),
@@ -281,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_sent_is_told() {
+    fn invalid_parameters_are_explained() {
         let url = ("url", "https://a");
         for (parameters, complaint) in [
             (&[][..], "\"url\" is missing"),

@@ -38,7 +38,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_is_seconds_or_a_date_and_bounded() {
+    fn retry_after_accepts_seconds_or_a_date() {
         assert_eq!(of(&HeaderMap::new()), None);
         let now = Some("Fri, 31 Dec 1999 23:59:00 GMT");
         for (asked, expected) in [

@@ -53,7 +53,7 @@ impl Allowed {
             Self::Host(name, port) => *name == host && *port == address.port(),
             Self::Network(network, bits) => {
                 let shift = |of: IpAddr| u32::from(width(of) - bits.min(&width(of)));
-                match (plain(*network), plain(address.ip())) {
+                match (unmapped(*network), unmapped(address.ip())) {
                     (IpAddr::V4(a), IpAddr::V4(b)) => {
                         let shift = shift(*network);
                         shift >= 32 || (a.to_bits() ^ b.to_bits()) >> shift == 0
@@ -79,7 +79,7 @@ pub(super) fn may_reach(allowed: &[Allowed], host: &str, address: SocketAddr) ->
 }
 
 /// Converts an IPv4-mapped IPv6 address to IPv4.
-fn plain(address: IpAddr) -> IpAddr {
+fn unmapped(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V6(v6) => v6.to_ipv4_mapped().map_or(address, IpAddr::V4),
         IpAddr::V4(_) => address,
@@ -89,7 +89,7 @@ fn plain(address: IpAddr) -> IpAddr {
 /// Returns whether an address is public, according to the IANA special-purpose registries (RFC 6890 and its
 /// updates).
 fn is_public(address: IpAddr) -> bool {
-    match plain(address) {
+    match unmapped(address) {
         IpAddr::V4(v4) => is_public_v4(v4),
         IpAddr::V6(v6) => is_public_v6(v6),
     }
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn only_addresses_of_the_world_are_reached_unasked() {
+    fn only_public_addresses_are_allowed_by_default() {
         for address in
             ["1.1.1.1", "93.184.216.34", "172.32.0.1", "2606:4700::1111", "64:ff9b::101:101"]
         {
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operator_names_networks_addresses_and_hosts() {
+    fn the_allowlist_matches_networks_and_hosts() {
         let allowed: Vec<Allowed> = ["10.0.0.0/8", "127.0.0.1", "Hooks.internal:80", "fd00::/8"]
             .map(|text| text.parse().unwrap())
             .into();

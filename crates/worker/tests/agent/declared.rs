@@ -6,11 +6,13 @@ use stint_consensus::{Origin, Replica};
 use stint_core::{Command, Declare, DeclaredChange, Job, Level, Refusal, Reply, Status};
 use stint_worker::{Accepts, Action, CommandLine, Config, Worker};
 
-use crate::harness::{Bench, Site, eventually, id, over, shell, spec, stop, submit, texts};
+use crate::harness::{
+    Node, TestCluster, eventually, finished, id, shell, spec, stop, submit, texts,
+};
 
 /// Declares an action that prints this text. Retries after leader changes and concurrent declarations.
-async fn declare(replica: &Replica, name: &str, says: &str) {
-    let action = says_in(says);
+async fn declare(replica: &Replica, name: &str, output_text: &str) {
+    let action = echo_action(output_text);
     let is_known = || async { replica.with_state(|s| s.level() >= Level::THIRD).then_some(()) };
     eventually("the feature level", is_known).await;
     eventually("the declaration commits", || async {
@@ -34,73 +36,73 @@ async fn declare(replica: &Replica, name: &str, says: &str) {
     .await;
 }
 
-fn says_in(text: &str) -> Action {
+fn echo_action(text: &str) -> Action {
     let elements = ["sh", "-c", &format!("echo {text}")].map(str::to_owned);
     Action::new(CommandLine::parse(&elements).expect("a command"))
 }
 
-fn accepting(site: &Site) -> Config {
-    Config { accepts: Accepts::Everything, ..site.config(&[]) }
+fn accepting(node: &Node) -> Config {
+    Config { accepts: Accepts::Everything, ..node.config(&[]) }
 }
 
-async fn said(replica: &Replica, name: &str) -> (Arc<Job>, Vec<String>) {
+async fn output(replica: &Replica, name: &str) -> (Arc<Job>, Vec<String>) {
     let job = submit(replica, spec(name), 0).await;
-    let job = over(replica, job).await;
+    let job = finished(replica, job).await;
     assert_eq!(job.status, Status::Done, "{job:?}");
-    let said = texts(replica, &job).await;
-    (job, said)
+    let output = texts(replica, &job).await;
+    (job, output)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_that_is_submitted_after_a_declaration_never_runs_the_one_before() {
-    let bench = Bench::new().await;
-    let worker = bench.work(accepting(&bench.site));
+async fn a_job_never_runs_an_outdated_declaration() {
+    let cluster = TestCluster::new().await;
+    let worker = cluster.start_worker(accepting(&cluster.node));
     for round in 0..10 {
         let text = format!("round-{round}");
-        declare(&bench.replica, "report", &text).await;
-        assert_eq!(said(&bench.replica, "report").await.1, [text]);
+        declare(&cluster.replica, "report", &text).await;
+        assert_eq!(output(&cluster.replica, "report").await.1, [text]);
     }
     stop(worker).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_action_of_the_replicas_own_file_wins_and_the_status_says_so() {
-    let bench = Bench::new().await;
-    let mut config = accepting(&bench.site);
+async fn a_local_action_shadows_a_declared_one() {
+    let cluster = TestCluster::new().await;
+    let mut config = accepting(&cluster.node);
     config.actions.insert("report".to_owned(), shell("echo own"));
-    let worker = bench.work(config);
-    declare(&bench.replica, "report", "declared").await;
-    assert_eq!(said(&bench.replica, "report").await.1, ["own"]);
+    let worker = cluster.start_worker(config);
+    declare(&cluster.replica, "report", "declared").await;
+    assert_eq!(output(&cluster.replica, "report").await.1, ["own"]);
     let warned = || async {
-        let warnings = bench.replica.status().warnings;
+        let warnings = cluster.replica.status().warnings;
         warnings.into_iter().find(|warning| warning.contains("\"report\""))
     };
     let warning = eventually("a warning", warned).await;
     assert!(warning.contains("take precedence here"), "{warning}");
 
     // Without the local action, the declared one runs in the same epoch.
-    worker.reloader().reload(accepting(&bench.site)).expect("a configuration");
+    worker.reloader().reload(accepting(&cluster.node)).expect("a configuration");
     let runs_declared =
-        || async { (said(&bench.replica, "report").await.1 == ["declared"]).then_some(()) };
+        || async { (output(&cluster.replica, "report").await.1 == ["declared"]).then_some(()) };
     eventually("the declared one runs", runs_declared).await;
     stop(worker).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_three_workers_only_those_that_accept_run_it_also_when_others_lead() {
-    let (mut sites, mut replicas) = (Vec::new(), Vec::new());
-    for (site, listener) in Site::of_cluster(3) {
-        replicas.push(site.start(listener).await);
-        sites.push(site);
+async fn only_accepting_workers_run_declared_actions() {
+    let (mut nodes, mut replicas) = (Vec::new(), Vec::new());
+    for (node, listener) in Node::of_cluster(3) {
+        replicas.push(node.start(listener).await);
+        nodes.push(node);
     }
-    let work = |n: usize, config| {
+    let start_worker = |n: usize, config| {
         Worker::start(stint_dispatch::Dispatcher::start(replicas[n].clone()).link(), config)
             .expect("a worker")
     };
     let workers = [
-        work(0, accepting(&sites[0])),
-        work(1, accepting(&sites[1])),
-        work(2, sites[2].config(&[])),
+        start_worker(0, accepting(&nodes[0])),
+        start_worker(1, accepting(&nodes[1])),
+        start_worker(2, nodes[2].config(&[])),
     ];
     for round in 0..6_usize {
         let text = format!("round-{round}");
@@ -109,8 +111,8 @@ async fn of_three_workers_only_those_that_accept_run_it_also_when_others_lead() 
         let next = id(u64::try_from(round % 3).expect("few") + 1);
         // The transfer may fail. The next declaration finds the leader either way.
         drop(other.transfer_leader(&Origin::default(), next).await);
-        let (job, said) = said(other, "report").await;
-        assert_eq!(said, [text]);
+        let (job, output) = output(other, "report").await;
+        assert_eq!(output, [text]);
         assert_ne!(job.worker, Some(id(3)), "it accepts none");
     }
     for worker in workers {

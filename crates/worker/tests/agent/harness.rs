@@ -19,7 +19,7 @@ use stint_worker::{Action, CommandLine, Config, Worker};
 use tempfile::TempDir;
 
 /// Long enough for the slowest machine. A passing test waits only a fraction of it.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 const CLUSTER: [u8; 16] = [5; 16];
 
@@ -28,18 +28,18 @@ pub(crate) fn id(number: u64) -> WorkerId {
 }
 
 /// The directory and address of one replica, which survive its restarts.
-pub(crate) struct Site {
+pub(crate) struct Node {
     pub(crate) dir: TempDir,
     id: WorkerId,
     address: String,
-    founders: BTreeMap<WorkerId, Member>,
+    initial_members: BTreeMap<WorkerId, Member>,
 }
 
-impl Site {
+impl Node {
     /// Creates the nodes of one cluster, with listeners that reserve their addresses.
     pub(crate) fn of_cluster(count: u64) -> Vec<(Self, TcpListener)> {
         let listeners: Vec<_> = (1..=count).map(|number| (id(number), listen())).collect();
-        let founders: BTreeMap<_, _> = listeners
+        let initial_members: BTreeMap<_, _> = listeners
             .iter()
             .map(|(id, listener)| {
                 let peer_address = address(listener);
@@ -51,7 +51,7 @@ impl Site {
             .map(|(id, listener)| {
                 let dir = tempfile::tempdir().expect("a temporary directory");
                 let address = address(&listener);
-                (Self { dir, id, address, founders: founders.clone() }, listener)
+                (Self { dir, id, address, initial_members: initial_members.clone() }, listener)
             })
             .collect()
     }
@@ -72,7 +72,7 @@ impl Site {
         let config = ReplicaConfig {
             id: self.id,
             cluster: CLUSTER,
-            initial_members: self.founders.clone(),
+            initial_members: self.initial_members.clone(),
             peer_listener: peer_listener.into(),
             wall_clock: stint_consensus::WallClock::default(),
             memory: stint_consensus::Memory::default(),
@@ -100,7 +100,7 @@ impl Site {
     pub(crate) fn config(&self, scripts: &[(&str, &str)]) -> Config {
         let mut config = Config::new(self.worker_dir());
         config.program = Some(env!("CARGO_BIN_EXE_stint-guardian-under-test").into());
-        config.drain_limit = PATIENCE;
+        config.drain_limit = TIMEOUT;
         for (name, script) in scripts {
             config.actions.insert((*name).to_owned(), shell(script));
         }
@@ -109,26 +109,26 @@ impl Site {
 }
 
 /// A cluster of one replica with a worker.
-pub(crate) struct Bench {
-    pub(crate) site: Site,
+pub(crate) struct TestCluster {
+    pub(crate) node: Node,
     pub(crate) replica: Replica,
 }
 
-impl Bench {
+impl TestCluster {
     pub(crate) async fn new() -> Self {
-        let (site, listener) = Site::of_cluster(1).pop().expect("one site");
-        let replica = site.start(listener).await;
-        Self { site, replica }
+        let (node, listener) = Node::of_cluster(1).pop().expect("one site");
+        let replica = node.start(listener).await;
+        Self { node, replica }
     }
 
     /// Starts a replica, and a worker with these scripts as actions.
     pub(crate) async fn with(scripts: &[(&str, &str)]) -> (Self, Worker) {
-        let bench = Self::new().await;
-        let worker = bench.work(bench.site.config(scripts));
-        (bench, worker)
+        let cluster = Self::new().await;
+        let worker = cluster.start_worker(cluster.node.config(scripts));
+        (cluster, worker)
     }
 
-    pub(crate) fn work(&self, config: Config) -> Worker {
+    pub(crate) fn start_worker(&self, config: Config) -> Worker {
         Worker::start(stint_dispatch::Dispatcher::start(self.replica.clone()).link(), config)
             .expect("a worker")
     }
@@ -150,17 +150,17 @@ pub(crate) fn action(elements: &[&str]) -> Action {
 
 /// Shuts the worker down, with a timeout.
 pub(crate) async fn stop(worker: Worker) {
-    tokio::time::timeout(2 * PATIENCE, worker.shutdown()).await.expect("the worker does not stop");
+    tokio::time::timeout(2 * TIMEOUT, worker.shutdown()).await.expect("the worker does not stop");
 }
 
 /// Returns a script that writes its PID to `file` and then runs `rest`.
-pub(crate) fn in_file(file: &Path, rest: &str) -> String {
+pub(crate) fn with_pid_file(file: &Path, rest: &str) -> String {
     format!("echo $$ > {0}.new; mv {0}.new {0}; {rest}", file.display())
 }
 
 /// Waits for a replica's next events, grouped by log entry.
 pub(crate) async fn next(events: &mut Events) -> Vec<EntryEvents> {
-    let next = tokio::time::timeout(PATIENCE, events.next()).await.expect("an event");
+    let next = tokio::time::timeout(TIMEOUT, events.next()).await.expect("an event");
     next.expect("none missed")
 }
 
@@ -199,7 +199,7 @@ pub(crate) async fn submit(replica: &Replica, spec: JobSpec, retries: u32) -> Jo
 }
 
 /// Waits until the job has finished.
-pub(crate) async fn over(replica: &Replica, id: JobId) -> Arc<Job> {
+pub(crate) async fn finished(replica: &Replica, id: JobId) -> Arc<Job> {
     job_when(replica, id, |job| matches!(job.status, Status::Done | Status::Error | Status::Cancel))
         .await
 }
@@ -207,14 +207,14 @@ pub(crate) async fn over(replica: &Replica, id: JobId) -> Arc<Job> {
 pub(crate) async fn job_when(
     replica: &Replica,
     id: JobId,
-    is_so: impl Fn(&Job) -> bool,
+    predicate: impl Fn(&Job) -> bool,
 ) -> Arc<Job> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         // The read fails during an election.
         let job = replica.job(id).await.map(|job| job.expect("the job"));
         if let Ok(job) = &job
-            && is_so(job)
+            && predicate(job)
         {
             return Arc::clone(job);
         }
@@ -284,19 +284,19 @@ pub(crate) fn stalls() -> Duration {
 }
 
 /// Lists the worker's run records.
-pub(crate) fn notes(site: &Site) -> BTreeSet<String> {
-    let dir = std::fs::read_dir(site.worker_dir().join("runs"));
+pub(crate) fn notes(node: &Node) -> BTreeSet<String> {
+    let dir = std::fs::read_dir(node.worker_dir().join("runs"));
     let entries = dir.into_iter().flatten().flatten();
     entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
 }
 
 pub(crate) async fn eventually<T, F: Future<Output = Option<T>>>(
     what: &str,
-    look: impl Fn() -> F,
+    check: impl Fn() -> F,
 ) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        if let Some(found) = look().await {
+        if let Some(found) = check().await {
             return found;
         }
         assert!(Instant::now() < deadline, "timed out waiting for: {what}");

@@ -11,20 +11,21 @@ use stint_core::{AttemptEnd, Event, JobId, Status, WorkerStatus};
 use stint_worker::Error;
 
 use crate::harness::{
-    Bench, PATIENCE, Site, eventually, gone, in_file, job_when, next, notes, over, pid_in, runs,
-    spec, stop, submit, texts,
+    Node, TIMEOUT, TestCluster, eventually, finished, gone, job_when, next, notes, pid_in, runs,
+    spec, stop, submit, texts, with_pid_file,
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_that_cannot_renew_kills_its_jobs_and_comes_back() {
-    let mut sites = Site::of_cluster(2).into_iter();
-    let (site, listener) = sites.next().expect("one");
-    let (other_site, other_listener) = sites.next().expect("two");
-    let (replica, other) = tokio::join!(site.start(listener), other_site.start(other_listener));
-    let file = site.dir.path().join("pid");
+    let mut nodes = Node::of_cluster(2).into_iter();
+    let (node, listener) = nodes.next().expect("one");
+    let (other_node, other_listener) = nodes.next().expect("two");
+    let (replica, other) = tokio::join!(node.start(listener), other_node.start(other_listener));
+    let file = node.dir.path().join("pid");
     // The first run waits to be killed, the second one ends.
-    let script = format!("[ -e {0} ] && exit 0; {1}", file.display(), in_file(&file, "sleep 600"));
-    let mut config = site.config(&[("once", &script)]);
+    let script =
+        format!("[ -e {0} ] && exit 0; {1}", file.display(), with_pid_file(&file, "sleep 600"));
+    let mut config = node.config(&[("once", &script)]);
     config.ttl = Duration::from_secs(3);
     let worker = stint_worker::Worker::start(
         stint_dispatch::Dispatcher::start(replica.clone()).link(),
@@ -40,8 +41,8 @@ async fn a_worker_that_cannot_renew_kills_its_jobs_and_comes_back() {
     let last_seen = replica.with_state(|state| state.job(job).map(|job| job.status));
     assert_eq!(last_seen, Some(Status::Running), "no commit without a quorum");
 
-    let other = other_site.start_again().await;
-    let found = over(&replica, job).await;
+    let other = other_node.start_again().await;
+    let found = finished(&replica, job).await;
     assert_eq!((found.status, found.attempt_count), (Status::Done, 2), "{found:?}");
     let first = found.attempts.first().and_then(|attempt| attempt.end.clone());
     let first = first.map(|(_, end)| end);
@@ -54,28 +55,29 @@ async fn a_worker_that_cannot_renew_kills_its_jobs_and_comes_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_worker_whose_epoch_is_over_kills_its_jobs_and_begins_another() {
-    let bench = Bench::new().await;
-    let file = bench.site.dir.path().join("pid");
-    let script = format!("[ -e {0} ] && exit 0; {1}", file.display(), in_file(&file, "sleep 600"));
-    let worker = bench.work(bench.site.config(&[("once", &script)]));
-    let job = submit(&bench.replica, spec("once"), 0).await;
+async fn an_expired_worker_starts_a_new_epoch() {
+    let cluster = TestCluster::new().await;
+    let file = cluster.node.dir.path().join("pid");
+    let script =
+        format!("[ -e {0} ] && exit 0; {1}", file.display(), with_pid_file(&file, "sleep 600"));
+    let worker = cluster.start_worker(cluster.node.config(&[("once", &script)]));
+    let job = submit(&cluster.replica, spec("once"), 0).await;
     let pid = pid_in(&file).await;
-    let (id, epoch, renewal) = bench.replica.with_state(|state| {
+    let (id, epoch, renewal) = cluster.replica.with_state(|state| {
         let worker = state.workers().next().expect("the worker");
         (worker.id, worker.epoch, worker.renewal)
     });
     // Expire the lease as the leader would. Retry, because the worker may renew meanwhile.
     for renewal in renewal.. {
         let expire = stint_core::Command::Expire { worker: id, epoch, renewal };
-        if bench.replica.propose(expire).await.expect("a cluster").is_ok() {
+        if cluster.replica.propose(expire).await.expect("a cluster").is_ok() {
             break;
         }
     }
     gone(pid).await;
-    let found = over(&bench.replica, job).await;
+    let found = finished(&cluster.replica, job).await;
     assert_eq!((found.status, found.attempt_count), (Status::Done, 2));
-    let worker_now = bench.replica.with_state(|state| state.worker(id).cloned());
+    let worker_now = cluster.replica.with_state(|state| state.worker(id).cloned());
     let worker_now = worker_now.expect("the worker");
     assert_eq!((worker_now.epoch.0, worker_now.status), (epoch.0 + 1, WorkerStatus::Running));
     stop(worker).await;
@@ -83,13 +85,13 @@ async fn a_worker_whose_epoch_is_over_kills_its_jobs_and_begins_another() {
 
 /// Fakes a leftover run of an earlier epoch, with its record. One process escapes the group and writes its
 /// PID to `escaped`.
-fn leave_over(bench: &Bench, lease: u64, escaped: &Path) -> Child {
-    let notes = bench.site.worker_dir().join("runs");
+fn spawn_leftover(cluster: &TestCluster, lease: u64, escaped: &Path) -> Child {
+    let notes = cluster.node.worker_dir().join("runs");
     std::fs::create_dir_all(&notes).expect("the records directory");
     let job = JobId::from_bytes([8; 16]);
     let script = format!(
         "trap '' TERM; (setsid sh -c '{}' > /dev/null 2>&1 &); sleep 600 & wait",
-        in_file(escaped, "exec sleep 600")
+        with_pid_file(escaped, "exec sleep 600")
     );
     let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").expect("a boot id");
     // The worker was killed before it recorded the PID.
@@ -108,49 +110,50 @@ fn leave_over(bench: &Bench, lease: u64, escaped: &Path) -> Child {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leftovers_of_a_former_life_are_gone_before_it_registers() {
-    let bench = Bench::new().await;
-    let file = bench.site.dir.path().join("pid");
-    let mut leftover = leave_over(&bench, 77, &file);
+async fn leftovers_are_killed_before_registration() {
+    let cluster = TestCluster::new().await;
+    let file = cluster.node.dir.path().join("pid");
+    let mut leftover = spawn_leftover(&cluster, 77, &file);
     let (pid, escaped) = (Pid::from_child(&leftover), pid_in(&file).await);
 
-    let mut events = bench.replica.events(None);
-    let worker = bench.work(bench.site.config(&[]));
+    let mut events = cluster.replica.events(None);
+    let worker = cluster.start_worker(cluster.node.config(&[]));
     let is_registered = |event: &Event| matches!(event, Event::WorkerChanged(_));
-    let is_it = |happening: &EntryEvents| happening.events.iter().any(is_registered);
+    let is_it = |entry: &EntryEvents| entry.events.iter().any(is_registered);
     while !next(&mut events).await.iter().any(is_it) {}
     assert!(!runs(pid), "it registered while its leftover ran");
     assert!(!runs(escaped), "it registered while an escaped process ran");
-    assert!(notes(&bench.site).is_empty());
+    assert!(notes(&cluster.node).is_empty());
     leftover.wait().expect("its end");
     stop(worker).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_ends_with_its_replica() {
-    let bench = Bench::new().await;
-    let file = bench.site.dir.path().join("pid");
-    let worker = bench.work(bench.site.config(&[("wait", &in_file(&file, "sleep 600"))]));
-    let job = submit(&bench.replica, spec("wait"), 0).await;
-    job_when(&bench.replica, job, |job| job.status == Status::Running).await;
+    let cluster = TestCluster::new().await;
+    let file = cluster.node.dir.path().join("pid");
+    let worker =
+        cluster.start_worker(cluster.node.config(&[("wait", &with_pid_file(&file, "sleep 600"))]));
+    let job = submit(&cluster.replica, spec("wait"), 0).await;
+    job_when(&cluster.replica, job, |job| job.status == Status::Running).await;
     let pid = pid_in(&file).await;
-    bench.replica.shutdown().await.expect("a shutdown");
-    let failure = tokio::time::timeout(PATIENCE, worker.failed()).await.expect("a failure");
+    cluster.replica.shutdown().await.expect("a shutdown");
+    let failure = tokio::time::timeout(TIMEOUT, worker.failed()).await.expect("a failure");
     assert!(matches!(failure, Error::Stopped(stint_work::Error::ReplicaStopped)), "{failure}");
     assert!(!runs(pid));
-    assert!(notes(&bench.site).is_empty());
+    assert!(notes(&cluster.node).is_empty());
     stop(worker).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_worker_that_nobody_answers_still_stops() {
-    let mut sites = Site::of_cluster(2).into_iter();
-    let (site, listener) = sites.next().expect("one");
+async fn shutdown_completes_without_a_leader() {
+    let mut nodes = Node::of_cluster(2).into_iter();
+    let (node, listener) = nodes.next().expect("one");
     // The other member never starts, so there is no leader.
-    let replica = site.start(listener).await;
+    let replica = node.start(listener).await;
     let worker = stint_worker::Worker::start(
         stint_dispatch::Dispatcher::start(replica.clone()).link(),
-        site.config(&[]),
+        node.config(&[]),
     )
     .expect("a worker");
     stop(worker).await;
@@ -180,17 +183,17 @@ fn mappings(pid: &str) -> Vec<(String, bool, (u64, u64))> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guardian_waits_for_no_disk_as_all_of_it_stays_in_memory_and_its_job_is_free_of_that() {
+async fn a_guardian_is_locked_in_memory() {
     let script = "echo $PPID; grep VmLck /proc/$$/status; read wait < \"$0\"";
-    let bench = Bench::new().await;
-    let pipe = bench.site.dir.path().join("pipe");
+    let cluster = TestCluster::new().await;
+    let pipe = cluster.node.dir.path().join("pipe");
     let made = std::process::Command::new("mkfifo").arg(&pipe).status().expect("mkfifo");
     assert!(made.success());
     let script = script.replace("$0", &pipe.display().to_string());
-    let worker = bench.work(bench.site.config(&[("wait", &script)]));
-    let job = submit(&bench.replica, spec("wait"), 0).await;
-    let job = job_when(&bench.replica, job, |job| job.line_count == 2).await;
-    let texts = texts(&bench.replica, &job).await;
+    let worker = cluster.start_worker(cluster.node.config(&[("wait", &script)]));
+    let job = submit(&cluster.replica, spec("wait"), 0).await;
+    let job = job_when(&cluster.replica, job, |job| job.line_count == 2).await;
+    let texts = texts(&cluster.replica, &job).await;
     let [guardian, locked] = texts.as_slice() else { panic!("{texts:?}") };
     assert!(locked.ends_with(" 0 kB"), "the job's program has {locked}");
     let mappings = mappings(guardian);
@@ -205,6 +208,6 @@ async fn a_guardian_waits_for_no_disk_as_all_of_it_stays_in_memory_and_its_job_i
         assert!(is_kept && there == size, "{there} of {size} KiB ({is_kept}) of {line} {why}");
     }
     std::fs::write(&pipe, "go\n").expect("a pipe");
-    assert_eq!(over(&bench.replica, job.id).await.status, Status::Done);
+    assert_eq!(finished(&cluster.replica, job.id).await.status, Status::Done);
     stop(worker).await;
 }

@@ -3,24 +3,24 @@
 use stint_core::{AttemptEnd, Status};
 
 use crate::harness::{
-    Bench, end, eventually, job_when, notes, over, shell, spec, stop, submit, texts,
+    TestCluster, end, eventually, finished, job_when, notes, shell, spec, stop, submit, texts,
 };
 
 /// Reads the guardian's PID from the only run record.
-fn guardian(bench: &Bench) -> Option<String> {
-    let lease = notes(&bench.site).pop_first()?;
-    let note = std::fs::read_to_string(bench.site.worker_dir().join("runs").join(lease)).ok()?;
+fn guardian(cluster: &TestCluster) -> Option<String> {
+    let lease = notes(&cluster.node).pop_first()?;
+    let note = std::fs::read_to_string(cluster.node.worker_dir().join("runs").join(lease)).ok()?;
     let guardian = note.lines().find_map(|line| line.strip_prefix("guardian "))?;
     Some(guardian.split(' ').next()?.to_owned())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_sees_its_own_processes_alone_and_its_guardian_as_the_first() {
+async fn a_job_sees_only_its_own_processes() {
     if !rustix::process::geteuid().is_root() {
         return;
     }
-    let bench = Bench::new().await;
-    let mut config = bench.site.config(&[]);
+    let cluster = TestCluster::new().await;
+    let mut config = cluster.node.config(&[]);
     let script = format!(
         "set -- /proc/[0-9]*; echo $#; echo $PPID; ps -o comm= -p 1; kill -0 {} || echo unseen; \
          [ $$ -gt 2 ] && kill -0 $$ && [ -d /proc/$$ ] && echo seen; kill -9 $$",
@@ -29,24 +29,24 @@ async fn a_job_sees_its_own_processes_alone_and_its_guardian_as_the_first() {
     let mut action = shell(&script);
     action.confinement.private_pids = Some(true);
     config.actions.insert("look".to_owned(), action);
-    let worker = bench.work(config);
-    let job = submit(&bench.replica, spec("look"), 0).await;
-    let job = over(&bench.replica, job).await;
+    let worker = cluster.start_worker(config);
+    let job = submit(&cluster.replica, spec("look"), 0).await;
+    let job = finished(&cluster.replica, job).await;
     // Those are the guardian and the shell.
     let expected = ["2", "1", "run-guardian", "unseen", "seen"];
-    assert_eq!(texts(&bench.replica, &job).await, expected);
+    assert_eq!(texts(&cluster.replica, &job).await, expected);
     assert_eq!(end(&job), AttemptEnd::Signaled(9));
     stop(worker).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_run_whose_guardian_was_killed_is_over_with_all_that_it_forked() {
+async fn killing_the_guardian_kills_its_namespace() {
     if !rustix::process::geteuid().is_root() {
         return;
     }
-    let bench = Bench::new().await;
-    let mut config = bench.site.config(&[]);
-    let pipe = bench.site.dir.path().join("pipe");
+    let cluster = TestCluster::new().await;
+    let mut config = cluster.node.config(&[]);
+    let pipe = cluster.node.dir.path().join("pipe");
     // The reader sees the end of the pipe only when all processes of the run are dead.
     let script = format!(
         "mkfifo {0}; exec 9>{0}; (env -i setsid sleep 600 &); echo ready; sleep 600",
@@ -55,18 +55,18 @@ async fn a_run_whose_guardian_was_killed_is_over_with_all_that_it_forked() {
     let mut action = shell(&script);
     action.confinement.private_pids = Some(true);
     config.actions.insert("wait".to_owned(), action);
-    let worker = bench.work(config);
-    let job = submit(&bench.replica, spec("wait"), 0).await;
+    let worker = cluster.start_worker(config);
+    let job = submit(&cluster.replica, spec("wait"), 0).await;
     eventually("there is a pipe", || async { pipe.exists().then_some(()) }).await;
     let held = std::fs::File::open(&pipe).expect("a pipe");
-    job_when(&bench.replica, job, |job| job.line_count == 1).await;
-    let guardian = guardian(&bench).expect("a note");
+    job_when(&cluster.replica, job, |job| job.line_count == 1).await;
+    let guardian = guardian(&cluster).expect("a note");
     let killed = std::process::Command::new("kill").args(["-9", &guardian]).status();
     assert!(killed.expect("kill").success());
     let read = tokio::task::spawn_blocking(move || std::io::read_to_string(held));
-    let read = tokio::time::timeout(crate::harness::PATIENCE, read).await.expect("the run's end");
+    let read = tokio::time::timeout(crate::harness::TIMEOUT, read).await.expect("the run's end");
     assert_eq!(read.expect("no panic").expect("a pipe"), "");
-    let job = over(&bench.replica, job).await;
+    let job = finished(&cluster.replica, job).await;
     let AttemptEnd::CouldNotStart(reason) = end(&job) else { panic!("{job:?}") };
     assert!(reason.contains("its guardian was killed"), "{reason}");
     assert_eq!(job.status, Status::Error);
@@ -74,12 +74,12 @@ async fn a_run_whose_guardian_was_killed_is_over_with_all_that_it_forked() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn runs_that_follow_each_other_under_one_guardian_share_no_mounts_and_no_output() {
+async fn a_reused_guardian_leaks_no_mounts_or_output() {
     if !rustix::process::geteuid().is_root() {
         return;
     }
-    let bench = Bench::new().await;
-    let mut config = bench.site.config(&[]);
+    let cluster = TestCluster::new().await;
+    let mut config = cluster.node.config(&[]);
     // Mount below `/proc`, which is private to the run even if the host's mounts are shared.
     let mut action = shell(
         "echo $STINT_JOB_ID $(grep -c ^of-a-run /proc/mounts); mount -t tmpfs of-a-run /proc/fs && \
@@ -88,11 +88,11 @@ async fn runs_that_follow_each_other_under_one_guardian_share_no_mounts_and_no_o
     action.confinement.private_pids = Some(true);
     config.runs_max = 1;
     config.actions.insert("mount".to_owned(), action);
-    let worker = bench.work(config);
+    let worker = cluster.start_worker(config);
     let run = || async {
-        let id = submit(&bench.replica, spec("mount"), 0).await;
-        let job = over(&bench.replica, id).await;
-        let mut texts = texts(&bench.replica, &job).await;
+        let id = submit(&cluster.replica, spec("mount"), 0).await;
+        let job = finished(&cluster.replica, id).await;
+        let mut texts = texts(&cluster.replica, &job).await;
         let guardian = texts.pop();
         assert_eq!(texts, [format!("{id} 0")]);
         guardian
@@ -124,19 +124,19 @@ async fn a_namespace_costs_less_than_half_a_run() {
     const TURNS: u64 = 20;
     const RUNS: u64 = 20;
     const TICK_MS: u64 = 10;
-    let bench = Bench::new().await;
-    let mut config = bench.site.config(&[("open", "exit 0")]);
+    let cluster = TestCluster::new().await;
+    let mut config = cluster.node.config(&[("open", "exit 0")]);
     let mut private = shell("exit 0");
     private.confinement.private_pids = Some(true);
     config.actions.insert("private".to_owned(), private);
-    let worker = bench.work(config);
+    let worker = cluster.start_worker(config);
     let mut ticks = [0, 0];
     for _ in 0..TURNS {
         for (ticks, action) in ticks.iter_mut().zip(["open", "private"]) {
             let before = ticks_of_children();
             for _ in 0..RUNS {
-                let job = submit(&bench.replica, spec(action), 0).await;
-                over(&bench.replica, job).await;
+                let job = submit(&cluster.replica, spec(action), 0).await;
+                finished(&cluster.replica, job).await;
             }
             // An idle guardian's CPU time counts only after it has exited.
             eventually("no guardian", || async { has_no_children().then_some(()) }).await;

@@ -5,20 +5,20 @@ use std::time::Duration;
 use stint_core::{AttemptEnd, Event, JobSpec, Status, Stream};
 
 use crate::harness::{
-    Bench, action, capacity, end, eventually, job_when, lines, next, over, shell, spec, spec_with,
-    stop, submit, texts,
+    TestCluster, action, capacity, end, eventually, finished, job_when, lines, next, shell, spec,
+    spec_with, stop, submit, texts,
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_runs_and_its_output_is_kept_line_by_line() {
     let script = "echo one; echo two >&2; printf 'caf\\351\\nlast'";
-    let (bench, worker) = Bench::with(&[("talk", script)]).await;
-    let job = submit(&bench.replica, spec("talk"), 0).await;
-    let job = over(&bench.replica, job).await;
+    let (cluster, worker) = TestCluster::with(&[("talk", script)]).await;
+    let job = submit(&cluster.replica, spec("talk"), 0).await;
+    let job = finished(&cluster.replica, job).await;
     assert_eq!(job.status, Status::Done);
     assert_eq!(end(&job), AttemptEnd::Exited(0));
     // Order is kept within each stream, but not between them.
-    let lines = lines(&bench.replica, &job).await;
+    let lines = lines(&cluster.replica, &job).await;
     let of = |stream| -> Vec<_> {
         let lines = lines.iter().filter(|line| line.stream == stream);
         lines.map(|line| line.text.as_str()).collect()
@@ -29,19 +29,19 @@ async fn a_job_runs_and_its_output_is_kept_line_by_line() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_process_is_told_its_run_and_its_parameters_and_nothing_else() {
-    let bench = Bench::new().await;
-    let mut config = bench.site.config(&[]);
+async fn a_process_gets_a_clean_environment() {
+    let cluster = TestCluster::new().await;
+    let mut config = cluster.node.config(&[]);
     let mut print = action(&["sh", "-c", "env; pwd; echo \"$@\"", "print", "<{param:who}>"]);
     print.environment.insert("GREETING".to_owned(), "hello".to_owned());
     print.working_dir = Some("/tmp".into());
     config.actions.insert("print".to_owned(), print);
-    let worker = bench.work(config);
+    let worker = cluster.start_worker(config);
     let spec = spec_with("print", &[("who", "you; exit 9")]);
-    let job = submit(&bench.replica, spec, 0).await;
-    let job = over(&bench.replica, job).await;
+    let job = submit(&cluster.replica, spec, 0).await;
+    let job = finished(&cluster.replica, job).await;
     assert_eq!(end(&job), AttemptEnd::Exited(0));
-    let texts = texts(&bench.replica, &job).await;
+    let texts = texts(&cluster.replica, &job).await;
     let attempt = job.attempts.last().expect("an attempt");
     for expected in [
         "GREETING=hello".to_owned(),
@@ -63,32 +63,32 @@ async fn a_process_is_told_its_run_and_its_parameters_and_nothing_else() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failure_is_an_error_and_is_retried() {
-    let (bench, worker) = Bench::with(&[("fail", "exit 3"), ("die", "kill -9 $$")]).await;
-    let first = submit(&bench.replica, spec("fail"), 1).await;
-    let first = over(&bench.replica, first).await;
+    let (cluster, worker) = TestCluster::with(&[("fail", "exit 3"), ("die", "kill -9 $$")]).await;
+    let first = submit(&cluster.replica, spec("fail"), 1).await;
+    let first = finished(&cluster.replica, first).await;
     assert_eq!((first.status, end(&first)), (Status::Error, AttemptEnd::Exited(3)));
     let filter = stint_core::Filter { action: Some("fail".to_owned()), ..Default::default() };
     let all = stint_consensus::List { filter, limit: 10, ..Default::default() };
     let retry = eventually("the retry has finished", || async {
-        let (jobs, _) = bench.replica.list_jobs(&all).await.expect("a list");
+        let (jobs, _) = cluster.replica.list_jobs(&all).await.expect("a list");
         jobs.into_iter().find(|job| job.id != first.id && job.status == Status::Error)
     });
     let retry = retry.await;
     assert_eq!((retry.retry_from, retry.retries_left), (first.id, 0));
 
-    let killed = submit(&bench.replica, spec("die"), 0).await;
-    let killed = over(&bench.replica, killed).await;
+    let killed = submit(&cluster.replica, spec("die"), 0).await;
+    let killed = finished(&cluster.replica, killed).await;
     assert_eq!((killed.status, end(&killed)), (Status::Error, AttemptEnd::Signaled(9)));
     stop(worker).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_started_says_why() {
-    let bench = Bench::new().await;
-    let mut config = bench.site.config(&[]);
+async fn a_failed_start_reports_its_reason() {
+    let cluster = TestCluster::new().await;
+    let mut config = cluster.node.config(&[]);
     config.actions.insert("absent".to_owned(), action(&["no-such-program"]));
     config.actions.insert("greet".to_owned(), action(&["echo", "{param:who}"]));
-    let worker = bench.work(config);
+    let worker = cluster.start_worker(config);
     for (spec, expected) in [
         (spec("absent"), "cannot start \"no-such-program\": no such program in the PATH"),
         (
@@ -97,8 +97,8 @@ async fn what_cannot_be_started_says_why() {
         ),
         (spec_with("sleep", &[("seconds", "x")]), "the parameter \"seconds\" is \"x\""),
     ] {
-        let job = submit(&bench.replica, spec, 0).await;
-        let job = over(&bench.replica, job).await;
+        let job = submit(&cluster.replica, spec, 0).await;
+        let job = finished(&cluster.replica, job).await;
         let AttemptEnd::CouldNotStart(reason) = end(&job) else { panic!("{job:?}") };
         assert!(reason.starts_with(expected), "{reason}");
         assert_eq!(job.status, Status::Error);
@@ -108,14 +108,14 @@ async fn what_cannot_be_started_says_why() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn built_in_actions_need_no_configuration() {
-    let (bench, worker) = Bench::with(&[]).await;
+    let (cluster, worker) = TestCluster::with(&[]).await;
     for (spec, status, expected) in [
         (spec("noop"), Status::Done, AttemptEnd::Exited(0)),
         (spec("false"), Status::Error, AttemptEnd::Exited(1)),
         (spec_with("sleep", &[("seconds", "0.1")]), Status::Done, AttemptEnd::Exited(0)),
     ] {
-        let job = submit(&bench.replica, spec, 0).await;
-        let job = over(&bench.replica, job).await;
+        let job = submit(&cluster.replica, spec, 0).await;
+        let job = finished(&cluster.replica, job).await;
         assert_eq!((job.status, end(&job)), (status, expected));
     }
     stop(worker).await;
@@ -123,19 +123,19 @@ async fn built_in_actions_need_no_configuration() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_share_the_capacity_of_their_worker() {
-    let bench = Bench::new().await;
-    let mut config = bench.site.config(&[("scan", "echo $$; sleep 0.1")]);
+    let cluster = TestCluster::new().await;
+    let mut config = cluster.node.config(&[("scan", "echo $$; sleep 0.1")]);
     config.capacity = capacity(&[("scan", 1)]);
-    let worker = bench.work(config);
+    let worker = cluster.start_worker(config);
     let mut jobs = Vec::new();
     for _ in 0..4 {
         let need = Some(capacity(&[("scan", 1)]));
         let spec = JobSpec { capacity_map: need, ..spec("scan") };
-        jobs.push(submit(&bench.replica, spec, 0).await);
+        jobs.push(submit(&cluster.replica, spec, 0).await);
     }
     let mut spans = Vec::new();
     for job in jobs {
-        let job = over(&bench.replica, job).await;
+        let job = finished(&cluster.replica, job).await;
         let attempt = job.attempts.last().expect("an attempt");
         spans.push((attempt.started_at, attempt.end.as_ref().expect("its end").0));
     }
@@ -148,23 +148,23 @@ async fn jobs_share_the_capacity_of_their_worker() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_more_run_at_once_than_the_worker_allows() {
-    let bench = Bench::new().await;
+async fn runs_max_limits_concurrent_runs() {
+    let cluster = TestCluster::new().await;
     // A third concurrent job finds no free slot, and fails.
     let script = format!(
         "cd {}; for place in a b; do mkdir $place && sleep 0.2 && rmdir $place && exit 0; done; \
          exit 9",
-        bench.site.dir.path().display()
+        cluster.node.dir.path().display()
     );
-    let mut config = bench.site.config(&[("wait", &script)]);
+    let mut config = cluster.node.config(&[("wait", &script)]);
     config.runs_max = 2;
-    let worker = bench.work(config);
+    let worker = cluster.start_worker(config);
     let mut jobs = Vec::new();
     for _ in 0..8 {
-        jobs.push(submit(&bench.replica, spec("wait"), 0).await);
+        jobs.push(submit(&cluster.replica, spec("wait"), 0).await);
     }
     for job in jobs {
-        let job = over(&bench.replica, job).await;
+        let job = finished(&cluster.replica, job).await;
         assert_eq!(end(&job), AttemptEnd::Exited(0));
     }
     stop(worker).await;
@@ -172,40 +172,40 @@ async fn no_more_run_at_once_than_the_worker_allows() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_chatty_job_loses_no_line() {
-    let (bench, worker) = Bench::with(&[("count", "seq 1 20000")]).await;
-    let job = submit(&bench.replica, spec("count"), 0).await;
-    let job = over(&bench.replica, job).await;
+    let (cluster, worker) = TestCluster::with(&[("count", "seq 1 20000")]).await;
+    let job = submit(&cluster.replica, spec("count"), 0).await;
+    let job = finished(&cluster.replica, job).await;
     let expected: Vec<_> = (1..=20_000).map(|number| number.to_string()).collect();
-    assert!(texts(&bench.replica, &job).await == expected, "lines are missing or out of order");
+    assert!(texts(&cluster.replica, &job).await == expected, "lines are missing or out of order");
     stop(worker).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn too_much_output_ends_in_a_note() {
-    let bench = Bench::new().await;
-    let mut config = bench.site.config(&[]);
+    let cluster = TestCluster::new().await;
+    let mut config = cluster.node.config(&[]);
     let mut count = shell("seq 1 1000");
     count.output.lines_max = 3;
     config.actions.insert("count".to_owned(), count);
-    let worker = bench.work(config);
-    let job = submit(&bench.replica, spec("count"), 0).await;
-    let job = over(&bench.replica, job).await;
+    let worker = cluster.start_worker(config);
+    let job = submit(&cluster.replica, spec("count"), 0).await;
+    let job = finished(&cluster.replica, job).await;
     assert_eq!(job.status, Status::Done);
     let note = "the output has reached its limit of 3 lines; the rest is dropped";
-    assert_eq!(texts(&bench.replica, &job).await, ["1", "2", "3", note]);
+    assert_eq!(texts(&cluster.replica, &job).await, ["1", "2", "3", note]);
     stop(worker).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_worker_is_woken_by_a_job() {
-    let bench = Bench::new().await;
-    let mut config = bench.site.config(&[]);
+    let cluster = TestCluster::new().await;
+    let mut config = cluster.node.config(&[]);
     // With this TTL, no renewal wakes the worker for three minutes.
     config.ttl = Duration::from_mins(10);
-    let worker = bench.work(config);
+    let worker = cluster.start_worker(config);
     for _ in 0..20 {
-        let job = submit(&bench.replica, spec("noop"), 0).await;
-        assert_eq!(over(&bench.replica, job).await.status, Status::Done);
+        let job = submit(&cluster.replica, spec("noop"), 0).await;
+        assert_eq!(finished(&cluster.replica, job).await.status, Status::Done);
     }
     stop(worker).await;
 }
@@ -213,28 +213,27 @@ async fn an_idle_worker_is_woken_by_a_job() {
 #[tokio::test(flavor = "multi_thread")]
 async fn waiting_jobs_are_claimed_and_reported_in_batches() {
     const JOBS: usize = 100;
-    let bench = Bench::new().await;
-    let go = bench.site.dir.path().join("go");
+    let cluster = TestCluster::new().await;
+    let go = cluster.node.dir.path().join("go");
     let script = format!("while [ ! -e {} ]; do sleep 0.01; done", go.display());
-    let mut config = bench.site.config(&[("hold", &script)]);
+    let mut config = cluster.node.config(&[("hold", &script)]);
     config.capacity = capacity(&[("slot", 100)]);
-    let worker = bench.work(config);
+    let worker = cluster.start_worker(config);
     let needs = |action, amount| JobSpec {
         capacity_map: Some(capacity(&[("slot", amount)])),
         ..spec(action)
     };
-    let hold = submit(&bench.replica, needs("hold", 100), 0).await;
-    job_when(&bench.replica, hold, |job| job.status == Status::Running).await;
+    let hold = submit(&cluster.replica, needs("hold", 100), 0).await;
+    job_when(&cluster.replica, hold, |job| job.status == Status::Running).await;
     for _ in 0..JOBS {
-        submit(&bench.replica, needs("noop", 1), 0).await;
+        submit(&cluster.replica, needs("noop", 1), 0).await;
     }
-    let mut events = bench.replica.events(None);
+    let mut events = cluster.replica.events(None);
     std::fs::write(&go, "").expect("a file");
     let (mut claimed, mut ended) = (Vec::new(), Vec::new());
     while ended.iter().sum::<usize>() < 1 + JOBS {
-        for happening in next(&mut events).await {
-            let count =
-                |is_one: fn(&&Event) -> bool| happening.events.iter().filter(is_one).count();
+        for entry in next(&mut events).await {
+            let count = |is_one: fn(&&Event) -> bool| entry.events.iter().filter(is_one).count();
             claimed.push(count(|event| matches!(event, Event::Claimed(_))));
             ended.push(count(|event| matches!(event, Event::Ended(_))));
         }

@@ -20,7 +20,7 @@ use crate::webhook::{Allowed, Webhooks};
 
 /// The worker's policy for notifiers.
 #[derive(Debug, Clone)]
-pub(crate) struct Outbox {
+pub(crate) struct SendPolicy {
     accepts: Accepts,
     notifiers: Option<bool>,
     secrets: Secrets,
@@ -34,7 +34,7 @@ pub(super) struct Permit {
     secrets: BTreeMap<String, String>,
 }
 
-impl Outbox {
+impl SendPolicy {
     pub(crate) fn of(config: &Config) -> Self {
         Self {
             accepts: config.accepts.clone(),
@@ -45,18 +45,18 @@ impl Outbox {
     }
 
     /// Returns whether this worker sends notifications at all.
-    pub(crate) fn is_open(&self) -> bool {
+    pub(crate) fn is_enabled(&self) -> bool {
         self.notifiers.unwrap_or(self.accepts != Accepts::Nothing)
     }
 
     /// Checks whether this worker can send for `sender`. Reads files.
-    pub(crate) fn judge(&self, sender: &Sender) -> Result<(), String> {
+    pub(crate) fn check_policy(&self, sender: &Sender) -> Result<(), String> {
         self.permit(sender).map(drop)
     }
 
     /// Returns the permit for `sender`, or why it is refused. Reads files.
     pub(super) fn permit(&self, sender: &Sender) -> Result<Permit, String> {
-        if !self.is_open() {
+        if !self.is_enabled() {
             return Err(
                 "this worker sends no notifications: see `notifiers` in [worker]".to_owned()
             );
@@ -81,7 +81,7 @@ impl Outbox {
             }
             return Ok(Arc::clone(webhooks));
         }
-        sender.ca.as_deref().map(mail::authorities).transpose()?;
+        sender.ca.as_deref().map(mail::load_ca).transpose()?;
         let all = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
         let all = all.map(|address| Allowed::Network(address, 0));
         let ca = sender.ca.as_ref().or(webhooks.ca.as_ref());

@@ -11,11 +11,11 @@ use crate::clock::Boottime;
 use crate::limits::{PAUSE_MAX, PAUSE_MIN, RENEWAL_TRIES_PER_LEASE};
 
 use super::Agent;
-use super::life::Life;
+use super::phase::Phase;
 
 /// The kind of a proposal.
 #[derive(Debug)]
-pub(super) enum Ask {
+pub(super) enum Proposal {
     Register,
     Confirm,
     Renew { sent: Boottime },
@@ -27,99 +27,107 @@ pub(super) enum Ask {
 }
 
 /// The result of a proposal.
-pub(super) struct Answer {
+pub(super) struct ProposalResult {
     /// The epoch in which it was proposed.
     epoch: Option<Epoch>,
-    ask: Ask,
+    proposal: Proposal,
     result: Result<Result<Reply, Refusal>, Error>,
 }
 
 impl Agent {
     /// Proposes `command` in the background, unless the caller's failpoint has injected an error.
-    pub(super) fn propose(&mut self, place: Result<(), Injected>, ask: Ask, command: Command) {
-        let (cluster, epoch) = (Arc::clone(self.cluster()), self.life.epoch());
-        let is_unfit = self.is_unfit_for(&ask);
-        let claims = self.disconnects.claims.clone().filter(|_| matches!(ask, Ask::Claim));
+    pub(super) fn propose(
+        &mut self,
+        injected: Result<(), Injected>,
+        proposal: Proposal,
+        command: Command,
+    ) {
+        let (cluster, epoch) = (Arc::clone(self.cluster()), self.phase.epoch());
+        let is_withheld = self.must_withhold(&proposal);
+        let claims =
+            self.disconnects.claims.clone().filter(|_| matches!(proposal, Proposal::Claim));
         self.proposals.spawn(async move {
             if let Some((claims, epoch)) = claims.zip(epoch) {
                 claims.add(epoch).await;
             }
-            let result = match place {
-                Ok(()) if is_unfit => {
+            let result = match injected {
+                Ok(()) if is_withheld => {
                     Err(Error::Unavailable("the replica's disk is hung".to_owned()))
                 }
                 Ok(()) => cluster.propose(command).await,
                 Err(why) => Err(Error::Unavailable(why.to_string())),
             };
-            Answer { epoch, ask, result }
+            ProposalResult { epoch, proposal, result }
         });
     }
 
     /// Returns whether to withhold a proposal because the replica's disk hangs. The replica can still follow
     /// the log from memory, but runs need the disk to start and finish. So the worker stops claiming, and
     /// after one lease TTL it stops renewing, which releases its jobs.
-    fn is_unfit_for(&self, ask: &Ask) -> bool {
-        self.cluster().host().and_then(Host::disk_hangs_for).is_some_and(|hangs| match ask {
-            Ask::Register | Ask::Claim => true,
-            Ask::Renew { .. } | Ask::Reconnect { .. } => hangs >= self.config.ttl,
-            Ask::Confirm | Ask::Finish(_) | Ask::Offer | Ask::Leave => false,
+    fn must_withhold(&self, proposal: &Proposal) -> bool {
+        self.cluster().host().and_then(Host::disk_hangs_for).is_some_and(|hangs| match proposal {
+            Proposal::Register | Proposal::Claim => true,
+            Proposal::Renew { .. } | Proposal::Reconnect { .. } => hangs >= self.config.ttl,
+            Proposal::Confirm | Proposal::Finish(_) | Proposal::Offer | Proposal::Leave => false,
         })
     }
 
-    pub(super) fn hear_answer(&mut self, answer: Answer) {
-        if answer.epoch != self.life.epoch() || self.life == Life::Settling {
+    pub(super) fn on_proposal_result(&mut self, answer: ProposalResult) {
+        if answer.epoch != self.phase.epoch() || self.phase == Phase::CleaningUp {
             // The result belongs to an earlier epoch.
             return;
         }
-        match answer.ask {
-            Ask::Register | Ask::Confirm | Ask::Leave => self.in_flight.is_life = false,
-            Ask::Renew { .. } | Ask::Reconnect { .. } => self.in_flight.renewals -= 1,
-            Ask::Claim => self.in_flight.is_claim = false,
-            Ask::Finish(_) => self.in_flight.is_finish = false,
-            Ask::Offer => {}
+        match answer.proposal {
+            Proposal::Register | Proposal::Confirm | Proposal::Leave => {
+                self.in_flight.is_epoch_change = false;
+            }
+            Proposal::Renew { .. } | Proposal::Reconnect { .. } => self.in_flight.renewals -= 1,
+            Proposal::Claim => self.in_flight.is_claim = false,
+            Proposal::Finish(_) => self.in_flight.is_finish = false,
+            Proposal::Offer => {}
         }
         match answer.result {
-            Ok(Ok(reply)) => self.accepted(answer.ask, &reply),
+            Ok(Ok(reply)) => self.accepted(answer.proposal, &reply),
             // The cluster has declared the worker dead. Only the answer to a reconnect says whether that is final.
             Ok(Err(refusal @ Refusal::StaleEpoch { .. }))
                 if self.outlives_lease()
-                    && !matches!(answer.ask, Ask::Reconnect { .. } | Ask::Leave) =>
+                    && !matches!(answer.proposal, Proposal::Reconnect { .. } | Proposal::Leave) =>
             {
-                self.failed(answer.ask, &Error::Unavailable(refusal.to_string()));
+                self.failed(answer.proposal, &Error::Unavailable(refusal.to_string()));
             }
-            Ok(Err(refusal)) => self.refused(&answer.ask, &refusal),
-            Err(error) => self.failed(answer.ask, &error),
+            Ok(Err(refusal)) => self.refused(&answer.proposal, &refusal),
+            Err(error) => self.failed(answer.proposal, &error),
         }
     }
 
-    fn accepted(&mut self, ask: Ask, reply: &Reply) {
+    fn accepted(&mut self, proposal: Proposal, reply: &Reply) {
         (self.paused_until, self.pause) = (None, PAUSE_MIN);
-        match ask {
-            Ask::Register => {
+        match proposal {
+            Proposal::Register => {
                 if let Reply::Registered { epoch } = reply {
-                    self.arrived(*epoch);
+                    self.on_registered(*epoch);
                 }
             }
-            Ask::Confirm => {
-                if let Life::Arrived(epoch) = self.life {
-                    self.life = Life::Living(epoch);
+            Proposal::Confirm => {
+                if let Phase::Registered(epoch) = self.phase {
+                    self.phase = Phase::Active(epoch);
                 }
             }
-            Ask::Renew { sent } => {
+            Proposal::Renew { sent } => {
                 let latency = self.context.lease.now().since(sent);
                 self.load.admission.renewed(latency, renewal_wait(self.config.ttl));
                 self.renewed(sent);
                 self.upgrade.renewed(sent);
-                self.fall_into_step();
+                self.align_renewals();
             }
-            Ask::Reconnect { sent } => {
+            Proposal::Reconnect { sent } => {
                 if let Reply::Reconnected { last_lease } = reply {
                     self.reconnected(sent, *last_lease);
                 }
             }
             // The claimed jobs arrive as updates.
-            Ask::Claim => {}
-            Ask::Finish(runs) => {
+            Proposal::Claim => {}
+            Proposal::Finish(runs) => {
                 self.inventory.forget(&runs);
                 self.disconnects.forget(&runs);
                 if let Reply::Finished(answers) = reply {
@@ -129,58 +137,58 @@ impl Agent {
                     }
                 }
             }
-            Ask::Offer => {
-                self.untold.answered(true);
+            Proposal::Offer => {
+                self.pending_offer.answered(true);
                 tracing::info!(worker = %self.me, "the cluster accepted the worker's offer");
             }
-            Ask::Leave => self.left(),
+            Proposal::Leave => self.left(),
         }
     }
 
-    fn refused(&mut self, ask: &Ask, refusal: &Refusal) {
-        match (ask, refusal) {
-            (Ask::Register, _) => self.not_registered(refusal),
-            (Ask::Leave, _) => self.left(),
-            (Ask::Claim, Refusal::NotConfirmed(_)) => {
-                self.life = self.life.epoch().map_or(self.life, Life::Arrived);
+    fn refused(&mut self, proposal: &Proposal, refusal: &Refusal) {
+        match (proposal, refusal) {
+            (Proposal::Register, _) => self.on_registration_refused(refusal),
+            (Proposal::Leave, _) => self.left(),
+            (Proposal::Claim, Refusal::NotConfirmed(_)) => {
+                self.phase = self.phase.epoch().map_or(self.phase, Phase::Registered);
             }
-            (Ask::Offer, Refusal::OverLimit { .. }) => {
-                self.untold.answered(true);
+            (Proposal::Offer, Refusal::OverLimit { .. }) => {
+                self.pending_offer.answered(true);
                 tracing::error!(%refusal, "the cluster refused the worker's offer");
             }
             (
-                Ask::Confirm
-                | Ask::Renew { .. }
-                | Ask::Reconnect { .. }
-                | Ask::Claim
-                | Ask::Finish(_)
-                | Ask::Offer,
+                Proposal::Confirm
+                | Proposal::Renew { .. }
+                | Proposal::Reconnect { .. }
+                | Proposal::Claim
+                | Proposal::Finish(_)
+                | Proposal::Offer,
                 _,
             ) => {
-                self.end_life(&refusal.to_string());
+                self.end_epoch(&refusal.to_string());
             }
         }
     }
 
     /// Handles a proposal with an unknown outcome. All of the worker's commands are safe to retry, and
     /// claimed jobs arrive as updates either way.
-    fn failed(&mut self, ask: Ask, error: &Error) {
+    fn failed(&mut self, proposal: Proposal, error: &Error) {
         if !matches!(error, Error::Unavailable(_)) {
-            self.hear_stop(error.clone());
+            self.on_fatal_error(error.clone());
             return;
         }
-        tracing::debug!(?ask, %error, "a worker proposal failed; retrying");
+        tracing::debug!(?proposal, %error, "a worker proposal failed; retrying");
         let now = Instant::now();
-        match ask {
-            Ask::Renew { .. } | Ask::Reconnect { .. } => {
+        match proposal {
+            Proposal::Renew { .. } | Proposal::Reconnect { .. } => {
                 // Renewals ignore the backoff, because the lease keeps running out.
                 let next = now + self.config.ttl / RENEWAL_TRIES_PER_LEASE;
                 self.renewal.at = self.renewal.at.min(next);
                 return;
             }
-            Ask::Finish(runs) => self.inventory.put_back(runs),
-            Ask::Offer => self.untold.answered(false),
-            Ask::Register | Ask::Confirm | Ask::Claim | Ask::Leave => {}
+            Proposal::Finish(runs) => self.inventory.put_back(runs),
+            Proposal::Offer => self.pending_offer.answered(false),
+            Proposal::Register | Proposal::Confirm | Proposal::Claim | Proposal::Leave => {}
         }
         self.paused_until = now.checked_add(self.pause);
         self.pause = (self.pause * 2).min(PAUSE_MAX);

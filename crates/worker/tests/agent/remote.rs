@@ -18,20 +18,22 @@ use tokio::task::JoinSet;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
-use crate::harness::{Bench, PATIENCE, eventually, id, job_when, over, spec, submit, texts};
+use crate::harness::{
+    TIMEOUT, TestCluster, eventually, finished, id, job_when, spec, submit, texts,
+};
 
 const INVITATION: &str = "come in";
 
 /// A replica that remote workers can join. It has no worker of its own.
-struct Yard {
-    bench: Bench,
+struct RemoteCluster {
+    cluster: TestCluster,
     route: Route,
 }
 
-impl Yard {
+impl RemoteCluster {
     async fn new() -> Self {
-        let bench = Bench::new().await;
-        let replica = &bench.replica;
+        let cluster = TestCluster::new().await;
+        let replica = &cluster.replica;
         eventually("the feature level", || async {
             (replica.with_state(State::level) >= Level::FIFTH).then_some(())
         })
@@ -52,13 +54,13 @@ impl Yard {
         let addresses = vec![incoming.local_addr().expect("an address").to_string()];
         let service = Dispatcher::start(replica.clone()).service();
         tokio::spawn(Server::builder().add_routes(service).serve_with_incoming(incoming));
-        Self { bench, route: Route { addresses, may_learn: Some(|_| false), ..Route::default() } }
+        Self { cluster, route: Route { addresses, may_learn: Some(|_| false), ..Route::default() } }
     }
 
     fn identity(&self, number: u64) -> Identity {
         Identity {
             worker: id(number),
-            cluster: self.bench.replica.cluster(),
+            cluster: self.cluster.replica.cluster(),
             token: format!("secret-{number}"),
         }
     }
@@ -69,14 +71,14 @@ impl Yard {
     }
 
     async fn worker(&self, number: u64, scripts: &[(&str, &str)]) -> Worker {
-        let mut config = self.bench.site.config(scripts);
+        let mut config = self.cluster.node.config(scripts);
         config.data_dir.push(number.to_string());
         config.ttl = Duration::from_mins(5);
         Worker::start(self.link(number).await, config).expect("a worker")
     }
 
     /// Registers a passive worker that offers `noop` in epoch 1.
-    async fn puppet(&self, number: u64) -> Link {
+    async fn passive_worker(&self, number: u64) -> Link {
         let (link, worker) = (self.link(number).await, id(number));
         let registration = Registration {
             previous: stint_core::Previous::default(),
@@ -99,11 +101,11 @@ impl Yard {
     }
 
     fn entries(&self) -> u64 {
-        self.bench.replica.with_state(State::sequence)
+        self.cluster.replica.with_state(State::sequence)
     }
 }
 
-fn heard(link: &mut Link) -> Vec<Update> {
+fn received_updates(link: &mut Link) -> Vec<Update> {
     std::iter::from_fn(|| link.updates.try_recv().ok()).collect()
 }
 
@@ -111,8 +113,8 @@ fn heard(link: &mut Link) -> Vec<Update> {
 async fn ask_until_offered(link: &mut Link) {
     link.cluster.want(Want::Jobs);
     loop {
-        let news = tokio::time::timeout(PATIENCE, link.updates.recv()).await.expect("an offer");
-        match news {
+        let update = tokio::time::timeout(TIMEOUT, link.updates.recv()).await.expect("an offer");
+        match update {
             Some(Update::Offered { .. }) => return,
             Some(Update::Resync { .. }) => link.cluster.want(Want::Jobs),
             Some(_) => {}
@@ -122,10 +124,10 @@ async fn ask_until_offered(link: &mut Link) {
 }
 
 #[tokio::test]
-async fn a_machine_neither_hears_of_nor_speaks_for_the_job_of_another() {
-    let yard = Yard::new().await;
-    let replica = &yard.bench.replica;
-    let (mut other, _owner) = (yard.puppet(11).await, yard.worker(10, &[]).await);
+async fn a_remote_worker_cannot_touch_anothers_job() {
+    let remote = RemoteCluster::new().await;
+    let replica = &remote.cluster.replica;
+    let (mut other, _owner) = (remote.passive_worker(11).await, remote.worker(10, &[]).await);
     let job = submit(replica, spec("sleep"), 0).await;
     let before = job_when(replica, job, |job| job.status == Status::Running).await;
     let (lease, epoch) = (before.lease().unwrap(), Epoch(1));
@@ -159,21 +161,24 @@ async fn a_machine_neither_hears_of_nor_speaks_for_the_job_of_another() {
     }
     assert!(matches!(other.cluster.notification_context(job).await, Err(Error::Refused(_))));
     assert!(matches!(other.cluster.compact(job).await, Err(Error::Refused(_))));
-    assert!(!heard(&mut other).iter().any(|news| matches!(news, Update::Claimed { .. })));
-    let mut posing = connect(yard.route.clone(), Identity { worker: id(10), ..yard.identity(11) });
-    let told = tokio::time::timeout(PATIENCE, posing.updates.recv()).await.unwrap();
-    assert_eq!(told, Some(Update::Stopped(Error::Forgotten)));
+    assert!(
+        !received_updates(&mut other).iter().any(|update| matches!(update, Update::Claimed { .. }))
+    );
+    let mut posing =
+        connect(remote.route.clone(), Identity { worker: id(10), ..remote.identity(11) });
+    let update = tokio::time::timeout(TIMEOUT, posing.updates.recv()).await.unwrap();
+    assert_eq!(update, Some(Update::Stopped(Error::Forgotten)));
     assert_eq!(replica.job(job).await.unwrap(), Some(before));
 }
 
 #[tokio::test]
-async fn renewals_of_many_machines_share_entries() {
-    let yard = Yard::new().await;
+async fn remote_renewals_share_log_entries() {
+    let remote = RemoteCluster::new().await;
     let mut links = Vec::new();
     for number in 10..40 {
-        links.push(yard.puppet(number).await);
+        links.push(remote.passive_worker(number).await);
     }
-    let before = yard.entries();
+    let before = remote.entries();
     let renew = |link: Link| async move {
         let worker = link.cluster.me();
         let epoch = if worker == id(17) { Epoch(9) } else { Epoch(1) };
@@ -186,51 +191,51 @@ async fn renewals_of_many_machines_share_entries() {
     };
     let refused = links.into_iter().map(renew).collect::<JoinSet<_>>().join_all().await;
     assert_eq!(refused.into_iter().flatten().collect::<Vec<_>>(), [id(17)]);
-    assert!(yard.entries() - before < 10, "{} entries", yard.entries() - before);
+    assert!(remote.entries() - before < 10, "{} entries", remote.entries() - before);
 }
 
 #[tokio::test]
-async fn jobs_are_offered_to_machines_in_turn_and_a_frozen_one_holds_up_none() {
-    let yard = Yard::new().await;
-    let replica = &yard.bench.replica;
-    let mut frozen = yard.puppet(9).await;
+async fn offers_rotate_past_a_frozen_worker() {
+    let remote = RemoteCluster::new().await;
+    let replica = &remote.cluster.replica;
+    let mut frozen = remote.passive_worker(9).await;
     let passed_on = submit(replica, spec("noop"), 0).await;
     ask_until_offered(&mut frozen).await;
     let mut workers = Vec::new();
     for number in 10..40 {
-        workers.push(yard.worker(number, &[]).await);
+        workers.push(remote.worker(number, &[]).await);
     }
     let are_ready = |state: &State| state.workers().all(|worker| worker.is_ready()).then_some(());
     eventually("all are ready", || async { replica.with_state(are_ready) }).await;
-    assert_eq!(over(replica, passed_on).await.status, Status::Done);
-    let (before, mut ran) = (yard.entries(), BTreeSet::new());
+    assert_eq!(finished(replica, passed_on).await.status, Status::Done);
+    let (before, mut ran) = (remote.entries(), BTreeSet::new());
     for _ in 0..10 {
-        ran.insert(over(replica, submit(replica, spec("noop"), 0).await).await.worker);
+        ran.insert(finished(replica, submit(replica, spec("noop"), 0).await).await.worker);
     }
     assert!(ran.len() > 5, "{ran:?}");
     // About 30 on an idle host, and 320 if every worker claimed.
-    assert!(yard.entries() - before < 160, "{} entries", yard.entries() - before);
+    assert!(remote.entries() - before < 160, "{} entries", remote.entries() - before);
 }
 
 #[tokio::test]
-async fn more_output_than_a_machine_may_have_under_way_arrives_whole() {
-    let yard = Yard::new().await;
-    let replica = &yard.bench.replica;
-    let _worker = yard.worker(10, &[("loud", "seq -f %0200g 1000")]).await;
+async fn output_beyond_the_in_flight_limit_arrives() {
+    let remote = RemoteCluster::new().await;
+    let replica = &remote.cluster.replica;
+    let _worker = remote.worker(10, &[("loud", "seq -f %0200g 1000")]).await;
     let mut jobs = Vec::new();
     for _ in 0..12 {
         jobs.push(submit(replica, spec("loud"), 0).await);
     }
     let expected: Vec<_> = (1..=1000).map(|number| format!("{number:0200}")).collect();
     for job in jobs {
-        assert!(texts(replica, &*over(replica, job).await).await == expected, "job {job}");
+        assert!(texts(replica, &*finished(replica, job).await).await == expected, "job {job}");
     }
 }
 
 #[tokio::test]
-async fn a_machine_of_the_next_version_joins_and_a_later_one_is_refused_by_name() {
-    let yard = Yard::new().await;
-    let address = format!("http://{}", yard.route.addresses.concat());
+async fn a_worker_may_be_only_one_version_ahead() {
+    let remote = RemoteCluster::new().await;
+    let address = format!("http://{}", remote.route.addresses.concat());
     let mut client = WorkClient::connect(address).await.unwrap();
     let minor: u32 = env!("CARGO_PKG_VERSION_MINOR").parse().unwrap();
     let version = |ahead: u32| format!("{}.{}.0", env!("CARGO_PKG_VERSION_MAJOR"), minor + ahead);
@@ -249,26 +254,26 @@ async fn a_machine_of_the_next_version_joins_and_a_later_one_is_refused_by_name(
     let words = format!("version {} is too new", version(2));
     let refusal = client.join(request(version(2))).await.unwrap_err();
     assert!(refusal.message().contains(&words), "{refusal}");
-    assert!(yard.bench.replica.status().warnings.concat().contains(&words));
+    assert!(remote.cluster.replica.status().warnings.concat().contains(&words));
     client.join(request(version(1))).await.unwrap();
 }
 
 #[tokio::test]
 async fn history_is_compacted_where_no_replica_has_a_worker() {
-    let yard = Yard::new().await;
-    let replica = &yard.bench.replica;
-    let _worker = yard.worker(10, &[]).await;
-    let old = over(replica, submit(replica, spec("noop"), 0).await).await;
-    let new = over(replica, submit(replica, spec("noop"), 0).await).await;
+    let remote = RemoteCluster::new().await;
+    let replica = &remote.cluster.replica;
+    let _worker = remote.worker(10, &[]).await;
+    let old = finished(replica, submit(replica, spec("noop"), 0).await).await;
+    let new = finished(replica, submit(replica, spec("noop"), 0).await).await;
     let change = SettingsChange {
         job_history_compaction_enabled: Change::To(true),
         job_history_to_keep: Change::To(Some(1)),
         ..SettingsChange::default()
     };
     replica.propose(Command::PutSettings(change)).await.unwrap().unwrap();
-    let compaction = over(replica, submit(replica, spec(COMPACTION_ACTION), 0).await).await;
-    let said = texts(replica, &compaction).await.join("; ");
-    assert!(said.starts_with("the settings keep at most 1 jobs; removed 1 jobs"), "{said}");
+    let compaction = finished(replica, submit(replica, spec(COMPACTION_ACTION), 0).await).await;
+    let output = texts(replica, &compaction).await.join("; ");
+    assert!(output.starts_with("the settings keep at most 1 jobs; removed 1 jobs"), "{output}");
     assert_eq!(replica.job(old.id).await.unwrap(), None);
     assert!(replica.job(new.id).await.unwrap().is_some());
 }

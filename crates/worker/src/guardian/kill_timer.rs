@@ -14,21 +14,21 @@ use nix::time::ClockId;
 
 use super::wire::{self, Order};
 use crate::clock::Boottime;
-use crate::limits::FUSE_DELAY;
+use crate::limits::KILL_TIMER_DELAY;
 
 /// The kill timer of one run. It fires unless it is renewed.
-pub(super) enum Fuse {
+pub(super) enum KillTimer {
     /// A timer that signals this process, with this delay after the lease deadline.
-    Ours(Timer, Duration),
+    Local(Timer, Duration),
     /// A socket to the parent outside the PID namespace, which holds the timer. The guardian dies with that
     /// parent. PID 1 cannot be killed from inside its namespace.
-    Outside(OwnedFd),
+    InParent(OwnedFd),
 }
 
-impl Fuse {
+impl KillTimer {
     /// Creates a timer that kills this process.
     pub(super) fn killing(until: Boottime) -> Result<Self, String> {
-        Self::new(Signal::SIGKILL, FUSE_DELAY, until)
+        Self::new(Signal::SIGKILL, KILL_TIMER_DELAY, until)
     }
 
     /// Creates a timer that wakes this process if it is stopped.
@@ -42,27 +42,27 @@ impl Fuse {
             Timer::new(ClockId::CLOCK_BOOTTIME, SigEvent::new(notify)).map_err(|error| {
                 format!("set a timer with {signal}: {}", std::io::Error::from(error))
             })?;
-        let mut fuse = Self::Ours(timer, delay);
-        fuse.renew(until);
-        Ok(fuse)
+        let mut kill_timer = Self::Local(timer, delay);
+        kill_timer.renew(until);
+        Ok(kill_timer)
     }
 
     /// Moves the lease deadline to `until`.
     pub(super) fn renew(&mut self, until: Boottime) {
         match self {
-            Self::Ours(timer, delay) => {
+            Self::Local(timer, delay) => {
                 let at = Expiration::OneShot(until.plus(*delay).since_start().into());
                 timer.set(at, TimerSetTimeFlags::TFD_TIMER_ABSTIME).ok();
             }
             // If the parent does not read this, it is stopped, and its timer should fire.
-            Self::Outside(link) => {
-                wire::put(link, &Order::Renew(until).encode(), false).ok();
+            Self::InParent(link) => {
+                wire::send_packet(link, &Order::Renew(until).encode(), false).ok();
             }
         }
     }
 
     /// Returns whether the timer is in the parent, which means that the run has a PID namespace.
-    pub(super) fn is_outside(&self) -> bool {
-        matches!(self, Self::Outside(_))
+    pub(super) fn is_in_parent(&self) -> bool {
+        matches!(self, Self::InParent(_))
     }
 }

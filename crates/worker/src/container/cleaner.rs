@@ -13,26 +13,26 @@ use tokio::time::Instant;
 
 use super::api::{Api, Error, text};
 use super::plan::owner;
-use crate::limits::TIDY_PAUSE;
-use crate::result::Slot;
+use crate::limits::CLEANUP_INTERVAL;
+use crate::result::ResultFile;
 use crate::run::Run;
 
 /// The garbage collector of one worker.
 #[derive(Debug)]
-pub(crate) struct Tidy {
+pub(crate) struct Cleaner {
     /// Has one file per pulled image, named after its ID and rewritten at each use.
     dir: PathBuf,
     /// The start time and the task of the last collection.
     last: Mutex<Option<(Instant, JoinSet<()>)>>,
 }
 
-impl Tidy {
+impl Cleaner {
     pub(crate) fn new(data_dir: &Path) -> Self {
         Self { dir: data_dir.join("images"), last: Mutex::default() }
     }
 
     /// Records the use of an image in a file. `is_new` means that it was just pulled.
-    pub(super) fn note_use(&self, id: &str, is_new: bool) {
+    pub(super) fn record_use(&self, id: &str, is_new: bool) {
         let name = id.trim_start_matches("sha256:");
         let file = self.dir.join(name);
         if is_id(name)
@@ -46,7 +46,7 @@ impl Tidy {
     /// Starts a collection in the background, unless one ran recently.
     pub(super) fn begin(&self, run: &Arc<Run>, api: &Api) {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        if last.as_ref().is_some_and(|(at, _)| at.elapsed() < TIDY_PAUSE) {
+        if last.as_ref().is_some_and(|(at, _)| at.elapsed() < CLEANUP_INTERVAL) {
             return;
         }
         let (run, api) = (Arc::clone(run), api.clone());
@@ -78,7 +78,7 @@ async fn containers(run: &Arc<Run>, api: &Api) -> Result<(), Error> {
         let lease = text(container, "/Labels/stint.lease").and_then(|lease| lease.parse().ok());
         let Some((id, lease)) = text(container, "/Id").zip(lease.map(LeaseId)) else { continue };
         // The result file exists from before a container is created until its run has finished.
-        if !run.blocking(move |run| Slot::exists(&run.context.notes.dir, lease)).await {
+        if !run.blocking(move |run| ResultFile::exists(&run.context.records.dir, lease)).await {
             remove(api, format!("/containers/{id}?force=1&v=1")).await?;
         }
     }
@@ -86,12 +86,13 @@ async fn containers(run: &Arc<Run>, api: &Api) -> Result<(), Error> {
 }
 
 async fn images(run: &Arc<Run>, api: &Api) -> Result<(), Error> {
-    let old = run.blocking(|run| run.context.tidy.unused_for(run.context.containers.keep_images));
+    let old =
+        run.blocking(|run| run.context.cleaner.unused_for(run.context.containers.keep_images));
     for id in old.await.unwrap_or_default() {
         // Without `force`, the engine keeps an image that is in use or has a second tag.
         if remove(api, format!("/images/{id}")).await? {
             tracing::info!(id, "removed an unused image");
-            run.blocking(move |run| fs::remove_file(run.context.tidy.dir.join(id)).ok()).await;
+            run.blocking(move |run| fs::remove_file(run.context.cleaner.dir.join(id)).ok()).await;
         }
     }
     Ok(())

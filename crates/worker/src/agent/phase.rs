@@ -12,39 +12,41 @@ use tokio::time::Instant;
 use crate::clock::Boottime;
 use crate::limits::{
     LEASE_MARGIN_PART, LEFTOVER_LOG_INTERVAL, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX, PAUSE_MAX,
-    REFUSED_PAUSE, RENEWALS_IN_FLIGHT_MAX, RENEWALS_PER_LEASE, SWEEP_PAUSE, SWEEP_REST,
+    REFUSED_PAUSE, RENEWALS_IN_FLIGHT_MAX, RENEWALS_PER_LEASE, SWEEP_PAUSE, SWEEP_PAUSE_FACTOR,
 };
 
-use super::answers::Ask;
-use super::{Agent, InFlight, Search, Searched};
+use super::proposals::Proposal;
+use super::{Agent, InFlight, Search, SearchResult};
 
 /// The worker's registration state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Life {
+pub(super) enum Phase {
     /// Processes of an earlier epoch may still run. The worker registers only after they are gone.
-    Settling,
+    CleaningUp,
     /// Nothing runs, and the worker is not registered yet.
-    Absent,
+    Unregistered,
     /// Registered, but it has not yet confirmed that the processes of earlier epochs are gone.
-    Arrived(Epoch),
+    Registered(Epoch),
     /// Confirmed, and allowed to claim jobs.
-    Living(Epoch),
+    Active(Epoch),
     /// Its lease has lapsed, but runs with a `disconnect_timeout` continue.
     Disconnected(Epoch),
 }
 
-impl Life {
+impl Phase {
     pub(super) fn epoch(self) -> Option<Epoch> {
         match self {
-            Self::Settling | Self::Absent => None,
-            Self::Arrived(epoch) | Self::Living(epoch) | Self::Disconnected(epoch) => Some(epoch),
+            Self::CleaningUp | Self::Unregistered => None,
+            Self::Registered(epoch) | Self::Active(epoch) | Self::Disconnected(epoch) => {
+                Some(epoch)
+            }
         }
     }
 }
 
 /// One registration, shared by all of its retries.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Arrival {
+pub(super) struct PendingRegistration {
     incarnation: Incarnation,
     /// When it was first proposed. Any retry may be the one that commits and starts the lease, so the lease
     /// is counted from this earliest time.
@@ -70,44 +72,44 @@ impl Renewal {
 
 impl Agent {
     /// Registers, confirms or renews, whichever is due.
-    pub(super) fn live(&mut self, now: Instant) {
-        match self.life {
-            Life::Settling => {}
-            Life::Absent => self.register(now),
-            Life::Arrived(epoch) => {
+    pub(super) fn maintain_epoch(&mut self, now: Instant) {
+        match self.phase {
+            Phase::CleaningUp => {}
+            Phase::Unregistered => self.register(now),
+            Phase::Registered(epoch) => {
                 self.renew(now, epoch);
                 self.confirm(epoch);
             }
-            Life::Living(epoch) | Life::Disconnected(epoch) => self.renew(now, epoch),
+            Phase::Active(epoch) | Phase::Disconnected(epoch) => self.renew(now, epoch),
         }
     }
 
     /// Ends the epoch, because the cluster may have reassigned its jobs. All runs are killed, and the worker
     /// registers again once they are gone.
-    pub(super) fn end_life(&mut self, why: &str) {
-        if let Some(epoch) = self.life.epoch() {
+    pub(super) fn end_epoch(&mut self, why: &str) {
+        if let Some(epoch) = self.phase.epoch() {
             self.last_epoch = Some(epoch);
             let runs = self.inventory.running().len();
             tracing::warn!(%epoch, runs, why, "the worker's epoch ended; killing its runs");
             self.load.admission.lost_lease();
         }
         self.context.lease.end();
-        self.context.cool();
+        self.context.clear_pools();
         self.inventory.order_all(|orders| orders.is_lost = true);
         self.inventory.forget_all();
         self.disconnects.clear();
         self.proposals.abort_all();
         self.in_flight = InFlight::default();
-        self.life = Life::Settling;
-        self.arrival = None;
+        self.phase = Phase::CleaningUp;
+        self.pending_registration = None;
         // After disaster recovery, a cluster that has lost entries reuses lease IDs and catalog numbers.
         self.last_lease = LeaseId::default();
         if self.cluster().host().is_none() {
-            self.declared.begin_anew();
+            self.declared.reset();
         }
-        self.untold.forget();
+        self.pending_offer.forget();
         self.renewal.has_begun = false;
-        self.ended_marks.clear();
+        self.runs_to_sweep.clear();
         self.search_at = Instant::now();
     }
 
@@ -117,26 +119,29 @@ impl Agent {
         if !self.renewal.has_begun || self.context.lease.is_valid() {
             return;
         }
-        match self.life {
-            Life::Living(epoch) if self.outlives_lease() => self.disconnect(epoch),
-            Life::Arrived(_) | Life::Living(_) => {
-                self.end_life("it could not renew its lease in time");
+        match self.phase {
+            Phase::Active(epoch) if self.outlives_lease() => self.disconnect(epoch),
+            Phase::Registered(_) | Phase::Active(_) => {
+                self.end_epoch("it could not renew its lease in time");
             }
-            Life::Settling | Life::Absent | Life::Disconnected(_) => {}
+            Phase::CleaningUp | Phase::Unregistered | Phase::Disconnected(_) => {}
         }
     }
 
     fn register(&mut self, now: Instant) {
-        let is_leaving = self.farewell.is_some() || self.stopped.is_some();
-        if is_leaving || self.in_flight.is_life || self.paused_until.is_some() {
+        let is_leaving = self.stopping.is_some() || self.stopped.is_some();
+        if is_leaving || self.in_flight.is_epoch_change || self.paused_until.is_some() {
             return;
         }
-        let arrival = match self.arrival.map_or_else(|| arrive(self.context.lease.now()), Ok) {
-            Ok(arrival) => {
-                if self.arrival.replace(arrival).is_none() {
-                    self.untold.forget();
+        let pending_registration = match self
+            .pending_registration
+            .map_or_else(|| new_registration(self.context.lease.now()), Ok)
+        {
+            Ok(pending_registration) => {
+                if self.pending_registration.replace(pending_registration).is_none() {
+                    self.pending_offer.forget();
                 }
-                arrival
+                pending_registration
             }
             Err(error) => {
                 tracing::error!(%error, "cannot generate an incarnation ID; retrying");
@@ -146,24 +151,24 @@ impl Agent {
         };
         let ttl_ms = u64::try_from(self.config.ttl.as_millis()).unwrap_or(u64::MAX);
         self.renewal.at = now + self.renewal_pause();
-        self.in_flight.is_life = true;
+        self.in_flight.is_epoch_change = true;
         let registration = Registration {
             worker: self.me,
-            incarnation: arrival.incarnation,
+            incarnation: pending_registration.incarnation,
             capacity: self.config.capacity.clone(),
             actions: self.config.offers(),
             profile: Some(self.profile()),
             ttl: Span::from_ms(ttl_ms),
             previous: self.previous(),
         };
-        let place = failpoint!("worker::life::register");
-        self.propose(place, Ask::Register, Command::Register(registration));
+        let injected = failpoint!("worker::life::register");
+        self.propose(injected, Proposal::Register, Command::Register(registration));
     }
 
     /// Schedules another registration after a refusal.
-    pub(super) fn not_registered(&mut self, refusal: &Refusal) {
+    pub(super) fn on_registration_refused(&mut self, refusal: &Refusal) {
         let now = Instant::now();
-        self.arrival = None;
+        self.pending_registration = None;
         // After a crash this is expected, and ends when the lease of the previous process expires.
         let is_expected = matches!(refusal, Refusal::WorkerInUse(_))
             && now < *self.renewal.in_use_since.get_or_insert(now) + 2 * self.config.ttl;
@@ -176,18 +181,18 @@ impl Agent {
     }
 
     /// Handles a committed registration.
-    pub(super) fn arrived(&mut self, epoch: Epoch) {
+    pub(super) fn on_registered(&mut self, epoch: Epoch) {
         tracing::info!(worker = %self.me, %epoch, "the worker is registered");
-        self.life = Life::Arrived(epoch);
+        self.phase = Phase::Registered(epoch);
         self.renewal.in_use_since = None;
-        self.declared.note();
+        self.declared.invalidate();
         if self.declared.offer().is_some() {
             // A registration does not include the declared actions.
-            self.untold.add();
+            self.pending_offer.add();
         }
         self.renewal.has_begun = false;
-        if let Some(arrival) = self.arrival.take() {
-            self.renewed(arrival.sent);
+        if let Some(pending_registration) = self.pending_registration.take() {
+            self.renewed(pending_registration.sent);
         }
         if !self.renewal.has_begun {
             // The registration took so long that the lease has already expired by the worker's clock. Nothing
@@ -199,11 +204,11 @@ impl Agent {
     /// Confirms the registration once the cluster knows which declared actions this worker runs. Before that,
     /// an `everywhere` tick would silently skip the worker.
     fn confirm(&mut self, epoch: Epoch) {
-        let has_offered = self.declared.is_known() && self.untold.is_empty();
-        if has_offered && !self.in_flight.is_life && self.paused_until.is_none() {
-            self.in_flight.is_life = true;
-            let place = failpoint!("worker::life::confirm");
-            self.propose(place, Ask::Confirm, Command::Confirm { worker: self.me, epoch });
+        let has_offered = self.declared.is_known() && self.pending_offer.is_empty();
+        if has_offered && !self.in_flight.is_epoch_change && self.paused_until.is_none() {
+            self.in_flight.is_epoch_change = true;
+            let injected = failpoint!("worker::life::confirm");
+            self.propose(injected, Proposal::Confirm, Command::Confirm { worker: self.me, epoch });
         }
     }
 
@@ -212,15 +217,15 @@ impl Agent {
             self.renewal.at = now + self.renewal_pause();
             self.in_flight.renewals += 1;
             let (worker, sent) = (self.me, self.context.lease.now());
-            let (ask, command) = if self.life == Life::Disconnected(epoch) {
+            let (proposal, command) = if self.phase == Phase::Disconnected(epoch) {
                 (
-                    Ask::Reconnect { sent },
+                    Proposal::Reconnect { sent },
                     Command::Disconnect(Disconnect::Reconnect { worker, epoch }),
                 )
             } else {
-                (Ask::Renew { sent }, Command::Heartbeat { worker, epoch })
+                (Proposal::Renew { sent }, Command::Heartbeat { worker, epoch })
             };
-            self.propose(failpoint!("worker::life::renew"), ask, command);
+            self.propose(failpoint!("worker::life::renew"), proposal, command);
         }
     }
 
@@ -243,7 +248,7 @@ impl Agent {
 
     /// Aligns the renewals of remote workers: those answered together renew together next time, so their
     /// replica wakes only once. This never delays a renewal.
-    pub(super) fn fall_into_step(&mut self) {
+    pub(super) fn align_renewals(&mut self) {
         if self.cluster().host().is_none() {
             let pause = self.renewal_pause().saturating_sub(renewal_wait(self.config.ttl));
             self.renewal.at = self.renewal.at.min(Instant::now() + pause);
@@ -251,8 +256,8 @@ impl Agent {
     }
 
     pub(super) fn renewal_due(&self) -> Option<Instant> {
-        let has_room = self.in_flight.renewals < RENEWALS_IN_FLIGHT_MAX;
-        (self.life.epoch().is_some() && has_room).then_some(self.renewal.at)
+        let is_below_limit = self.in_flight.renewals < RENEWALS_IN_FLIGHT_MAX;
+        (self.phase.epoch().is_some() && is_below_limit).then_some(self.renewal.at)
     }
 
     fn renewal_pause(&self) -> Duration {
@@ -264,53 +269,54 @@ impl Agent {
         if self.search_due().is_none_or(|at| at > now) {
             return;
         }
-        let notes = std::sync::Arc::clone(&self.context.notes);
-        let search = if self.life == Life::Settling {
+        let records = std::sync::Arc::clone(&self.context.records);
+        let search = if self.phase == Phase::CleaningUp {
             Search::Leftovers
         } else {
-            Search::Escaped(self.ended_marks.clone())
+            Search::Escaped(self.runs_to_sweep.clone())
         };
         if self.context.runner.is_some() {
             // Simulated runs have no processes.
-            self.searches.spawn(async { Searched { search, found: Ok(0), took: Duration::ZERO } });
+            self.searches
+                .spawn(async { SearchResult { search, found: Ok(0), took: Duration::ZERO } });
             return;
         }
         self.searches.spawn_blocking(move || {
             let start = Instant::now();
             let found = match &search {
-                Search::Leftovers => notes.end_leftovers(),
-                Search::Escaped(marks) => notes.end_runs(marks),
+                Search::Leftovers => records.end_leftovers(),
+                Search::Escaped(run_ids) => records.end_runs(run_ids),
             };
-            Searched { search, found, took: start.elapsed() }
+            SearchResult { search, found, took: start.elapsed() }
         });
     }
 
     pub(super) fn search_due(&self) -> Option<Instant> {
-        let is_wanted = if self.life == Life::Settling {
+        let is_wanted = if self.phase == Phase::CleaningUp {
             self.runs.is_empty()
         } else {
-            !self.ended_marks.is_empty()
+            !self.runs_to_sweep.is_empty()
         };
         (is_wanted && self.searches.is_empty()).then_some(self.search_at)
     }
 
-    pub(super) fn hear_search(&mut self, searched: Searched) {
+    pub(super) fn on_search_result(&mut self, searched: SearchResult) {
         if matches!(searched.found, Ok(0)) {
-            (self.search_pause, self.search_told_at) = (LEFTOVER_PAUSE, None);
+            (self.search_pause, self.leftovers_logged_at) = (LEFTOVER_PAUSE, None);
         }
         let pause = match (searched.search, searched.found) {
             (Search::Leftovers, Ok(0)) => {
-                if self.life == Life::Settling && self.runs.is_empty() {
-                    self.life = Life::Absent;
+                if self.phase == Phase::CleaningUp && self.runs.is_empty() {
+                    self.phase = Phase::Unregistered;
                 }
                 Duration::ZERO
             }
-            (Search::Escaped(marks), Ok(0)) => {
-                self.ended_marks.retain(|mark| !marks.contains(mark));
-                SWEEP_PAUSE.max(searched.took * SWEEP_REST)
+            (Search::Escaped(run_ids), Ok(0)) => {
+                self.runs_to_sweep.retain(|run_id| !run_ids.contains(run_id));
+                SWEEP_PAUSE.max(searched.took * SWEEP_PAUSE_FACTOR)
             }
             (search, Ok(count)) => {
-                self.tell_of_leftovers(count, &search);
+                self.log_leftovers(count, &search);
                 let pause = self.search_pause;
                 self.search_pause = (pause * 2).min(LEFTOVER_PAUSE_MAX);
                 pause
@@ -324,18 +330,19 @@ impl Agent {
     }
 
     /// Logs leftover processes, with a rate limit: one that is stuck on a dead disk can stay indefinitely.
-    fn tell_of_leftovers(&mut self, count: usize, search: &Search) {
-        let is_news = self.search_told_at.is_none_or(|at| at.elapsed() >= LEFTOVER_LOG_INTERVAL);
-        if is_news {
+    fn log_leftovers(&mut self, count: usize, search: &Search) {
+        let has_changes =
+            self.leftovers_logged_at.is_none_or(|at| at.elapsed() >= LEFTOVER_LOG_INTERVAL);
+        if has_changes {
             tracing::info!(count, ?search, "killed leftover processes");
-            self.search_told_at = Some(Instant::now());
+            self.leftovers_logged_at = Some(Instant::now());
         }
     }
 }
 
-fn arrive(sent: Boottime) -> io::Result<Arrival> {
+fn new_registration(sent: Boottime) -> io::Result<PendingRegistration> {
     let mut bytes = [0; 8];
     getrandom::fill(&mut bytes)?;
     let incarnation = Incarnation(u64::from_ne_bytes(bytes));
-    Ok(Arrival { incarnation, sent })
+    Ok(PendingRegistration { incarnation, sent })
 }

@@ -9,7 +9,7 @@ use std::{fs, io};
 
 use rustix::process::{Pid, Signal, getpid};
 
-use crate::limits::{HUNT_PASSES_MAX, LEFT_NAMED_MAX};
+use crate::limits::{DESCENDANTS_NAMED_MAX, STOP_PASSES_MAX};
 use crate::proc::{self, Stat};
 
 /// Kills all descendants of this process.
@@ -18,13 +18,13 @@ use crate::proc::{self, Stat};
 /// killed one it frees no PID for others to fork with.
 pub(super) fn kill_descendants() -> io::Result<()> {
     let me = getpid();
-    for _ in 0..HUNT_PASSES_MAX {
-        let running = living(me)?.into_iter().filter(|process| !process.is_stopped);
+    for _ in 0..STOP_PASSES_MAX {
+        let running = live_descendants(me)?.into_iter().filter(|process| !process.is_stopped);
         if running.filter(|process| proc::signal(process, Signal::STOP)).count() == 0 {
             break;
         }
     }
-    for process in living(me)? {
+    for process in live_descendants(me)? {
         proc::signal(&process, Signal::KILL);
     }
     Ok(())
@@ -32,14 +32,14 @@ pub(super) fn kill_descendants() -> io::Result<()> {
 
 /// Lists the first few descendants by name and PID.
 pub(super) fn names() -> String {
-    let rest = living(getpid()).unwrap_or_default();
-    let shown = rest.iter().take(LEFT_NAMED_MAX).filter_map(|process| {
+    let rest = live_descendants(getpid()).unwrap_or_default();
+    let shown = rest.iter().take(DESCENDANTS_NAMED_MAX).filter_map(|process| {
         let name = proc::name(process.pid)?;
         Some(format!("{name} ({})", process.number()))
     });
     let mut names: Vec<_> = shown.collect();
-    if rest.len() > LEFT_NAMED_MAX {
-        names.push(format!("and {} more", rest.len() - LEFT_NAMED_MAX));
+    if rest.len() > DESCENDANTS_NAMED_MAX {
+        names.push(format!("and {} more", rest.len() - DESCENDANTS_NAMED_MAX));
     }
     names.join(", ")
 }
@@ -47,7 +47,7 @@ pub(super) fn names() -> String {
 /// Returns whether a warm process has left no other processes. The warm process is the one that has the
 /// socket open. Its ancestors, such as a waiting shell, do not count.
 pub(super) fn is_alone(socket_inode: u64) -> bool {
-    let all = living(getpid()).unwrap_or_default();
+    let all = live_descendants(getpid()).unwrap_or_default();
     let mut last = all.iter().filter(|one| all.iter().all(|other| other.parent != one.number()));
     let (Some(last), None) = (last.next(), last.next()) else { return false };
     all.len() == 1 || {
@@ -60,12 +60,12 @@ pub(super) fn is_alone(socket_inode: u64) -> bool {
 
 /// Sends a signal to all descendants of this process.
 pub(super) fn signal_descendants(signal: Signal) {
-    for process in living(getpid()).unwrap_or_default() {
+    for process in live_descendants(getpid()).unwrap_or_default() {
         proc::signal(&process, signal);
     }
 }
 
-fn living(ancestor: Pid) -> io::Result<Vec<Stat>> {
+fn live_descendants(ancestor: Pid) -> io::Result<Vec<Stat>> {
     let found = proc::descendants(&proc::all()?, ancestor);
     Ok(found.into_iter().filter(|process| !process.is_zombie).collect())
 }

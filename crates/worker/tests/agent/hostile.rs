@@ -9,7 +9,8 @@ use stint_core::{AttemptEnd, Command, JobId, JobSpec, Status};
 use stint_worker::{Action, Confinement};
 
 use crate::harness::{
-    Bench, end, eventually, job_when, over, shell, spec, stalls, stop, submit, texts, timeout,
+    TestCluster, end, eventually, finished, job_when, shell, spec, stalls, stop, submit, texts,
+    timeout,
 };
 
 /// How a hostile job ends.
@@ -25,7 +26,7 @@ enum Ends {
 
 /// Each script prints "ready" after its setup. All of its processes have `$ZOO` in their environment or
 /// command line.
-const ZOO: &[(&str, Ends, &str)] = &[
+const HOSTILE_JOBS: &[(&str, Ends, &str)] = &[
     (
         "it double-forks an orphan",
         Ends::With(0),
@@ -108,54 +109,54 @@ fn marked(mark: &str) -> BTreeSet<String> {
 }
 
 /// Returns an action whose processes have `mark` in their environment.
-fn animal(script: &str, mark: &str) -> Action {
+fn marked_action(script: &str, mark: &str) -> Action {
     let mut action = shell(script);
     action.environment.insert("ZOO".to_owned(), mark.to_owned());
     action.defaults.stop_timeout = timeout(STOP_TIMEOUT);
     action
 }
 
-async fn cancel(bench: &Bench, job: JobId) {
-    let answer = bench.replica.propose(Command::Cancel { job }).await;
+async fn cancel(cluster: &TestCluster, job: JobId) {
+    let answer = cluster.replica.propose(Command::Cancel { job }).await;
     answer.expect("a cluster").expect("no refusal");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_of_a_hostile_job_outlives_it() {
-    visit(Some(false)).await;
+    run_hostile_jobs(Some(false)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_of_a_hostile_job_outlives_it_that_sees_no_others() {
+async fn hostile_jobs_are_killed_in_a_pid_namespace() {
     if rustix::process::geteuid().is_root() {
-        visit(Some(true)).await;
+        run_hostile_jobs(Some(true)).await;
     }
 }
 
-async fn visit(private_pids: Option<bool>) {
-    let bench = Bench::new().await;
-    let mark = |name: &str| format!("{}/{name}.", bench.site.dir.path().display());
-    let mut config = bench.site.config(&[]);
-    for (name, _, script) in ZOO {
-        let mut animal = animal(script, &mark(name));
-        animal.confinement.private_pids = private_pids;
-        config.actions.insert((*name).to_owned(), animal);
+async fn run_hostile_jobs(private_pids: Option<bool>) {
+    let cluster = TestCluster::new().await;
+    let mark = |name: &str| format!("{}/{name}.", cluster.node.dir.path().display());
+    let mut config = cluster.node.config(&[]);
+    for (name, _, script) in HOSTILE_JOBS {
+        let mut marked_action = marked_action(script, &mark(name));
+        marked_action.confinement.private_pids = private_pids;
+        config.actions.insert((*name).to_owned(), marked_action);
     }
-    let worker = bench.work(config);
+    let worker = cluster.start_worker(config);
     let stop_timeout = timeout(STOP_TIMEOUT).expect("a duration").span();
     let stop_timeout = Duration::from_millis(stop_timeout.as_ms());
-    for (name, ends, _) in ZOO {
+    for (name, ends, _) in HOSTILE_JOBS {
         // A guardian cannot be killed from inside its namespace.
         let is_out_of_reach = *ends == Ends::Unseen && private_pids == Some(true);
         let ends = if is_out_of_reach { &Ends::Canceled } else { ends };
-        let job = submit(&bench.replica, spec(name), 0).await;
-        job_when(&bench.replica, job, |job| job.line_count > 0 || job.status == Status::Error)
+        let job = submit(&cluster.replica, spec(name), 0).await;
+        job_when(&cluster.replica, job, |job| job.line_count > 0 || job.status == Status::Error)
             .await;
         let (asked, stalled) = (Instant::now(), stalls());
         if *ends == Ends::Canceled {
-            cancel(&bench, job).await;
+            cancel(&cluster, job).await;
         }
-        let job = over(&bench.replica, job).await;
+        let job = finished(&cluster.replica, job).await;
         let left = marked(&mark(name));
         assert!(
             left.is_empty(),
@@ -172,62 +173,66 @@ async fn visit(private_pids: Option<bool>) {
                 assert!(why.contains("its guardian was killed"), "{name}: {why}");
             }
         }
-        let texts = texts(&bench.replica, &job).await;
-        let (said, told) = texts.split_at(1);
-        assert_eq!(said, ["ready"], "{name}");
+        let texts = texts(&cluster.replica, &job).await;
+        let (output, notes) = texts.split_at(1);
+        assert_eq!(output, ["ready"], "{name}");
         // Each job that exits on its own leaves processes, and its output must say so.
-        let is_told =
-            told.iter().all(|line| line.starts_with("killed processes that the job left"));
+        let are_expected =
+            notes.iter().all(|line| line.starts_with("killed processes that the job left"));
         let is_due = matches!(ends, Ends::With(_));
-        assert!(is_told && (told.len() == 1 || !is_due && told.is_empty()), "{name}: {told:?}");
+        assert!(
+            are_expected && (notes.len() == 1 || !is_due && notes.is_empty()),
+            "{name}: {notes:?}"
+        );
     }
     stop(worker).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fork_bomb_grows_no_larger_than_its_limit_and_is_ended() {
+async fn a_fork_bomb_stays_within_its_limit() {
     const LIMIT: usize = 40;
-    let bench = Bench::new().await;
-    let mark = format!("{}/bomb.", bench.site.dir.path().display());
-    let mut config = bench.site.config(&[]);
-    let mut bomb = animal("exec perl -e '$SIG{TERM} = \"IGNORE\"; while (1) { fork }'", &mark);
+    let cluster = TestCluster::new().await;
+    let mark = format!("{}/bomb.", cluster.node.dir.path().display());
+    let mut config = cluster.node.config(&[]);
+    let mut bomb =
+        marked_action("exec perl -e '$SIG{TERM} = \"IGNORE\"; while (1) { fork }'", &mark);
     bomb.confinement.pids = u64::try_from(LIMIT).ok();
     // Where there is no pids cgroup, only a user that is not root can be limited.
     bomb.confinement.user = rustix::process::geteuid().is_root().then(|| "nobody".to_owned());
     config.actions.insert("bomb".to_owned(), bomb);
-    let worker = bench.work(config);
-    let job = submit(&bench.replica, spec("bomb"), 0).await;
+    let worker = cluster.start_worker(config);
+    let job = submit(&cluster.replica, spec("bomb"), 0).await;
     eventually("the bomb grows", || async { (marked(&mark).len() > LIMIT / 2).then_some(()) })
         .await;
-    cancel(&bench, job).await;
+    cancel(&cluster, job).await;
     let mut most = 0;
     let job = loop {
         most = most.max(marked(&mark).len());
-        let job = bench.replica.job(job).await.expect("a cluster").expect("the job");
+        let job = cluster.replica.job(job).await.expect("a cluster").expect("the job");
         if job.status == Status::Cancel {
             break job;
         }
     };
     // Without root and a cgroup, the limit also has room for the threads of these tests.
-    let room = if rustix::process::geteuid().is_root() { 0 } else { 512 };
-    assert!(most <= LIMIT + room, "{most} processes");
+    let allowance = if rustix::process::geteuid().is_root() { 0 } else { 512 };
+    assert!(most <= LIMIT + allowance, "{most} processes");
     assert_eq!((end(&job), marked(&mark).len()), (AttemptEnd::Canceled, 0));
     stop(worker).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gigabyte_without_a_line_feed_is_cut_and_harms_nobody() {
-    let bench = Bench::new().await;
-    let mark = format!("{}/flood.", bench.site.dir.path().display());
-    let mut flood = animal("head -c 1000000000 /dev/zero", &mark);
+async fn a_gigabyte_line_is_truncated() {
+    let cluster = TestCluster::new().await;
+    let mark = format!("{}/flood.", cluster.node.dir.path().display());
+    let mut flood = marked_action("head -c 1000000000 /dev/zero", &mark);
     flood.output.bytes_max = 100_000;
-    let mut config = bench.site.config(&[]);
+    let mut config = cluster.node.config(&[]);
     config.actions.insert("flood".to_owned(), flood);
-    let worker = bench.work(config);
-    let job = submit(&bench.replica, spec("flood"), 0).await;
-    let job = over(&bench.replica, job).await;
+    let worker = cluster.start_worker(config);
+    let job = submit(&cluster.replica, spec("flood"), 0).await;
+    let job = finished(&cluster.replica, job).await;
     assert_eq!((end(&job), marked(&mark).len()), (AttemptEnd::Exited(0), 0));
-    let texts = texts(&bench.replica, &job).await;
+    let texts = texts(&cluster.replica, &job).await;
     assert!(texts.iter().map(String::len).sum::<usize>() < 200_000);
     let last = texts.last().map(String::as_str);
     assert_eq!(last, Some("the output has reached its limit of 100000 bytes; the rest is dropped"));
@@ -239,7 +244,7 @@ async fn a_process_is_confined_as_its_action_says() {
     let script = "id -un; id -gn; id -Gn; umask; nice; ulimit -n; ulimit -t; \
                   sh -c 'ulimit -Ht'; grep ^SigBlk /proc/self/status; \
                   cat /proc/self/oom_score_adj; readlink /proc/self/fd/0";
-    let bench = Bench::new().await;
+    let cluster = TestCluster::new().await;
     let is_root = rustix::process::geteuid().is_root();
     let mut confined = shell(script);
     confined.confinement = Confinement {
@@ -250,13 +255,13 @@ async fn a_process_is_confined_as_its_action_says() {
         open_files: Some(33),
         ..Confinement::default()
     };
-    let mut config = bench.site.config(&[("plain", script)]);
+    let mut config = cluster.node.config(&[("plain", script)]);
     config.actions.insert("confined".to_owned(), confined);
-    let worker = bench.work(config);
-    let job = submit(&bench.replica, spec("plain"), 0).await;
-    let plain = texts(&bench.replica, &*over(&bench.replica, job).await).await;
-    let job = submit(&bench.replica, spec("confined"), 0).await;
-    let job = over(&bench.replica, job).await;
+    let worker = cluster.start_worker(config);
+    let job = submit(&cluster.replica, spec("plain"), 0).await;
+    let plain = texts(&cluster.replica, &*finished(&cluster.replica, job).await).await;
+    let job = submit(&cluster.replica, spec("confined"), 0).await;
+    let job = finished(&cluster.replica, job).await;
     let mut expected = plain.clone();
     if is_root {
         let nobody = std::process::Command::new("id").args(["-gn", "nobody"]).output();
@@ -265,7 +270,7 @@ async fn a_process_is_confined_as_its_action_says() {
         expected[..3].clone_from_slice(&["nobody".to_owned(), group.clone(), group]);
     }
     expected[3..8].clone_from_slice(&["0027", "7", "33", "3", "4"].map(str::to_owned));
-    let texts = texts(&bench.replica, &job).await;
+    let texts = texts(&cluster.replica, &job).await;
     assert_eq!(texts, expected, "{job:?}");
     assert!(plain.iter().any(|line| line == "1000"), "wrong oom_score_adj: {plain:?}");
     // The job does not inherit the guardian's blocked signals.
@@ -276,9 +281,9 @@ async fn a_process_is_confined_as_its_action_says() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_limit_that_cannot_be_kept_says_why() {
-    let bench = Bench::new().await;
-    let mut config = bench.site.config(&[]);
+async fn an_unenforceable_limit_reports_its_reason() {
+    let cluster = TestCluster::new().await;
+    let mut config = cluster.node.config(&[]);
     let is_root = rustix::process::geteuid().is_root();
     let mut add = |name: &str, confinement: Confinement, dir: Option<&str>| {
         let mut action = shell("exit 0");
@@ -291,7 +296,7 @@ async fn a_limit_that_cannot_be_kept_says_why() {
     add("files", Confinement { open_files: Some(u64::MAX / 2), ..Confinement::default() }, None);
     add("place", Confinement::default(), Some("/nonexistent"));
     add("nobody", user("nobody"), is_root.then_some("/proc/1/fd"));
-    let worker = bench.work(config);
+    let worker = cluster.start_worker(config);
     let nobody = if is_root {
         "cannot start in /proc/1/fd: Permission denied (os error 13)"
     } else {
@@ -303,8 +308,8 @@ async fn a_limit_that_cannot_be_kept_says_why() {
         ("place", "cannot start in /nonexistent: there is no such directory"),
         ("nobody", nobody),
     ] {
-        let job = submit(&bench.replica, spec(name), 0).await;
-        let job = over(&bench.replica, job).await;
+        let job = submit(&cluster.replica, spec(name), 0).await;
+        let job = finished(&cluster.replica, job).await;
         let AttemptEnd::CouldNotStart(why) = end(&job) else { panic!("{job:?}") };
         assert!(why.starts_with(expected), "{name}: {why}");
     }
@@ -313,18 +318,18 @@ async fn a_limit_that_cannot_be_kept_says_why() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_that_takes_too_much_memory_is_ended() {
-    let bench = Bench::new().await;
-    let mut config = bench.site.config(&[]);
+    let cluster = TestCluster::new().await;
+    let mut config = cluster.node.config(&[]);
     let mut hungry = shell("exec perl -e '$x = \"x\" x 300_000_000; print length $x'");
     hungry.confinement.memory_bytes = Some(64 * 1024 * 1024);
     config.actions.insert("hungry".to_owned(), hungry);
-    let worker = bench.work(config);
+    let worker = cluster.start_worker(config);
     let spec = JobSpec { deadline: timeout("20s"), ..spec("hungry") };
-    let job = submit(&bench.replica, spec, 0).await;
-    let job = over(&bench.replica, job).await;
+    let job = submit(&cluster.replica, spec, 0).await;
+    let job = finished(&cluster.replica, job).await;
     // The kernel kills it, or its allocation fails if only its address space can be limited.
     let end = end(&job);
     assert!(matches!(end, AttemptEnd::Signaled(9) | AttemptEnd::Exited(1)), "{end:?}");
-    assert!(texts(&bench.replica, &job).await.is_empty());
+    assert!(texts(&cluster.replica, &job).await.is_empty());
     stop(worker).await;
 }

@@ -8,15 +8,15 @@ use stint_failpoint::failpoint;
 use stint_work::Error;
 use tokio::time::Instant;
 
-use crate::limits::{DRAIN_GRACE, FAREWELL_MAX};
+use crate::limits::{DRAIN_GRACE, LEAVE_TIMEOUT};
 
 use super::Agent;
-use super::answers::Ask;
-use super::life::Life;
+use super::phase::Phase;
+use super::proposals::Proposal;
 
 /// A shutdown in progress.
 #[derive(Debug)]
-pub(super) struct Farewell {
+pub(super) struct Stopping {
     /// The deadline for the last run to be killed and flush its output. It is abandoned after that.
     runs_end_by: Instant,
     /// The deadline for leaving the cluster. It is set when the last run ends or is abandoned, so a process
@@ -25,8 +25,8 @@ pub(super) struct Farewell {
     has_left: bool,
 }
 
-impl Farewell {
-    pub(super) fn is_over(&self, now: Instant) -> bool {
+impl Stopping {
+    pub(super) fn is_finished(&self, now: Instant) -> bool {
         self.has_left || self.give_up_at.is_some_and(|at| at <= now)
     }
 }
@@ -46,13 +46,13 @@ impl Agent {
         });
     }
 
-    pub(super) fn begin_farewell(&mut self) {
+    pub(super) fn begin_shutdown(&mut self) {
         let runs = self.inventory.running().len();
         tracing::info!(runs, "the worker is shutting down");
-        self.context.cool();
+        self.context.clear_pools();
         let kill_at = Instant::now() + self.config.drain_limit;
         self.inventory.order_all(|orders| orders.end_by = Some(kill_at));
-        self.farewell = Some(Farewell {
+        self.stopping = Some(Stopping {
             runs_end_by: kill_at + DRAIN_GRACE,
             give_up_at: None,
             has_left: false,
@@ -62,50 +62,54 @@ impl Agent {
     /// Leaves the cluster once all runs have finished and are reported.
     pub(super) fn leave(&mut self, now: Instant) {
         let is_idle = self.inventory.is_idle();
-        let is_quiet = !self.in_flight.is_life && self.paused_until.is_none();
-        let is_settled =
-            self.inventory.is_reported() && self.ended_marks.is_empty() && !self.in_flight.is_claim;
-        let Some(farewell) = &mut self.farewell else { return };
+        let is_quiet = !self.in_flight.is_epoch_change && self.paused_until.is_none();
+        let is_settled = self.inventory.is_reported()
+            && self.runs_to_sweep.is_empty()
+            && !self.in_flight.is_claim;
+        let Some(stopping) = &mut self.stopping else { return };
         if !is_idle {
-            if farewell.runs_end_by <= now {
-                farewell.give_up_at.get_or_insert(now + FAREWELL_MAX);
+            if stopping.runs_end_by <= now {
+                stopping.give_up_at.get_or_insert(now + LEAVE_TIMEOUT);
                 self.inventory.order_all(|orders| orders.is_lost = true);
             }
             return;
         }
-        farewell.give_up_at.get_or_insert(now + FAREWELL_MAX);
-        match self.life {
-            Life::Absent => farewell.has_left |= !self.in_flight.is_life,
-            Life::Arrived(epoch) | Life::Living(epoch) if is_quiet && is_settled => {
-                self.in_flight.is_life = true;
-                let place = failpoint!("worker::farewell::leave");
-                self.propose(place, Ask::Leave, Command::Leave { worker: self.me, epoch });
+        stopping.give_up_at.get_or_insert(now + LEAVE_TIMEOUT);
+        match self.phase {
+            Phase::Unregistered => stopping.has_left |= !self.in_flight.is_epoch_change,
+            Phase::Registered(epoch) | Phase::Active(epoch) if is_quiet && is_settled => {
+                self.in_flight.is_epoch_change = true;
+                let injected = failpoint!("worker::farewell::leave");
+                self.propose(injected, Proposal::Leave, Command::Leave { worker: self.me, epoch });
             }
             // Leftovers of an earlier epoch must be killed first.
-            Life::Settling | Life::Arrived(_) | Life::Living(_) | Life::Disconnected(_) => {}
+            Phase::CleaningUp
+            | Phase::Registered(_)
+            | Phase::Active(_)
+            | Phase::Disconnected(_) => {}
         }
     }
 
     /// Leaves the cluster after a revocation. All runs are dead, so their jobs need not wait for the lease to
     /// expire.
     pub(super) async fn leave_if_revoked(&mut self) {
-        let is_revoked = self.stopped == Some(Error::Revoked) && self.life == Life::Absent;
+        let is_revoked = self.stopped == Some(Error::Revoked) && self.phase == Phase::Unregistered;
         if let Some(epoch) = self.last_epoch.filter(|_| is_revoked) {
             let leaving = self.context.cluster.propose(Command::Leave { worker: self.me, epoch });
-            drop(tokio::time::timeout(FAREWELL_MAX, leaving).await);
+            drop(tokio::time::timeout(LEAVE_TIMEOUT, leaving).await);
         }
     }
 
     /// Handles the cluster's confirmation that the worker has left.
     pub(super) fn left(&mut self) {
         self.context.lease.end();
-        if let Some(farewell) = &mut self.farewell {
-            farewell.has_left = true;
+        if let Some(stopping) = &mut self.stopping {
+            stopping.has_left = true;
         }
     }
 
-    pub(super) fn farewell_due(&self) -> Option<Instant> {
-        let farewell = self.farewell.as_ref()?;
-        farewell.give_up_at.or(Some(farewell.runs_end_by))
+    pub(super) fn shutdown_due(&self) -> Option<Instant> {
+        let stopping = self.stopping.as_ref()?;
+        stopping.give_up_at.or(Some(stopping.runs_end_by))
     }
 }
