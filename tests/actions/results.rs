@@ -36,7 +36,7 @@ fn result_must_be_a_small_regular_file() {
             run(&cluster, action, "printf why > $STINT_RESULT; exit 1").job["result"],
             "why"
         );
-        run(&cluster, action, &link).failed("not a plain file");
+        run(&cluster, action, &link).failed("not a regular file");
         run(&cluster, action, "seq 20000 > $STINT_RESULT").failed("set worker.results_dir");
         run(&cluster, action, "truncate -s 2G $STINT_RESULT").failed("more than");
     }

@@ -82,7 +82,7 @@ fn output_is_complete_and_killed_leftovers_are_reported() {
     let left = output(&cluster, "sh", "sleep 300 >/dev/null 2>&1 & echo $!");
     let (own, notes): (Vec<_>, Vec<_>) =
         left.into_iter().partition(|(source, _)| source != "stint");
-    let told = format!("killed what the job had left behind when it ended: sleep ({})", own[0].1);
+    let told = format!("killed processes that the job left running: sleep ({})", own[0].1);
     assert_eq!(texts(notes), [told]);
 
     let in_turn = "for i in 1 2 3; do echo out$i; echo err$i >&2; done";

@@ -166,7 +166,10 @@ fn retry_after_is_respected() {
         let failed = cluster.wait_for_status(0, &id, "error");
         requests.recv_timeout(PATIENCE).expect("no request");
         let said = output(&cluster, &id);
-        assert!(said.contains(&format!("it asks to wait {seconds} s before a retry")), "{said}");
+        assert!(
+            said.contains(&format!("the server asks to wait {seconds} s before a retry")),
+            "{said}"
+        );
         let retry = failed["retriedByID"].as_str().unwrap_or_else(|| panic!("{failed}"));
         let retry = cluster.job(0, retry);
         let time = |job: &Value, name: &str| {
@@ -186,11 +189,11 @@ fn private_addresses_are_blocked_unless_allowed() {
     let port = address.rsplit_once(':').expect("no port").1;
     // Use only loopback addresses, in case the guard fails. Its unit tests cover other networks.
     for (host, problem) in [
-        ("127.0.0.2", "127.0.0.2, which is inside"),
-        ("[::1]", "::1, which is inside"),
-        ("[::ffff:127.0.0.2]", "which is inside"),
-        ("0.0.0.0", "0.0.0.0, which is inside"),
-        ("0x7f000002", "is inside"),
+        ("127.0.0.2", "the internal address 127.0.0.2;"),
+        ("[::1]", "the internal address ::1;"),
+        ("[::ffff:127.0.0.2]", "the internal address"),
+        ("0.0.0.0", "the internal address 0.0.0.0;"),
+        ("0x7f000002", "the internal address"),
     ] {
         let parameters = json!({"url": format!("http://{host}:{port}/")});
         let id = submit(&cluster, &parameters, &json!({}));
@@ -213,7 +216,7 @@ fn timeout_deadline_and_cancel_end_a_request() {
     let url = format!("http://{}/", silent.local_addr().expect("no address"));
     let late = submit(&cluster, &json!({"url": url, "timeout": "100ms"}), &json!({}));
     cluster.wait_for_status(0, &late, "error");
-    assert!(output(&cluster, &late).contains("no whole answer within 100ms"));
+    assert!(output(&cluster, &late).contains("no complete response within 100ms"));
     let over =
         submit(&cluster, &json!({"url": url, "timeout": "10m"}), &json!({"deadline": "100ms"}));
     let job = cluster.wait_for_status(0, &over, "error");
@@ -267,7 +270,7 @@ fn certificates_are_checked() {
         let id = submit(&cluster, &json!({"url": format!("https://{address}/")}), &json!({}));
         cluster.wait_for_status(0, &id, "error");
         assert!(
-            output(&cluster, &id).contains("no encrypted connection"),
+            output(&cluster, &id).contains("TLS handshake failed"),
             "{}",
             output(&cluster, &id)
         );

@@ -102,7 +102,7 @@ fn images_are_pulled_and_a_hung_engine_keeps_fencing() {
     let filler = own.disk.join("filler");
     engine
         .shell(&format!("head -c 64M /dev/zero > {0} || truncate -s -300K {0}", filler.display()));
-    run(&cluster, "app", "").failed("make room on the engine's disk");
+    run(&cluster, "app", "").failed("free up space on the engine's disk");
     fs::remove_file(filler).unwrap();
     let first = run(&cluster, "app", "");
     assert_eq!(first.out, ["pulled"], "{first:?}");

@@ -148,7 +148,7 @@ fn missing_engine_fails_the_job_with_advice() {
     run(&Cluster::start(&options), "plain", "").failed("set worker.containers.socket");
     let engine = Engine { socket: format!("{}/none.sock", dir.path().display()), image: "a" };
     run(&engine.cluster(dir.path(), &options), "plain", "")
-        .failed("no container engine answers at");
+        .failed("cannot connect to the container engine at");
 }
 
 #[test]

@@ -130,7 +130,7 @@ fn outages_do_not_use_up_the_attempts_of_a_job() {
         }
         cluster.kill(0);
         wait_for("its epoch to end", || {
-            (logged("life is over") == logged("is registered")).then_some(()).ok_or(attempts)
+            (logged("epoch ended") == logged("is registered")).then_some(()).ok_or(attempts)
         });
         cluster.spawn(0);
         cluster.wait_until_ready(0);

@@ -31,6 +31,10 @@ fn guardian_uses_under_half_a_mebibyte_of_private_memory() {
         }
     }
     for i in 0..cluster.replicas.len() {
-        assert!(!cluster.log(i).contains("small program"), "{}", cluster.log_tail(i));
+        assert!(
+            !cluster.log(i).contains("cannot use the guardian executable"),
+            "{}",
+            cluster.log_tail(i)
+        );
     }
 }

@@ -212,7 +212,7 @@ pub(crate) async fn exchange(
         let response = response.map_err(|error| format!("no response: {error}"))?;
         let status = response.status();
         let wait = if status.is_success() { None } else { retry_after::of(response.headers()) };
-        // An oversized body is skipped. The status decides the response.
+        // An oversized body is skipped. The status decides the outcome.
         let body = Limited::new(response.into_body(), WEBHOOK_RESPONSE_BYTES_MAX).collect().await;
         let mut lines =
             vec![Line { stream: Stream::Note, text: format!("POST {}: {status}", delivery.shown) }];
