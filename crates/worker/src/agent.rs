@@ -242,7 +242,7 @@ impl Agent {
     fn handle(&mut self, wake: Wake) {
         match wake {
             Wake::Updates(batch) if batch.is_empty() => self.on_fatal_error(Error::ReplicaStopped),
-            Wake::Updates(batch) => batch.into_iter().for_each(|batch| self.on_update(batch)),
+            Wake::Updates(batch) => batch.into_iter().for_each(|update| self.on_update(update)),
             Wake::Proposed(answer) => self.on_proposal_result(answer),
             Wake::RunEnded(task, result) => self.on_run_ended(task, result),
             Wake::SearchResult(searched) => self.on_search_result(searched),

@@ -21,7 +21,7 @@ pub(crate) struct ClaimCount {
     path: PathBuf,
     /// A simulation has no other threads, and loses no power.
     is_simulated: bool,
-    /// What the previous process left.
+    /// The epoch and count that the previous process left.
     at_start: (Epoch, u64),
     /// Held during a write, so only blocking threads take it.
     current: Mutex<(Epoch, u64)>,

@@ -191,8 +191,8 @@ impl Declared {
     fn take(&mut self, refreshed: Refreshed) -> bool {
         let mut has_changes = self.catalog_number != refreshed.number;
         self.catalog_number = refreshed.number;
-        for (name, decisions) in refreshed.decisions {
-            match decisions {
+        for (name, decision) in refreshed.decisions {
+            match decision {
                 Ok(action) => {
                     self.refused.remove(&name);
                     self.accepted.insert(name, Arc::new(action));
@@ -210,8 +210,8 @@ impl Declared {
             has_changes |= self.take_verdict(name, verdict);
         }
         self.senders.clear();
-        for (name, sender, decisions) in refreshed.senders {
-            let reason = decisions.err();
+        for (name, sender, decision) in refreshed.senders {
+            let reason = decision.err();
             if self.refused.remove(&name) != reason {
                 has_changes = true;
                 let is_sending = reason.is_none();
@@ -342,8 +342,8 @@ impl Refreshed {
             }
         }
         let senders = senders.into_iter().map(|(name, sender)| {
-            let decisions = rules.policy.check_policy(&sender);
-            (name, sender, decisions)
+            let decision = rules.policy.check_policy(&sender);
+            (name, sender, decision)
         });
         Self { number, all, decisions, verdicts: Vec::new(), senders: senders.collect() }
     }
@@ -354,9 +354,9 @@ impl Refreshed {
         mut abilities: Abilities,
         mut rechecked: BTreeMap<String, Arc<Action>>,
     ) -> Self {
-        for (name, decisions) in &self.decisions {
+        for (name, decision) in &self.decisions {
             rechecked.remove(name);
-            if let Ok(action) = decisions {
+            if let Ok(action) = decision {
                 self.verdicts.push((name.clone(), abilities.check(action)));
             }
         }

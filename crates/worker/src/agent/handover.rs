@@ -188,7 +188,7 @@ impl Agent {
         outgoing.request.parcel.put(&worker, outgoing.parked.values().map(|parked| &parked.files))
     }
 
-    /// Has all runs let go of their guardians, returns the parcel, and waits for the worker's owner to end it.
+    /// Releases all runs from this program, returns the parcel, and waits for the worker's owner to end it.
     pub(super) async fn release(&mut self, outgoing: Outgoing) {
         tracing::info!(runs = outgoing.parked.len(), "handing the runs over to the new program");
         for parked in outgoing.parked.into_values() {

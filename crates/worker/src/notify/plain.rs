@@ -30,9 +30,9 @@ pub(super) fn cut(text: &str, bytes_max: usize) -> String {
     if text.len() <= bytes_max {
         return text.to_owned();
     }
-    let Some(room) = bytes_max.checked_sub(MORE.len()) else { return String::new() };
-    let (start, _) = text.split_at(text.floor_char_boundary(room / 2));
-    let (_, end) = text.split_at(text.ceil_char_boundary(text.len() - room / 2));
+    let Some(budget) = bytes_max.checked_sub(MORE.len()) else { return String::new() };
+    let (start, _) = text.split_at(text.floor_char_boundary(budget / 2));
+    let (_, end) = text.split_at(text.ceil_char_boundary(text.len() - budget / 2));
     [start, MORE, end].concat()
 }
 
