@@ -426,7 +426,7 @@ mod tests {
     fn a_replica_that_has_failed_says_so_where_it_is_asked_whether_it_is_ready() {
         let failed = Error::Failed("log: the sync failed".to_owned());
         let text = ApiError::from_read_error(failed).to_string();
-        assert_eq!(text, "this replica has failed: log: the sync failed; its log says more");
+        assert_eq!(text, "this replica has failed: log: the sync failed; see its log for details");
         let no_leader =
             ApiError::from_read_error(Error::NoLeader("none answered".to_owned())).to_string();
         assert!(no_leader.starts_with("no leader: none answered"), "{no_leader}");

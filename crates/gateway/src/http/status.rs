@@ -147,8 +147,8 @@ mod tests {
         let error = ApiError::from_submit_error(Error::Unknown("no quorum".to_owned()), job);
         let id = "abababab-abab-abab-abab-abababababab";
         let expected = format!(
-            "{{\"errors\":[{{\"code\":\"NO_LEADER\",\"message\":\"outcome unknown: no quorum; it may \
-             or may not have been carried out; check whether job {id} exists before you submit it again\",\
+            "{{\"errors\":[{{\"code\":\"NO_LEADER\",\"message\":\"outcome unknown: no quorum; the request may \
+             or may not have been applied; check whether job {id} exists before you submit it again\",\
              \"detail\":{{\"outcome\":\"unknown\",\"jobID\":\"{id}\"}}}}]}}\n"
         );
         assert_eq!(text(response(&error).into_body()).await, expected);
