@@ -1,38 +1,38 @@
-//! Bounded: the state is within its limits at every index of the log, what is over leaves it, and what
-//! clients want too much of is refused.
+//! Checks resource bounds: the state stays within its limits at every log index, finished jobs leave it, and
+//! oversized requests are rejected.
 
 use stint_core::limits;
 
 use crate::{Answer, Ask, History};
 
-/// What may be left of a state in which no job lives: workers, crons, and the rest, as text.
-const REST_BYTES_MAX: usize = 96 * 1024;
+/// Maximum size of the state's debug output when it has no live jobs (workers, crons and so on remain).
+const IDLE_STATE_BYTES_MAX: usize = 96 * 1024;
 
-pub(crate) fn check(seen: &History) -> Vec<String> {
-    let mut wrong = Vec::new();
-    for (index, entry) in &seen.entries {
+pub(crate) fn check(history: &History) -> Vec<String> {
+    let mut violations = Vec::new();
+    for (index, entry) in &history.entries {
         let sizes = entry.sizes;
         let is_within = sizes.live <= limits::LIVE_JOBS_MAX
             && sizes.parameter_bytes <= limits::LIVE_PARAMETER_BYTES_MAX
             && sizes.recently_ended <= limits::RECENTLY_ENDED_MAX
             && sizes.tick_records <= limits::TICK_RECORDS_KEPT;
         if !is_within {
-            wrong.push(format!("entry {index}: {sizes:?}"));
+            violations.push(format!("entry {index}: {sizes:?}"));
         }
-        if sizes.live == 0 && sizes.text > REST_BYTES_MAX {
-            wrong.push(format!("entry {index}: no job lives, and {} bytes stay", sizes.text));
+        if sizes.live == 0 && sizes.text > IDLE_STATE_BYTES_MAX {
+            violations.push(format!("entry {index}: {} bytes remain with no live jobs", sizes.text));
         }
     }
-    for call in &seen.calls {
-        let is_right = match (&call.ask, &call.answer) {
+    for call in &history.calls {
+        let is_valid = match (&call.ask, &call.answer) {
             (Ask::TooMuch, Answer::Refused(code)) => matches!(code, 400 | 413 | 429 | 503 | 507),
             (Ask::TooMuch, answer) => matches!(answer, Answer::Unknown | Answer::NotFound),
             (Ask::Page(most), Answer::Listed(count)) => count <= most,
             _ => true,
         };
-        if !is_right {
-            wrong.push(format!("{call:?}"));
+        if !is_valid {
+            violations.push(format!("{call:?}"));
         }
     }
-    wrong
+    violations
 }

@@ -1,5 +1,5 @@
-//! Runs are fenced: on a clock that nobody can set, no run of a job begins before the former one has ended,
-//! and none without its lease.
+//! Checks fencing: on a monotonic clock, no run of a job starts before the previous one has ended, and every
+//! run has a lease.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use stint_core::{Event, JobId, LeaseId, WorkerId};
 use crate::{History, Run};
 
 pub(crate) fn check(history: &History) -> Vec<String> {
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     let mut claims: BTreeMap<LeaseId, (JobId, WorkerId, Duration)> = BTreeMap::new();
     for (_, entry, event) in history.events() {
         if let Event::Claimed(job) = event
@@ -19,36 +19,36 @@ pub(crate) fn check(history: &History) -> Vec<String> {
         }
     }
     let mut begun = BTreeSet::new();
-    let mut of_job: BTreeMap<JobId, Vec<&Run>> = BTreeMap::new();
+    let mut runs_by_job: BTreeMap<JobId, Vec<&Run>> = BTreeMap::new();
     for run in &history.runs {
         if !begun.insert(run.lease) {
-            wrong.push(format!("lease {} of job {} was run twice", run.lease, run.job));
+            violations.push(format!("lease {} of job {} was run twice", run.lease, run.job));
         }
         let is_given = claims.get(&run.lease).is_some_and(|(job, worker, at)| {
             (*job, *worker) == (run.job, run.worker) && *at <= run.began
         });
         if !is_given {
-            wrong.push(format!("{run:?} had no lease"));
+            violations.push(format!("{run:?} had no lease"));
         }
-        of_job.entry(run.job).or_default().push(run);
+        runs_by_job.entry(run.job).or_default().push(run);
     }
-    for runs in of_job.values_mut() {
+    for runs in runs_by_job.values_mut() {
         runs.sort_by_key(|run| (run.began, run.lease));
         for (one, next) in runs.iter().zip(runs.iter().skip(1)) {
             if one.ended.is_none_or(|end| end > next.began) {
-                wrong.push(format!("{one:?} and {next:?} overlap"));
+                violations.push(format!("{one:?} and {next:?} overlap"));
             }
         }
     }
-    wrong
+    violations
 }
 
-/// The same of the signs of life that the runs of one job have left in one place, each the lease of its run:
-/// none is behind one of a later run.
+/// Checks fencing from the heartbeats that the runs of one job appended to a shared file. Each heartbeat is
+/// the lease ID of its run, so the IDs must never decrease.
 pub fn check_beats(beats: &[LeaseId]) -> Vec<String> {
     let both = beats.iter().zip(beats.iter().skip(1)).enumerate();
-    let wrong = both.filter(|(_, (one, next))| one > next);
-    wrong
-        .map(|(at, (one, next))| format!("beat {at}: {next} beats after {one} has begun"))
+    let violations = both.filter(|(_, (one, next))| one > next);
+    violations
+        .map(|(at, (one, next))| format!("heartbeat {at}: lease {next} wrote after lease {one}"))
         .collect()
 }

@@ -1,5 +1,4 @@
-//! What happened, as plain records: all that the checkers look at. Whoever watched a cluster, real or
-//! simulated, fills in what it has seen.
+//! The plain records that the checkers read. A test fills them in from a real or simulated cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,39 +9,39 @@ use stint_core::{
     Worker, WorkerId, WorkerStatus,
 };
 
-/// The parameter of a job that names the submission it is from.
+/// The job parameter that identifies the submission which created the job.
 pub const KEY: &str = "key";
 
-/// All that was seen.
+/// Everything that a test observed.
 #[derive(Debug, Clone, Default)]
 pub struct History {
-    /// What the clocks said when it began.
+    /// The wall-clock time at the start of the test.
     pub epoch: Timestamp,
-    /// How long a worker has its lease at least, from when a renewal is in the log.
+    /// The minimum duration of a worker's lease, measured from when a renewal is in the log.
     pub lease: Duration,
     pub entries: BTreeMap<u64, Entry>,
     pub calls: Vec<Call>,
     pub runs: Vec<Run>,
     pub finals: Vec<Final>,
-    /// The last entry when all was mended.
+    /// The index of the last entry at the time all faults were healed.
     pub rest_from: Option<u64>,
-    /// When every job that there was had been looked at, on every member.
+    /// When the final check of every job on every member finished.
     pub audited_at: Option<Duration>,
-    /// Who has to come to rest: the members, as far as they are known to be.
+    /// The known members, all of which must become idle.
     pub members: BTreeSet<String>,
-    /// Whose wall clocks were ever wrong.
+    /// Hosts whose wall clock was wrong at any point.
     pub astray: BTreeSet<String>,
-    /// Whether the entries are what a watch has told: later than they were committed, without output, and of
-    /// a job that is to end only its status.
+    /// Whether the entries came from a watch stream. Such entries arrive after their commit, contain no
+    /// output, and show a pending cancellation or deletion only through the job's status.
     pub is_told: bool,
-    /// Whether jobs may fail by themselves.
+    /// Whether jobs are allowed to fail.
     pub may_fail: bool,
-    /// Whether nothing may be left of a job that was deleted.
+    /// Whether the tombstone of a deleted job may disappear.
     pub forgets: bool,
 }
 
 impl History {
-    /// The jobs that were answered with 202, and when first.
+    /// Returns the jobs that got a 202 response, with the time of the first such response.
     pub fn accepted(&self) -> BTreeMap<JobId, Duration> {
         let mut all = BTreeMap::new();
         let submits = self
@@ -57,19 +56,19 @@ impl History {
         all
     }
 
-    /// All that happened, by the entry.
+    /// Returns all events in log order, each with its entry and index.
     pub fn events(&self) -> impl Iterator<Item = (u64, &Entry, &Event)> {
         self.entries
             .iter()
             .flat_map(|(index, entry)| entry.events.iter().map(move |event| (*index, entry, event)))
     }
 
-    /// Whether some of what happened is not known.
+    /// Returns whether some entries were not observed.
     pub fn has_gap(&self) -> bool {
         self.entries.values().any(|entry| entry.follows_gap)
     }
 
-    /// The last status that the log gives each job.
+    /// Returns each job's last status in the log.
     pub fn statuses(&self) -> BTreeMap<JobId, Status> {
         let mut all = BTreeMap::new();
         for (_, _, event) in self.events() {
@@ -81,7 +80,7 @@ impl History {
     }
 }
 
-/// The job that an event is about, and its status then.
+/// Returns the job that an event refers to and its status after the event.
 pub fn status_of(event: &Event) -> Option<(JobId, Status)> {
     match event {
         Event::Deleted(job) => Some((*job, Status::Deleted)),
@@ -89,59 +88,59 @@ pub fn status_of(event: &Event) -> Option<(JobId, Status)> {
     }
 }
 
-/// One request of a client, with what came of it.
+/// A client request and its outcome.
 #[derive(Debug, Clone)]
 pub struct Call {
-    /// Who was asked.
+    /// The replica that received the request.
     pub by: String,
     pub began: Duration,
     pub ended: Duration,
-    /// What it is about; nothing, if it is a submission that nobody knows of.
+    /// The affected job, or `None` for a submission whose job ID is unknown.
     pub job: Option<JobId>,
     pub ask: Ask,
     pub answer: Answer,
 }
 
-/// What a client wants.
+/// The operation that a client requested.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ask {
-    /// A job, under this key.
+    /// Submits a job with this key.
     Submit(String),
     Read,
     Cancel,
     Delete,
-    /// What no limit allows.
+    /// A request that exceeds a size limit.
     TooMuch,
-    /// A page of so many jobs at the most.
+    /// Lists at most this many jobs.
     Page(usize),
 }
 
-/// What it is told.
+/// The response that a client received.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// It is done, or will be; with the job as it is, if that was told.
+    /// The request succeeded or was accepted. Contains the job if the response did.
     Done(Option<Shown>),
-    /// So many jobs.
+    /// The number of jobs in the returned page.
     Listed(usize),
     /// There is no such job.
     NotFound,
-    /// No, with this code: nothing was changed.
+    /// The request was rejected with this HTTP status and changed nothing.
     Refused(u16),
-    /// Nothing, or that nobody knows.
+    /// There was no response, or the response left the outcome unknown.
     Unknown,
 }
 
-/// A job as it is shown to clients.
+/// A job as it appears in an API response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shown {
-    /// Its name, as it is written.
+    /// The status name used by the API.
     pub status: String,
-    /// When it got that.
+    /// When the job entered this status.
     pub updated: Timestamp,
     pub attempt: u32,
 }
 
-/// One run, from its start to its end.
+/// One execution of a job.
 #[derive(Debug, Clone)]
 pub struct Run {
     pub job: JobId,
@@ -149,39 +148,39 @@ pub struct Run {
     pub worker: WorkerId,
     pub began: Duration,
     pub ended: Option<Duration>,
-    /// The code that it ended with, if nobody ended it.
+    /// The exit code, if the run exited by itself.
     pub code: Option<i32>,
 }
 
-/// What an entry of the log led to, as the first replica that applied it saw it.
+/// The effects of a log entry, as seen by the first replica that applied it.
 #[derive(Debug, Clone, Default)]
 pub struct Entry {
-    /// When it was first applied anywhere, or told of.
+    /// When the entry was first applied on any replica, or received from a watch.
     pub at: Duration,
-    /// Whether there may be entries before it that nobody has told of.
+    /// Whether unobserved entries may precede this one.
     pub follows_gap: bool,
     pub term: u64,
-    /// A digest of its bytes; nothing, if it is no command.
+    /// A hash of the command's bytes, or `None` if the entry is not a command.
     pub command: Option<u64>,
-    /// What the log says of the time after it.
+    /// The log time after this entry.
     pub time: Timestamp,
     pub events: Arc<[Event]>,
-    /// A digest of the whole state after it.
+    /// A hash of the whole state after this entry.
     pub state: u64,
-    /// All leases that live after it.
+    /// All active leases after this entry.
     pub holds: Vec<Hold>,
-    /// What the workers have, and what the state counts as in use.
+    /// Each worker's status, capacity and usage.
     pub workers: Vec<Having>,
-    /// The live jobs that are not what they were before it, and perhaps others.
+    /// The live jobs that this entry changed. May also include unchanged jobs.
     pub jobs: Vec<Shape>,
-    /// What is declared after it, if the state was seen.
+    /// The declared rules after this entry, if the state was observed.
     pub rules: Vec<Arc<DeclaredRule>>,
     pub storms: Vec<Storm>,
     pub sizes: Sizes,
 }
 
 impl Entry {
-    /// What an entry has led to, and left.
+    /// Builds an entry from its events and the resulting state.
     pub fn after(state: &State, events: &[Event]) -> Self {
         Self {
             time: state.now(),
@@ -195,12 +194,12 @@ impl Entry {
     }
 }
 
-/// What is to be seen of a job.
+/// The externally visible state of a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shape {
     pub job: JobId,
     pub status: Status,
-    /// Of a tombstone nobody says it.
+    /// `None` for a tombstone.
     pub updated: Option<Timestamp>,
     pub attempt: u32,
     pub is_to_cancel: bool,
@@ -219,14 +218,14 @@ impl Shape {
         }
     }
 
-    /// What is left of a job that was deleted.
+    /// Returns the state of a deleted job.
     pub fn tombstone(job: JobId) -> Self {
         let status = Status::Deleted;
         Self { job, status, updated: None, attempt: 0, is_to_cancel: false, is_to_go: true }
     }
 }
 
-/// A job that somebody has the right to run.
+/// A worker's lease on a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hold {
     pub job: JobId,
@@ -238,7 +237,7 @@ pub struct Hold {
 }
 
 impl Hold {
-    /// Each attempt that has no end.
+    /// Returns the lease of every unfinished attempt.
     pub fn all_of<'a>(jobs: impl Iterator<Item = &'a Arc<Job>>) -> Vec<Self> {
         let open = jobs.flat_map(|job| {
             let open = job.attempts.iter().filter(|attempt| attempt.end.is_none());
@@ -254,16 +253,16 @@ impl Hold {
     }
 }
 
-/// A worker: whether it lives, and what it has.
+/// A worker's status and capacity after an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Having {
     pub worker: WorkerId,
     pub status: WorkerStatus,
     pub epoch: Epoch,
-    /// The number of its last renewal.
+    /// The sequence number of the worker's last lease renewal.
     pub renewal: u64,
     pub capacity: CapacityMap,
-    /// What the state counts as in use, and under which leases, if the state was seen.
+    /// The state's usage counters and leases for this worker, if the state was observed.
     pub counted: Option<(CapacityMap, BTreeMap<JobId, LeaseId>)>,
 }
 
@@ -280,28 +279,28 @@ impl Having {
     }
 }
 
-/// How large the state is.
+/// Size measurements of the state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Sizes {
     pub live: usize,
     pub parameter_bytes: u64,
     pub recently_ended: usize,
     pub tick_records: usize,
-    /// All of it as text, but for the jobs that have ended lately, which have a bound of their own.
+    /// The length of the state's debug output, excluding recently ended jobs, which have their own limit.
     pub text: usize,
 }
 
-/// What a replica says of a job at the end.
+/// A job as one replica reports it at the end of a test.
 #[derive(Debug, Clone)]
 pub struct Final {
     pub host: String,
     pub job: JobId,
-    /// Its status; nothing, if there is no such job.
+    /// The status, or `None` if the job was not found.
     pub status: Option<String>,
-    /// The submission that it is from, if that is shown.
+    /// The submission key, if the response included it.
     pub key: Option<String>,
-    /// All that is said of it, if somebody has kept that.
+    /// The full response body, if the test kept it.
     pub record: Option<String>,
-    /// Its lines, with their numbers, if somebody has read them.
+    /// The numbered output lines, if the test read them.
     pub lines: Option<Vec<(u64, String)>>,
 }

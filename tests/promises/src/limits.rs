@@ -1,5 +1,5 @@
-//! Limits hold for the whole cluster: no claim takes an action, a key or a shared limit beyond what is declared
-//! at its entry, and no stretch of log time has more starts than a rate and its burst allow.
+//! Checks cluster-wide limits. No claim exceeds the action, per-key or shared limit in effect at its entry,
+//! and no interval of log time has more starts than the rate and burst allow.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,23 +8,23 @@ use stint_core::{ActionLimits, Event, Job, Limit, Rate, Rule, RuleKey};
 
 use crate::{Entry, History, Say, entries};
 
-/// What runs and what has started, entry by entry.
+/// Tracks running jobs and start times across log entries.
 #[derive(Debug, Default)]
 pub struct Limits {
     rules: BTreeMap<RuleKey, ActionLimits>,
     running: Vec<Arc<Job>>,
-    /// In milliseconds, since the rate is what it is.
+    /// Start times in milliseconds since the rule's rate last changed.
     starts: BTreeMap<RuleKey, Vec<u64>>,
     now_ms: u64,
 }
 
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut limits = Limits::default();
-    entries(history, |entry, say| limits.see(entry, say))
+    entries(history, |entry, report| limits.see(entry, report))
 }
 
 impl Limits {
-    pub fn see(&mut self, entry: &Entry, say: Say<'_>) {
+    pub fn see(&mut self, entry: &Entry, report: Say<'_>) {
         let rules = entry.rules.iter().filter_map(|declared| {
             let limits = match &declared.rule {
                 Rule::Pool(_, own) => ActionLimits { own: *own, ..ActionLimits::default() },
@@ -33,21 +33,21 @@ impl Limits {
             };
             Some((declared.rule.key(), limits))
         });
-        let former = std::mem::replace(&mut self.rules, rules.collect());
+        let previous = std::mem::replace(&mut self.rules, rules.collect());
         let rate = |limits: &ActionLimits| limits.own.rate;
-        self.starts.retain(|of, _| former.get(of).map(rate) == self.rules.get(of).map(rate));
+        self.starts.retain(|of, _| previous.get(of).map(rate) == self.rules.get(of).map(rate));
         self.running.retain(|job| entry.holds.iter().any(|hold| Some(hold.lease) == job.lease()));
         self.now_ms = entry.time.as_ms();
         for event in entry.events.iter() {
             let Event::Claimed(job) = event else { continue };
             if let Some(what) = self.against(job) {
-                say(format!("job {} is claimed beyond {what}", job.id));
+                report(format!("claiming job {} exceeds {what}", job.id));
             }
             self.start(job);
         }
     }
 
-    /// The limit that this job would exceed if it started now.
+    /// Returns the limit that this job would exceed if it started now.
     pub fn against(&self, job: &Job) -> Option<String> {
         let is_full = |most: u32, is_like: &dyn Fn(&Job) -> bool| {
             let running = self.running.iter().filter(|other| is_like(other)).count();
@@ -80,14 +80,14 @@ impl Limits {
         }
     }
 
-    /// The rules that count a job.
+    /// Returns the rules that apply to a job.
     fn of(&self, job: &Job) -> Vec<RuleKey> {
         let own = RuleKey::Limits(job.spec.action.clone());
         let Some(limits) = self.rules.get(&own) else { return Vec::new() };
         limits.uses.iter().cloned().map(RuleKey::Pool).chain([own]).collect()
     }
 
-    /// Whether one more start is too many for the time since any of the former ones.
+    /// Returns whether another start would exceed the rate, measured from any earlier start.
     fn is_too_soon(&self, of: &RuleKey, rate: Rate) -> bool {
         self.starts.get(of).into_iter().flatten().rev().zip(2_u64..).any(|(since_ms, starts)| {
             let earned = (self.now_ms - since_ms) * u64::from(rate.count.get()) / rate.per.as_ms();

@@ -1,5 +1,6 @@
-//! Each failure is told once: the entry that ends a job for good creates one notification for each notifier that
-//! its action names, or counts it in a storm, all of which is sent later. Nothing else is told as a failure.
+//! Checks that each failure is notified exactly once. The entry in which a job fails permanently either
+//! creates one notification per notifier of its action, or adds the failure to a storm that is sent later. No
+//! other failure notifications are created.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,17 +8,17 @@ use stint_core::{Event, Job, Notification, Occasion, Rule, Subject};
 
 use crate::{Entry, History, Say, entries};
 
-/// How many failures are still to be told, by notifier and action.
+/// The number of failures awaiting a notification, by notifier and action.
 #[derive(Debug, Default)]
 pub struct Untold(BTreeMap<(String, String), u64>);
 
 pub(crate) fn check(history: &History) -> Vec<String> {
-    let mut untold = Untold::default();
-    entries(history, |entry, say| untold.see(entry, say))
+    let mut pending = Untold::default();
+    entries(history, |entry, report| pending.see(entry, report))
 }
 
 impl Untold {
-    pub fn see(&mut self, entry: &Entry, say: Say<'_>) {
+    pub fn see(&mut self, entry: &Entry, report: Say<'_>) {
         let mut failed = BTreeSet::new();
         for event in entry.events.iter() {
             match event {
@@ -30,26 +31,26 @@ impl Untold {
                 }
                 Event::Submitted(job) if job.retry_from == job.id => {
                     let told = job.spec.parameters.as_ref().and_then(Notification::from_parameters);
-                    let Some((key, told)) = told.as_ref().and_then(of_a_failure) else { continue };
-                    let untold = self.0.entry(key).or_default();
+                    let Some((key, told)) = told.as_ref().and_then(failure_key) else { continue };
+                    let pending = self.0.entry(key).or_default();
                     let is_new =
                         told.folded > 0 || failed.remove(&(told.notifier.clone(), told.job));
-                    match untold.checked_sub(told.folded.max(1)) {
-                        Some(left) if is_new => *untold = left,
-                        _ => say(format!("{told:?} was told before, or has not happened")),
+                    match pending.checked_sub(told.folded.max(1)) {
+                        Some(left) if is_new => *pending = left,
+                        _ => report(format!("{told:?} is a duplicate or matches no failure")),
                     }
                 }
                 _ => {}
             }
         }
         self.0.retain(|_, count| *count > 0);
-        let storms = entry.storms.iter().filter_map(|storm| of_a_failure(&storm.last));
+        let storms = entry.storms.iter().filter_map(|storm| failure_key(&storm.last));
         let mut held = BTreeMap::<_, u64>::new();
         for (key, last) in storms.filter(|(_, last)| last.folded > 0) {
             *held.entry(key).or_default() += last.folded;
         }
         if self.0 != held {
-            say(format!("failures are not told: {:?}, and storms hold {held:?}", self.0));
+            report(format!("failures were not notified: {:?}, but storms hold {held:?}", self.0));
             self.0 = held;
         }
     }
@@ -65,7 +66,7 @@ fn notifiers<'a>(entry: &'a Entry, job: &'a Job) -> impl Iterator<Item = &'a Str
     named.flatten()
 }
 
-fn of_a_failure(told: &Notification) -> Option<((String, String), &Notification)> {
+fn failure_key(told: &Notification) -> Option<((String, String), &Notification)> {
     let key = (told.notifier.clone(), told.subject.action()?.to_owned());
     (told.occasion == Occasion::Failure).then_some((key, told))
 }

@@ -1,73 +1,73 @@
-//! One log: its entries are numbered without gap, terms and times do not go back, and no one clock is the
-//! time. That an entry and the state after it are the same on all replicas is looked at as they are
-//! applied, by [`difference`].
+//! Checks the log: indexes have no gaps, terms and times never decrease, and a single wrong clock cannot set
+//! the log time. [`difference`] compares an entry and its resulting state between replicas as they apply it.
 
 use stint_core::Timestamp;
 
 use crate::{Entry, History};
 
-/// How far the log's time may be ahead of all clocks but one, in milliseconds: a replica uses its own if
-/// it is no further than a second from the others, and finds out within another one that it is not.
+/// How far the log time may be ahead when at most one clock is wrong. A replica uses its own clock while it
+/// is within a second of the others, and takes up to another second to notice that it is not.
 const AHEAD_MS_MAX: u64 = 2_000;
 
-pub(crate) fn check(seen: &History) -> Vec<String> {
-    let mut wrong = Vec::new();
+pub(crate) fn check(history: &History) -> Vec<String> {
+    let mut violations = Vec::new();
     let mut last: Option<(u64, u64, Timestamp)> = None;
-    for (index, entry) in &seen.entries {
+    for (index, entry) in &history.entries {
         if let Some((before, term, time)) = last {
             if *index != before + 1 {
-                wrong.push(format!("entry {index} follows {before}"));
+                violations.push(format!("entry {index} follows {before}"));
             }
             if entry.term < term {
-                wrong.push(format!("entry {index} has term {}, {term} was before", entry.term));
+                violations.push(format!("entry {index} has term {} after term {term}", entry.term));
             }
             if entry.time < time {
                 let at = entry.time;
-                wrong.push(format!("entry {index}: it is {at:?}, and was {time:?}"));
+                violations.push(format!("entry {index}: time went back from {time:?} to {at:?}"));
             }
         }
         last = Some((*index, entry.term, entry.time));
-        if seen.astray.len() < 2 && is_ahead(seen.epoch, entry) {
+        if history.astray.len() < 2 && is_ahead(history.epoch, entry) {
             let (time, at) = (entry.time, entry.at);
-            wrong.push(format!(
-                "entry {index}: {time:?} after {at:?}, and no more than one clock was ever wrong"
+            violations.push(format!(
+                "entry {index}: log time is {time:?} after {at:?}, but no more than one clock was wrong"
             ));
         }
     }
-    wrong
+    violations
 }
 
-/// Whether the log's time is ahead of the simulation's.
+/// Returns whether the log time is too far ahead of the true time.
 fn is_ahead(epoch: Timestamp, entry: &Entry) -> bool {
     let elapsed_ms = u64::try_from(entry.at.as_millis()).unwrap_or(u64::MAX);
     entry.time.as_ms() > epoch.as_ms() + elapsed_ms + AHEAD_MS_MAX
 }
 
-/// What a watch tells, by the entry and the number within it, comes in the order of the log, and once.
+/// Checks that watch events, given as (entry index, position in the entry), arrive in order without
+/// duplicates.
 pub fn check_order(places: impl IntoIterator<Item = (u64, u32)>) -> Vec<String> {
-    let (mut last, mut wrong) = (None, Vec::new());
+    let (mut last, mut violations) = (None, Vec::new());
     for place in places {
         if last >= Some(place) {
-            wrong.push(format!("{place:?} comes after {last:?}"));
+            violations.push(format!("{place:?} comes after {last:?}"));
         }
         last = Some(place);
     }
-    wrong
+    violations
 }
 
-/// What is not the same of one entry on two replicas, or in two lives of one.
+/// Describes how an entry differs between two replicas, or between two restarts of one replica.
 pub fn difference(first: &Entry, second: &Entry) -> Option<String> {
     if (first.term, first.command) != (second.term, second.command) {
         let (one, other) = ((first.term, first.command), (second.term, second.command));
-        return Some(format!("one log: the entry is {other:?}, and was {one:?}"));
+        return Some(format!("one log: the entry is {other:?}, expected {one:?}"));
     }
     if first.events != second.events {
         let (one, other) = (&first.events, &second.events);
-        return Some(format!("equal states: it made {other:?} happen, and {one:?} before"));
+        return Some(format!("equal states: the events are {other:?}, expected {one:?}"));
     }
     if (first.state, first.time) != (second.state, second.time) {
         let (one, other) = (first.state, second.state);
-        return Some(format!("equal states: {other:016x}, others have {one:016x}"));
+        return Some(format!("equal states: the hash is {other:016x}, expected {one:016x}"));
     }
     None
 }

@@ -1,13 +1,12 @@
-//! Reads by id are linearizable, and so are the calls that change a job.
+//! Checks that reads by ID and calls that change a job are linearizable.
 //!
-//! The log says which versions a job has had, and in which order. A call takes effect at one of them,
-//! which has to fit its answer, and lies between what was committed when the call began and what was
-//! when it ended; calls of which one had ended when the other began are in this order. If each call is
-//! given the oldest version that fits, in the order of their ends, every later one has the most to
-//! choose from: an order exists if and only if this finds one, and there is no need to search.
+//! The log defines the sequence of versions of each job. A call takes effect at a version that matches its
+//! response and lies between the versions committed at its start and at its end. A call that ended before
+//! another started must not see a later version. Calls are processed in order of their end time, and each
+//! gets the oldest matching version, which leaves the most choices for later calls. This greedy assignment
+//! succeeds if and only if a valid order exists, so no search is needed.
 //!
-//! What a watch tells has been committed when it is told, but for how long nobody knows, and a call may have
-//! seen it before.
+//! A watch delivers an entry an unknown time after its commit, so a call may see it before the watch does.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,20 +15,20 @@ use stint_core::{Event, JobId, Status};
 
 use crate::{Answer, Ask, Call, History, Shape, Shown};
 
-/// What a job was from some entry on.
+/// The state of a job from one entry onwards.
 #[derive(Debug, Clone, Copy)]
 struct Version {
-    /// When some replica had applied it.
+    /// When the entry was first applied on any replica.
     at: Duration,
     shape: Shape,
 }
 
 pub(crate) fn check(history: &History) -> Vec<String> {
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     let versions = versions(history);
     let mut calls: BTreeMap<JobId, Vec<&Call>> = BTreeMap::new();
     for call in &history.calls {
-        if let Some(job) = call.job.filter(|_| tells(&call.answer)) {
+        if let Some(job) = call.job.filter(|_| is_conclusive(&call.answer)) {
             calls.entry(job).or_default().push(call);
         }
     }
@@ -37,7 +36,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
     for (job, mut calls) in calls {
         let all = versions.get(&job).map(Vec::as_slice).unwrap_or_default();
         calls.sort_by_key(|call| call.ended);
-        // When a call had ended, and the place of the version that it was given.
+        // The end time of each processed call and the index of its assigned version.
         let mut placed: Vec<(Duration, usize)> = Vec::new();
         for call in calls {
             let shown = placed.iter().filter(|(ended, _)| *ended < call.began);
@@ -50,28 +49,28 @@ pub(crate) fn check(history: &History) -> Vec<String> {
             match later.find(|(_, version)| is_there(version) && fits(version)) {
                 Some((place, _)) => placed.push((call.ended, place)),
                 None if all.is_empty() && call.answer == Answer::NotFound => {}
-                // It may be one that nobody has told of.
+                // The matching version may be in a gap of the observed log.
                 None if has_gap && !all.iter().any(fits) => {}
                 None => {
                     let left = all.get(floor..).unwrap_or_default();
-                    wrong.push(format!("{call:?} fits nothing of {left:?}"));
+                    violations.push(format!("{call:?} matches no version in {left:?}"));
                 }
             }
         }
     }
-    check_causes(history, &versions, &mut wrong);
-    wrong
+    check_causes(history, &versions, &mut violations);
+    violations
 }
 
-fn tells(answer: &Answer) -> bool {
+fn is_conclusive(answer: &Answer) -> bool {
     matches!(answer, Answer::Done(_) | Answer::NotFound)
 }
 
-/// What each job was after which entry. Nobody sees what it was within one.
+/// Returns each job's versions. Intermediate states within an entry are not visible to clients.
 fn versions(history: &History) -> BTreeMap<JobId, Vec<Version>> {
     let mut all: BTreeMap<JobId, Vec<Version>> = BTreeMap::new();
     for entry in history.entries.values() {
-        // What has left the state was told of when it did; of what is in it, the state says it.
+        // Jobs that left the state are known from their events. For live jobs, the state takes precedence.
         let told = entry.events.iter().filter_map(|event| match event {
             Event::Deleted(job) => Some(Shape::tombstone(*job)),
             other => other.job().map(|job| Shape::of(job)),
@@ -88,9 +87,9 @@ fn versions(history: &History) -> BTreeMap<JobId, Vec<Version>> {
     all
 }
 
-/// Whether a call may have taken effect at this version.
+/// Returns whether a call could have taken effect at this version.
 fn fits(history: &History, call: &Call, shape: &Shape) -> bool {
-    // A watch does not say what is still to be done with a job that has the status for it.
+    // A watch shows a pending cancellation or deletion only through the job's status.
     let has_begun = !matches!(shape.status, Status::Waiting | Status::Running);
     match (&call.ask, &call.answer) {
         (Ask::Read, Answer::NotFound) => shape.status == Status::Deleted && history.forgets,
@@ -110,27 +109,27 @@ fn fits(history: &History, call: &Call, shape: &Shape) -> bool {
 }
 
 fn is_shown(shown: &Shown, shape: &Shape) -> bool {
-    // When a tombstone was made is nobody's business.
+    // The timestamp of a tombstone is not part of the guarantee.
     let is_then = shape.status == Status::Deleted
         || (shape.updated == Some(shown.updated) && shape.attempt == shown.attempt);
     shape.status.name() == shown.status && is_then
 }
 
-/// Whether a job was canceled, or is to be: one whose dead worker is back keeps its status until this
-/// worker has ended what it runs.
+/// Returns whether a job is canceled or about to be. A job whose dead worker has returned keeps its status
+/// until that worker has stopped its runs.
 fn is_canceled(shape: &Shape) -> bool {
     shape.is_to_cancel || matches!(shape.status, Status::Cancel | Status::CancelRequest)
 }
 
-/// Nothing is canceled or deleted that nobody wanted to be.
+/// Checks that jobs are canceled or deleted only on request.
 fn check_causes(
     history: &History,
     versions: &BTreeMap<JobId, Vec<Version>>,
-    wrong: &mut Vec<String>,
+    violations: &mut Vec<String>,
 ) {
     for (job, all) in versions {
         for version in all {
-            let is_wanted = |call: &Call| {
+            let is_requested = |call: &Call| {
                 let is_that = match call.ask {
                     Ask::Delete => true,
                     Ask::Cancel => !version.shape.is_to_go,
@@ -139,8 +138,8 @@ fn check_causes(
                 is_that && call.job == Some(*job) && call.began <= version.at
             };
             let is_ended = version.shape.is_to_go || is_canceled(&version.shape);
-            if is_ended && !history.calls.iter().any(is_wanted) {
-                wrong.push(format!("nobody wanted job {job} to become {version:?}"));
+            if is_ended && !history.calls.iter().any(is_requested) {
+                violations.push(format!("no client asked for job {job} to become {version:?}"));
             }
         }
     }

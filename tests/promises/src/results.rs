@@ -1,5 +1,5 @@
-//! Results are those of their runs: what the log has as the end of an attempt is what the run under its
-//! lease came to, and that run was over before.
+//! Checks that the logged result of each attempt matches the run under its lease, and that the run ended
+//! before the result was logged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,11 +7,11 @@ use stint_core::{Attempt, AttemptEnd, LeaseId, WorkerStatus};
 
 use crate::{Entry, History, Run};
 
-pub(crate) fn check(seen: &History) -> Vec<String> {
-    let mut wrong = Vec::new();
-    let runs: BTreeMap<LeaseId, &Run> = seen.runs.iter().map(|run| (run.lease, run)).collect();
+pub(crate) fn check(history: &History) -> Vec<String> {
+    let mut violations = Vec::new();
+    let runs: BTreeMap<LeaseId, &Run> = history.runs.iter().map(|run| (run.lease, run)).collect();
     let mut told = BTreeSet::new();
-    for (index, entry, event) in seen.events() {
+    for (index, entry, event) in history.events() {
         let Some(job) = event.job() else { continue };
         for attempt in &job.attempts {
             let Some((_, end)) = &attempt.end else { continue };
@@ -21,37 +21,38 @@ pub(crate) fn check(seen: &History) -> Vec<String> {
             let run = runs.get(&attempt.lease).copied();
             if let Some(what) = contradiction(entry, attempt, end, run) {
                 let id = job.id;
-                wrong
+                violations
                     .push(format!("entry {index}: job {id} under lease {}: {what}", attempt.lease));
             }
         }
     }
-    wrong
+    violations
 }
 
-/// What speaks against this end of an attempt.
+/// Describes how the run contradicts the logged result, if it does.
 fn contradiction(
     entry: &Entry,
     attempt: &Attempt,
     end: &AttemptEnd,
     run: Option<&Run>,
 ) -> Option<String> {
-    let is_over = run.is_none_or(|run| run.ended.is_some_and(|ended| ended <= entry.at));
+    let is_finished = run.is_none_or(|run| run.ended.is_some_and(|ended| ended <= entry.at));
     match end {
         AttemptEnd::Exited(code) => {
-            let ended_so = run.is_some_and(|run| is_over && run.code == Some(*code));
-            (!ended_so).then(|| format!("it exited with {code}, and {run:?}"))
+            let ended_so = run.is_some_and(|run| is_finished && run.code == Some(*code));
+            (!ended_so).then(|| format!("the log has exit code {code}, but the run is {run:?}"))
         }
         AttemptEnd::WorkerDead => {
-            let having = entry.workers.iter().find(|having| having.worker == attempt.worker)?;
-            // A worker that has registered anew says later that nothing of its former life runs.
-            let has_expired = having.epoch == attempt.epoch && having.status == WorkerStatus::Dead;
-            (has_expired && !is_over).then(|| format!("its lease is over, and {run:?}"))
+            let worker_state = entry.workers.iter().find(|worker_state| worker_state.worker == attempt.worker)?;
+            // A worker that has registered again confirms later that the runs of its previous epoch have
+            // ended.
+            let has_expired = worker_state.epoch == attempt.epoch && worker_state.status == WorkerStatus::Dead;
+            (has_expired && !is_finished).then(|| format!("its lease expired, but the run is {run:?}"))
         }
-        AttemptEnd::CouldNotStart(_) => run.map(|run| format!("it was not started, and {run:?}")),
+        AttemptEnd::CouldNotStart(_) => run.map(|run| format!("logged as not started: {run:?}")),
         AttemptEnd::Signaled(_)
         | AttemptEnd::DeadlineExceeded
         | AttemptEnd::Canceled
-        | AttemptEnd::WorkerShutdown => (!is_over).then(|| format!("{end:?}, and {run:?}")),
+        | AttemptEnd::WorkerShutdown => (!is_finished).then(|| format!("{end:?}, but the run is {run:?}")),
     }
 }

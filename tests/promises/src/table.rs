@@ -1,5 +1,5 @@
-//! The table of statuses, as the design has it: written down a second time, so that a change of the code's
-//! table does not change the one of the tests. Each change of a job's status in the log is a row of it.
+//! Checks that every status change in the log is an allowed transition. The table is a deliberate copy, so
+//! that changing the product's table does not also change what the tests expect.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use stint_core::{Event, JobId};
 
 use crate::{Entry, History, Say, entries, status_of};
 
-/// From, to, by.
+/// The allowed transitions as (from, to, cause).
 pub const ROWS: [(Status, Status, &str); 25] = [
     (Waiting, Running, "a claim"),
     (Waiting, Cancel, "cancel"),
@@ -40,12 +40,12 @@ pub const ROWS: [(Status, Status, &str); 25] = [
     (Cancel, Deleted, "delete"),
 ];
 
-/// Whether the design has this change.
+/// Returns whether the transition is allowed.
 pub fn has_row(from: Status, to: Status) -> bool {
     ROWS.iter().any(|(f, t, _)| (*f, *t) == (from, to))
 }
 
-/// The last status of each job, entry by entry.
+/// Tracks each job's status across log entries.
 #[derive(Debug, Default)]
 pub struct Statuses {
     known: BTreeMap<JobId, Status>,
@@ -54,11 +54,11 @@ pub struct Statuses {
 
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut statuses = Statuses::default();
-    entries(history, |entry, say| statuses.see(entry, say))
+    entries(history, |entry, report| statuses.see(entry, report))
 }
 
 impl Statuses {
-    pub fn see(&mut self, entry: &Entry, say: Say<'_>) {
+    pub fn see(&mut self, entry: &Entry, report: Say<'_>) {
         if entry.follows_gap {
             self.known.clear();
             self.has_gap = true;
@@ -66,39 +66,39 @@ impl Statuses {
         for event in entry.events.iter() {
             let Some((job, status)) = status_of(event) else { continue };
             let before = self.known.insert(job, status);
-            let is_right = match before {
+            let is_valid = match before {
                 None if matches!(event, Event::Submitted(_)) => status == Waiting,
                 None => self.has_gap,
-                Some(before) => may_be_told(before, status, event),
+                Some(before) => is_valid_event(before, status, event),
             };
-            if !is_right {
+            if !is_valid {
                 let before = before.map_or("nothing", Status::name);
-                say(format!("job {job} became {status} after {before}"));
+                report(format!("job {job} became {status} after {before}"));
             }
         }
         for shape in &entry.jobs {
             let told = self.known.get(&shape.job);
             if told != Some(&shape.status) {
-                say(format!("job {} is {}, and {told:?} was told", shape.job, shape.status));
+                report(format!("job {} is {}, but its events say {told:?}", shape.job, shape.status));
             }
         }
     }
 
-    /// The last status that was told of a job.
+    /// Returns the status in the job's latest event.
     pub fn of(&self, job: JobId) -> Option<Status> {
         self.known.get(&job).copied()
     }
 }
 
-fn may_be_told(before: Status, status: Status, event: &Event) -> bool {
+fn is_valid_event(before: Status, status: Status, event: &Event) -> bool {
     match event {
         Event::Submitted(_) => false,
-        // Two rows are told as one: whose deletion was asked for while it ran ends, and is gone at once.
+        // One event covers two transitions: a job deleted while running ends and is removed immediately.
         Event::Ended(job) if status == Deleted && job.delete_requested => {
             has_row(before, status) || matches!(before, CancelRequest | WorkerResurrection)
         }
-        // To ask again is to ask once; what is due waits as before, but no longer for its time; and what waits
-        // for its children has the status that it had.
+        // These events may leave the status unchanged: a repeated request, a waiting job that becomes due,
+        // and a job that waits for its children.
         Event::CancelRequested(_)
         | Event::Deleted(_)
         | Event::Due(_)

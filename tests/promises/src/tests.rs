@@ -1,67 +1,67 @@
-//! Each checker finds what it is there for: a history that is right, and the same one broken.
+//! Tests that each checker accepts a valid history and rejects corrupted copies of it.
 
-mod breaks;
+mod corruptions;
 mod crons;
-mod right;
+mod valid;
 mod rules;
-mod told;
+mod watch;
 
 use std::sync::Arc;
 
 use super::*;
-use breaks::{BREAKS, mark};
-use right::right;
+use corruptions::{CORRUPTIONS, set_cancel_flag};
+use valid::valid_history;
 
-/// Makes an entry another one.
+/// Modifies an entry.
 type Change = fn(&mut Entry);
 
 #[test]
-fn what_is_right_is_found_to_be_right() {
+fn valid_history_passes() {
     for (name, check) in ALL {
-        assert_eq!(check(&right()), Vec::<String>::new(), "{name}");
+        assert_eq!(check(&valid_history()), Vec::<String>::new(), "{name}");
     }
 }
 
 #[test]
-fn whatever_is_broken_is_found_by_the_checker_that_is_there_for_it() {
-    for (what, (_, check), break_it, said) in BREAKS {
-        let mut seen = right();
-        break_it(&mut seen);
-        let wrong = check(&seen);
-        let is_said = wrong.iter().any(|wrong| wrong.contains(said));
-        assert!(is_said, "{what}: {said:?} is not among {wrong:?}");
+fn each_corruption_is_detected() {
+    for (what, (_, check), corrupt, expected) in CORRUPTIONS {
+        let mut history = valid_history();
+        corrupt(&mut history);
+        let violations = check(&history);
+        let is_reported = violations.iter().any(|violations| violations.contains(expected));
+        assert!(is_reported, "{what}: {expected:?} is not among {violations:?}");
     }
 }
 
 #[test]
-fn a_cancellation_of_a_job_that_is_back_is_seen_by_its_mark() {
-    let mut seen = right();
-    mark(&mut seen, true);
-    assert_eq!(reads::check(&seen), Vec::<String>::new());
+fn cancel_flag_counts_for_resurrected_job() {
+    let mut history = valid_history();
+    set_cancel_flag(&mut history, true);
+    assert_eq!(reads::check(&history), Vec::<String>::new());
 }
 
 #[test]
-fn a_job_that_came_when_all_was_looked_at_need_not_be_shown() {
-    let mut seen = right();
-    seen.finals.retain(|end| end.job != right::id(2));
-    assert_ne!(kept::check(&seen), Vec::<String>::new());
-    let submitted = |entry: &&Entry| entry.jobs.iter().any(|shape| shape.job == right::id(2));
-    seen.audited_at = seen.entries.values().find(submitted).map(|entry| entry.at);
-    assert_eq!(kept::check(&seen), Vec::<String>::new());
+fn job_submitted_after_audit_is_ignored() {
+    let mut history = valid_history();
+    history.finals.retain(|end| end.job != valid::id(2));
+    assert_ne!(kept::check(&history), Vec::<String>::new());
+    let submitted = |entry: &&Entry| entry.jobs.iter().any(|shape| shape.job == valid::id(2));
+    history.audited_at = history.entries.values().find(submitted).map(|entry| entry.at);
+    assert_eq!(kept::check(&history), Vec::<String>::new());
 }
 
 #[test]
-fn every_checker_is_seen_to_fail() {
+fn every_checker_has_a_corruption() {
     for (name, _) in ALL {
-        let is_broken = BREAKS.iter().any(|(_, of, ..)| of.0 == name);
-        assert!(is_broken, "nothing breaks what {name} holds");
+        let is_broken = CORRUPTIONS.iter().any(|(_, of, ..)| of.0 == name);
+        assert!(is_broken, "no corruption exercises the checker {name:?}");
     }
 }
 
 #[test]
-fn an_entry_that_is_not_the_same_on_two_replicas_is_found() {
-    let seen = right();
-    let entry = seen.entries.values().next_back().expect("an entry");
+fn diverging_entries_are_detected() {
+    let history = valid_history();
+    let entry = history.entries.values().next_back().expect("an entry");
     assert_eq!(difference(entry, entry), None);
     let others: [(Change, &str); 4] = [
         (|entry| entry.command = Some(0), "one log"),
@@ -69,11 +69,11 @@ fn an_entry_that_is_not_the_same_on_two_replicas_is_found() {
         (|entry| entry.events = Arc::default(), "equal states"),
         (|entry| entry.state += 1, "equal states"),
     ];
-    let entry = seen.entries.values().find(|entry| !entry.events.is_empty()).expect("one");
-    for (change, said) in others {
+    let entry = history.entries.values().find(|entry| !entry.events.is_empty()).expect("one");
+    for (change, expected) in others {
         let mut other = entry.clone();
         change(&mut other);
         let found = difference(entry, &other).unwrap_or_default();
-        assert!(found.contains(said), "{said}: {found}");
+        assert!(found.contains(expected), "{expected}: {found}");
     }
 }

@@ -1,5 +1,5 @@
-//! Each tick of a cron is exactly one job, or one recorded reason: the records of a cron follow its
-//! schedule without gap, each job of a cron belongs to one, and none comes before its time.
+//! Checks that each cron tick has exactly one job or one recorded skip reason. The records follow the
+//! schedule without gaps, every cron job belongs to a tick, and no tick fires early.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,35 +7,35 @@ use stint_core::{Cron, CronKey, Event, Generation, JobId, TickOutcome, TickRecor
 
 use crate::{Entry, History, Say, entries};
 
-/// One cron, as its records have it so far.
+/// The expected ticks of one cron and the position reached by its records.
 pub struct Course<'a> {
     pub action: String,
-    /// The first tick that nothing is known of.
+    /// The first tick that has no record yet.
     pub next: Timestamp,
-    /// The tick after one, by its schedule.
+    /// Returns the scheduled tick after the given one.
     pub after: Box<dyn Fn(Timestamp) -> Timestamp + 'a>,
-    /// By how much each tick is put off, in milliseconds.
+    /// The delay added to each tick, in milliseconds.
     pub share_ms: u64,
 }
 
-/// All crons, by the entries.
+/// Tracks all crons across log entries.
 #[derive(Default)]
-struct Courses(BTreeMap<Generation, Course<'static>>);
+struct TickSequences(BTreeMap<Generation, Course<'static>>);
 
 pub(crate) fn check(history: &History) -> Vec<String> {
-    let mut courses = Courses::default();
-    let mut wrong = entries(history, |entry, say| courses.see(entry, say));
+    let mut sequences = TickSequences::default();
+    let mut violations = entries(history, |entry, report| sequences.see(entry, report));
     if history.rest_from.is_some() {
-        let left = courses.0.values();
-        wrong.extend(left.map(|course| {
-            format!("the cron of {} was not looked after to its end", course.action)
+        let left = sequences.0.values();
+        violations.extend(left.map(|course| {
+            format!("the cron of {} was not deleted by the end of the test", course.action)
         }));
     }
-    wrong
+    violations
 }
 
-/// In each entry, a tick that became a job is one that is there, and no job of a tick is there without.
-pub fn check_jobs(events: &[Event], say: Say<'_>) {
+/// Checks that the fired ticks and the cron jobs in one entry correspond one to one.
+pub fn check_jobs(events: &[Event], report: Say<'_>) {
     let mut jobs: BTreeMap<JobId, Timestamp> = BTreeMap::new();
     for event in events {
         if let Event::Submitted(job) = event
@@ -50,16 +50,16 @@ pub fn check_jobs(events: &[Event], say: Say<'_>) {
         if let TickOutcome::Fired(job) = ticked.record.fate
             && (ticked.record.count != 1 || jobs.remove(&job) != Some(ticked.record.first))
         {
-            say(format!("{}: {:?} is not one job", called(&ticked.cron), ticked.record));
+            report(format!("{}: {:?} needs exactly one job", display_name(&ticked.cron), ticked.record));
         }
     }
     for job in jobs.keys() {
-        say(format!("job {job} of a cron belongs to no tick"));
+        report(format!("job {job} of a cron belongs to no tick"));
     }
 }
 
-impl Courses {
-    fn see(&mut self, entry: &Entry, say: Say<'_>) {
+impl TickSequences {
+    fn see(&mut self, entry: &Entry, report: Say<'_>) {
         // A tick of `everywhere` has one record for each worker, all in one entry.
         let mut workers: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for event in entry.events.iter() {
@@ -72,60 +72,60 @@ impl Courses {
                 }
             }
             match event {
-                Event::CronChanged(cron) => self.change(cron, say),
+                Event::CronChanged(cron) => self.change(cron, report),
                 Event::CronTicked(ticked) => match self.0.get_mut(&ticked.generation) {
-                    Some(course) => course.take(&ticked.record, entry.time, say),
+                    Some(course) => course.take(&ticked.record, entry.time, report),
                     None => {
-                        say(format!(
-                            "a tick of a cron of {} that nobody has put",
-                            called(&ticked.cron)
+                        report(format!(
+                            "tick of unknown cron {}",
+                            display_name(&ticked.cron)
                         ));
                     }
                 },
                 Event::CronDeleted(cron) => {
-                    // One tick that is due goes with its cron, and that is told.
+                    // Deleting a cron may drop one due tick, which is reported.
                     if let Some(course) = self.0.remove(&cron.generation)
                         && !cron.is_paused()
                         && (course.after)(course.next) <= entry.time
                     {
                         let next = course.next;
-                        say(format!("{} goes, and nobody knows of {next:?}", course.action));
+                        report(format!("{} was deleted with undecided tick {next:?}", course.action));
                     }
                 }
                 _ => {}
             }
         }
-        check_jobs(&entry.events, say);
+        check_jobs(&entry.events, report);
     }
 
-    fn change(&mut self, cron: &Cron, say: Say<'_>) {
+    fn change(&mut self, cron: &Cron, report: Say<'_>) {
         let Some(next) = cron.next_run else {
-            return say("a schedule without end has ended".into());
+            return report("an endless schedule has no next run".into());
         };
         if let Some(course) = self.0.get(&cron.generation) {
             if course.next != next {
-                say(format!("{} goes on with {next:?}, {:?} was next", course.action, course.next));
+                report(format!("{} continues at {next:?}, but {:?} was next", course.action, course.next));
             }
             return;
         }
-        // Another one takes the place of this one, with what is due of it.
-        let action = called(&cron.key());
+        // A new generation replaces the previous one, including its due ticks.
+        let action = display_name(&cron.key());
         self.0.retain(|_, course| course.action != action);
         let Some(period_ms) = period_of(&cron.schedule) else {
-            return say(format!("nobody knows the schedule {}", cron.schedule));
+            return report(format!("the checker does not support the schedule {}", cron.schedule));
         };
         let after = Box::new(move |tick: Timestamp| Timestamp::from_ms(tick.as_ms() + period_ms));
         self.0.insert(cron.generation, Course { action, next, after, share_ms: 0 });
     }
 }
 
-/// The action of a cron, with its name if it has one.
-fn called(cron: &CronKey) -> String {
+/// Returns the cron's action, followed by its name if it has one.
+fn display_name(cron: &CronKey) -> String {
     let name = cron.name.iter().map(|name| format!(" {name}"));
     std::iter::once(cron.action.clone()).chain(name).collect()
 }
 
-/// How far the ticks of a schedule are apart, of those that are used where ticks are looked at.
+/// Returns the interval of a schedule. Supports only the schedules that the tests use.
 fn period_of(schedule: &str) -> Option<u64> {
     match schedule {
         "*/2 * * * * *" => Some(2_000),
@@ -136,11 +136,11 @@ fn period_of(schedule: &str) -> Option<u64> {
 }
 
 impl Course<'_> {
-    /// Takes what became of the next ticks, which was decided when it was `now`.
-    pub fn take(&mut self, record: &TickRecord, now: Timestamp, say: Say<'_>) {
+    /// Checks the next tick record, which was decided at `now`, and advances past it.
+    pub fn take(&mut self, record: &TickRecord, now: Timestamp, report: Say<'_>) {
         let (action, TickRecord { first, last, count, .. }) = (&self.action, record);
         if *first != self.next {
-            say(format!("{action} ticks at {first:?}, and {:?} was next", self.next));
+            report(format!("{action} ticks at {first:?}, and {:?} was next", self.next));
         }
         let all = std::iter::successors(Some(*first), |tick| Some((self.after)(*tick)));
         let one_more = usize::try_from(*count).unwrap_or(usize::MAX).saturating_add(1);
@@ -149,36 +149,36 @@ impl Course<'_> {
             (found, end) = (found + 1, Some(tick));
         }
         if found != *count || end != Some(*last) {
-            say(format!(
-                "{action}: {count} ticks from {first:?} to {last:?}, and there are {found}"
+            report(format!(
+                "{action}: {count} ticks from {first:?} to {last:?}, expected {found}"
             ));
         }
         if last.as_ms() + self.share_ms > now.as_ms() {
-            say(format!("{action} ticks at {last:?}, when it is {now:?}"));
+            report(format!("{action} ticked too early: {last:?} at {now:?}"));
         }
         self.next = (self.after)(*last);
     }
 
-    /// What a replica says is next, before any of the ticks was taken: the one after the last that it has
-    /// decided.
-    pub fn check_next(&self, last: Option<Timestamp>, next_run: Option<Timestamp>, say: Say<'_>) {
+    /// Checks that a replica's `next_run` is the tick after the last decided one. Call this before
+    /// [`Self::take`].
+    pub fn check_next(&self, last: Option<Timestamp>, next_run: Option<Timestamp>, report: Say<'_>) {
         let next = last.map_or(self.next, &self.after);
         let expected = Timestamp::from_ms(next.as_ms() + self.share_ms);
         if next_run != Some(expected) {
-            say(format!("{}: {next_run:?} is next after {last:?}, not {expected:?}", self.action));
+            report(format!("{}: {next_run:?} is next after {last:?}, not {expected:?}", self.action));
         }
     }
 
-    /// All that was due by then has been decided.
-    pub fn check_end(&self, until: Timestamp, say: Say<'_>) {
+    /// Checks that every tick due by `until` has a record.
+    pub fn check_end(&self, until: Timestamp, report: Say<'_>) {
         if self.next.as_ms() + self.share_ms <= until.as_ms() {
-            say(format!("{}: {:?} was missed without a word", self.action, self.next));
+            report(format!("{}: tick {:?} has no record", self.action, self.next));
         }
     }
 }
 
-/// A cron's own count of ticks that are a second apart, against the ticks of its jobs: each from the first to
-/// the last one that was decided is one job, or was counted as none.
+/// Checks the counters of a cron that ticks every second. Each tick from `first` to `last` must have one job
+/// or be counted as skipped.
 pub fn check_count(
     (first, last): (Timestamp, Timestamp),
     (fired, skipped): (u64, u64),

@@ -1,8 +1,8 @@
-//! Ticks, beats and counts as they are found from outside.
+//! Tests of the black-box checks for ticks, heartbeats and tick counts.
 
 use stint_core::{JobId, LeaseId, Skip, SkipReason, TickOutcome, TickRecord, Timestamp};
 
-use super::right::id;
+use super::valid::id;
 use crate::{Course, Found, TickJob, check_beats, check_count};
 
 const SECOND: u64 = 1_000;
@@ -26,9 +26,9 @@ fn skip(reason: SkipReason, job: Option<JobId>) -> TickOutcome {
     TickOutcome::Skipped(Skip { reason, job })
 }
 
-/// A tick each second from the first on: one became a job, two were missed, one found that job not over, and
-/// one became another job.
-fn right() -> Found<'static> {
+/// Returns a cron that ticks every second. The first tick creates a job, two are missed, one is skipped
+/// because that job is unfinished, and the last creates another job.
+fn valid_history() -> Found<'static> {
     let job = |tick, ended| TickJob {
         is_own: true,
         tick: Some(at(tick)),
@@ -55,61 +55,61 @@ fn right() -> Found<'static> {
     }
 }
 
-fn wrong(found: &mut Found<'_>) -> Vec<String> {
-    let mut wrong = Vec::new();
-    found.check(at(5), 0, &mut |what| wrong.push(what));
-    wrong
+fn violations(found: &mut Found<'_>) -> Vec<String> {
+    let mut violations = Vec::new();
+    found.check(at(5), 0, &mut |what| violations.push(what));
+    violations
 }
 
-/// What is broken, how it is broken, and what is said of it.
-type Break = (&'static str, fn(&mut Found<'_>), &'static str);
+/// A description, the corruption, and a fragment of the expected violation.
+type Corruption = (&'static str, fn(&mut Found<'_>), &'static str);
 
-const BREAKS: &[Break] = &[
-    ("a tick is missed without a word", |found| found.told.truncate(3), "missed without a word"),
+const CORRUPTIONS: &[Corruption] = &[
+    ("a tick has no record", |found| found.told.truncate(3), "has no record"),
     ("a tick comes twice", |found| found.told.push(found.told[3]), "was next"),
     ("ticks are counted wrongly", |found| found.told[1].count = 1, "1 ticks from"),
-    ("a tick comes before its time", |found| found.told[3].at = at(4), "when it is"),
+    ("a tick fires early", |found| found.told[3].at = at(4), "too early"),
     (
         "a tick has no job",
         |found| found.jobs.retain(|job, _| *job != id(2)),
         "there is no such job",
     ),
-    ("a job is of another tick", |found| job(found).tick = Some(at(4)), "is of another tick"),
-    ("a job is of no tick", |found| job(found).is_own = false, "is of no tick"),
+    ("a job has the wrong tick", |found| job(found).tick = Some(at(4)), "to another tick"),
+    ("a job has no tick", |found| job(found).is_own = false, "belongs to no tick"),
     ("a job is done and never ran", |found| found.runs.clear(), "there were 0 runs"),
     ("a job ran too often", |found| job(found).attempts = 0, "there were 1 runs"),
     ("a job ran too early", |found| drop(found.runs.insert(id(2), vec![at(3)])), "it ran at"),
-    ("a run is of no job", |found| drop(found.runs.insert(id(3), vec![at(5)])), "no such job"),
-    ("what was in time is called missed", |found| found.window_ms = 9_000, "that is no reason"),
-    ("what was over was in the way", |found| end_early(found), "that is no reason"),
+    ("a run has no job", |found| drop(found.runs.insert(id(3), vec![at(5)])), "no such job"),
+    ("a timely tick is missed", |found| found.window_ms = 9_000, "invalid skip reason"),
+    ("a finished job causes a skip", |found| end_early(found), "invalid skip reason"),
 ];
 
 fn job<'a>(found: &'a mut Found<'_>) -> &'a mut TickJob {
-    found.jobs.get_mut(&id(2)).expect("it is there")
+    found.jobs.get_mut(&id(2)).expect("the job exists")
 }
 
 fn end_early(found: &mut Found<'_>) {
-    found.jobs.get_mut(&id(1)).expect("it is there").ended = Some(at(2));
+    found.jobs.get_mut(&id(1)).expect("the job exists").ended = Some(at(2));
 }
 
 #[test]
-fn a_cron_is_judged_by_what_it_has_left() {
-    assert_eq!(wrong(&mut right()), Vec::<String>::new());
-    for (what, break_it, said) in BREAKS {
-        let mut found = right();
-        break_it(&mut found);
-        let wrong = wrong(&mut found);
-        assert!(wrong.iter().any(|one| one.contains(said)), "{what}: not {said:?}, but {wrong:?}");
+fn cron_corruptions_are_detected() {
+    assert_eq!(violations(&mut valid_history()), Vec::<String>::new());
+    for (what, corrupt, expected) in CORRUPTIONS {
+        let mut found = valid_history();
+        corrupt(&mut found);
+        let violations = violations(&mut found);
+        assert!(violations.iter().any(|one| one.contains(expected)), "{what}: not {expected:?}, but {violations:?}");
     }
-    let mut said = Vec::new();
-    right().course.check_next(Some(at(5)), Some(at(6)), &mut |what| said.push(what));
-    assert_eq!(said, Vec::<String>::new());
-    right().course.check_next(Some(at(5)), Some(at(7)), &mut |what| said.push(what));
-    assert_eq!(said.len(), 1);
+    let mut expected = Vec::new();
+    valid_history().course.check_next(Some(at(5)), Some(at(6)), &mut |what| expected.push(what));
+    assert_eq!(expected, Vec::<String>::new());
+    valid_history().course.check_next(Some(at(5)), Some(at(7)), &mut |what| expected.push(what));
+    assert_eq!(expected.len(), 1);
 }
 
 #[test]
-fn a_count_that_is_not_that_of_the_jobs_is_found() {
+fn wrong_tick_count_is_detected() {
     let count = |fired, skipped, jobs: &[u64]| {
         check_count((at(1), at(5)), (fired, skipped), jobs.iter().map(|tick| at(*tick)))
     };
@@ -119,7 +119,7 @@ fn a_count_that_is_not_that_of_the_jobs_is_found() {
 }
 
 #[test]
-fn a_run_that_beats_after_the_next_has_begun_is_found() {
+fn stale_heartbeat_is_detected() {
     let beats = |all: &[u64]| check_beats(&all.iter().copied().map(LeaseId).collect::<Vec<_>>());
     assert_eq!(beats(&[1, 1, 2, 2, 5]), Vec::<String>::new());
     assert_eq!(beats(&[1, 2, 1, 2]).len(), 1);

@@ -1,4 +1,4 @@
-//! Rules that a history does not keep.
+//! Corruptions that violate declared limits and notification rules.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use crate::History;
 
 const ONE: NonZeroU32 = NonZeroU32::MIN;
 
-/// The entry of the first claim has this rule about the job's action, and this event about the job as well.
-fn add(seen: &mut History, rule: impl Fn(String) -> Rule, event: fn(Job) -> Event) {
-    for entry in seen.entries.values_mut() {
+/// Adds a rule for the job's action and an event for the job to the entry of the first claim.
+fn add(history: &mut History, rule: impl Fn(String) -> Rule, event: fn(Job) -> Event) {
+    for entry in history.entries.values_mut() {
         let claim = entry.events.iter().find(|event| matches!(event, Event::Claimed(_)));
         let Some(job) = claim.and_then(Event::job).map(|job| Job::clone(job)) else { continue };
         let rule = rule(job.spec.action.clone());
@@ -24,35 +24,35 @@ fn add(seen: &mut History, rule: impl Fn(String) -> Rule, event: fn(Job) -> Even
     }
 }
 
-fn claim_two(seen: &mut History, own: Limit, per_key: Option<PerKey>) {
+fn claim_two(history: &mut History, own: Limit, per_key: Option<PerKey>) {
     let limits = ActionLimits { own, per_key, ..ActionLimits::default() };
-    add(seen, |action| Rule::Limits(action, limits.clone()), |job| Event::Claimed(job.into()));
+    add(history, |action| Rule::Limits(action, limits.clone()), |job| Event::Claimed(job.into()));
 }
 
-pub(super) fn too_many(seen: &mut History) {
-    claim_two(seen, Limit { max_running: Some(ONE), rate: None }, None);
+pub(super) fn too_many(history: &mut History) {
+    claim_two(history, Limit { max_running: Some(ONE), rate: None }, None);
 }
 
-pub(super) fn too_many_of_a_key(seen: &mut History) {
-    claim_two(seen, Limit::default(), Some(PerKey { key: Vec::new(), max_running: ONE }));
+pub(super) fn too_many_of_a_key(history: &mut History) {
+    claim_two(history, Limit::default(), Some(PerKey { key: Vec::new(), max_running: ONE }));
 }
 
-pub(super) fn too_soon(seen: &mut History) {
+pub(super) fn too_soon(history: &mut History) {
     let rate = Some(Rate { count: ONE, per: Span::from_ms(1_000), burst: None });
-    claim_two(seen, Limit { max_running: None, rate }, None);
+    claim_two(history, Limit { max_running: None, rate }, None);
 }
 
-fn telling(action: String) -> Rule {
+fn failure_alerts(action: String) -> Rule {
     let notify = [(Occasion::Failure, ["ops".to_owned()].into())].into();
     Rule::Alerts(Subject::Action(action), Alerts { notify, ..Alerts::default() })
 }
 
-pub(super) fn untold(seen: &mut History) {
-    add(seen, telling, |job| Event::Ended(Job { status: Status::Error, ..job }.into()));
+pub(super) fn drop_notification(history: &mut History) {
+    add(history, failure_alerts, |job| Event::Ended(Job { status: Status::Error, ..job }.into()));
 }
 
-pub(super) fn made_up(seen: &mut History) {
-    add(seen, telling, |mut job| {
+pub(super) fn fake_notification(history: &mut History) {
+    add(history, failure_alerts, |mut job| {
         let subject = Subject::Action(job.spec.action.clone());
         let told = Notification::new(Occasion::Failure, subject, job.created_at);
         job.spec.parameters = Some(told.to_parameters());

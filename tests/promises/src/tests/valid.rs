@@ -1,4 +1,4 @@
-//! A history that is right: made by the specification itself, entry by entry.
+//! Builds a valid history by applying commands to the real state machine.
 
 use std::time::Duration;
 
@@ -16,10 +16,10 @@ pub(super) const PLACE: &str = "place";
 const BEAT: &str = "beat";
 const STEP: Duration = Duration::from_millis(100);
 
-struct Story {
+struct Scenario {
     state: State,
     now: Duration,
-    seen: History,
+    history: History,
 }
 
 fn worker(number: u64) -> WorkerId {
@@ -45,17 +45,17 @@ fn spec(action: &str, key: Option<&str>) -> JobSpec {
     }
 }
 
-impl Story {
+impl Scenario {
     fn time(&self) -> Timestamp {
         Timestamp::from_ms(EPOCH_MS + u64::try_from(self.now.as_millis()).unwrap_or(0))
     }
 
-    /// One more entry.
+    /// Applies a command and records its entry.
     fn apply(&mut self, command: Command) -> Vec<Event> {
         self.now += STEP;
         let outcome = self.state.apply(self.time(), command);
         outcome.reply.unwrap_or_else(|refusal| panic!("refused: {refusal}"));
-        let index = self.seen.entries.last_key_value().map_or(1, |(index, _)| index + 1);
+        let index = self.history.entries.last_key_value().map_or(1, |(index, _)| index + 1);
         let entry = Entry {
             at: self.now,
             term: 1,
@@ -65,16 +65,16 @@ impl Story {
             sizes: Sizes { live: self.state.jobs().len(), text: 100, ..Sizes::default() },
             ..Entry::after(&self.state, &outcome.events)
         };
-        self.seen.entries.insert(index, entry);
+        self.history.entries.insert(index, entry);
         outcome.events
     }
 
-    /// A call that ends now, and began a little before.
+    /// Records a call that started shortly before now.
     fn call(&mut self, job: JobId, ask: Ask, answer: Answer) {
         let began = self.now.saturating_sub(STEP / 2);
         self.now += STEP / 4;
         let by = "one".to_owned();
-        self.seen.calls.push(Call { by, began, ended: self.now, job: Some(job), ask, answer });
+        self.history.calls.push(Call { by, began, ended: self.now, job: Some(job), ask, answer });
         self.now += STEP;
     }
 
@@ -101,7 +101,7 @@ impl Story {
         self.call(id(number), Ask::Submit(key), Answer::Done(None));
     }
 
-    /// A worker takes what is due, which has to be this job, and begins with it.
+    /// Claims the next due job for a worker and starts its run.
     fn begin(&mut self, by: u64) -> Job {
         let events = self.apply(Command::Claim { worker: worker(by), epoch: Epoch(1), max: 1 });
         let claimed = events.iter().find_map(|event| match event {
@@ -119,7 +119,7 @@ impl Story {
             ended: None,
             code: None,
         };
-        self.seen.runs.push(run);
+        self.history.runs.push(run);
         job
     }
 
@@ -132,7 +132,7 @@ impl Story {
     }
 
     fn finish(&mut self, by: u64, job: JobId, lease: LeaseId, cause: ExitCause) -> Job {
-        let run = self.seen.runs.iter_mut().find(|run| run.lease == lease).expect("it runs");
+        let run = self.history.runs.iter_mut().find(|run| run.lease == lease).expect("the run exists");
         run.ended = Some(self.now);
         run.code = (cause == ExitCause::Own).then_some(0);
         let exit = Exit { cause, code: 0, signal: None };
@@ -146,15 +146,16 @@ impl Story {
     }
 }
 
-/// Two workers; a job that ends, one that is canceled while it runs, one that is deleted, and a cron.
-pub(super) fn right() -> History {
+/// Returns a history with two workers, a cron, and three jobs: one succeeds, one is canceled while running,
+/// and one is deleted.
+pub(super) fn valid_history() -> History {
     let epoch = Timestamp::from_ms(EPOCH_MS);
-    let seen = History { epoch, lease: Duration::from_secs(4), ..History::default() };
+    let history = History { epoch, lease: Duration::from_secs(4), ..History::default() };
     let state = State::default();
-    let mut story = Story { state, now: Duration::from_secs(1), seen };
+    let mut scenario = Scenario { state, now: Duration::from_secs(1), history };
     for number in [1, 2] {
         let actions = [ACTION, BEAT].map(|name| (name.to_owned(), ActionOffer::default()));
-        story.apply(Command::Register(Registration {
+        scenario.apply(Command::Register(Registration {
             previous: stint_core::Previous::default(),
             worker: worker(number),
             incarnation: Incarnation(number),
@@ -163,41 +164,41 @@ pub(super) fn right() -> History {
             ttl: Span::from_ms(600_000),
             profile: None,
         }));
-        story.apply(Command::Confirm { worker: worker(number), epoch: Epoch(1) });
+        scenario.apply(Command::Confirm { worker: worker(number), epoch: Epoch(1) });
     }
-    work(&mut story);
-    tick(&mut story);
-    look_at_the_end(&mut story);
-    story.seen
+    work(&mut scenario);
+    tick(&mut scenario);
+    record_final_states(&mut scenario);
+    scenario.history
 }
 
-fn work(story: &mut Story) {
-    story.submit(1);
-    let waiting = Job::clone(story.state.job(id(1)).expect("it waits"));
-    story.read(&waiting);
-    let running = story.begin(1);
-    story.read(&running);
-    story.write(1, &running, 0, &["0", "1"]);
-    story.write(1, &running, 2, &["2"]);
-    let done = story.finish(1, running.id, running.lease().unwrap_or_default(), ExitCause::Own);
-    story.read(&done);
+fn work(scenario: &mut Scenario) {
+    scenario.submit(1);
+    let waiting = Job::clone(scenario.state.job(id(1)).expect("the job exists"));
+    scenario.read(&waiting);
+    let running = scenario.begin(1);
+    scenario.read(&running);
+    scenario.write(1, &running, 0, &["0", "1"]);
+    scenario.write(1, &running, 2, &["2"]);
+    let done = scenario.finish(1, running.id, running.lease().unwrap_or_default(), ExitCause::Own);
+    scenario.read(&done);
 
-    story.submit(2);
-    let running = story.begin(2);
-    story.apply(Command::Cancel { job: id(2) });
-    story.call(id(2), Ask::Cancel, Answer::Done(None));
+    scenario.submit(2);
+    let running = scenario.begin(2);
+    scenario.apply(Command::Cancel { job: id(2) });
+    scenario.call(id(2), Ask::Cancel, Answer::Done(None));
     let lease = running.lease().unwrap_or_default();
-    story.finish(2, running.id, lease, ExitCause::Canceled);
+    scenario.finish(2, running.id, lease, ExitCause::Canceled);
 
-    story.submit(3);
-    story.apply(Command::Delete { job: id(3) });
-    story.call(id(3), Ask::Delete, Answer::Done(None));
+    scenario.submit(3);
+    scenario.apply(Command::Delete { job: id(3) });
+    scenario.call(id(3), Ask::Delete, Answer::Done(None));
 }
 
-fn tick(story: &mut Story) {
-    let anchor = story.time();
+fn tick(scenario: &mut Scenario) {
+    let anchor = scenario.time();
     let next = Timestamp::from_ms((anchor.as_ms() / 2_000 + 1) * 2_000);
-    story.apply(Command::PutCron(Box::new(NewCron {
+    scenario.apply(Command::PutCron(Box::new(NewCron {
         id: CronId::from_bytes([9; 16]),
         name: None,
         set: None,
@@ -213,11 +214,11 @@ fn tick(story: &mut Story) {
     })));
     for number in 0..2 {
         let cursor = Timestamp::from_ms(next.as_ms() + number * 2_000);
-        while story.time() < cursor {
-            story.now += STEP;
+        while scenario.time() < cursor {
+            scenario.now += STEP;
         }
-        let generation = story.state.cron(BEAT).expect("it is put").generation;
-        story.apply(Command::Fire(vec![Firing {
+        let generation = scenario.state.cron(BEAT).expect("the cron exists").generation;
+        scenario.apply(Command::Fire(vec![Firing {
             cron: BEAT.into(),
             generation,
             cursor,
@@ -227,25 +228,25 @@ fn tick(story: &mut Story) {
             next_run: Some(Timestamp::from_ms(cursor.as_ms() + 2_000)),
             day: None,
         }]));
-        let running = story.begin(1);
+        let running = scenario.begin(1);
         let lease = running.lease().unwrap_or_default();
-        story.finish(1, running.id, lease, ExitCause::Own);
+        scenario.finish(1, running.id, lease, ExitCause::Own);
     }
-    story.apply(Command::DeleteCron { cron: BEAT.into(), undecided: None });
+    scenario.apply(Command::DeleteCron { cron: BEAT.into(), undecided: None });
 }
 
-fn look_at_the_end(story: &mut Story) {
-    let seen = &mut story.seen;
-    seen.rest_from = seen.entries.last_key_value().map(|(index, _)| *index);
-    seen.members = ["one", "two"].map(str::to_owned).into();
-    let first = seen.runs.first().expect("a run").lease;
+fn record_final_states(scenario: &mut Scenario) {
+    let history = &mut scenario.history;
+    history.rest_from = history.entries.last_key_value().map(|(index, _)| *index);
+    history.members = ["one", "two"].map(str::to_owned).into();
+    let first = history.runs.first().expect("a run").lease;
     for host in ["one", "two"] {
-        for (job, status) in seen.statuses() {
+        for (job, status) in history.statuses() {
             let numbers = if job == id(1) { 0..3 } else { 0..0 };
             let lines = numbers.map(|number| (number, format!("{first} {number}"))).collect();
             let (host, status) = (host.to_owned(), Some(status.name().to_owned()));
             let lines = Some(lines);
-            seen.finals.push(Final { host, job, status, key: None, record: None, lines });
+            history.finals.push(Final { host, job, status, key: None, record: None, lines });
         }
     }
 }

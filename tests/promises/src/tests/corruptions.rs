@@ -1,0 +1,483 @@
+//! Corruptions of a valid history, each with the checker that must detect it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stint_core::{AttemptEnd, CapacityMap, Event, Job, LeaseId, Status, Timestamp, WorkerStatus};
+
+use super::valid::PLACE;
+use super::rules;
+use crate::{
+    Answer, Ask, BOUNDS, CAPACITY, FENCE, History, KEPT, LEASE, LIMITS, LINES, ONE_LOG, Promise,
+    READS, RESULTS, TABLE, TICKS, TOLD,
+};
+
+/// A description, the responsible checker, the corruption, and a fragment of the expected violation.
+pub(super) type Corruption = (&'static str, Promise, fn(&mut History), &'static str);
+
+pub(super) const CORRUPTIONS: &[Corruption] = &[
+    ("an accepted job is lost", KEPT, lose_job, "is not in the log"),
+    ("one submission creates two jobs", KEPT, submit_twice, "created two jobs"),
+    ("a job is accepted before it is committed", KEPT, accept_early, "does not match job"),
+    ("a job has no submission", KEPT, forget_calls, "no client submitted"),
+    ("a replica loses a job", KEPT, lose_final, "on two"),
+    ("a replica has a different final status", KEPT, other_final, "on two"),
+    ("a job has a different key", KEPT, other_key, "maps to a different job"),
+    ("a finished job changes", KEPT, other_record, "finished job differ"),
+    ("a job fails unexpectedly", KEPT, fail, "unexpected final status"),
+    ("a rejected submission creates a job", KEPT, refuse_all, "was rejected but created"),
+    ("a deleted job still exists", KEPT, undelete, "deleted job still exists"),
+    ("a job has two leases", LEASE, two_leases, "has two leases"),
+    ("a finished job has a lease", LEASE, never_end, "is done, and has 1 leases"),
+    ("a worker's runs differ from its jobs", LEASE, forget_runs, "but its jobs hold"),
+    ("a lease is granted twice", LEASE, lease_again, "was granted after"),
+    ("a lease was never granted", LEASE, lease_of_another, "was never granted"),
+    ("output under a stale lease is accepted", LEASE, stale_lines, "its lease is"),
+    ("a lease expires early", LEASE, early_expiry, "expired after"),
+    ("a result differs from its run", RESULTS, other_code, "has exit code"),
+    ("a result is logged before its run ends", RESULTS, early_result, "run is Some(Run"),
+    ("a run outlives its expired lease", RESULTS, late_end, "its lease expired"),
+    ("a run is logged as not started", RESULTS, not_started, "logged as not started"),
+    ("too many jobs run", LIMITS, rules::too_many, "max_running of"),
+    ("too many jobs run for one key", LIMITS, rules::too_many_of_a_key, "max_running_per_key"),
+    ("jobs start too fast", LIMITS, rules::too_soon, "the rate"),
+    ("a failure has no notification", TOLD, rules::drop_notification, "were not notified"),
+    ("a notification has no failure", TOLD, rules::fake_notification, "matches no failure"),
+    ("two runs overlap", FENCE, overlap, "overlap"),
+    ("a run never ends and another begins", FENCE, no_end, "overlap"),
+    ("a run begins before its claim", FENCE, run_early, "had no lease"),
+    ("a lease is run twice", FENCE, run_twice, "was run twice"),
+    ("a tick is missing", TICKS, skip_tick, "was next"),
+    ("a tick is recorded twice", TICKS, tick_twice, "was next"),
+    ("a tick fires early", TICKS, tick_early, "too early"),
+    ("a cron job belongs to no tick", TICKS, drop_tick_records, "belongs to no tick"),
+    ("a tick has no job", TICKS, tick_without_job, "exactly one job"),
+    ("a cron is deleted with undecided ticks", TICKS, late_deletion, "undecided tick"),
+    ("a worker exceeds its capacity", CAPACITY, overdraw, "(total "),
+    ("a usage counter is wrong", CAPACITY, miscount, "(total "),
+    ("a read is stale", READS, stale_read, "matches no version"),
+    ("a read goes back in time", READS, read_back, "matches no version"),
+    ("a read returns uncommitted data", READS, early_read, "matches no version"),
+    ("a read has the wrong timestamp", READS, other_time, "matches no version"),
+    ("a cancellation has no effect", READS, ignore_cancel, "matches no version"),
+    ("an existing job is not found", READS, not_found, "matches no version"),
+    ("a read has the wrong status", READS, other_status, "matches no version"),
+    ("a resurrected job is not canceled", READS, clear_cancel_flag, "matches no version"),
+    ("a job is canceled without a request", READS, forget_calls, "no client asked"),
+    ("the state exceeds a size limit", BOUNDS, outgrow, "entry"),
+    ("finished jobs stay in the state", BOUNDS, leak, "bytes remain"),
+    ("an oversized request is accepted", BOUNDS, accept_too_much, "TooMuch"),
+    ("a page is too long", BOUNDS, long_page, "Page"),
+    ("an entry is missing", ONE_LOG, lose_entry, "follows"),
+    ("the term decreases", ONE_LOG, term_back, "has term"),
+    ("one wrong clock sets the log time", ONE_LOG, clock_wins, "no more than one clock"),
+    ("the log time decreases", ONE_LOG, time_back, "time went back"),
+    ("a finished job runs again", TABLE, run_again, "became running after done"),
+    ("a new job is already running", TABLE, submit_as_running, "became running after nothing"),
+    ("a line is missing", LINES, lose_line, "has 1 lines, then"),
+    ("lines are reordered", LINES, swap_lines, "expected line number"),
+    ("a replica loses a line", LINES, lose_final_line, "has different lines"),
+    ("a replica has a different line", LINES, other_line, "has different lines"),
+];
+
+/// Modifies the events of every entry.
+pub(super) fn edit(history: &mut History, mut change: impl FnMut(&mut Vec<Event>)) {
+    for entry in history.entries.values_mut() {
+        let mut events = entry.events.to_vec();
+        change(&mut events);
+        entry.events = events.into();
+    }
+}
+
+pub(super) fn with(job: &Arc<Job>, change: impl FnOnce(&mut Job)) -> Arc<Job> {
+    let mut job = Job::clone(job);
+    change(&mut job);
+    Arc::new(job)
+}
+
+fn lose_job(history: &mut History) {
+    edit(history, |events| events.retain(|event| !matches!(event, Event::Submitted(_))));
+}
+
+fn submit_twice(history: &mut History) {
+    edit(history, |events| {
+        let again = events.iter().find_map(|event| match event {
+            Event::Submitted(job) if job.cron.is_none() => Some(with(job, |job| {
+                job.id = job.id.derive(job.created_at, "again");
+                job.retry_from = job.id;
+            })),
+            _ => None,
+        });
+        events.extend(again.map(Event::Submitted));
+    });
+}
+
+fn accept_early(history: &mut History) {
+    for call in &mut history.calls {
+        (call.began, call.ended) = (Duration::ZERO, Duration::ZERO);
+    }
+}
+
+fn forget_calls(history: &mut History) {
+    history.calls.clear();
+}
+
+fn lose_final(history: &mut History) {
+    history.finals.retain(|end| end.host != "two");
+}
+
+fn other_final(history: &mut History) {
+    for end in history.finals.iter_mut().filter(|end| end.host == "two") {
+        end.status = Some("running".to_owned());
+    }
+}
+
+fn other_key(history: &mut History) {
+    history.finals.iter_mut().for_each(|end| end.key = Some("bob-1".to_owned()));
+}
+
+fn other_record(history: &mut History) {
+    let all = history.finals.iter_mut();
+    all.for_each(|end| end.record = Some(format!("{} on {}", end.job, end.host)));
+}
+
+fn fail(history: &mut History) {
+    history.finals.iter_mut().for_each(|end| end.status = Some("error".to_owned()));
+}
+
+fn refuse_all(history: &mut History) {
+    history.calls.iter_mut().for_each(|call| call.answer = Answer::Refused(503));
+}
+
+fn undelete(history: &mut History) {
+    let deleted = history.finals.iter_mut().filter(|end| end.status.as_deref() == Some("deleted"));
+    deleted.for_each(|end| end.status = Some("done".to_owned()));
+}
+
+fn never_end(history: &mut History) {
+    edit(history, |events| {
+        for event in events {
+            if let Event::Ended(job) = event {
+                *job =
+                    with(job, |job| job.attempts.iter_mut().for_each(|attempt| attempt.end = None));
+            }
+        }
+    });
+}
+
+fn forget_runs(history: &mut History) {
+    for worker_state in history.entries.values_mut().flat_map(|entry| entry.workers.iter_mut()) {
+        worker_state.counted.as_mut().expect("usage is recorded").1.clear();
+    }
+}
+
+fn two_leases(history: &mut History) {
+    for entry in history.entries.values_mut() {
+        if let Some(hold) = entry.holds.first().cloned() {
+            entry.holds.push(hold);
+        }
+    }
+}
+
+fn lease_again(history: &mut History) {
+    edit(history, |events| {
+        let again = events.iter().find(|event| matches!(event, Event::Claimed(_))).cloned();
+        events.extend(again);
+    });
+}
+
+fn lease_of_another(history: &mut History) {
+    for hold in history.entries.values_mut().flat_map(|entry| entry.holds.iter_mut()) {
+        hold.lease = LeaseId(77);
+    }
+}
+
+fn stale_lines(history: &mut History) {
+    edit(history, |events| {
+        for event in events {
+            if let Event::LinesAppended { lines, .. } = event {
+                for line in lines {
+                    line.text = "0 0".to_owned();
+                }
+            }
+        }
+    });
+}
+
+fn early_expiry(history: &mut History) {
+    let entry = history.entries.values_mut().nth(3).expect("an entry");
+    entry.workers.iter_mut().for_each(|worker_state| worker_state.status = WorkerStatus::Dead);
+}
+
+fn other_code(history: &mut History) {
+    history.runs.iter_mut().for_each(|run| run.code = Some(7));
+}
+
+fn early_result(history: &mut History) {
+    history.runs.iter_mut().for_each(|run| run.ended = None);
+}
+
+fn late_end(history: &mut History) {
+    lose(history, &AttemptEnd::WorkerDead);
+    for worker_state in history.entries.values_mut().flat_map(|entry| entry.workers.iter_mut()) {
+        worker_state.status = WorkerStatus::Dead;
+    }
+    early_result(history);
+}
+
+fn not_started(history: &mut History) {
+    lose(history, &AttemptEnd::CouldNotStart("there is no file".to_owned()));
+}
+
+/// Replaces the result of every attempt of each ended job.
+fn lose(history: &mut History, end: &AttemptEnd) {
+    edit(history, |events| {
+        for event in events {
+            if let Event::Ended(job) = event {
+                *job = with(job, |job| {
+                    for attempt in &mut job.attempts {
+                        attempt.end = attempt.end.take().map(|(at, _)| (at, end.clone()));
+                    }
+                });
+            }
+        }
+    });
+}
+
+fn overlap(history: &mut History) {
+    let mut next = history.runs.first().expect("a run").clone();
+    (next.lease, next.began) = (LeaseId(99), next.began + Duration::from_micros(1));
+    history.runs.push(next);
+}
+
+fn no_end(history: &mut History) {
+    let first = history.runs.first_mut().expect("a run");
+    let mut next = first.clone();
+    (next.lease, next.began) = (LeaseId(99), next.began + Duration::from_secs(100));
+    first.ended = None;
+    history.runs.push(next);
+}
+
+fn run_early(history: &mut History) {
+    history.runs.iter_mut().for_each(|run| run.began = Duration::ZERO);
+}
+
+fn run_twice(history: &mut History) {
+    let again = history.runs.first().expect("a run").clone();
+    history.runs.push(again);
+}
+
+fn skip_tick(history: &mut History) {
+    let mut is_first = true;
+    edit(history, |events| {
+        let before = events.len();
+        if is_first {
+            events.retain(|event| !matches!(event, Event::CronTicked(_)));
+        }
+        is_first &= before == events.len();
+    });
+}
+
+fn tick_twice(history: &mut History) {
+    edit(history, |events| {
+        let again = events.iter().find(|event| matches!(event, Event::CronTicked(_))).cloned();
+        events.extend(again);
+    });
+}
+
+fn tick_early(history: &mut History) {
+    for entry in history.entries.values_mut() {
+        entry.time = Timestamp::from_ms(1);
+    }
+}
+
+fn drop_tick_records(history: &mut History) {
+    edit(history, |events| events.retain(|event| !matches!(event, Event::CronTicked(_))));
+}
+
+fn tick_without_job(history: &mut History) {
+    edit(history, |events| events.retain(|event| !matches!(event, Event::Submitted(_))));
+}
+
+fn late_deletion(history: &mut History) {
+    for entry in history.entries.values_mut() {
+        if entry.events.iter().any(|event| matches!(event, Event::CronDeleted(_))) {
+            entry.time = Timestamp::from_ms(entry.time.as_ms() + 60_000);
+        }
+    }
+}
+
+fn overdraw(history: &mut History) {
+    for worker_state in history.entries.values_mut().flat_map(|entry| entry.workers.iter_mut()) {
+        worker_state.capacity = CapacityMap::default();
+    }
+}
+
+fn miscount(history: &mut History) {
+    for worker_state in history.entries.values_mut().flat_map(|entry| entry.workers.iter_mut()) {
+        worker_state.counted.as_mut().expect("usage is recorded").0 =
+            [(PLACE.to_owned(), 7)].into_iter().collect();
+    }
+}
+
+/// Makes the last read return the job's first version.
+fn stale_read(history: &mut History) {
+    let first =
+        history.calls.iter().find(|call| call.ask == Ask::Read).expect("a read").answer.clone();
+    let last = history.calls.iter_mut().rev().find(|call| call.ask == Ask::Read).expect("a read");
+    last.answer = first;
+}
+
+/// Swaps the responses of the first two reads, so that the later one sees an older version.
+fn read_back(history: &mut History) {
+    let mut reads: Vec<_> = history.calls.iter_mut().filter(|call| call.ask == Ask::Read).collect();
+    let [one, two, ..] = reads.as_mut_slice() else { panic!("two reads") };
+    std::mem::swap(&mut one.answer, &mut two.answer);
+}
+
+fn early_read(history: &mut History) {
+    let last =
+        history.calls.iter().rev().find(|call| call.ask == Ask::Read).expect("one").answer.clone();
+    let first = history.calls.iter_mut().find(|call| call.ask == Ask::Read).expect("a read");
+    first.answer = last;
+}
+
+fn other_time(history: &mut History) {
+    for call in &mut history.calls {
+        if let Answer::Done(Some(shown)) = &mut call.answer {
+            shown.updated = Timestamp::from_ms(1);
+        }
+    }
+}
+
+fn ignore_cancel(history: &mut History) {
+    edit(history, |events| {
+        events.retain(|event| match event {
+            Event::CancelRequested(_) => false,
+            Event::Ended(job) => job.status != Status::Cancel,
+            _ => true,
+        });
+    });
+    for entry in history.entries.values_mut() {
+        entry.jobs.retain(|shape| !shape.is_to_cancel);
+    }
+}
+
+/// Models a cancellation while the job's worker is returning, which sets a flag but emits no event.
+pub(super) fn set_cancel_flag(history: &mut History, is_to_cancel: bool) {
+    edit(history, |events| events.retain(|event| !matches!(event, Event::CancelRequested(_))));
+    for shape in history.entries.values_mut().flat_map(|entry| entry.jobs.iter_mut()) {
+        if shape.status == Status::CancelRequest {
+            (shape.status, shape.is_to_cancel) = (Status::WorkerResurrection, is_to_cancel);
+        }
+    }
+}
+
+fn clear_cancel_flag(history: &mut History) {
+    set_cancel_flag(history, false);
+}
+
+fn other_status(history: &mut History) {
+    for shape in history.entries.values_mut().flat_map(|entry| entry.jobs.iter_mut()) {
+        if shape.status == Status::Running {
+            shape.status = Status::CancelRequest;
+        }
+    }
+}
+
+fn not_found(history: &mut History) {
+    for call in history.calls.iter_mut().filter(|call| call.ask == Ask::Read) {
+        call.answer = Answer::NotFound;
+    }
+}
+
+fn outgrow(history: &mut History) {
+    history.entries.values_mut().for_each(|entry| entry.sizes.tick_records = 51);
+}
+
+fn leak(history: &mut History) {
+    history.entries.values_mut().for_each(|entry| entry.sizes.text = 1 << 20);
+}
+
+fn accept_too_much(history: &mut History) {
+    let mut call = history.calls.first().expect("a call").clone();
+    (call.ask, call.answer) = (Ask::TooMuch, Answer::Done(None));
+    history.calls.push(call);
+}
+
+fn long_page(history: &mut History) {
+    let mut call = history.calls.first().expect("a call").clone();
+    (call.ask, call.answer) = (Ask::Page(10), Answer::Listed(11));
+    history.calls.push(call);
+}
+
+fn lose_entry(history: &mut History) {
+    history.entries.remove(&3);
+}
+
+fn term_back(history: &mut History) {
+    history.entries.values_mut().take(3).for_each(|entry| entry.term = 9);
+}
+
+fn time_back(history: &mut History) {
+    let first = history.entries.values_mut().next().expect("an entry");
+    first.time = Timestamp::from_ms(u64::MAX);
+}
+
+fn clock_wins(history: &mut History) {
+    let last = history.entries.values_mut().next_back().expect("an entry");
+    last.time = Timestamp::from_ms(last.time.as_ms() + 60_000);
+}
+
+fn run_again(history: &mut History) {
+    edit(history, |events| {
+        let again = events.iter().find_map(|event| match event {
+            Event::Ended(job) if job.status == Status::Done => {
+                Some(with(job, |job| job.status = Status::Running))
+            }
+            _ => None,
+        });
+        events.extend(again.map(Event::Claimed));
+    });
+}
+
+fn submit_as_running(history: &mut History) {
+    edit(history, |events| {
+        for event in events {
+            if let Event::Submitted(job) = event {
+                *job = with(job, |job| job.status = Status::Running);
+            }
+        }
+    });
+}
+
+fn lose_line(history: &mut History) {
+    edit(history, |events| {
+        for event in events {
+            if let Event::LinesAppended { lines, first: 0, .. } = event {
+                lines.pop();
+            }
+        }
+    });
+}
+
+fn swap_lines(history: &mut History) {
+    edit(history, |events| {
+        for event in events {
+            if let Event::LinesAppended { lines, .. } = event {
+                lines.reverse();
+            }
+        }
+    });
+}
+
+fn lose_final_line(history: &mut History) {
+    for end in history.finals.iter_mut().filter(|end| end.host == "two") {
+        end.lines.as_mut().and_then(Vec::pop);
+    }
+}
+
+fn other_line(history: &mut History) {
+    let lines = history.finals.iter_mut().flat_map(|end| end.lines.iter_mut().flatten());
+    lines.for_each(|(_, line)| line.push('x'));
+}
