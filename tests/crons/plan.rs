@@ -8,7 +8,7 @@ use chrono::{DateTime, Utc};
 use croner::parser::{CronParser, Seconds};
 use serde_json::json;
 use stint_core::Timestamp;
-use stint_promises::Course;
+use stint_promises::TickSequence;
 use stint_schedule::Zone;
 
 use super::counted::{decided, put};
@@ -132,8 +132,8 @@ impl Cron {
 
 impl Put {
     /// Returns the tick sequence from the first tick on.
-    pub(crate) fn course(&self) -> Course<'_> {
-        Course {
+    pub(crate) fn course(&self) -> TickSequence<'_> {
+        TickSequence {
             action: self.action.clone(),
             next: Timestamp::from_ms(self.first_ms),
             after: Box::new(|tick| Timestamp::from_ms(self.ticks.after(tick.as_ms()))),

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 use stint_core::{JobId, TickOutcome, TickRecord, Timestamp};
-use stint_promises::{Found, TickJob};
+use stint_promises::{ObservedCron, TickJob};
 
 use super::plan::Put;
 use super::witness::{Told, Witness};
@@ -58,14 +58,14 @@ pub(crate) fn reach(
         due += put.due(end_ms).len();
         // The crons keep firing. Read the runs before the jobs, so that every run has its job.
         let runs = runs_of(out, &put.action);
-        let mut found = Found {
+        let mut found = ObservedCron {
             course: put.course(),
             window_ms: put.window_ms,
-            told: records_of(&told, put).collect(),
+            records: records_of(&told, put).collect(),
             jobs: jobs_of(cluster, put, &runs),
             runs,
         };
-        for record in &found.told {
+        for record in &found.records {
             let due_ms = record.first.as_ms() + put.share_ms;
             match record.fate {
                 TickOutcome::Fired(job) => {

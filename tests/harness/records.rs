@@ -15,7 +15,8 @@ use stint_core::{
     WorkerStatus,
 };
 use stint_promises::{
-    Answer, Ask, Call, Entry, Final, Having, History, Hold, KEPT, KEY, Shown, judge,
+    Answer, Ask, Call, Entry, FinalJob, HeldLease, History, JobResponse, KEPT, KEY, WorkerSnapshot,
+    judge,
 };
 
 use super::{Cluster, watcher};
@@ -48,8 +49,8 @@ pub(crate) fn time(value: &Value) -> Option<Timestamp> {
 }
 
 /// Parses the job in a response, if there is one.
-pub(crate) fn shown(job: &Value) -> Option<Shown> {
-    Some(Shown {
+pub(crate) fn shown(job: &Value) -> Option<JobResponse> {
+    Some(JobResponse {
         status: job["status"].as_str()?.to_owned(),
         updated: time(&job["lastUpdated"])?,
         attempt: u32::try_from(job["attempt"].as_u64()?).ok()?,
@@ -64,8 +65,8 @@ pub(crate) fn accepted(key: &str, job: &str) -> Call {
 }
 
 /// Returns the record of a job's final state according to `host`.
-pub(crate) fn end(host: &str, job: &Value) -> Final {
-    Final {
+pub(crate) fn end(host: &str, job: &Value) -> FinalJob {
+    FinalJob {
         host: host.to_owned(),
         job: id_of(job),
         status: job["status"].as_str().map(str::to_owned),
@@ -88,10 +89,10 @@ pub(crate) fn lines(cluster: &Cluster, i: usize, id: &str) -> Vec<String> {
 }
 
 /// Asserts that every accepted job exists and has finished, and that no other job exists.
-pub(crate) fn are_kept(calls: Vec<Call>, finals: Vec<Final>, may_fail: bool) {
+pub(crate) fn are_kept(calls: Vec<Call>, finals: Vec<FinalJob>, may_fail: bool) {
     let members = finals.iter().map(|end| end.host.clone()).collect();
-    let rest_from = Some(0);
-    let seen = History { calls, finals, members, may_fail, rest_from, ..History::default() };
+    let healed_at_index = Some(0);
+    let seen = History { calls, finals, members, may_fail, healed_at_index, ..History::default() };
     let wrong = judge(&seen, &[KEPT]);
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
@@ -208,13 +209,13 @@ pub(crate) fn entries(told: &[watcher::Told], capacity: &CapacityMap) -> BTreeMa
             ..Entry::default()
         });
         entry.events = entry.events.iter().cloned().chain([event]).collect();
-        entry.holds = Hold::all_of(held.values());
+        entry.holds = HeldLease::all_of(held.values());
         entry.workers = entry.holds.iter().map(|hold| having(hold.worker, capacity)).collect();
     }
     entries
 }
 
-fn having(worker: WorkerId, capacity: &CapacityMap) -> Having {
+fn having(worker: WorkerId, capacity: &CapacityMap) -> WorkerSnapshot {
     let (status, epoch) = (WorkerStatus::Running, Epoch::default());
-    Having { worker, status, epoch, renewal: 0, capacity: capacity.clone(), counted: None }
+    WorkerSnapshot { worker, status, epoch, renewal: 0, capacity: capacity.clone(), counted: None }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use stint_core::{Event, JobId};
 use stint_promises::{
-    CAPACITY, Entry, Final, History, KEPT, LEASE, LINES, READS, TABLE, check_order, judge,
+    CAPACITY, Entry, FinalJob, History, KEPT, LEASE, LINES, READS, TABLE, check_order, judge,
 };
 
 use crate::harness::records::{end, entries, id_of};
@@ -36,15 +36,18 @@ impl Found<'_> {
         let events = self.told.iter().filter_map(|(_, event)| event.as_ref());
         let mut wrong = check_order(events.map(|event| (event.index, event.number)));
         let slots = [("slots".to_owned(), SLOTS)].into_iter().collect();
-        let log =
-            History { entries: entries(self.told, &slots), is_told: true, ..History::default() };
+        let log = History {
+            entries: entries(self.told, &slots),
+            is_from_watch: true,
+            ..History::default()
+        };
         wrong.extend(judge(&log, &[LEASE, TABLE, CAPACITY]));
         let seen = History {
             entries: of_cell(&log.entries, self.name),
             calls: self.notes.calls(),
             finals: self.finals(),
             members: self.hosts().collect(),
-            rest_from: Some(0),
+            healed_at_index: Some(0),
             may_fail: self.may_fail,
             ..log
         };
@@ -57,7 +60,7 @@ impl Found<'_> {
     }
 
     /// Fetches the final state of this cell's jobs from every replica, with the output of some.
-    fn finals(&self) -> Vec<Final> {
+    fn finals(&self) -> Vec<FinalJob> {
         // Replicas apply entries at different times, but must converge.
         let listed = wait_for("all replicas to converge", || {
             let of = |i| self.cluster.list(i, &format!("text={}", self.name));
@@ -72,7 +75,7 @@ impl Found<'_> {
         for (i, host) in self.hosts().enumerate() {
             for job in &listed[i] {
                 let lines = with_output.contains(&id_of(job)).then(|| self.lines(i, id_of(job)));
-                finals.push(Final { lines, ..end(&host, job) });
+                finals.push(FinalJob { lines, ..end(&host, job) });
             }
             let unlisted = self.notes.known().into_iter().filter(|id| !in_list.contains(id));
             finals.extend(unlisted.map(|id| end(&host, &self.look(i, id))));
@@ -80,7 +83,7 @@ impl Found<'_> {
         let followed = followed.into_iter().filter(|(id, _)| in_list.contains(id));
         finals.extend(followed.map(|(job, lines)| {
             let nothing = end("a follower", &json!({"id": job.to_string()}));
-            Final { lines: Some(lines), record: None, ..nothing }
+            FinalJob { lines: Some(lines), record: None, ..nothing }
         }));
         finals
     }

@@ -1,7 +1,7 @@
 //! The invariants after a power cut: accepted jobs exist, and finished jobs are unchanged.
 
 use serde_json::Value;
-use stint_promises::{Call, Final, History, KEPT, judge};
+use stint_promises::{Call, FinalJob, History, KEPT, judge};
 
 use crate::crons::counted::{has_each_tick_once, put_every_second};
 use crate::harness::dice::Dice;
@@ -23,7 +23,7 @@ pub(super) struct Ledger {
     /// Number of accepted jobs that have been checked.
     seen: usize,
     /// The records that replicas returned for them.
-    shown: Vec<Final>,
+    shown: Vec<FinalJob>,
     /// The accepted resubmissions.
     again: Vec<Call>,
     /// The response to each cron's creation.

@@ -20,7 +20,8 @@ pub(crate) fn check(history: &History) -> Vec<String> {
             violations.push(format!("entry {index}: {sizes:?}"));
         }
         if sizes.live == 0 && sizes.text > IDLE_STATE_BYTES_MAX {
-            violations.push(format!("entry {index}: {} bytes remain with no live jobs", sizes.text));
+            violations
+                .push(format!("entry {index}: {} bytes remain with no live jobs", sizes.text));
         }
     }
     for call in &history.calls {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use stint_core::{CapacityMap, WorkerId};
 
-use crate::{Entry, History, Say, entries};
+use crate::{Entry, History, Reporter, entries};
 
 /// Tracks each worker's capacity usage across log entries.
 #[derive(Debug, Default)]
@@ -17,7 +17,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
 }
 
 impl Capacities {
-    pub fn see(&mut self, entry: &Entry, report: Say<'_>) {
+    pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
         let before = std::mem::take(&mut self.0);
         for worker_state in &entry.workers {
             let worker = worker_state.worker;

@@ -22,22 +22,22 @@ pub struct History {
     pub entries: BTreeMap<u64, Entry>,
     pub calls: Vec<Call>,
     pub runs: Vec<Run>,
-    pub finals: Vec<Final>,
+    pub finals: Vec<FinalJob>,
     /// The index of the last entry at the time all faults were healed.
-    pub rest_from: Option<u64>,
+    pub healed_at_index: Option<u64>,
     /// When the final check of every job on every member finished.
     pub audited_at: Option<Duration>,
     /// The known members, all of which must become idle.
     pub members: BTreeSet<String>,
     /// Hosts whose wall clock was wrong at any point.
-    pub astray: BTreeSet<String>,
+    pub skewed_hosts: BTreeSet<String>,
     /// Whether the entries came from a watch stream. Such entries arrive after their commit, contain no
     /// output, and show a pending cancellation or deletion only through the job's status.
-    pub is_told: bool,
+    pub is_from_watch: bool,
     /// Whether jobs are allowed to fail.
     pub may_fail: bool,
     /// Whether the tombstone of a deleted job may disappear.
-    pub forgets: bool,
+    pub may_drop_tombstones: bool,
 }
 
 impl History {
@@ -119,7 +119,7 @@ pub enum Ask {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     /// The request succeeded or was accepted. Contains the job if the response did.
-    Done(Option<Shown>),
+    Done(Option<JobResponse>),
     /// The number of jobs in the returned page.
     Listed(usize),
     /// There is no such job.
@@ -132,7 +132,7 @@ pub enum Answer {
 
 /// A job as it appears in an API response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Shown {
+pub struct JobResponse {
     /// The status name used by the API.
     pub status: String,
     /// When the job entered this status.
@@ -168,11 +168,11 @@ pub struct Entry {
     /// A hash of the whole state after this entry.
     pub state: u64,
     /// All active leases after this entry.
-    pub holds: Vec<Hold>,
+    pub holds: Vec<HeldLease>,
     /// Each worker's status, capacity and usage.
-    pub workers: Vec<Having>,
+    pub workers: Vec<WorkerSnapshot>,
     /// The live jobs that this entry changed. May also include unchanged jobs.
-    pub jobs: Vec<Shape>,
+    pub jobs: Vec<JobSnapshot>,
     /// The declared rules after this entry, if the state was observed.
     pub rules: Vec<Arc<DeclaredRule>>,
     pub storms: Vec<Storm>,
@@ -185,8 +185,8 @@ impl Entry {
         Self {
             time: state.now(),
             events: events.into(),
-            holds: Hold::all_of(state.jobs()),
-            workers: state.workers().map(|worker| Having::of(worker)).collect(),
+            holds: HeldLease::all_of(state.jobs()),
+            workers: state.workers().map(|worker| WorkerSnapshot::of(worker)).collect(),
             rules: state.rules().cloned().collect(),
             storms: state.storms().cloned().collect(),
             ..Self::default()
@@ -196,38 +196,38 @@ impl Entry {
 
 /// The externally visible state of a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Shape {
+pub struct JobSnapshot {
     pub job: JobId,
     pub status: Status,
     /// `None` for a tombstone.
     pub updated: Option<Timestamp>,
     pub attempt: u32,
-    pub is_to_cancel: bool,
-    pub is_to_go: bool,
+    pub is_canceling: bool,
+    pub is_deleting: bool,
 }
 
-impl Shape {
+impl JobSnapshot {
     pub fn of(job: &Job) -> Self {
         Self {
             job: job.id,
             status: job.status,
             updated: Some(job.last_updated),
             attempt: job.attempt_count,
-            is_to_cancel: job.cancel_requested,
-            is_to_go: job.delete_requested || job.status == Status::Deleted,
+            is_canceling: job.cancel_requested,
+            is_deleting: job.delete_requested || job.status == Status::Deleted,
         }
     }
 
     /// Returns the state of a deleted job.
     pub fn tombstone(job: JobId) -> Self {
         let status = Status::Deleted;
-        Self { job, status, updated: None, attempt: 0, is_to_cancel: false, is_to_go: true }
+        Self { job, status, updated: None, attempt: 0, is_canceling: false, is_deleting: true }
     }
 }
 
 /// A worker's lease on a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Hold {
+pub struct HeldLease {
     pub job: JobId,
     pub lease: LeaseId,
     pub worker: WorkerId,
@@ -236,7 +236,7 @@ pub struct Hold {
     pub outlives_lease: bool,
 }
 
-impl Hold {
+impl HeldLease {
     /// Returns the lease of every unfinished attempt.
     pub fn all_of<'a>(jobs: impl Iterator<Item = &'a Arc<Job>>) -> Vec<Self> {
         let open = jobs.flat_map(|job| {
@@ -255,7 +255,7 @@ impl Hold {
 
 /// A worker's status and capacity after an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Having {
+pub struct WorkerSnapshot {
     pub worker: WorkerId,
     pub status: WorkerStatus,
     pub epoch: Epoch,
@@ -266,7 +266,7 @@ pub struct Having {
     pub counted: Option<(CapacityMap, BTreeMap<JobId, LeaseId>)>,
 }
 
-impl Having {
+impl WorkerSnapshot {
     fn of(worker: &Worker) -> Self {
         Self {
             worker: worker.id,
@@ -292,7 +292,7 @@ pub struct Sizes {
 
 /// A job as one replica reports it at the end of a test.
 #[derive(Debug, Clone)]
-pub struct Final {
+pub struct FinalJob {
     pub host: String,
     pub job: JobId,
     /// The status, or `None` if the job was not found.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use stint_core::{Event, JobId, Status};
 
-use crate::{Answer, Ask, Call, Final, History, KEY};
+use crate::{Answer, Ask, Call, FinalJob, History, KEY};
 
 /// Statuses of finished jobs, whose records must not change.
 const FINISHED: [Status; 4] = [Status::Done, Status::Error, Status::Cancel, Status::Deleted];
@@ -69,7 +69,8 @@ fn check_log(history: &History, calls: &BTreeMap<&str, Vec<&Call>>, violations: 
             .iter()
             .all(|call| matches!(call.answer, Answer::Refused(_) | Answer::NotFound))
         {
-            violations.push(format!("submission {key} was rejected but created {}: {calls:?}", job.id));
+            violations
+                .push(format!("submission {key} was rejected but created {}: {calls:?}", job.id));
         }
     }
     for (key, call) in
@@ -77,8 +78,10 @@ fn check_log(history: &History, calls: &BTreeMap<&str, Vec<&Call>>, violations: 
     {
         let (Answer::Done(_), Some(job)) = (&call.answer, call.job) else { continue };
         match submitted.get(&job) {
-            Some((at, Some(of))) if (history.is_told || *at <= call.ended) && of == key => {}
-            Some((at, of)) => violations.push(format!("{call:?} does not match job {of:?} at {at:?}")),
+            Some((at, Some(of))) if (history.is_from_watch || *at <= call.ended) && of == key => {}
+            Some((at, of)) => {
+                violations.push(format!("{call:?} does not match job {of:?} at {at:?}"))
+            }
             None if history.has_gap() => {}
             None => violations.push(format!("job {job} was accepted but is not in the log")),
         }
@@ -88,13 +91,13 @@ fn check_log(history: &History, calls: &BTreeMap<&str, Vec<&Call>>, violations: 
 /// Checks the final job states that each member reported.
 fn check_ends(history: &History, violations: &mut Vec<String>) {
     let statuses = if history.has_gap() { BTreeMap::new() } else { history.statuses() };
-    let mut shown: BTreeMap<(&str, JobId), &Final> = BTreeMap::new();
-    let mut records: BTreeMap<JobId, &Final> = BTreeMap::new();
+    let mut shown: BTreeMap<(&str, JobId), &FinalJob> = BTreeMap::new();
+    let mut records: BTreeMap<JobId, &FinalJob> = BTreeMap::new();
     for end in &history.finals {
         shown.insert((&end.host, end.job), end);
         let is_finished =
-            |end: &Final| FINISHED.iter().any(|over| end.status.as_deref() == Some(over.name()));
-        if !is_finished(end) && history.rest_from.is_some() && end.status.is_some() {
+            |end: &FinalJob| FINISHED.iter().any(|over| end.status.as_deref() == Some(over.name()));
+        if !is_finished(end) && history.healed_at_index.is_some() && end.status.is_some() {
             violations.push(format!("job is unfinished although the cluster is idle: {end:?}"));
         }
         if !is_finished(end) || end.record.is_none() {
@@ -115,21 +118,24 @@ fn check_ends(history: &History, violations: &mut Vec<String>) {
     let accepted = history.accepted();
     let jobs: BTreeSet<_> = statuses.keys().chain(accepted.keys()).copied().collect();
     for job in jobs {
-        let told = statuses.get(&job).copied();
+        let logged = statuses.get(&job).copied();
         if came_later(job) {
             continue;
         }
         for host in &history.members {
             let end = shown.get(&(host.as_str(), job)).copied();
             let found = end.and_then(|end| end.status.as_deref());
-            let is_valid = match (told, found) {
-                (Some(told), Some(found)) => told.name() == found,
+            let is_valid = match (logged, found) {
+                (Some(logged), Some(found)) => logged.name() == found,
                 (None, Some(_)) => true,
                 // The tombstone may have been removed too.
-                (told, None) => told == Some(Status::Deleted) && history.forgets && end.is_some(),
+                (logged, None) => {
+                    logged == Some(Status::Deleted) && history.may_drop_tombstones && end.is_some()
+                }
             };
             if !is_valid {
-                violations.push(format!("job {job} is {told:?} in the log but {end:?} on {host}"));
+                violations
+                    .push(format!("job {job} is {logged:?} in the log but {end:?} on {host}"));
             }
         }
     }
@@ -150,7 +156,7 @@ fn check_ends(history: &History, violations: &mut Vec<String>) {
 }
 
 /// Checks that a job failed only if failures are allowed, and was canceled or deleted only on request.
-fn check_end(history: &History, end: &Final, violations: &mut Vec<String>) {
+fn check_end(history: &History, end: &FinalJob, violations: &mut Vec<String>) {
     let is_requested = |call: &Call| {
         let is_end = call.ask == Ask::Delete
             || call.ask == Ask::Cancel && end.status.as_deref() != Some(Status::Deleted.name());

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use stint_core::{Epoch, Event, JobId, LeaseId, WorkerId, WorkerStatus};
 
-use crate::{Entry, Having, History, Say, entries};
+use crate::{Entry, History, Reporter, WorkerSnapshot, entries};
 
 /// Tracks granted leases across log entries.
 #[derive(Debug, Default)]
@@ -19,12 +19,15 @@ pub struct Leases {
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut leases = Leases::default();
     let mut violations = entries(history, |entry, report| leases.see(entry, report));
-    if !history.is_told {
+    if !history.is_from_watch {
         let mut before = BTreeMap::new();
-        violations.extend(entries(history, |entry, report| check_lines(&mut before, entry, report)));
+        violations
+            .extend(entries(history, |entry, report| check_lines(&mut before, entry, report)));
         let mut renewed = BTreeMap::new();
         let least = history.lease;
-        violations.extend(entries(history, |entry, report| check_length(&mut renewed, least, entry, report)));
+        violations.extend(entries(history, |entry, report| {
+            check_length(&mut renewed, least, entry, report)
+        }));
     }
     violations
 }
@@ -35,7 +38,7 @@ impl Leases {
         Self { last, ..Self::default() }
     }
 
-    pub fn see(&mut self, entry: &Entry, report: Say<'_>) {
+    pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
         self.has_gap |= entry.follows_gap;
         for event in entry.events.iter() {
             let Some(job) = event.job() else { continue };
@@ -78,21 +81,19 @@ impl Leases {
 
 /// Checks that a worker's runs match its jobs' attempts, and that a worker which is not alive keeps only runs
 /// with a `disconnect_timeout`.
-fn check_runs(entry: &Entry, worker_state: &Having, report: Say<'_>) {
+fn check_runs(entry: &Entry, worker_state: &WorkerSnapshot, report: Reporter<'_>) {
     let Some((_, runs)) = &worker_state.counted else { return };
     let own = entry.holds.iter().filter(|hold| hold.worker == worker_state.worker);
     let needs_lease = own.clone().any(|hold| !hold.outlives_lease);
     let own: BTreeMap<_, _> = own.map(|hold| (hold.job, hold.lease)).collect();
     if *runs != own || worker_state.status != WorkerStatus::Running && needs_lease {
         let (worker, status) = (worker_state.worker, worker_state.status);
-        report(format!(
-            "worker {worker} ({status:?}) runs {runs:?}, but its jobs hold {own:?}"
-        ));
+        report(format!("worker {worker} ({status:?}) runs {runs:?}, but its jobs hold {own:?}"));
     }
 }
 
 /// Checks that each output line came from the lease holder. Lines start with their run's lease ID.
-fn check_lines(before: &mut BTreeMap<JobId, LeaseId>, entry: &Entry, report: Say<'_>) {
+fn check_lines(before: &mut BTreeMap<JobId, LeaseId>, entry: &Entry, report: Reporter<'_>) {
     for event in entry.events.iter() {
         let Event::LinesAppended { job, lines, .. } = event else { continue };
         let holder = before.get(&job.id).copied();
@@ -112,11 +113,13 @@ type Renewed = BTreeMap<(WorkerId, Epoch), (u64, Duration, WorkerStatus)>;
 
 /// Checks that a renewed lease lasts for its full TTL plus the margin, measured on a monotonic clock from
 /// when the renewal was in the log.
-fn check_length(renewed: &mut Renewed, least: Duration, entry: &Entry, report: Say<'_>) {
+fn check_length(renewed: &mut Renewed, least: Duration, entry: &Entry, report: Reporter<'_>) {
     for worker_state in &entry.workers {
         let new = (worker_state.renewal, entry.at, worker_state.status);
-        let (renewal, at, status) = renewed.entry((worker_state.worker, worker_state.epoch)).or_insert(new);
-        let has_expired = (*status, worker_state.status) == (WorkerStatus::Running, WorkerStatus::Dead);
+        let (renewal, at, status) =
+            renewed.entry((worker_state.worker, worker_state.epoch)).or_insert(new);
+        let has_expired =
+            (*status, worker_state.status) == (WorkerStatus::Running, WorkerStatus::Dead);
         if has_expired && (*renewal != worker_state.renewal || entry.at < *at + least) {
             let (worker, lasted) = (worker_state.worker, entry.at.saturating_sub(*at));
             report(format!("the lease of worker {worker} expired after {lasted:?}"));

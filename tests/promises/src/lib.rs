@@ -9,13 +9,13 @@
 mod bounds;
 mod capacity;
 mod fence;
-mod found;
 mod history;
 mod kept;
 mod lease;
 mod limits;
 mod lines;
 mod notified;
+mod observed_cron;
 mod one_log;
 mod reads;
 mod results;
@@ -26,13 +26,13 @@ mod ticks;
 
 pub use capacity::Capacities;
 pub use fence::check_beats;
-pub use found::{Found, TickJob};
 pub use history::*;
 pub use lease::Leases;
 pub use limits::Limits;
-pub use notified::Untold;
+pub use notified::PendingNotifications;
+pub use observed_cron::{ObservedCron, TickJob};
 pub use one_log::{check_order, difference};
-pub use ticks::{Course, check_count, check_jobs};
+pub use ticks::{TickSequence, check_count, check_jobs};
 
 /// Returns the violations in a history.
 type Checker = fn(&History) -> Vec<String>;
@@ -47,7 +47,7 @@ pub const RESULTS: Promise = ("results match their runs", results::check);
 pub const TICKS: Promise = ("each tick has one job or one skip reason", ticks::check);
 pub const CAPACITY: Promise = ("capacity is never exceeded", capacity::check);
 pub const LIMITS: Promise = ("limits hold for the whole cluster", limits::check);
-pub const TOLD: Promise = ("each failure is notified once", notified::check);
+pub const NOTIFIED: Promise = ("each failure is notified once", notified::check);
 pub const READS: Promise = ("reads by id are linearizable", reads::check);
 pub const BOUNDS: Promise = ("bounded", bounds::check);
 pub const ONE_LOG: Promise = ("one log", one_log::check);
@@ -56,7 +56,7 @@ pub const LINES: Promise = ("output is complete and unchanged", lines::check);
 
 /// All guarantees. Checking them requires a history with every entry and every run.
 pub const ALL: [Promise; 13] = [
-    KEPT, LEASE, FENCE, RESULTS, TICKS, CAPACITY, LIMITS, TOLD, READS, BOUNDS, ONE_LOG, TABLE,
+    KEPT, LEASE, FENCE, RESULTS, TICKS, CAPACITY, LIMITS, NOTIFIED, READS, BOUNDS, ONE_LOG, TABLE,
     LINES,
 ];
 
@@ -69,10 +69,10 @@ pub fn judge(history: &History, promises: &[Promise]) -> Vec<String> {
 }
 
 /// A callback that receives each violation.
-pub type Say<'a> = &'a mut dyn FnMut(String);
+pub type Reporter<'a> = &'a mut dyn FnMut(String);
 
 /// Runs a check on each entry in order and prefixes its violations with the entry index.
-fn entries(history: &History, mut see: impl FnMut(&Entry, Say<'_>)) -> Vec<String> {
+fn entries(history: &History, mut see: impl FnMut(&Entry, Reporter<'_>)) -> Vec<String> {
     let mut violations = Vec::new();
     for (index, entry) in &history.entries {
         see(entry, &mut |what| violations.push(format!("entry {index}: {what}")));

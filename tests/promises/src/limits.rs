@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use stint_core::{ActionLimits, Event, Job, Limit, Rate, Rule, RuleKey};
 
-use crate::{Entry, History, Say, entries};
+use crate::{Entry, History, Reporter, entries};
 
 /// Tracks running jobs and start times across log entries.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
 }
 
 impl Limits {
-    pub fn see(&mut self, entry: &Entry, report: Say<'_>) {
+    pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
         let rules = entry.rules.iter().filter_map(|declared| {
             let limits = match &declared.rule {
                 Rule::Pool(_, own) => ActionLimits { own: *own, ..ActionLimits::default() },

@@ -27,12 +27,13 @@ pub(crate) fn check(history: &History) -> Vec<String> {
     }
     for end in &history.finals {
         let Some(lines) = &end.lines else { continue };
-        if history.is_told && !all.contains_key(&end.job) {
+        if history.is_from_watch && !all.contains_key(&end.job) {
             all.insert(end.job, lines.iter().map(|(_, line)| line.as_str()).collect());
         }
         let expected = (0..).zip(all.get(&end.job).into_iter().flatten().copied());
         if !expected.eq(lines.iter().map(|(number, line)| (*number, line.as_str()))) {
-            violations.push(format!("{} has different lines for job {}: {lines:?}", end.host, end.job));
+            violations
+                .push(format!("{} has different lines for job {}: {lines:?}", end.host, end.job));
         }
     }
     violations
@@ -45,11 +46,15 @@ fn in_log<'a>(history: &'a History, violations: &mut Vec<String>) -> BTreeMap<Jo
         let there = all.entry(job.id).or_default();
         let count = u64::try_from(there.len()).unwrap_or(u64::MAX);
         if *first != count {
-            violations.push(format!("entry {index}: job {} has {count} lines, then {first}", job.id));
+            violations
+                .push(format!("entry {index}: job {} has {count} lines, then {first}", job.id));
         }
         there.extend(lines.iter().map(|line| line.text.as_str()));
         if job.line_count != u64::try_from(there.len()).unwrap_or(u64::MAX) {
-            violations.push(format!("entry {index}: job {} has wrong line count {}", job.id, job.line_count));
+            violations.push(format!(
+                "entry {index}: job {} has wrong line count {}",
+                job.id, job.line_count
+            ));
         }
     }
     all

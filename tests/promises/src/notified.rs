@@ -6,19 +6,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stint_core::{Event, Job, Notification, Occasion, Rule, Subject};
 
-use crate::{Entry, History, Say, entries};
+use crate::{Entry, History, Reporter, entries};
 
 /// The number of failures awaiting a notification, by notifier and action.
 #[derive(Debug, Default)]
-pub struct Untold(BTreeMap<(String, String), u64>);
+pub struct PendingNotifications(BTreeMap<(String, String), u64>);
 
 pub(crate) fn check(history: &History) -> Vec<String> {
-    let mut pending = Untold::default();
+    let mut pending = PendingNotifications::default();
     entries(history, |entry, report| pending.see(entry, report))
 }
 
-impl Untold {
-    pub fn see(&mut self, entry: &Entry, report: Say<'_>) {
+impl PendingNotifications {
+    pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
         let mut failed = BTreeSet::new();
         for event in entry.events.iter() {
             match event {
@@ -30,14 +30,20 @@ impl Untold {
                     }
                 }
                 Event::Submitted(job) if job.retry_from == job.id => {
-                    let told = job.spec.parameters.as_ref().and_then(Notification::from_parameters);
-                    let Some((key, told)) = told.as_ref().and_then(failure_key) else { continue };
+                    let notification =
+                        job.spec.parameters.as_ref().and_then(Notification::from_parameters);
+                    let Some((key, notification)) = notification.as_ref().and_then(failure_key)
+                    else {
+                        continue;
+                    };
                     let pending = self.0.entry(key).or_default();
-                    let is_new =
-                        told.folded > 0 || failed.remove(&(told.notifier.clone(), told.job));
-                    match pending.checked_sub(told.folded.max(1)) {
+                    let is_new = notification.folded > 0
+                        || failed.remove(&(notification.notifier.clone(), notification.job));
+                    match pending.checked_sub(notification.folded.max(1)) {
                         Some(left) if is_new => *pending = left,
-                        _ => report(format!("{told:?} is a duplicate or matches no failure")),
+                        _ => {
+                            report(format!("{notification:?} is a duplicate or matches no failure"))
+                        }
                     }
                 }
                 _ => {}
@@ -66,7 +72,7 @@ fn notifiers<'a>(entry: &'a Entry, job: &'a Job) -> impl Iterator<Item = &'a Str
     named.flatten()
 }
 
-fn failure_key(told: &Notification) -> Option<((String, String), &Notification)> {
-    let key = (told.notifier.clone(), told.subject.action()?.to_owned());
-    (told.occasion == Occasion::Failure).then_some((key, told))
+fn failure_key(notification: &Notification) -> Option<((String, String), &Notification)> {
+    let key = (notification.notifier.clone(), notification.subject.action()?.to_owned());
+    (notification.occasion == Occasion::Failure).then_some((key, notification))
 }

@@ -26,7 +26,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
             }
         }
         last = Some((*index, entry.term, entry.time));
-        if history.astray.len() < 2 && is_ahead(history.epoch, entry) {
+        if history.skewed_hosts.len() < 2 && is_ahead(history.epoch, entry) {
             let (time, at) = (entry.time, entry.at);
             violations.push(format!(
                 "entry {index}: log time is {time:?} after {at:?}, but no more than one clock was wrong"

@@ -13,14 +13,14 @@ use std::time::Duration;
 
 use stint_core::{Event, JobId, Status};
 
-use crate::{Answer, Ask, Call, History, Shape, Shown};
+use crate::{Answer, Ask, Call, History, JobResponse, JobSnapshot};
 
 /// The state of a job from one entry onwards.
 #[derive(Debug, Clone, Copy)]
 struct Version {
     /// When the entry was first applied on any replica.
     at: Duration,
-    shape: Shape,
+    shape: JobSnapshot,
 }
 
 pub(crate) fn check(history: &History) -> Vec<String> {
@@ -44,9 +44,10 @@ pub(crate) fn check(history: &History) -> Vec<String> {
             let floor = shown.map(|(_, place)| *place).max().unwrap_or(0);
             let floor = floor.max(committed.saturating_sub(1));
             let mut later = all.iter().enumerate().skip(floor);
-            let is_there = |version: &Version| history.is_told || version.at <= call.ended;
+            let is_committed =
+                |version: &Version| history.is_from_watch || version.at <= call.ended;
             let fits = |version: &Version| fits(history, call, &version.shape);
-            match later.find(|(_, version)| is_there(version) && fits(version)) {
+            match later.find(|(_, version)| is_committed(version) && fits(version)) {
                 Some((place, _)) => placed.push((call.ended, place)),
                 None if all.is_empty() && call.answer == Answer::NotFound => {}
                 // The matching version may be in a gap of the observed log.
@@ -71,12 +72,12 @@ fn versions(history: &History) -> BTreeMap<JobId, Vec<Version>> {
     let mut all: BTreeMap<JobId, Vec<Version>> = BTreeMap::new();
     for entry in history.entries.values() {
         // Jobs that left the state are known from their events. For live jobs, the state takes precedence.
-        let told = entry.events.iter().filter_map(|event| match event {
-            Event::Deleted(job) => Some(Shape::tombstone(*job)),
-            other => other.job().map(|job| Shape::of(job)),
+        let from_events = entry.events.iter().filter_map(|event| match event {
+            Event::Deleted(job) => Some(JobSnapshot::tombstone(*job)),
+            other => other.job().map(|job| JobSnapshot::of(job)),
         });
         let shapes: BTreeMap<_, _> =
-            told.chain(entry.jobs.iter().copied()).map(|shape| (shape.job, shape)).collect();
+            from_events.chain(entry.jobs.iter().copied()).map(|shape| (shape.job, shape)).collect();
         for (job, shape) in shapes {
             let versions = all.entry(job).or_default();
             if versions.last().is_none_or(|last| last.shape != shape) {
@@ -88,19 +89,21 @@ fn versions(history: &History) -> BTreeMap<JobId, Vec<Version>> {
 }
 
 /// Returns whether a call could have taken effect at this version.
-fn fits(history: &History, call: &Call, shape: &Shape) -> bool {
+fn fits(history: &History, call: &Call, shape: &JobSnapshot) -> bool {
     // A watch shows a pending cancellation or deletion only through the job's status.
     let has_begun = !matches!(shape.status, Status::Waiting | Status::Running);
     match (&call.ask, &call.answer) {
-        (Ask::Read, Answer::NotFound) => shape.status == Status::Deleted && history.forgets,
+        (Ask::Read, Answer::NotFound) => {
+            shape.status == Status::Deleted && history.may_drop_tombstones
+        }
         (_, Answer::NotFound) => shape.status == Status::Deleted,
         (ask, Answer::Done(shown)) => {
-            shown.as_ref().is_none_or(|shown| is_shown(shown, shape))
+            shown.as_ref().is_none_or(|shown| matches_response(shown, shape))
                 && match ask {
                     Ask::Submit(_) | Ask::Read => true,
-                    Ask::Cancel | Ask::Delete if history.is_told => has_begun,
+                    Ask::Cancel | Ask::Delete if history.is_from_watch => has_begun,
                     Ask::Cancel => is_canceled(shape),
-                    Ask::Delete => shape.is_to_go,
+                    Ask::Delete => shape.is_deleting,
                     Ask::TooMuch | Ask::Page(_) => false,
                 }
         }
@@ -108,17 +111,17 @@ fn fits(history: &History, call: &Call, shape: &Shape) -> bool {
     }
 }
 
-fn is_shown(shown: &Shown, shape: &Shape) -> bool {
+fn matches_response(shown: &JobResponse, shape: &JobSnapshot) -> bool {
     // The timestamp of a tombstone is not part of the guarantee.
-    let is_then = shape.status == Status::Deleted
+    let is_same_version = shape.status == Status::Deleted
         || (shape.updated == Some(shown.updated) && shape.attempt == shown.attempt);
-    shape.status.name() == shown.status && is_then
+    shape.status.name() == shown.status && is_same_version
 }
 
 /// Returns whether a job is canceled or about to be. A job whose dead worker has returned keeps its status
 /// until that worker has stopped its runs.
-fn is_canceled(shape: &Shape) -> bool {
-    shape.is_to_cancel || matches!(shape.status, Status::Cancel | Status::CancelRequest)
+fn is_canceled(shape: &JobSnapshot) -> bool {
+    shape.is_canceling || matches!(shape.status, Status::Cancel | Status::CancelRequest)
 }
 
 /// Checks that jobs are canceled or deleted only on request.
@@ -130,14 +133,14 @@ fn check_causes(
     for (job, all) in versions {
         for version in all {
             let is_requested = |call: &Call| {
-                let is_that = match call.ask {
+                let is_cause = match call.ask {
                     Ask::Delete => true,
-                    Ask::Cancel => !version.shape.is_to_go,
+                    Ask::Cancel => !version.shape.is_deleting,
                     _ => false,
                 };
-                is_that && call.job == Some(*job) && call.began <= version.at
+                is_cause && call.job == Some(*job) && call.began <= version.at
             };
-            let is_ended = version.shape.is_to_go || is_canceled(&version.shape);
+            let is_ended = version.shape.is_deleting || is_canceled(&version.shape);
             if is_ended && !history.calls.iter().any(is_requested) {
                 violations.push(format!("no client asked for job {job} to become {version:?}"));
             }

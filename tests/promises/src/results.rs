@@ -10,12 +10,12 @@ use crate::{Entry, History, Run};
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut violations = Vec::new();
     let runs: BTreeMap<LeaseId, &Run> = history.runs.iter().map(|run| (run.lease, run)).collect();
-    let mut told = BTreeSet::new();
+    let mut checked = BTreeSet::new();
     for (index, entry, event) in history.events() {
         let Some(job) = event.job() else { continue };
         for attempt in &job.attempts {
             let Some((_, end)) = &attempt.end else { continue };
-            if !told.insert(attempt.lease) {
+            if !checked.insert(attempt.lease) {
                 continue;
             }
             let run = runs.get(&attempt.lease).copied();
@@ -39,20 +39,25 @@ fn contradiction(
     let is_finished = run.is_none_or(|run| run.ended.is_some_and(|ended| ended <= entry.at));
     match end {
         AttemptEnd::Exited(code) => {
-            let ended_so = run.is_some_and(|run| is_finished && run.code == Some(*code));
-            (!ended_so).then(|| format!("the log has exit code {code}, but the run is {run:?}"))
+            let is_match = run.is_some_and(|run| is_finished && run.code == Some(*code));
+            (!is_match).then(|| format!("the log has exit code {code}, but the run is {run:?}"))
         }
         AttemptEnd::WorkerDead => {
-            let worker_state = entry.workers.iter().find(|worker_state| worker_state.worker == attempt.worker)?;
+            let worker_state =
+                entry.workers.iter().find(|worker_state| worker_state.worker == attempt.worker)?;
             // A worker that has registered again confirms later that the runs of its previous epoch have
             // ended.
-            let has_expired = worker_state.epoch == attempt.epoch && worker_state.status == WorkerStatus::Dead;
-            (has_expired && !is_finished).then(|| format!("its lease expired, but the run is {run:?}"))
+            let has_expired =
+                worker_state.epoch == attempt.epoch && worker_state.status == WorkerStatus::Dead;
+            (has_expired && !is_finished)
+                .then(|| format!("its lease expired, but the run is {run:?}"))
         }
         AttemptEnd::CouldNotStart(_) => run.map(|run| format!("logged as not started: {run:?}")),
         AttemptEnd::Signaled(_)
         | AttemptEnd::DeadlineExceeded
         | AttemptEnd::Canceled
-        | AttemptEnd::WorkerShutdown => (!is_finished).then(|| format!("{end:?}, but the run is {run:?}")),
+        | AttemptEnd::WorkerShutdown => {
+            (!is_finished).then(|| format!("{end:?}, but the run is {run:?}"))
+        }
     }
 }

@@ -9,7 +9,7 @@ use stint_core::Status::{
 };
 use stint_core::{Event, JobId};
 
-use crate::{Entry, History, Say, entries, status_of};
+use crate::{Entry, History, Reporter, entries, status_of};
 
 /// The allowed transitions as (from, to, cause).
 pub const ROWS: [(Status, Status, &str); 25] = [
@@ -58,7 +58,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
 }
 
 impl Statuses {
-    pub fn see(&mut self, entry: &Entry, report: Say<'_>) {
+    pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
         if entry.follows_gap {
             self.known.clear();
             self.has_gap = true;
@@ -77,9 +77,12 @@ impl Statuses {
             }
         }
         for shape in &entry.jobs {
-            let told = self.known.get(&shape.job);
-            if told != Some(&shape.status) {
-                report(format!("job {} is {}, but its events say {told:?}", shape.job, shape.status));
+            let logged = self.known.get(&shape.job);
+            if logged != Some(&shape.status) {
+                report(format!(
+                    "job {} is {}, but its events say {logged:?}",
+                    shape.job, shape.status
+                ));
             }
         }
     }

@@ -2,8 +2,8 @@
 
 mod corruptions;
 mod crons;
-mod valid;
 mod rules;
+mod valid;
 mod watch;
 
 use std::sync::Arc;

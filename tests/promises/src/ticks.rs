@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stint_core::{Cron, CronKey, Event, Generation, JobId, TickOutcome, TickRecord, Timestamp};
 
-use crate::{Entry, History, Say, entries};
+use crate::{Entry, History, Reporter, entries};
 
 /// The expected ticks of one cron and the position reached by its records.
-pub struct Course<'a> {
+pub struct TickSequence<'a> {
     pub action: String,
     /// The first tick that has no record yet.
     pub next: Timestamp,
@@ -20,12 +20,12 @@ pub struct Course<'a> {
 
 /// Tracks all crons across log entries.
 #[derive(Default)]
-struct TickSequences(BTreeMap<Generation, Course<'static>>);
+struct TickSequences(BTreeMap<Generation, TickSequence<'static>>);
 
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut sequences = TickSequences::default();
     let mut violations = entries(history, |entry, report| sequences.see(entry, report));
-    if history.rest_from.is_some() {
+    if history.healed_at_index.is_some() {
         let left = sequences.0.values();
         violations.extend(left.map(|course| {
             format!("the cron of {} was not deleted by the end of the test", course.action)
@@ -35,7 +35,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
 }
 
 /// Checks that the fired ticks and the cron jobs in one entry correspond one to one.
-pub fn check_jobs(events: &[Event], report: Say<'_>) {
+pub fn check_jobs(events: &[Event], report: Reporter<'_>) {
     let mut jobs: BTreeMap<JobId, Timestamp> = BTreeMap::new();
     for event in events {
         if let Event::Submitted(job) = event
@@ -50,7 +50,11 @@ pub fn check_jobs(events: &[Event], report: Say<'_>) {
         if let TickOutcome::Fired(job) = ticked.record.fate
             && (ticked.record.count != 1 || jobs.remove(&job) != Some(ticked.record.first))
         {
-            report(format!("{}: {:?} needs exactly one job", display_name(&ticked.cron), ticked.record));
+            report(format!(
+                "{}: {:?} needs exactly one job",
+                display_name(&ticked.cron),
+                ticked.record
+            ));
         }
     }
     for job in jobs.keys() {
@@ -59,7 +63,7 @@ pub fn check_jobs(events: &[Event], report: Say<'_>) {
 }
 
 impl TickSequences {
-    fn see(&mut self, entry: &Entry, report: Say<'_>) {
+    fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
         // A tick of `everywhere` has one record for each worker, all in one entry.
         let mut workers: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for event in entry.events.iter() {
@@ -76,10 +80,7 @@ impl TickSequences {
                 Event::CronTicked(ticked) => match self.0.get_mut(&ticked.generation) {
                     Some(course) => course.take(&ticked.record, entry.time, report),
                     None => {
-                        report(format!(
-                            "tick of unknown cron {}",
-                            display_name(&ticked.cron)
-                        ));
+                        report(format!("tick of unknown cron {}", display_name(&ticked.cron)));
                     }
                 },
                 Event::CronDeleted(cron) => {
@@ -89,7 +90,10 @@ impl TickSequences {
                         && (course.after)(course.next) <= entry.time
                     {
                         let next = course.next;
-                        report(format!("{} was deleted with undecided tick {next:?}", course.action));
+                        report(format!(
+                            "{} was deleted with undecided tick {next:?}",
+                            course.action
+                        ));
                     }
                 }
                 _ => {}
@@ -98,13 +102,16 @@ impl TickSequences {
         check_jobs(&entry.events, report);
     }
 
-    fn change(&mut self, cron: &Cron, report: Say<'_>) {
+    fn change(&mut self, cron: &Cron, report: Reporter<'_>) {
         let Some(next) = cron.next_run else {
             return report("an endless schedule has no next run".into());
         };
         if let Some(course) = self.0.get(&cron.generation) {
             if course.next != next {
-                report(format!("{} continues at {next:?}, but {:?} was next", course.action, course.next));
+                report(format!(
+                    "{} continues at {next:?}, but {:?} was next",
+                    course.action, course.next
+                ));
             }
             return;
         }
@@ -115,7 +122,7 @@ impl TickSequences {
             return report(format!("the checker does not support the schedule {}", cron.schedule));
         };
         let after = Box::new(move |tick: Timestamp| Timestamp::from_ms(tick.as_ms() + period_ms));
-        self.0.insert(cron.generation, Course { action, next, after, share_ms: 0 });
+        self.0.insert(cron.generation, TickSequence { action, next, after, share_ms: 0 });
     }
 }
 
@@ -135,9 +142,9 @@ fn period_of(schedule: &str) -> Option<u64> {
     }
 }
 
-impl Course<'_> {
+impl TickSequence<'_> {
     /// Checks the next tick record, which was decided at `now`, and advances past it.
-    pub fn take(&mut self, record: &TickRecord, now: Timestamp, report: Say<'_>) {
+    pub fn take(&mut self, record: &TickRecord, now: Timestamp, report: Reporter<'_>) {
         let (action, TickRecord { first, last, count, .. }) = (&self.action, record);
         if *first != self.next {
             report(format!("{action} ticks at {first:?}, and {:?} was next", self.next));
@@ -149,9 +156,7 @@ impl Course<'_> {
             (found, end) = (found + 1, Some(tick));
         }
         if found != *count || end != Some(*last) {
-            report(format!(
-                "{action}: {count} ticks from {first:?} to {last:?}, expected {found}"
-            ));
+            report(format!("{action}: {count} ticks from {first:?} to {last:?}, expected {found}"));
         }
         if last.as_ms() + self.share_ms > now.as_ms() {
             report(format!("{action} ticked too early: {last:?} at {now:?}"));
@@ -161,16 +166,24 @@ impl Course<'_> {
 
     /// Checks that a replica's `next_run` is the tick after the last decided one. Call this before
     /// [`Self::take`].
-    pub fn check_next(&self, last: Option<Timestamp>, next_run: Option<Timestamp>, report: Say<'_>) {
+    pub fn check_next(
+        &self,
+        last: Option<Timestamp>,
+        next_run: Option<Timestamp>,
+        report: Reporter<'_>,
+    ) {
         let next = last.map_or(self.next, &self.after);
         let expected = Timestamp::from_ms(next.as_ms() + self.share_ms);
         if next_run != Some(expected) {
-            report(format!("{}: {next_run:?} is next after {last:?}, not {expected:?}", self.action));
+            report(format!(
+                "{}: {next_run:?} is next after {last:?}, not {expected:?}",
+                self.action
+            ));
         }
     }
 
     /// Checks that every tick due by `until` has a record.
-    pub fn check_end(&self, until: Timestamp, report: Say<'_>) {
+    pub fn check_end(&self, until: Timestamp, report: Reporter<'_>) {
         if self.next.as_ms() + self.share_ms <= until.as_ms() {
             report(format!("{}: tick {:?} has no record", self.action, self.next));
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use http::{Method, StatusCode};
 use serde_json::Value;
 use stint_core::JobId;
-use stint_promises::{Final, KEY};
+use stint_promises::{FinalJob, KEY};
 
 use crate::client::{ask, instant};
 use crate::replica::{CRONS, Outcome};
@@ -19,7 +19,7 @@ const LOOK: Duration = Duration::from_millis(200);
 const VOTE_WAIT_MAX: Duration = Duration::from_secs(10);
 
 pub(crate) async fn audit(trace: Trace) -> Outcome {
-    while trace.seen().rest_from.is_none() || trace.seen().is_changing {
+    while trace.seen().healed_at_index.is_none() || trace.seen().is_changing {
         tokio::time::sleep(LOOK).await;
     }
     let hosts = |trace: &Trace| -> Vec<String> { trace.seen().members.iter().cloned().collect() };
@@ -31,7 +31,7 @@ pub(crate) async fn audit(trace: Trace) -> Outcome {
         }
         {
             let mut seen = trace.seen();
-            seen.rest_from = seen.entries.last_key_value().map(|(index, _)| *index);
+            seen.healed_at_index = seen.entries.last_key_value().map(|(index, _)| *index);
         }
         while !trace.seen().is_at_rest() {
             tokio::time::sleep(LOOK).await;
@@ -105,7 +105,7 @@ async fn end_cron(trace: &Trace, hosts: &[String], action: &str) -> bool {
     true
 }
 
-async fn look(host: &str, job: JobId) -> Final {
+async fn look(host: &str, job: JobId) -> FinalJob {
     let (code, body) = insist(host, Method::GET, &format!("/jobs/{job}")).await;
     let status = body.get("status").and_then(Value::as_str).map(str::to_owned);
     let status = status.filter(|_| code != StatusCode::NOT_FOUND);
@@ -121,7 +121,7 @@ async fn look(host: &str, job: JobId) -> Final {
     }
     let key = body.pointer(&format!("/parameters/{KEY}")).and_then(Value::as_str);
     let key = key.map(str::to_owned);
-    Final { host: host.to_owned(), job, status, key, record: Some(body.to_string()), lines }
+    FinalJob { host: host.to_owned(), job, status, key, record: Some(body.to_string()), lines }
 }
 
 /// Asks until there is an answer: all is mended.

@@ -8,7 +8,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use stint_core::{JobId, Timestamp};
-use stint_promises::{Answer, Ask, Call, KEY, Shown};
+use stint_promises::{Answer, Ask, Call, JobResponse, KEY};
 use turmoil::net::TcpStream;
 
 use crate::dice::Dice;
@@ -234,9 +234,9 @@ fn brief(told: &Told, done: StatusCode) -> Answer {
 }
 
 /// The job that an answer shows, if it shows one.
-fn shown(body: &Value) -> Option<Shown> {
+fn shown(body: &Value) -> Option<JobResponse> {
     let text = |name: &str| body.get(name).and_then(Value::as_str);
-    Some(Shown {
+    Some(JobResponse {
         status: text("status")?.to_owned(),
         updated: instant(text("lastUpdated")?)?,
         attempt: u32::try_from(body.get("attempt")?.as_u64()?).ok()?,

@@ -212,7 +212,7 @@ impl Hand {
 
     fn set_clocks(&self, hosts: &[usize], by_ms: i64) {
         for host in hosts.iter().filter_map(|at| self.at(*at)) {
-            self.trace.seen().astray.insert(host.name.clone());
+            self.trace.seen().skewed_hosts.insert(host.name.clone());
             host.skew_ms.store(by_ms, Ordering::Relaxed);
         }
     }

@@ -62,7 +62,7 @@ fn main() -> ExitCode {
     if let Ok(filter) = std::env::var("STINT_SIM_LOG") {
         tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
     }
-    let plan = scenario::Plan { seed, has_faults: !has("--quiet"), is_told: has("--trace") };
+    let plan = scenario::Plan { seed, has_faults: !has("--quiet"), prints_trace: has("--trace") };
     let trace = match scenario::run(plan) {
         Ok(trace) => trace,
         Err(error) => {

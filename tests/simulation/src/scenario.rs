@@ -45,7 +45,7 @@ const SHORT: LogRetention =
 pub(crate) struct Plan {
     pub(crate) seed: u64,
     pub(crate) has_faults: bool,
-    pub(crate) is_told: bool,
+    pub(crate) prints_trace: bool,
 }
 
 /// Simulates it. What must not happen is in the trace.
@@ -57,9 +57,9 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
     let trace = Trace::default();
     {
         let mut seen = trace.seen();
-        (seen.seed, seen.is_told) = (plan.seed, plan.is_told);
+        (seen.seed, seen.prints_trace) = (plan.seed, plan.prints_trace);
         (seen.epoch, seen.lease) = (Timestamp::from_ms(EPOCH_MS), lease());
-        (seen.may_fail, seen.forgets) = (true, true);
+        (seen.may_fail, seen.may_drop_tombstones) = (true, true);
     }
     let mut sim = turmoil::Builder::new()
         .simulation_duration(SAFETY + LIVENESS + Duration::from_mins(1))
@@ -174,7 +174,7 @@ fn step_through(
             machines.mend(sim);
             trace.say(now, "PLAN", "all is mended");
             let mut seen = trace.seen();
-            seen.rest_from = seen.entries.last_key_value().map(|(index, _)| *index);
+            seen.healed_at_index = seen.entries.last_key_value().map(|(index, _)| *index);
         } else if now > SAFETY + LIVENESS && !trace.seen().is_at_rest() {
             let seen = trace.seen();
             let left = (seen.members.clone(), seen.latest.clone(), seen.is_changing);

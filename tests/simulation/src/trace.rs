@@ -22,7 +22,7 @@ pub(crate) struct Seen {
     pub(crate) seed: u64,
     pub(crate) text: String,
     /// Whether it is written to standard output, too.
-    pub(crate) is_told: bool,
+    pub(crate) prints_trace: bool,
     /// What the checkers look at.
     pub(crate) history: History,
     /// Of each replica: the last entry that it was seen with, and the live jobs after it.
@@ -69,7 +69,7 @@ impl Seen {
 
     /// Whether all is mended, and every member has come to an end with every job.
     pub(crate) fn is_at_rest(&self) -> bool {
-        let Some(from) = self.rest_from.filter(|_| !self.is_changing) else { return false };
+        let Some(from) = self.healed_at_index.filter(|_| !self.is_changing) else { return false };
         let is_done = |name: &String| {
             self.latest.get(name).is_some_and(|(index, live)| *index >= from && *live == 0)
         };
@@ -88,7 +88,7 @@ impl Trace {
         let (seconds, micros) = (at.as_secs(), at.subsec_micros());
         let mut seen = self.seen();
         let line = format!("{seconds:4}.{micros:06} {who:>8} {what}\n");
-        if seen.is_told {
+        if seen.prints_trace {
             // At once, so that a simulation that hangs says where. Whoever has closed the pipe does
             // not want to know.
             let _closed = stdout().write_all(line.as_bytes());

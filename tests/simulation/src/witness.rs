@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use stint_consensus as consensus;
 use stint_core::{Job, JobId, State};
-use stint_promises::{Entry, Shape, Sizes, difference};
+use stint_promises::{Entry, JobSnapshot, Sizes, difference};
 
 use crate::replica::Last;
 use crate::trace::{Trace, brief, now};
@@ -156,7 +156,7 @@ impl Scribe {
 fn digest(
     known: &mut BTreeMap<JobId, (Arc<Job>, u64, usize)>,
     state: &State,
-) -> (u64, Sizes, Vec<Shape>) {
+) -> (u64, Sizes, Vec<JobSnapshot>) {
     let mut parts = state.parts();
     let jobs = std::mem::take(&mut parts.jobs);
     let recently_ended = std::mem::take(&mut parts.recently_ended);
@@ -173,7 +173,7 @@ fn digest(
         let (hash, text) = match former.remove(&job.id) {
             Some((same, hash, text)) if Arc::ptr_eq(&same, &job) => (hash, text),
             _ => {
-                changed.push(Shape::of(&job));
+                changed.push(JobSnapshot::of(&job));
                 Scribe::of(&job)
             }
         };

@@ -29,8 +29,8 @@ pub(super) fn judge(dir: &Path, jobs: &[Value], told: &[Told], span_ms: Range<u6
     let history = History {
         entries: entries(told, &CapacityMap::default()),
         finals: jobs.iter().map(|job| end("the list", job)).collect(),
-        rest_from: Some(0),
-        is_told: true,
+        healed_at_index: Some(0),
+        is_from_watch: true,
         ..History::default()
     };
     wrong.extend(stint_promises::judge(&history, &[LEASE, TABLE, KEPT]));

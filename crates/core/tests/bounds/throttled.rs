@@ -9,7 +9,7 @@ use stint_core::{
     KeyPart, Limit, NewJob, Occasion, PerKey, Policy, Priority, Rate, Registration, Rule, RuleKey,
     Span, WaitReason,
 };
-use stint_promises::{Entry, Limits, Untold};
+use stint_promises::{Entry, Limits, PendingNotifications};
 
 use super::cluster::{ACTION, Cluster, amounts, exit, new_job, number, registration, worker};
 use super::rules::{action, by, nonzero, notify_rule, put};
@@ -24,7 +24,7 @@ struct Play {
     rng: Rng,
     cluster: Cluster,
     limits: Limits,
-    untold: Untold,
+    untold: PendingNotifications,
     /// The jobs that were held back by a limit after the previous entry.
     held: Vec<Arc<Job>>,
     reasons: BTreeSet<&'static str>,
@@ -37,7 +37,8 @@ fn limits_hold_and_never_block_runnable_jobs() {
         let mut cluster = Cluster::with_notifier(2);
         let pool = put(Rule::Pool("db".into(), Limit::default()));
         cluster.rule([pool, notify_rule(action(), by("ops", &[Occasion::Failure]))]);
-        let (rng, limits, untold) = (Rng::new(seed), Limits::default(), Untold::default());
+        let (rng, limits, untold) =
+            (Rng::new(seed), Limits::default(), PendingNotifications::default());
         let mut play = Play { seed, rng, cluster, limits, untold, held: Vec::new(), reasons };
         play.restart(1);
         play.restart(2);

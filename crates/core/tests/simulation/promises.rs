@@ -7,7 +7,7 @@ use stint_core::{
     WorkerStatus,
 };
 use stint_promises::table::Statuses;
-use stint_promises::{Capacities, Entry, Leases, Shape, check_jobs};
+use stint_promises::{Capacities, Entry, JobSnapshot, Leases, check_jobs};
 
 /// Observes a history from its start.
 #[derive(Default)]
@@ -74,7 +74,7 @@ impl Observer {
             _ => true,
         };
         let events: Vec<_> = outcome.events.iter().filter(is_known).cloned().collect();
-        let jobs = after.jobs().map(|job| Shape::of(job)).collect();
+        let jobs = after.jobs().map(|job| JobSnapshot::of(job)).collect();
         let entry = Entry { jobs, ..Entry::after(after, &events) };
         let mut wrong = Vec::new();
         let say = &mut |what| wrong.push(what);

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use stint_core::{AttemptEnd, CapacityMap, Event, Job, LeaseId, Status, Timestamp, WorkerStatus};
 
-use super::valid::PLACE;
 use super::rules;
+use super::valid::PLACE;
 use crate::{
-    Answer, Ask, BOUNDS, CAPACITY, FENCE, History, KEPT, LEASE, LIMITS, LINES, ONE_LOG, Promise,
-    READS, RESULTS, TABLE, TICKS, TOLD,
+    Answer, Ask, BOUNDS, CAPACITY, FENCE, History, KEPT, LEASE, LIMITS, LINES, NOTIFIED, ONE_LOG,
+    Promise, READS, RESULTS, TABLE, TICKS,
 };
 
 /// A description, the responsible checker, the corruption, and a fragment of the expected violation.
@@ -41,8 +41,8 @@ pub(super) const CORRUPTIONS: &[Corruption] = &[
     ("too many jobs run", LIMITS, rules::too_many, "max_running of"),
     ("too many jobs run for one key", LIMITS, rules::too_many_of_a_key, "max_running_per_key"),
     ("jobs start too fast", LIMITS, rules::too_soon, "the rate"),
-    ("a failure has no notification", TOLD, rules::drop_notification, "were not notified"),
-    ("a notification has no failure", TOLD, rules::fake_notification, "matches no failure"),
+    ("a failure has no notification", NOTIFIED, rules::drop_notification, "were not notified"),
+    ("a notification has no failure", NOTIFIED, rules::fake_notification, "matches no failure"),
     ("two runs overlap", FENCE, overlap, "overlap"),
     ("a run never ends and another begins", FENCE, no_end, "overlap"),
     ("a run begins before its claim", FENCE, run_early, "had no lease"),
@@ -359,16 +359,16 @@ fn ignore_cancel(history: &mut History) {
         });
     });
     for entry in history.entries.values_mut() {
-        entry.jobs.retain(|shape| !shape.is_to_cancel);
+        entry.jobs.retain(|shape| !shape.is_canceling);
     }
 }
 
 /// Models a cancellation while the job's worker is returning, which sets a flag but emits no event.
-pub(super) fn set_cancel_flag(history: &mut History, is_to_cancel: bool) {
+pub(super) fn set_cancel_flag(history: &mut History, is_canceling: bool) {
     edit(history, |events| events.retain(|event| !matches!(event, Event::CancelRequested(_))));
     for shape in history.entries.values_mut().flat_map(|entry| entry.jobs.iter_mut()) {
         if shape.status == Status::CancelRequest {
-            (shape.status, shape.is_to_cancel) = (Status::WorkerResurrection, is_to_cancel);
+            (shape.status, shape.is_canceling) = (Status::WorkerResurrection, is_canceling);
         }
     }
 }

@@ -3,7 +3,7 @@
 use stint_core::{JobId, LeaseId, Skip, SkipReason, TickOutcome, TickRecord, Timestamp};
 
 use super::valid::id;
-use crate::{Course, Found, TickJob, check_beats, check_count};
+use crate::{ObservedCron, TickJob, TickSequence, check_beats, check_count};
 
 const SECOND: u64 = 1_000;
 
@@ -28,7 +28,7 @@ fn skip(reason: SkipReason, job: Option<JobId>) -> TickOutcome {
 
 /// Returns a cron that ticks every second. The first tick creates a job, two are missed, one is skipped
 /// because that job is unfinished, and the last creates another job.
-fn valid_history() -> Found<'static> {
+fn valid_history() -> ObservedCron<'static> {
     let job = |tick, ended| TickJob {
         is_own: true,
         tick: Some(at(tick)),
@@ -36,15 +36,15 @@ fn valid_history() -> Found<'static> {
         is_done: ended.is_some(),
         attempts: 1,
     };
-    Found {
-        course: Course {
+    ObservedCron {
+        course: TickSequence {
             action: "tick".to_owned(),
             next: at(1),
             after: Box::new(|tick| Timestamp::from_ms(tick.as_ms() + SECOND)),
             share_ms: 0,
         },
         window_ms: 3 * SECOND,
-        told: vec![
+        records: vec![
             record(1, 1, 1, TickOutcome::Fired(id(1))),
             record(2, 3, 7, skip(SkipReason::Missed, None)),
             record(4, 4, 7, skip(SkipReason::Overlap, Some(id(1)))),
@@ -55,20 +55,20 @@ fn valid_history() -> Found<'static> {
     }
 }
 
-fn violations(found: &mut Found<'_>) -> Vec<String> {
+fn violations(found: &mut ObservedCron<'_>) -> Vec<String> {
     let mut violations = Vec::new();
     found.check(at(5), 0, &mut |what| violations.push(what));
     violations
 }
 
 /// A description, the corruption, and a fragment of the expected violation.
-type Corruption = (&'static str, fn(&mut Found<'_>), &'static str);
+type Corruption = (&'static str, fn(&mut ObservedCron<'_>), &'static str);
 
 const CORRUPTIONS: &[Corruption] = &[
-    ("a tick has no record", |found| found.told.truncate(3), "has no record"),
-    ("a tick comes twice", |found| found.told.push(found.told[3]), "was next"),
-    ("ticks are counted wrongly", |found| found.told[1].count = 1, "1 ticks from"),
-    ("a tick fires early", |found| found.told[3].at = at(4), "too early"),
+    ("a tick has no record", |found| found.records.truncate(3), "has no record"),
+    ("a tick comes twice", |found| found.records.push(found.records[3]), "was next"),
+    ("ticks are counted wrongly", |found| found.records[1].count = 1, "1 ticks from"),
+    ("a tick fires early", |found| found.records[3].at = at(4), "too early"),
     (
         "a tick has no job",
         |found| found.jobs.retain(|job, _| *job != id(2)),
@@ -84,11 +84,11 @@ const CORRUPTIONS: &[Corruption] = &[
     ("a finished job causes a skip", |found| end_early(found), "invalid skip reason"),
 ];
 
-fn job<'a>(found: &'a mut Found<'_>) -> &'a mut TickJob {
+fn job<'a>(found: &'a mut ObservedCron<'_>) -> &'a mut TickJob {
     found.jobs.get_mut(&id(2)).expect("the job exists")
 }
 
-fn end_early(found: &mut Found<'_>) {
+fn end_early(found: &mut ObservedCron<'_>) {
     found.jobs.get_mut(&id(1)).expect("the job exists").ended = Some(at(2));
 }
 
@@ -99,13 +99,16 @@ fn cron_corruptions_are_detected() {
         let mut found = valid_history();
         corrupt(&mut found);
         let violations = violations(&mut found);
-        assert!(violations.iter().any(|one| one.contains(expected)), "{what}: not {expected:?}, but {violations:?}");
+        assert!(
+            violations.iter().any(|one| one.contains(expected)),
+            "{what}: not {expected:?}, but {violations:?}"
+        );
     }
-    let mut expected = Vec::new();
-    valid_history().course.check_next(Some(at(5)), Some(at(6)), &mut |what| expected.push(what));
-    assert_eq!(expected, Vec::<String>::new());
-    valid_history().course.check_next(Some(at(5)), Some(at(7)), &mut |what| expected.push(what));
-    assert_eq!(expected.len(), 1);
+    let mut reported = Vec::new();
+    valid_history().course.check_next(Some(at(5)), Some(at(6)), &mut |what| reported.push(what));
+    assert_eq!(reported, Vec::<String>::new());
+    valid_history().course.check_next(Some(at(5)), Some(at(7)), &mut |what| reported.push(what));
+    assert_eq!(reported.len(), 1);
 }
 
 #[test]

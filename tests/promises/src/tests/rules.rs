@@ -54,8 +54,8 @@ pub(super) fn drop_notification(history: &mut History) {
 pub(super) fn fake_notification(history: &mut History) {
     add(history, failure_alerts, |mut job| {
         let subject = Subject::Action(job.spec.action.clone());
-        let told = Notification::new(Occasion::Failure, subject, job.created_at);
-        job.spec.parameters = Some(told.to_parameters());
+        let notification = Notification::new(Occasion::Failure, subject, job.created_at);
+        job.spec.parameters = Some(notification.to_parameters());
         Event::Submitted(job.into())
     });
 }

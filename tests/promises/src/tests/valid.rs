@@ -8,7 +8,9 @@ use stint_core::{
     Span, State, Stream, Timestamp, WorkerId,
 };
 
-use crate::{Answer, Ask, Call, Entry, Final, History, KEY, Run, Shape, Shown, Sizes};
+use crate::{
+    Answer, Ask, Call, Entry, FinalJob, History, JobResponse, JobSnapshot, KEY, Run, Sizes,
+};
 
 const EPOCH_MS: u64 = 1_800_000_000_000;
 const ACTION: &str = "work";
@@ -61,7 +63,7 @@ impl Scenario {
             term: 1,
             command: Some(index),
             state: index,
-            jobs: self.state.jobs().map(|job| Shape::of(job)).collect(),
+            jobs: self.state.jobs().map(|job| JobSnapshot::of(job)).collect(),
             sizes: Sizes { live: self.state.jobs().len(), text: 100, ..Sizes::default() },
             ..Entry::after(&self.state, &outcome.events)
         };
@@ -80,7 +82,7 @@ impl Scenario {
 
     fn read(&mut self, job: &Job) {
         let (status, updated) = (job.status.name().to_owned(), job.last_updated);
-        let shown = Shown { status, updated, attempt: job.attempt_count };
+        let shown = JobResponse { status, updated, attempt: job.attempt_count };
         self.call(job.id, Ask::Read, Answer::Done(Some(shown)));
     }
 
@@ -132,7 +134,8 @@ impl Scenario {
     }
 
     fn finish(&mut self, by: u64, job: JobId, lease: LeaseId, cause: ExitCause) -> Job {
-        let run = self.history.runs.iter_mut().find(|run| run.lease == lease).expect("the run exists");
+        let run =
+            self.history.runs.iter_mut().find(|run| run.lease == lease).expect("the run exists");
         run.ended = Some(self.now);
         run.code = (cause == ExitCause::Own).then_some(0);
         let exit = Exit { cause, code: 0, signal: None };
@@ -237,7 +240,7 @@ fn tick(scenario: &mut Scenario) {
 
 fn record_final_states(scenario: &mut Scenario) {
     let history = &mut scenario.history;
-    history.rest_from = history.entries.last_key_value().map(|(index, _)| *index);
+    history.healed_at_index = history.entries.last_key_value().map(|(index, _)| *index);
     history.members = ["one", "two"].map(str::to_owned).into();
     let first = history.runs.first().expect("a run").lease;
     for host in ["one", "two"] {
@@ -246,7 +249,7 @@ fn record_final_states(scenario: &mut Scenario) {
             let lines = numbers.map(|number| (number, format!("{first} {number}"))).collect();
             let (host, status) = (host.to_owned(), Some(status.name().to_owned()));
             let lines = Some(lines);
-            history.finals.push(Final { host, job, status, key: None, record: None, lines });
+            history.finals.push(FinalJob { host, job, status, key: None, record: None, lines });
         }
     }
 }

@@ -7,8 +7,8 @@ use stint_core::{Event, JobId, Status};
 use super::corruptions::{edit, with};
 use super::valid::{id, valid_history};
 use crate::{
-    Answer, Ask, CAPACITY, Call, Final, History, KEPT, LEASE, LINES, Promise, READS, Shown, TABLE,
-    check_order, judge, status_of,
+    Answer, Ask, CAPACITY, Call, FinalJob, History, JobResponse, KEPT, LEASE, LINES, Promise,
+    READS, TABLE, check_order, judge, status_of,
 };
 
 const ALL: [Promise; 6] = [KEPT, LEASE, TABLE, CAPACITY, READS, LINES];
@@ -16,7 +16,7 @@ const ALL: [Promise; 6] = [KEPT, LEASE, TABLE, CAPACITY, READS, LINES];
 /// Returns the valid history as a watch would report it.
 fn watched() -> History {
     let mut history = valid_history();
-    history.is_told = true;
+    history.is_from_watch = true;
     edit(&mut history, |events| {
         events.retain(|event| !matches!(event, Event::LinesAppended { .. }));
         for event in events {
@@ -46,7 +46,7 @@ fn assert_violation(corrupt: impl FnOnce(&mut History), words: &str) {
 }
 
 #[test]
-fn what_is_right_is_right_as_it_is_watched() {
+fn valid_watched_history_passes() {
     assert_eq!(judge(&watched(), &ALL), Vec::<String>::new());
 }
 
@@ -66,7 +66,7 @@ fn invalid_reads_are_detected() {
     };
     assert_violation(read(running), "matches no version");
     let invented = |answer: &mut Answer| {
-        let Answer::Done(Some(Shown { attempt, .. })) = answer else { panic!("{answer:?}") };
+        let Answer::Done(Some(JobResponse { attempt, .. })) = answer else { panic!("{answer:?}") };
         *attempt += 1;
     };
     assert_violation(read(invented), "matches no version");
@@ -109,7 +109,10 @@ fn missing_lines_are_detected_without_the_log() {
         all.take(1).for_each(change);
     };
     assert_violation(|history| first(history, |lines| drop(lines.pop())), "has different lines");
-    assert_violation(|history| first(history, |lines| drop(lines.remove(0))), "has different lines");
+    assert_violation(
+        |history| first(history, |lines| drop(lines.remove(0))),
+        "has different lines",
+    );
 }
 
 #[test]
@@ -129,7 +132,7 @@ fn lost_job_is_detected_without_the_log() {
         ask: Ask::Submit(key.to_owned()),
         answer: Answer::Done(None),
     };
-    let end = |job: JobId| Final {
+    let end = |job: JobId| FinalJob {
         host: "one".to_owned(),
         job,
         status: Some("done".to_owned()),

@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stint_core::{JobId, Skip, SkipReason, TickOutcome, TickRecord, Timestamp};
 
-use crate::Say;
-use crate::ticks::Course;
+use crate::Reporter;
+use crate::ticks::TickSequence;
 
 /// Everything that a test observed about one cron.
-pub struct Found<'a> {
+pub struct ObservedCron<'a> {
     /// The expected ticks, starting with the first.
-    pub course: Course<'a>,
+    pub course: TickSequence<'a>,
     /// How late a tick may still create a job, in milliseconds.
     pub window_ms: u64,
-    pub told: Vec<TickRecord>,
+    pub records: Vec<TickRecord>,
     pub jobs: BTreeMap<JobId, TickJob>,
     /// The start time of each run of each job, according to the run's own clock.
     pub runs: BTreeMap<JobId, Vec<Timestamp>>,
@@ -31,16 +31,16 @@ pub struct TickJob {
     pub attempts: usize,
 }
 
-impl Found<'_> {
+impl ObservedCron<'_> {
     /// Checks all ticks due by `until`. The replicas' clocks were at most `ahead_ms` ahead of the runs'
     /// clock.
-    pub fn check(&mut self, until: Timestamp, ahead_ms: u64, report: Say<'_>) {
-        for record in &self.told {
+    pub fn check(&mut self, until: Timestamp, ahead_ms: u64, report: Reporter<'_>) {
+        for record in &self.records {
             self.course.take(record, record.at, report);
         }
         self.course.check_end(until, report);
         let mut of_ticks = BTreeSet::new();
-        for record in &self.told {
+        for record in &self.records {
             match record.fate {
                 TickOutcome::Fired(job) => {
                     of_ticks.insert(job);
@@ -49,7 +49,10 @@ impl Found<'_> {
                 TickOutcome::Skipped(skip) if self.is_valid_skip(record, skip) => {}
                 TickOutcome::Skipped(skip) => {
                     let job = skip.job.map(|job| self.jobs.get(&job));
-                    report(format!("{}: {record:?}: invalid skip reason; {job:?}", self.course.action));
+                    report(format!(
+                        "{}: {record:?}: invalid skip reason; {job:?}",
+                        self.course.action
+                    ));
                 }
             }
         }
@@ -61,10 +64,7 @@ impl Found<'_> {
             }
         }
         for id in self.runs.keys().filter(|id| !self.jobs.contains_key(id)) {
-            report(format!(
-                "{}: job {id} ran, but there is no such job",
-                self.course.action
-            ));
+            report(format!("{}: job {id} ran, but there is no such job", self.course.action));
         }
     }
 
@@ -77,7 +77,7 @@ impl Found<'_> {
         record: &TickRecord,
         id: JobId,
         (until, ahead_ms): (Timestamp, u64),
-        report: Say<'_>,
+        report: Reporter<'_>,
     ) {
         let (action, due_ms) = (&self.course.action, self.due_ms(record.first));
         let Some(job) = self.jobs.get(&id) else {
