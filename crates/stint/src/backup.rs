@@ -56,7 +56,8 @@ pub(crate) fn check(args: &Backup, output: Output) -> anyhow::Result<Exit> {
 async fn download(caller: &Caller, file: &Path) -> anyhow::Result<()> {
     let mut backup = caller.client.backup().await?;
     let written = || format!("{}: cannot write the backup", file.display());
-    // It has the parameters and output of all jobs. A leftover file would keep its mode and its readers.
+    // A backup contains the parameters and output of all jobs. Remove any leftover file instead of reusing
+    // it, because it would keep its permissions and may still be open in another process.
     drop(fs::remove_file(file));
     let opened = File::options().write(true).create_new(true).mode(0o600).open(file);
     let mut to = BufWriter::new(opened.with_context(written)?);

@@ -1,7 +1,8 @@
-//! Alerts about the cluster itself, as `[cluster]` declares them.
+//! Alerts about the cluster's own health, configured by the `[cluster]` declaration.
 //!
-//! The leader reports conditions through the log, which turns each start and end into one notification. When the log
-//! cannot commit, `outage` sends without it. When no replica is left to do even that, `heartbeat` falls silent.
+//! The leader commits conditions to the log, and the start and end of each produce one notification. If the
+//! cluster cannot commit, `outage` sends alerts directly. If all replicas are down, the `heartbeat` calls
+//! stop, which an external monitor can detect.
 
 mod conditions;
 mod heartbeat;
@@ -23,7 +24,7 @@ use crate::limits::{ALERTS_POLL, ALERTS_REPORT_AGAIN};
 /// Why the leader's last report could not be committed.
 type CommitError = RefCell<Option<String>>;
 
-/// Runs for as long as the replica does. `sender` is `None` on a replica without a worker.
+/// Runs the alert tasks for the lifetime of the replica. `sender` is `None` on a replica without a worker.
 pub(crate) async fn run(
     replica: Replica,
     sender: Option<DirectSender>,
@@ -40,7 +41,8 @@ pub(crate) async fn run(
 
 /// On the leader, reports each condition that has been present, or absent, for the grace period.
 async fn report_conditions(replica: &Replica, commit_error: &CommitError) -> Infallible {
-    // The conditions that differ from the state, and since when.
+    // Conditions that have started or ended but are not committed yet, with the time each change was first
+    // seen.
     let mut changing = BTreeMap::<String, Instant>::new();
     let mut reported_at = Instant::now();
     loop {

@@ -68,10 +68,11 @@ fn check_machine(layered: &Layered) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// Checks that the jobs of all actions could start. For a reload this only warns, as the running process does: one
-/// missing program must not keep out new certificates and all other actions.
+/// Checks that every action can run on this host. During a reload this only warns, like the running process,
+/// so that one missing program does not block new certificates and all other actions.
 fn check_actions(layers: &Layers) -> anyhow::Result<()> {
-    // systemd sets this for `ExecReload=`, so units of earlier releases need no flag.
+    // systemd sets `MAINPID` for `ExecReload=`, so this also detects reloads by the unit files of earlier
+    // releases.
     if std::env::var_os("MAINPID").is_none() {
         return preflight(layers);
     }

@@ -93,37 +93,40 @@ pub(crate) const UPGRADE_BUSY_MAX: Duration = Duration::from_mins(1);
 /// The pause between two attempts at a handover, in which the worker claims jobs as usual.
 pub(crate) const UPGRADE_RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-/// How long a connection to the upgrade socket may take to send its request. Others wait meanwhile.
+/// How long a connection to the upgrade socket may take to send its request. Other connections wait
+/// meanwhile.
 pub(crate) const UPGRADE_REQUEST_MAX: Duration = Duration::from_secs(5);
 
 /// How long `stint upgrade` waits for the next response line. This covers the check and a slow start.
 pub(crate) const UPGRADE_ANSWER_MAX: Duration = Duration::from_mins(5);
 
-/// How long requests in progress have to finish in an upgrade. This and the next two limits leave the new program
-/// about half of the default lease in the worst case.
+/// How long in-flight requests have to finish during an upgrade. Even if this and the next two timeouts all
+/// expire, the new program has about half of the default lease left to start.
 pub(crate) const UPGRADE_GATEWAY_MAX: Duration = Duration::from_secs(1);
 
 /// How long a replica has to transfer leadership and close its storage in an upgrade. After that, it recovers
 /// as from a crash.
 pub(crate) const UPGRADE_REPLICA_MAX: Duration = Duration::from_secs(2);
 
-/// How long the last traces may take to be sent in an upgrade.
+/// Timeout for flushing traces during an upgrade.
 pub(crate) const UPGRADE_TRACES_MAX: Duration = Duration::from_millis(200);
 
 /// How long to wait for a pending signal before `exec`: one turn of the runtime.
 pub(crate) const UPGRADE_SIGNAL_WAIT: Duration = Duration::from_millis(1);
 
-/// How often a replica checks for conditions of the cluster.
+/// How often a replica checks for cluster alert conditions.
 pub(crate) const ALERTS_POLL: Duration = Duration::from_secs(1);
 
-/// How often the leader repeats its report while a condition is open, to find out if a full disk has stopped the log.
+/// How often the leader repeats its report while a condition is open, to detect that a full disk blocks
+/// commits.
 pub(crate) const ALERTS_REPORT_AGAIN: Duration = Duration::from_mins(1);
 
-/// The longest pause between two attempts to send a message directly.
+/// Maximum backoff between attempts to deliver an outage alert.
 pub(crate) const ALERTS_RETRY_MAX: Duration = Duration::from_mins(1);
 
-/// Direct messages that wait for one notifier. Beyond this the oldest are dropped: the last gives the current state.
+/// Maximum outage alerts queued per notifier. The oldest are dropped, since the newest has the current state.
 pub(crate) const ALERTS_PENDING_MAX: usize = 4;
 
-/// Conditions about single workers. Further workers share one, so that losing a rack is not a thousand messages.
+/// Maximum per-worker alerts. Further workers share one, so that losing a rack does not send a thousand
+/// messages.
 pub(crate) const ALERTS_WORKERS_MAX: usize = 10;

@@ -126,7 +126,7 @@ fn start(args: &Run, layers: &Layers, config: &Machine) -> anyhow::Result<Exit> 
         tracing::warn!("{note}");
     }
     config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
-    // The previous program has read standard input to its end.
+    // After an upgrade, the previous program has already consumed standard input.
     let given = if resumed.is_some() && args.is_piped() { None } else { args.invitation()? };
     let given = given.map(|text| enroll::parse("the invitation", &text)).transpose()?;
     let dir = DataDir::open(&config.worker.data_dir)?;

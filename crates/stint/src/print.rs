@@ -39,7 +39,7 @@ impl From<io::Error> for Error {
     }
 }
 
-/// Bytes of a long line that are filtered at once for a terminal.
+/// Maximum bytes sanitized at once when writing a long line to a terminal.
 const PIECE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// Writes bytes unchanged to a pipe or file, and filtered to a terminal.

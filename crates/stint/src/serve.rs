@@ -87,7 +87,7 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
         stint_worker::unblock_signals()?;
         let (parts, requester) = tokio::select! {
             parts = start(config, certificates.clone(), (clients, peers), store, resumed) => parts?,
-            // After an upgrade the watchdog is running already.
+            // After an upgrade, systemd's watchdog is already running and needs keepalives during startup.
             never = supervisor::keep_alive(), if is_resumed => match never {},
             why = stop_requests.next() => {
                 tracing::info!(why, "stopped during startup");
@@ -272,7 +272,7 @@ async fn stop(parts: Parts) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// Stops like [`stop`], but within fixed times, because the lease of the runs is not renewed meanwhile.
+/// Stops like [`stop`], but with timeouts, because the worker's lease is not renewed during an upgrade.
 async fn stop_for_upgrade(parts: Parts) {
     let Parts { replica, gateway, worker, traces, .. } = parts;
     gateway.leave();

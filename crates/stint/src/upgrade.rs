@@ -1,9 +1,9 @@
 //! `stint upgrade`: a running replica or worker replaces its program in place, and its jobs keep running.
 //!
-//! The request goes through an abstract Unix socket, because a signal has no answer, and would kill a release that
-//! does not know it. The process tests the new program (`check`), saves its runs (`listener`), and executes the new
-//! program, which answers the request (`switch`). The request names no program: it is always the file at the path
-//! that the process was started from.
+//! The request goes through an abstract Unix socket, because a signal has no response, and would kill an
+//! older release that does not handle it. The process tests the new program (`check`), saves its runs
+//! (`listener`), and executes the new program, which responds to the request (`switch`). The request cannot
+//! choose the program: it is always the file at the path that the process was started from.
 
 use std::io;
 use std::os::linux::net::SocketAddrExt as _;
@@ -30,7 +30,7 @@ pub(crate) use check::{Pinned, accept};
 pub(crate) use listener::Upgrades;
 pub(crate) use switch::{End, Requester, Resumed};
 
-/// The only request.
+/// The request that `stint upgrade` sends. The protocol has no other.
 const REQUEST: &[u8; 8] = b"upgrade\n";
 
 /// `stint upgrade`.
@@ -57,7 +57,7 @@ enum Answer {
 pub(crate) async fn run(args: &Upgrade) -> anyhow::Result<Exit> {
     let pid = args.pid.map_or_else(|| main_pid(args.unit.as_deref().unwrap_or_default()), Ok)?;
     let mut stream = connect(pid)?;
-    // A process that refuses the caller has answered and closed the connection.
+    // Ignore write errors: a process that rejects the caller sends its reason and closes the connection.
     stream.write_all(REQUEST).await.ok();
     let mut lines = BufReader::new(stream).lines();
     loop {
@@ -103,14 +103,15 @@ fn connect(pid: u32) -> anyhow::Result<UnixStream> {
     };
     stream.set_nonblocking(true)?;
     let stream = UnixStream::from_std(stream)?;
-    // Any user can bind an abstract address.
+    // Verify the peer's PID, because any user can bind an abstract socket address.
     if stream.peer_cred()?.pid() != i32::try_from(pid).ok() {
         bail!("another process holds the upgrade socket of process {pid}; restart it instead");
     }
     Ok(stream)
 }
 
-/// Returns the address of a process's socket. Containers can share a network namespace and have equal process IDs.
+/// Returns a process's socket address. It includes the PID namespace, because containers can share a network
+/// namespace and have equal process IDs.
 fn address(pid: u32) -> io::Result<SocketAddr> {
     let namespace = std::fs::metadata("/proc/self/ns/pid")?.ino();
     SocketAddr::from_abstract_name(format!("stint-upgrade-{namespace}-{pid}"))

@@ -1,6 +1,7 @@
-//! Finds the current conditions of the cluster in the leader's view of it.
+//! Derives alert conditions, such as an unreachable replica, from the leader's cluster status.
 //!
-//! A title identifies its condition in the state and in incident keys, so it has nothing that changes over time.
+//! A title identifies its condition in the state and in incident keys, so it must not contain values that
+//! change over time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,8 @@ use crate::limits::ALERTS_WORKERS_MAX;
 /// A title and a description.
 type Condition = (String, String);
 
-/// Returns the description of each current condition by its title. `open` are those that have been reported.
+/// Returns the description of each current condition by title. `open` holds the titles that were already
+/// reported.
 pub(super) fn observe(
     status: &ClusterStatus,
     state: &State,
@@ -42,14 +44,14 @@ fn of_replica(member: &MemberStatus, open: &BTreeSet<String>) -> Vec<Condition> 
     let mut all = Vec::new();
     let is_down = member.is_reachable == Some(false);
     if let Some(own) = member.condition.as_ref().filter(|_| !is_down) {
-        // Any stranger can cause a refused worker.
+        // Do not alert on rejected worker connections, because an unauthenticated client can cause them.
         let warnings = own.warnings.iter().filter(|text| !text.starts_with(WORKER_REFUSED));
         all.extend(warnings.map(|text| (format!("{name} {}", topic(text)), text.clone())));
         all.extend(member.clock_ahead_ms.map(|ms| {
             (format!("{name} has a wrong clock"), format!("it is off by {ms} ms; check its NTP"))
         }));
     } else {
-        // Nothing is known about its disk and certificates, so their conditions stay as they are.
+        // The replica's disk and certificate status is unknown, so keep its open conditions unchanged.
         let kept = open.iter().filter(|title| title.starts_with(&name) && **title != unreachable);
         all.extend(kept.map(|title| (title.clone(), String::new())));
     }
@@ -63,7 +65,7 @@ fn of_replica(member: &MemberStatus, open: &BTreeSet<String>) -> Vec<Condition> 
     all
 }
 
-/// Returns the condition of a remote worker. A worker that was stopped is not missed.
+/// Returns a remote worker's alert condition, if any. A clean shutdown does not raise one.
 fn of_worker(worker: &Worker) -> Option<Condition> {
     let (what, detail) = match worker.status {
         WorkerStatus::Shutdown => return None,

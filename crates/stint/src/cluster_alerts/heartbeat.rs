@@ -1,6 +1,7 @@
-//! Calls the heartbeat URL while the cluster can commit, so that an outside service notices when it cannot.
+//! Calls the heartbeat URL while the cluster can commit, so that an external monitor can detect an outage.
 //!
-//! Every replica that may send does so: the leader may be one that lacks the secret or the route.
+//! Every replica that may send notifications makes the call, because the leader may lack the secret or
+//! network access.
 
 use std::convert::Infallible;
 use std::sync::Arc;

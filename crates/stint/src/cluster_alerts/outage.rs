@@ -1,7 +1,8 @@
-//! Reports that the cluster cannot commit, and that it can again, without going through the log.
+//! Sends outage and recovery alerts directly, because the log cannot commit during an outage.
 //!
-//! Replicas cannot agree on who sends, so each one that notices does, with the notifiers that it last applied. A file
-//! in the data directory remembers the alert, so that the end is also reported after a restart.
+//! Replicas cannot agree on a sender without a majority, so each one that detects the outage alerts the
+//! notifiers in its last applied state. A marker file in the data directory ensures that the recovery is
+//! reported even after a restart.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -23,10 +24,10 @@ use crate::limits::{ALERTS_PENDING_MAX, ALERTS_POLL, ALERTS_RETRY_MAX};
 
 const TITLE: &str = "the cluster has no working majority";
 
-/// The file that exists from the alert until its end has been sent.
+/// The marker file, which exists from the outage alert until the recovery alert has been sent.
 const MARKER: &str = "outage-reported";
 
-/// A message that has not been accepted yet.
+/// An alert that has not been delivered yet.
 struct Pending {
     sender: Arc<Sender>,
     what: Notification,
@@ -46,7 +47,8 @@ pub(super) async fn run(
 ) -> Infallible {
     let marker = data_dir.join(MARKER);
     let mut has_marker = tokio::fs::try_exists(&marker).await.unwrap_or(false);
-    // Whether an outage was last reported. After a restart in an outage that is not known, and either state is sent.
+    // Whether the last alert reported an outage. This is unknown after a restart during an outage, so the
+    // current state is reported either way.
     let mut reported = if has_marker { None } else { Some(false) };
     let (mut is_down, mut since, mut queues) = (false, Instant::now(), Queues::new());
     loop {
@@ -69,7 +71,8 @@ pub(super) async fn run(
             enqueue(replica, &alerts, why.as_deref(), &mut queues);
         }
         join_all(queues.values_mut().map(|queue| send_due(replica, direct, queue))).await;
-        // After the first attempt: the disk may be what hangs.
+        // Write the marker only after the first delivery attempt, because a hung disk may be the cause of the
+        // outage.
         if reported == Some(true) && !has_marker {
             has_marker = tokio::fs::write(&marker, "").await.is_ok();
         } else if reported == Some(false) && has_marker && queues.values().all(VecDeque::is_empty) {
@@ -79,10 +82,11 @@ pub(super) async fn run(
     }
 }
 
-/// Adds a message for each mail and webhook notifier that this replica may use. Without `why` the outage has ended.
+/// Queues an alert for each mail and webhook notifier that this replica may use. `why` is `None` for a
+/// recovery.
 fn enqueue(replica: &Replica, alerts: &ClusterAlerts, why: Option<&str>, queues: &mut Queues) {
     let me = replica.id();
-    // The cluster's clock needs a majority.
+    // Use the system clock, because the cluster's clock needs a majority.
     let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let at = Timestamp::from_ms(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX));
     let (occasion, detail) = match why {
@@ -124,7 +128,7 @@ fn enqueue(replica: &Replica, alerts: &ClusterAlerts, why: Option<&str>, queues:
     }
 }
 
-/// Makes an attempt with the first message of a notifier, if that is due.
+/// Tries to deliver the first alert in a notifier's queue, if it is due.
 async fn send_due(replica: &Replica, direct: &DirectSender, queue: &mut VecDeque<Pending>) {
     let Some(first) = queue.front_mut().filter(|first| first.due <= Instant::now()) else { return };
     first.attempts = first.attempts.saturating_add(1);

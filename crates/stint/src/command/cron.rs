@@ -59,7 +59,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
     Ok(Exit::Done)
 }
 
-/// In an earlier release `--retries 0` selected the action's retries. Warns if the meaning differs.
+/// Warns if `--retries 0` disables the action's retries, because in an earlier release it inherited them.
 async fn note_disabled_retries(caller: &Caller, cron: &v0::Cron) {
     if cron.no_retries
         && let Ok(action) = caller.client.get_action(&cron.action).await

@@ -174,8 +174,8 @@ impl Texts {
     }
 }
 
-/// Returns a large, self-contained file. The cluster validates it anyway, so it is only parsed locally if
-/// that fails.
+/// Returns the source if it is a single large file without calendars. The cluster validates it anyway, so it
+/// is only parsed locally if the cluster rejects it.
 fn sent_unparsed(sources: &[Source]) -> Option<&Source> {
     let [only] = sources else { return None };
     (only.text.len() > APPLY_READ_FIRST_BYTES_MAX && !only.text.contains("calendars"))

@@ -38,7 +38,7 @@ pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> 
         }
         Call::Capacity { id, capacity, none } if capacity.is_empty() && !none => {
             caller.printer.capacity(&find(caller, &ids::worker(&id)).await?)?;
-            // An earlier release cleared the capacity here.
+            // In an earlier release, omitting the amounts cleared the capacity, so point out the difference.
             print::note("nothing was changed; NAME=AMOUNT sets the capacity, and --none clears it");
         }
         Call::Capacity { id, capacity, .. } => {

@@ -70,7 +70,7 @@ pub(super) fn worker(
     Ok(worker.enabled.is_none_or(Spanned::into_inner).then_some(config))
 }
 
-/// Returns `worker.default_user`, or else the default that the service's unit has set.
+/// Returns `worker.default_user`, falling back to `STINT_DEFAULT_USER` from the systemd unit.
 fn default_user(
     source: Source<'_>,
     written: Option<Spanned<String>>,

@@ -41,7 +41,8 @@ impl Machine {
         let file::RemoteWorker { machine, tls, worker, log, webhook, actions } = source.parse()?;
         let data_dir =
             machine.data_dir.map_or_else(default_data_dir, |dir| relative_to(source.file, &dir));
-        // Without a file, declared actions are the only ones it could run.
+        // Without a configuration file the worker has no actions of its own, so it accepts all declared ones
+        // by default.
         let accepts_all = !layers.has_file() && worker.declared_actions.is_none();
         let enabled = worker.enabled.as_ref().map_or(0..0, Spanned::span);
         let Some(mut worker) = actions::worker(source, &data_dir, worker, webhook, actions)? else {

@@ -39,7 +39,7 @@ pub(super) fn webhooks(source: Source<'_>, written: file::Webhook) -> Result<Web
     Ok(Webhooks::new(allow, secrets, ca))
 }
 
-/// Reads a secret file, ignoring what editors add around the value.
+/// Reads a secret file, ignoring extra bytes that editors add, such as a trailing newline.
 fn secret(file: &Path) -> Result<Secret, String> {
     let opened = std::fs::File::open(file).map_err(|error| format!("cannot be read: {error}"))?;
     let mut bytes = Vec::new();

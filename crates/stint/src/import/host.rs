@@ -5,13 +5,14 @@ use std::path::Path;
 
 use stint_import::{Cron, Options, Tool};
 
-/// Returns the name that a worker on this host has as its label `host`.
+/// Returns the hostname, which is also the `host` label of a worker on this host.
 pub(super) fn name() -> Option<String> {
     let name = fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
     Some(name.trim().to_owned()).filter(|name| !name.is_empty())
 }
 
-/// Adds the installed cron, and the variables that it or systemd gives every job.
+/// Detects the installed cron implementation and the environment variables that cron or systemd passes to
+/// jobs.
 pub(super) fn add_settings(tool: Tool, options: &mut Options) {
     if tool == Tool::Systemd {
         let mut files = ["/etc/locale.conf", "/etc/default/locale"].into_iter().map(variables);
@@ -25,7 +26,7 @@ pub(super) fn add_settings(tool: Tool, options: &mut Options) {
     // SUSE installs cronie as /usr/sbin/cron.
     let cron = if Path::new("/etc/debian_version").exists() { cron } else { Cron::Cronie };
     options.cron.get_or_insert(cron);
-    // Cron gets these through PAM. It replaces their PATH, unless it runs with -P as on Ubuntu.
+    // Cron loads these variables through PAM. It overrides PATH, unless it runs with -P as on Ubuntu.
     let unit = fs::read_to_string("/lib/systemd/system/cron.service").unwrap_or_default();
     let keeps_path =
         unit.lines().any(|line| line.starts_with("ExecStart=") && line.contains(" -P"));

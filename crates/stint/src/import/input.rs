@@ -1,4 +1,4 @@
-//! Reads the file, the directory or the standard input of an import.
+//! Reads the input of `stint import` from a file, a directory or standard input.
 
 use std::fmt::Display;
 use std::fs;
@@ -10,8 +10,7 @@ use stint_import::{Options, Source, Tool};
 use crate::exit::Usage;
 use crate::print;
 
-/// Returns one text, or those of a directory in the order of their names. Adds the name of the input and the
-/// skipped files to `options`.
+/// Reads the input files, sorted by name. Records the input's name and any skipped files in `options`.
 pub(super) fn read(tool: Tool, file: &Path, options: &mut Options) -> Result<Vec<Source>, Usage> {
     if file == Path::new("-") {
         if io::stdin().is_terminal() {

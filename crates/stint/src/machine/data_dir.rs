@@ -19,7 +19,7 @@ use crate::{init, ownership};
 
 const FILE: &str = "identity.json";
 
-/// Everything that a worker keeps in its data directory.
+/// The names of all files and directories that belong in a worker's data directory.
 const OWN_NAMES: [&str; 6] = [FILE, "identity.new", "worker.lock", "runs", "images", "lost+found"];
 
 /// A data directory, locked against other workers.

@@ -8,8 +8,9 @@ use std::fmt::Write as _;
 const ESCAPE: char = '\u{1b}';
 const RESET: &str = "\u{1b}[0m";
 
-/// Returns the text with only colour sequences, tabs, line feeds and carriage returns left of its controls. Colours
-/// end with the text. A sequence that is split between two calls loses its ESC, so the rest is harmless.
+/// Strips control characters and escape sequences, except colours, tabs, line feeds and carriage returns.
+/// Colours are reset at the end. A sequence that is split between two calls loses its ESC, so the rest is
+/// harmless.
 pub(super) fn safe(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     let (mut rest, mut needs_reset) = (text, false);
@@ -32,7 +33,7 @@ pub(super) fn safe(text: &str) -> String {
     safe
 }
 
-/// Returns JSON with the same value, in which the controls that JSON allows in strings are escaped.
+/// Escapes the control characters that JSON allows inside strings. The JSON value is unchanged.
 pub(super) fn safe_json(json: &str) -> String {
     let mut safe = String::with_capacity(json.len());
     for c in json.chars() {
@@ -56,7 +57,8 @@ fn is_colour(sequence: &str) -> bool {
     parameters.is_some_and(|all| all.chars().all(|c| c.is_ascii_digit() || c == ';' || c == ':'))
 }
 
-/// Returns the bytes of the escape sequence (ECMA-48) at the start of a text, or 1 if it is incomplete.
+/// Returns the length in bytes of the ECMA-48 escape sequence at the start of `text`, or 1 if it is
+/// incomplete.
 fn sequence_length(text: &str) -> usize {
     let bytes = text.as_bytes();
     let find = |from: usize, is_end: fn(u8) -> bool| {
@@ -64,7 +66,8 @@ fn sequence_length(text: &str) -> usize {
     };
     let end = match bytes.get(1) {
         Some(b'[') => find(2, |byte| !(b' '..=b'?').contains(&byte)),
-        // A string ends with BEL, or with ESC and a backslash, which is a sequence of its own.
+        // A control string ends with BEL, or with ESC and a backslash, which is parsed as a separate
+        // sequence.
         Some(b']' | b'P' | b'X' | b'^' | b'_') => {
             let end = find(2, |byte| matches!(byte, 0x07 | 0x1b | b'\n'));
             return end.filter(|(_, byte)| *byte != b'\n').map_or(1, |(at, _)| at);

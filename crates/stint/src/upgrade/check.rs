@@ -1,7 +1,8 @@
-//! Testing the new program before the running one gives anything up.
+//! Verifies that the new program can take over, before the running one stops anything.
 //!
 //! The new program is run with the same arguments plus `--check-upgrade`. It loads the configuration, reads a
-//! question from standard input, and prints one agreed line. Exiting with 0 is not enough: an empty file does that.
+//! request from standard input, and prints a fixed confirmation line. Exit code 0 is not enough, because
+//! executing an empty file also succeeds.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,8 +21,8 @@ use crate::print;
 
 const ACCEPTED: &str = "stint accepts the handover";
 
-/// The configuration keys that an upgrade cannot change, with their values. Another identity would lose the runs,
-/// and another address may turn out to be unusable when the old program is already gone.
+/// The configuration keys that an upgrade cannot change, with their values. A changed identity would lose the
+/// runs, and binding a changed address could fail after the old program is gone.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Pinned(BTreeMap<String, String>);
 
@@ -68,7 +69,8 @@ pub(super) async fn ask(program: &Path, pinned: &Pinned) -> anyhow::Result<()> {
     let question = serde_json::to_vec(&question)?;
     let asking = async {
         if let Some(mut stdin) = child.stdin.take() {
-            // A program that fails may exit without reading.
+            // Ignore write errors: a failing program may exit without reading, and its exit status is
+            // reported below.
             stdin.write_all(&question).await.ok();
         }
         child.wait_with_output().await
@@ -91,7 +93,8 @@ pub(super) async fn ask(program: &Path, pinned: &Pinned) -> anyhow::Result<()> {
     bail!("{name} cannot take over ({}): {reason}", output.status)
 }
 
-/// Answers the running program's question, after the caller has validated the configuration that `pinned` is from.
+/// Handles `--check-upgrade` in the new program. The caller has validated the configuration that `pinned` is
+/// from.
 pub(crate) fn accept(pinned: &Pinned) -> anyhow::Result<Exit> {
     let question: Question = serde_json::from_reader(std::io::stdin().lock())
         .context("cannot read the request of the running program")?;

@@ -30,7 +30,8 @@ impl Upgrades {
         Self { listener: listener.ok(), program: switch::program(), pinned }
     }
 
-    /// Serves requests until one gets as far as saving the worker's runs. The worker has stopped then.
+    /// Serves upgrade requests until one succeeds in saving the worker's runs. On return, the worker has
+    /// stopped.
     pub(crate) async fn next(&self, worker: Option<&Worker>) -> Switch {
         let Some(listener) = &self.listener else { return std::future::pending().await };
         loop {
@@ -95,7 +96,7 @@ fn bind() -> io::Result<UnixListener> {
     UnixListener::from_std(listener)
 }
 
-/// Accepts a request from the users who could also send this process a signal.
+/// Reads a request. Only root and this process's user are allowed, the same as for sending it a signal.
 async fn read_request(stream: &mut UnixStream) -> anyhow::Result<()> {
     let (caller, own) = (stream.peer_cred()?.uid(), rustix::process::geteuid().as_raw());
     if caller != 0 && caller != own {

@@ -1,7 +1,8 @@
-//! Executing the new program, and picking up in it where the old one stopped.
+//! Executes the new program and restores the old program's state in it.
 //!
-//! The parcel crosses `exec` as standard output, to which replicas and workers never write. Its first section has
-//! the real standard output and the connection of `stint upgrade`; the worker's section follows.
+//! The state is stored in a [`Parcel`], which is inherited across `exec` as standard output, because replicas
+//! and workers never write to that. Its first section holds the real standard output and the connection to
+//! `stint upgrade`; the worker's section follows.
 
 use std::convert::Infallible;
 use std::ffi::OsStr;
@@ -44,7 +45,7 @@ pub(crate) struct Switch {
     pub(super) parcel: Parcel,
 }
 
-/// How a replica or worker ends.
+/// The next step after a replica or worker has stopped: exit, or execute the new program.
 pub(crate) enum End {
     Exit(Exit),
     Upgrade(Switch, StopRequests),
@@ -56,7 +57,7 @@ pub(crate) struct Resumed {
     stream: OwnedFd,
 }
 
-/// The `stint upgrade` that waits for the outcome.
+/// The connection to the `stint upgrade` command that is waiting for the outcome.
 pub(crate) struct Requester {
     stream: OwnedFd,
     adoption: Option<Adoption>,
@@ -104,7 +105,7 @@ impl End {
     }
 }
 
-/// Returns whether a request to stop has arrived since the upgrade could last be abandoned.
+/// Returns whether a stop was requested after the upgrade passed its point of no return.
 fn is_stop_requested(mut stop_requests: StopRequests) -> io::Result<bool> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let asked = async { tokio::time::timeout(UPGRADE_SIGNAL_WAIT, stop_requests.next()).await };

@@ -1,4 +1,5 @@
-//! Event names in the differences of calendars. The cluster knows only the days, so the names are added here.
+//! Adds event names to calendar diffs. The cluster only stores the dates, so the names come from the local
+//! files.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +7,8 @@ use chrono::NaiveDate;
 use stint_client::v0;
 use stint_declare::Calendar;
 
-/// Rewrites the difference of each calendar that comes from a file, and adds the warnings from reading the files.
+/// Rewrites the diff of each calendar that was loaded from a file, and appends the warnings from parsing the
+/// files.
 pub(super) fn annotate(declared: &mut v0::DeclareResponse, calendars: &BTreeMap<String, Calendar>) {
     for difference in declared.differences.iter_mut().filter(|one| one.kind == "calendar") {
         if let Some(calendar) = calendars.get(&difference.name).filter(|one| !one.events.is_empty())
@@ -20,7 +22,7 @@ pub(super) fn annotate(declared: &mut v0::DeclareResponse, calendars: &BTreeMap<
     }
 }
 
-/// Turns a difference with rows of dates into one with a line for each day that is added or removed.
+/// Converts a diff with several dates per row into one line for each added or removed day.
 fn by_day(text: &str, calendar: &Calendar) -> String {
     let (mut added, mut removed, mut lines) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     for line in text.lines() {
@@ -33,7 +35,7 @@ fn by_day(text: &str, calendar: &Calendar) -> String {
             }
         }
     }
-    // A day that is in both has only moved to another row.
+    // A day that is both added and removed has only moved to another row.
     for day in added.symmetric_difference(&removed) {
         let sign = if added.contains(day) { '+' } else { '-' };
         let names = calendar.events.get(day).map(|names| names.join("; ")).unwrap_or_default();

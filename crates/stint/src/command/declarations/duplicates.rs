@@ -1,17 +1,18 @@
-//! Warns before an imported job runs beside an earlier import of the same job.
+//! Warns if an imported job duplicates an earlier import, in which case both would run.
 
 use stint_declare::{File, Source};
 
 use crate::command::Caller;
 use crate::print;
 
-/// Pairs of actions that are named. The rest are counted.
+/// Maximum duplicates to list by name. The rest are only counted.
 const PAIRS_MAX: usize = 20;
 
 /// Prints a warning for each scheduled action of an exclusive file that the cluster seems to run under another
 /// name. `pruned` is the `--set` argument if the apply prunes, where an empty one means the file's own set.
 pub(super) async fn warn(caller: &Caller, sent: &Source, pruned: Option<&str>) {
-    // Importers write this key. Other files, which may be large, are not read again.
+    // Only check files with `exclusive`, which the importers write. This avoids parsing other large files
+    // twice.
     if !sent.text.lines().any(|line| line.starts_with("exclusive")) {
         return;
     }
@@ -19,7 +20,7 @@ pub(super) async fn warn(caller: &Caller, sent: &Source, pruned: Option<&str>) {
     if file.exclusive != Some(true) || file.schedules.is_empty() {
         return;
     }
-    // If the cluster cannot be read, the apply that follows says why.
+    // Ignore a failed export here, because the apply request that follows reports the error.
     let Some(existing) = exported(caller, "").await else { return };
     let mut pairs = stint_import::duplicates(&file, &existing);
     if let Some(set) = pruned.filter(|_| !pairs.is_empty())

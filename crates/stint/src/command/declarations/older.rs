@@ -1,4 +1,4 @@
-//! `exclusive` against a replica of an older release, which rejects the key.
+//! Client-side fallback for replicas of older releases, which reject the `exclusive` key.
 //!
 //! The importers and the Python package write the key, and their files must keep working during an upgrade. So the
 //! file is sent without it, after a dry run has shown that it takes nothing from another set.
@@ -13,7 +13,8 @@ pub(super) fn rejects_exclusive(error: &Error) -> bool {
     matches!(error, Error::Refused { message, .. } if message.contains("unknown key \"exclusive\""))
 }
 
-/// Applies `file` without the key. A collision is reported in place of the message of `refusal`.
+/// Applies `file` without the `exclusive` key. On a collision with another set, returns `refusal` with a new
+/// message.
 pub(super) async fn declare(
     caller: &Caller,
     request: v0::DeclareRequest,
@@ -53,7 +54,7 @@ fn collision(planned: &v0::DeclareResponse) -> Option<String> {
         let subject = lines.next()?.get(2..)?;
         let changes: Vec<_> = lines.collect();
         let owner = changes.iter().find_map(|line| line.strip_prefix("    - set = "))?;
-        // Only the two lines with the sets differ.
+        // Sets can share these kinds if the definitions are equal, in which case only the `set` lines differ.
         let is_shared = changes.len() == 2
             && matches!(difference.kind.as_str(), "notifier" | "limit" | "calendar");
         (!is_shared).then(|| {
