@@ -1,13 +1,12 @@
-//! Links the simulated operating system of `src/system.c` beneath the program, in front of the
-//! C library's.
+//! Links `src/system.c` into the simulator, where it overrides the C library's randomness and wall clock.
 
 fn main() {
     println!("cargo::rerun-if-changed=src/system.c");
     let objects =
         cc::Build::new().file("src/system.c").warnings_into_errors(true).compile_intermediates();
     for object in objects {
-        // An archive would not do: what only the standard library asks for weakly is not taken out
-        // of one.
+        // Link object files directly. The standard library references some of these symbols only weakly, and
+        // the linker would not pull those out of an archive.
         println!("cargo::rustc-link-arg-bins={}", object.display());
     }
 }

@@ -1,5 +1,5 @@
-//! The auditor: once all is mended it ends the crons, waits for rest, and looks at every job then, on
-//! every member, and at who votes.
+//! The final audit. After all faults are healed, it deletes the crons, waits for the cluster to become idle,
+//! reads every job from every member, and checks that all members are voters.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,84 +13,84 @@ use crate::client::{ask, instant};
 use crate::replica::{CRONS, Outcome};
 use crate::trace::{Trace, now};
 
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Time for a replica that has joined last to catch up.
+/// How long the last replica to join may take to catch up.
 const VOTE_WAIT_MAX: Duration = Duration::from_secs(10);
 
 pub(crate) async fn audit(trace: Trace) -> Outcome {
     while trace.seen().healed_at_index.is_none() || trace.seen().is_changing {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     let hosts = |trace: &Trace| -> Vec<String> { trace.seen().members.iter().cloned().collect() };
-    // A cron, too, may come in late: nothing is left to do once none was there any more.
+    // A delayed request may still create a cron, so repeat until a pass finds none.
     loop {
-        let mut was_one_there = false;
+        let mut found_cron = false;
         for (action, _) in CRONS {
-            was_one_there |= end_cron(&trace, &hosts(&trace), action).await;
+            found_cron |= delete_cron(&trace, &hosts(&trace), action).await;
         }
         {
             let mut seen = trace.seen();
             seen.healed_at_index = seen.entries.last_key_value().map(|(index, _)| *index);
         }
-        while !trace.seen().is_at_rest() {
-            tokio::time::sleep(LOOK).await;
+        while !trace.seen().is_idle() {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        if !was_one_there {
+        if !found_cron {
             break;
         }
     }
-    trace.say(now(), "auditor", "all is at rest");
-    let mut looked_at = BTreeSet::new();
+    trace.log(now(), "auditor", "the cluster is idle");
+    let mut checked = BTreeSet::new();
     loop {
         let all: BTreeSet<JobId> = trace.seen().statuses().into_keys().collect();
-        let Some(job) = all.difference(&looked_at).next().copied() else { break };
-        // A submission whose client has long gone may have come in after the others.
-        while !trace.seen().is_at_rest() {
-            tokio::time::sleep(LOOK).await;
+        let Some(job) = all.difference(&checked).next().copied() else { break };
+        // A submission whose client gave up long ago may have arrived late.
+        while !trace.seen().is_idle() {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         for host in hosts(&trace) {
-            let end = look(&host, job).await;
-            trace.say(now(), "auditor", &format!("{job} is {:?} on {host}", end.status));
+            let end = read_final_job(&host, job).await;
+            trace.log(now(), "auditor", &format!("{job} is {:?} on {host}", end.status));
             trace.seen().finals.push(end);
         }
-        looked_at.insert(job);
+        checked.insert(job);
     }
     for host in hosts(&trace) {
-        all_vote(&trace, &host).await;
+        check_all_voters(&trace, &host).await;
     }
     trace.seen().audited_at = Some(now());
     Ok(())
 }
 
-/// No change of the members is left half done.
-async fn all_vote(trace: &Trace, host: &str) {
+/// Checks that no membership change was left incomplete.
+async fn check_all_voters(trace: &Trace, host: &str) {
     let end = now() + VOTE_WAIT_MAX;
     loop {
-        let (_, status) = insist(host, Method::GET, "/meta/cluster_status").await;
+        let (_, status) = request_with_retry(host, Method::GET, "/meta/cluster_status").await;
         let members = status.get("members").and_then(Value::as_array);
         let votes = |member: &Value| member.get("isVoter") == Some(&Value::Bool(true));
         if members.is_some_and(|members| members.iter().all(votes)) {
             return;
         }
         if now() > end {
-            return trace.violation(format!("not all members vote, as {host} says: {members:?}"));
+            return trace.violation(format!("{host} reports non-voting members: {members:?}"));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Ends a cron, after it has caught up with all that it was to do. Whether there was one.
-async fn end_cron(trace: &Trace, hosts: &[String], action: &str) -> bool {
+/// Waits for a cron to catch up and then deletes it. Returns whether it existed.
+async fn delete_cron(trace: &Trace, hosts: &[String], action: &str) -> bool {
     let path = format!("/crons/{action}");
     let Some(host) = hosts.first() else { return false };
     loop {
-        let (status, cron) = insist(host, Method::GET, &path).await;
+        let (status, cron) = request_with_retry(host, Method::GET, &path).await;
         if status == StatusCode::NOT_FOUND {
             return false;
         }
         if cron.get("isPaused").and_then(Value::as_bool) == Some(true) {
-            insist(host, Method::POST, &format!("{path}/resume")).await;
+            request_with_retry(host, Method::POST, &format!("{path}/resume")).await;
             continue;
         }
         let next = cron.get("nextRun").and_then(Value::as_str).and_then(instant);
@@ -98,20 +98,20 @@ async fn end_cron(trace: &Trace, hosts: &[String], action: &str) -> bool {
         if next.zip(time).is_some_and(|(next, time)| next > time) {
             break;
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    insist(host, Method::DELETE, &path).await;
-    trace.say(now(), "auditor", &format!("the cron of {action} is deleted"));
+    request_with_retry(host, Method::DELETE, &path).await;
+    trace.log(now(), "auditor", &format!("deleted the cron of {action}"));
     true
 }
 
-async fn look(host: &str, job: JobId) -> FinalJob {
-    let (code, body) = insist(host, Method::GET, &format!("/jobs/{job}")).await;
+async fn read_final_job(host: &str, job: JobId) -> FinalJob {
+    let (code, body) = request_with_retry(host, Method::GET, &format!("/jobs/{job}")).await;
     let status = body.get("status").and_then(Value::as_str).map(str::to_owned);
     let status = status.filter(|_| code != StatusCode::NOT_FOUND);
     let mut lines = None;
     if status.as_deref().is_some_and(|status| status != "deleted") {
-        let (_, body) = insist(host, Method::GET, &format!("/jobs/{job}/logs")).await;
+        let (_, body) = request_with_retry(host, Method::GET, &format!("/jobs/{job}/logs")).await;
         let all = body.as_array().into_iter().flatten().map(|line| {
             let number = line.get("lineNum").and_then(Value::as_u64).unwrap_or(u64::MAX);
             let data = line.get("data").and_then(Value::as_str).unwrap_or_default();
@@ -124,8 +124,8 @@ async fn look(host: &str, job: JobId) -> FinalJob {
     FinalJob { host: host.to_owned(), job, status, key, record: Some(body.to_string()), lines }
 }
 
-/// Asks until there is an answer: all is mended.
-async fn insist(host: &str, method: Method, path: &str) -> (StatusCode, Value) {
+/// Retries a request until it gets a definite response. Use only after all faults are healed.
+async fn request_with_retry(host: &str, method: Method, path: &str) -> (StatusCode, Value) {
     loop {
         match ask(host, method.clone(), path, None, None).await {
             Ok((status, body))
@@ -133,7 +133,7 @@ async fn insist(host: &str, method: Method, path: &str) -> (StatusCode, Value) {
             {
                 return (status, body);
             }
-            Ok(_) | Err(_) => tokio::time::sleep(LOOK).await,
+            Ok(_) | Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
 }

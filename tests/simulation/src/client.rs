@@ -1,4 +1,4 @@
-//! A client: one request after the other, to whichever replica, over the simulated network.
+//! A client that sends one request at a time to a random replica over the simulated network.
 
 use std::time::Duration;
 
@@ -11,43 +11,43 @@ use stint_core::{JobId, Timestamp};
 use stint_promises::{Answer, Ask, Call, JobResponse, KEY};
 use turmoil::net::TcpStream;
 
-use crate::dice::Dice;
 use crate::replica::{ACTION, CAPACITY, CLIENTS, CRONS};
+use crate::rng::Rng;
 use crate::trace::{Trace, now};
 
-/// How long a client waits for an answer.
-const PATIENCE: Duration = Duration::from_secs(4);
+/// How long a client waits for a response.
+const TIMEOUT: Duration = Duration::from_secs(4);
 const PAUSE: Duration = Duration::from_millis(300);
-/// Bytes of a parameter that no job may have.
-const TOO_MUCH: usize = 257 * 1024;
+/// A parameter size in bytes that exceeds the limit.
+const OVERSIZED_BYTES: usize = 257 * 1024;
 
-/// One client.
+/// A simulated API client.
 pub(crate) struct Client {
     pub(crate) name: String,
     pub(crate) hosts: Vec<String>,
-    pub(crate) dice: Dice,
+    pub(crate) rng: Rng,
     pub(crate) trace: Trace,
-    /// The jobs that all clients work on.
+    /// The jobs that this client has submitted.
     pub(crate) jobs: Vec<JobId>,
 }
 
-/// Who was asked, and when.
-struct Asked {
+/// The target and start time of a request.
+struct RequestStart {
     by: String,
     began: Duration,
 }
 
-/// An answer, or why there is none: then nobody knows whether it was carried out.
-type Told = Result<(StatusCode, Value), String>;
+/// A response or a transport error. After an error, the request may or may not have taken effect.
+type Response = Result<(StatusCode, Value), String>;
 
-/// Asks one replica.
+/// Sends an HTTP request to one replica.
 pub(crate) async fn ask(
     host: &str,
     method: Method,
     path: &str,
     body: Option<Value>,
     key: Option<&str>,
-) -> Told {
+) -> Response {
     let asking = async {
         let stream =
             TcpStream::connect((host, CLIENTS)).await.map_err(|error| error.to_string())?;
@@ -71,15 +71,15 @@ pub(crate) async fn ask(
         let body = body.to_bytes();
         Ok((status, serde_json::from_slice(&body).unwrap_or(Value::Null)))
     };
-    tokio::time::timeout(PATIENCE, asking).await.unwrap_or_else(|_| Err("no answer".to_owned()))
+    tokio::time::timeout(TIMEOUT, asking).await.unwrap_or_else(|_| Err("timed out".to_owned()))
 }
 
 impl Client {
-    /// Works until then.
+    /// Sends random requests until the given time.
     pub(crate) async fn work(mut self, until: Duration) {
         let mut number = 0;
         while now() < until {
-            match self.dice.below(40) {
+            match self.rng.below(40) {
                 0..12 => {
                     number += 1;
                     self.submit(number).await;
@@ -90,7 +90,7 @@ impl Client {
                 36..38 => self.change_cron().await,
                 _ => self.try_limits().await,
             }
-            let pause = self.dice.ms(10, 400);
+            let pause = self.rng.ms(10, 400);
             tokio::time::sleep(pause).await;
         }
     }
@@ -101,8 +101,8 @@ impl Client {
         path: &str,
         body: Option<Value>,
         key: Option<&str>,
-    ) -> (Asked, Told) {
-        let host = self.dice.of(&self.hosts).clone();
+    ) -> (RequestStart, Response) {
+        let host = self.rng.of(&self.hosts).clone();
         let began = now();
         let answer = ask(&host, method.clone(), path, body, key).await;
         let brief = match &answer {
@@ -112,26 +112,26 @@ impl Client {
             }
             Err(why) => format!("unknown: {why}"),
         };
-        self.trace.say(now(), &self.name, &format!("{host} {method} {path}: {brief}"));
-        (Asked { by: host, began }, answer)
+        self.trace.log(now(), &self.name, &format!("{host} {method} {path}: {brief}"));
+        (RequestStart { by: host, began }, answer)
     }
 
-    fn note(&self, asked: Asked, job: Option<JobId>, ask: Ask, answer: Answer) {
-        let Asked { by, began } = asked;
+    fn note(&self, asked: RequestStart, job: Option<JobId>, ask: Ask, answer: Answer) {
+        let RequestStart { by, began } = asked;
         self.trace.seen().calls.push(Call { by, began, ended: now(), job, ask, answer });
     }
 
-    /// Submits a job, and sends it again under the same key until its fate is known, for a while.
+    /// Submits a job, retrying a few times with the same idempotency key until it is accepted.
     async fn submit(&mut self, number: u64) {
-        let ms = *self.dice.of(&[0, 50, 500, 2_000, 2_500, 6_000]);
-        let lines = *self.dice.of(&[0, 1, 2, 3, 5, 12]);
-        let code = u64::from(self.dice.one_in(5));
+        let ms = *self.rng.of(&[0, 50, 500, 2_000, 2_500, 6_000]);
+        let lines = *self.rng.of(&[0, 1, 2, 3, 5, 12]);
+        let code = u64::from(self.rng.one_in(5));
         let key = format!("{}-{number}", self.name);
         let parameters = json!({
             "ms": ms.to_string(), "lines": lines.to_string(), "code": code.to_string(), KEY: key,
         });
         let body = json!({
-            "action": ACTION, "parameters": parameters, "retries": self.dice.below(2),
+            "action": ACTION, "parameters": parameters, "retries": self.rng.below(2),
             "capacityMap": {CAPACITY.0: 1},
         });
         let mut is_again = false;
@@ -139,12 +139,12 @@ impl Client {
             if is_again {
                 self.trace.count("repeated submission");
             }
-            let (asked, told) =
+            let (asked, response) =
                 self.ask(Method::POST, "/jobs", Some(body.clone()), Some(&key)).await;
             let id =
-                told.as_ref().ok().and_then(|(_, body)| body.get("id").and_then(Value::as_str));
+                response.as_ref().ok().and_then(|(_, body)| body.get("id").and_then(Value::as_str));
             let id = id.and_then(|id| id.parse::<JobId>().ok());
-            let answer = brief(&told, StatusCode::ACCEPTED);
+            let answer = brief(&response, StatusCode::ACCEPTED);
             let is_done = matches!(answer, Answer::Done(_));
             self.note(asked, id, Ask::Submit(key.clone()), answer);
             if is_done {
@@ -152,8 +152,8 @@ impl Client {
                 if !self.jobs.contains(&id) {
                     self.jobs.push(id);
                 }
-                // Some are sent again although they were answered.
-                if !self.dice.one_in(6) {
+                // Sometimes repeat an accepted submission to test idempotency.
+                if !self.rng.one_in(6) {
                     return;
                 }
             }
@@ -164,8 +164,8 @@ impl Client {
 
     async fn read(&mut self) {
         let Some(id) = self.some_job() else { return };
-        let (asked, told) = self.ask(Method::GET, &format!("/jobs/{id}"), None, None).await;
-        self.note(asked, Some(id), Ask::Read, brief(&told, StatusCode::OK));
+        let (asked, response) = self.ask(Method::GET, &format!("/jobs/{id}"), None, None).await;
+        self.note(asked, Some(id), Ask::Read, brief(&response, StatusCode::OK));
     }
 
     async fn end(&mut self, ask: Ask) {
@@ -174,58 +174,58 @@ impl Client {
             Ask::Cancel => (Method::POST, format!("/jobs/{id}/cancel")),
             _ => (Method::DELETE, format!("/jobs/{id}")),
         };
-        let (asked, told) = self.ask(method, &path, None, None).await;
-        self.note(asked, Some(id), ask, brief(&told, StatusCode::NO_CONTENT));
+        let (asked, response) = self.ask(method, &path, None, None).await;
+        self.note(asked, Some(id), ask, brief(&response, StatusCode::NO_CONTENT));
     }
 
-    /// Asks for a page, or for what no limit allows.
+    /// Requests a page of jobs or submits an oversized job.
     async fn try_limits(&mut self) {
-        if self.dice.one_in(3) {
-            let parameters = json!({"ms": "x".repeat(TOO_MUCH)});
+        if self.rng.one_in(3) {
+            let parameters = json!({"ms": "x".repeat(OVERSIZED_BYTES)});
             let body = json!({"action": ACTION, "parameters": parameters});
-            let (asked, told) = self.ask(Method::POST, "/jobs", Some(body), None).await;
-            self.note(asked, None, Ask::TooMuch, brief(&told, StatusCode::ACCEPTED));
+            let (asked, response) = self.ask(Method::POST, "/jobs", Some(body), None).await;
+            self.note(asked, None, Ask::TooMuch, brief(&response, StatusCode::ACCEPTED));
             return;
         }
-        let limit = usize::try_from(self.dice.between(1, 12)).unwrap_or(1);
-        let (asked, told) =
+        let limit = usize::try_from(self.rng.between(1, 12)).unwrap_or(1);
+        let (asked, response) =
             self.ask(Method::GET, &format!("/jobs?limit={limit}"), None, None).await;
-        let listed = told.as_ref().ok().and_then(|(_, body)| body.get("jobs")?.as_array());
+        let listed = response.as_ref().ok().and_then(|(_, body)| body.get("jobs")?.as_array());
         if let Some(count) = listed.map(Vec::len) {
             self.note(asked, None, Ask::Page(limit), Answer::Listed(count));
         }
     }
 
-    /// Puts, pauses or resumes a cron.
+    /// Creates, pauses or resumes a cron.
     async fn change_cron(&mut self) {
-        let (action, more) = *self.dice.of(&CRONS);
-        let (path, body) = match self.dice.below(4) {
+        let (action, more) = *self.rng.of(&CRONS);
+        let (path, body) = match self.rng.below(4) {
             0 => (format!("/crons/{action}/pause"), None),
             1 => (format!("/crons/{action}/resume"), None),
             _ => {
-                let mut body: Value = serde_json::from_str(more).expect("it is in the source");
-                let members = body.as_object_mut().expect("it is an object");
+                let mut body: Value = serde_json::from_str(more).expect("CRONS holds valid JSON");
+                let members = body.as_object_mut().expect("CRONS holds JSON objects");
                 members.insert("action".to_owned(), json!(action));
                 members.insert("parameters".to_owned(), json!({"ms": "80", "lines": "1"}));
                 members.insert("capacityMap".to_owned(), json!({CAPACITY.0: 1}));
                 ("/crons".to_owned(), Some(body))
             }
         };
-        // The log says what has come of it.
-        let _told = self.ask(Method::POST, &path, body, None).await;
+        // The checkers get the outcome from the log.
+        let _response = self.ask(Method::POST, &path, body, None).await;
     }
 
     fn some_job(&mut self) -> Option<JobId> {
-        // Mostly the latest, since much happens to them.
+        // Pick a recent job, since those change the most.
         let from = self.jobs.len().saturating_sub(6);
         let latest = self.jobs.get(from..).filter(|latest| !latest.is_empty())?;
-        Some(*self.dice.of(latest))
+        Some(*self.rng.of(latest))
     }
 }
 
-/// What an answer says, where `done` is the code that says that it is done.
-fn brief(told: &Told, done: StatusCode) -> Answer {
-    match told {
+/// Classifies a response. `done` is the status code that means success.
+fn brief(response: &Response, done: StatusCode) -> Answer {
+    match response {
         Ok((code, body)) if *code == done => Answer::Done(shown(body)),
         Ok((StatusCode::NOT_FOUND, _)) => Answer::NotFound,
         Ok((code, _)) if code.is_client_error() => Answer::Refused(code.as_u16()),
@@ -233,7 +233,7 @@ fn brief(told: &Told, done: StatusCode) -> Answer {
     }
 }
 
-/// The job that an answer shows, if it shows one.
+/// Parses the job in a response body, if there is one.
 fn shown(body: &Value) -> Option<JobResponse> {
     let text = |name: &str| body.get(name).and_then(Value::as_str);
     Some(JobResponse {
@@ -243,7 +243,7 @@ fn shown(body: &Value) -> Option<JobResponse> {
     })
 }
 
-/// The instant that a text says.
+/// Parses an RFC 3339 timestamp.
 pub(crate) fn instant(text: &str) -> Option<Timestamp> {
     let at = chrono::DateTime::parse_from_rfc3339(text).ok()?;
     u64::try_from(at.timestamp_millis()).ok().map(Timestamp::from_ms)

@@ -1,8 +1,8 @@
-//! A disk that may lose what was not synced, and refuse to write.
+//! A simulated disk that can lose unsynced data and fail writes.
 //!
-//! The files are real, so that the engines are. What is simulated is what becomes of them: each
-//! change is kept with what was there before, until a sync. When the power is cut, changes since the
-//! last sync are there, or not, or in part: sector by sector.
+//! The files are real, so the real storage engines can be used. Every change is recorded with the previous
+//! contents until the next sync. On a power cut, each unsynced change is kept, lost, or partly applied,
+//! sector by sector.
 
 use std::fs::{self, File};
 use std::io;
@@ -14,54 +14,54 @@ use std::time::Duration;
 
 use stint_storage::{Disk, FileHook, FreeSpace, Scheduler, WritePermit};
 
-use crate::dice::Dice;
+use crate::rng::Rng;
 
 const SECTOR: usize = 512;
-/// What is free on a disk that is not full.
-const PLENTY: u64 = 1 << 40;
-/// How often a frozen one is looked at.
-const THAW_LOOK: Duration = Duration::from_millis(10);
+/// The free space in bytes of a disk that is not full.
+const DEFAULT_FREE_BYTES: u64 = 1 << 40;
+/// How often a blocked write checks whether the disk is still frozen.
+const FROZEN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The disk of one replica. Clones are the same disk.
+/// The disk of one replica. Clones share the same disk.
 #[derive(Debug, Clone)]
-pub(crate) struct Medium(Arc<Inner>);
+pub(crate) struct SimDisk(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
     dir: PathBuf,
-    /// Nothing is written any more: the replica is dying.
+    /// All writes fail because the replica is being killed.
     is_dead: AtomicBool,
-    /// Syncs fail from now on, until the replica has started anew.
+    /// Syncs fail until the replica restarts.
     sync_fails: AtomicBool,
-    /// The bytes that are free.
+    /// The free space reported to the store.
     free_bytes: AtomicU64,
-    /// It has not done what it was asked for, in this life.
-    has_refused: AtomicBool,
-    /// Where the disk fills up in the middle of a write.
-    short: Mutex<Short>,
-    /// Nothing is written for now: the machine stands still.
+    /// Whether a write or sync has failed since the replica last started.
+    has_io_error: AtomicBool,
+    /// Makes the disk fill up in the middle of a write.
+    short: Mutex<ShortWrites>,
+    /// Log writes block until this is cleared.
     is_frozen: AtomicBool,
-    /// How long the log waits for the disk, at the least and at the most.
-    slowest_ms: AtomicU64,
-    dice: Mutex<Dice>,
-    files: Mutex<Vec<Arc<Watched>>>,
+    /// The maximum delay of a log write.
+    max_delay_ms: AtomicU64,
+    rng: Mutex<Rng>,
+    files: Mutex<Vec<Arc<TrackedFile>>>,
 }
 
-/// What fits on the disk before it is full for a while.
+/// A planned series of short writes, which starts after `bytes` more bytes.
 #[derive(Debug, Default)]
-struct Short {
+struct ShortWrites {
     bytes: u64,
-    /// How many writes find no room. None: there is room.
+    /// How many writes will be cut short. Zero disables the fault.
     refusals: u64,
 }
 
-/// One file, with what has happened to it since its last sync.
+/// A file and its changes since the last sync.
 #[derive(Debug)]
-struct Watched {
+struct TrackedFile {
     file: File,
     inode: u64,
     changes: Mutex<Vec<Change>>,
-    medium: Medium,
+    sim_disk: SimDisk,
 }
 
 #[derive(Debug)]
@@ -74,56 +74,56 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Medium {
-    pub(crate) fn new(dir: &Path, dice: Dice) -> Self {
+impl SimDisk {
+    pub(crate) fn new(dir: &Path, rng: Rng) -> Self {
         Self(Arc::new(Inner {
             dir: dir.to_owned(),
             is_dead: AtomicBool::new(false),
             sync_fails: AtomicBool::new(false),
-            free_bytes: AtomicU64::new(PLENTY),
-            has_refused: AtomicBool::new(false),
+            free_bytes: AtomicU64::new(DEFAULT_FREE_BYTES),
+            has_io_error: AtomicBool::new(false),
             short: Mutex::default(),
             is_frozen: AtomicBool::new(false),
-            slowest_ms: AtomicU64::new(3),
-            dice: Mutex::new(dice),
+            max_delay_ms: AtomicU64::new(3),
+            rng: Mutex::new(rng),
             files: Mutex::default(),
         }))
     }
 
-    /// What a store is opened on.
+    /// Returns the hooks with which to open a store on this disk.
     pub(crate) fn disk(&self) -> Disk {
         let all = Arc::new(Root(self.clone()));
         let (tap, pace) = (Arc::clone(&all), Arc::clone(&all));
         Disk { hook: Some(tap), scheduler: Some(pace), free_space: Some(all) }
     }
 
-    /// Where the replica keeps its data.
+    /// Returns the replica's data directory.
     pub(crate) fn dir(&self) -> PathBuf {
         self.0.dir.join("data")
     }
 
-    /// From now on the log waits for so long for each sync, at the most.
-    pub(crate) fn set_slowest(&self, slowest_ms: u64) {
-        self.0.slowest_ms.store(slowest_ms, Ordering::Relaxed);
+    /// Sets the maximum delay of each log sync.
+    pub(crate) fn set_max_delay(&self, max_delay_ms: u64) {
+        self.0.max_delay_ms.store(max_delay_ms, Ordering::Relaxed);
     }
 
-    /// From now on so many bytes are free; plenty if nobody says how many.
+    /// Sets the reported free space. `None` restores the default.
     pub(crate) fn set_free(&self, bytes: Option<u64>) {
-        self.0.free_bytes.store(bytes.unwrap_or(PLENTY), Ordering::Relaxed);
+        self.0.free_bytes.store(bytes.unwrap_or(DEFAULT_FREE_BYTES), Ordering::Relaxed);
     }
 
-    /// So many bytes can be written, and then so many writes are cut short, before there is room again.
+    /// Accepts `bytes` more bytes, cuts the next `refusals` writes short, and then works normally again.
     pub(crate) fn cut_short(&self, bytes: u64, refusals: u64) {
-        *lock(&self.0.short) = Short { bytes, refusals };
+        *lock(&self.0.short) = ShortWrites { bytes, refusals };
     }
 
-    /// Whether it has not done what it was asked for, in this life.
-    pub(crate) fn has_refused(&self) -> bool {
-        self.0.has_refused.load(Ordering::Relaxed)
+    /// Returns whether a write or sync has failed since the replica last started.
+    pub(crate) fn has_io_error(&self) -> bool {
+        self.0.has_io_error.load(Ordering::Relaxed)
     }
 
-    /// How much of so many bytes there is room for, if it is not for all.
-    fn room_for(&self, bytes: u64) -> Option<u64> {
+    /// Returns how many bytes of a write fit, or `None` if all of them do.
+    fn short_write_len(&self, bytes: u64) -> Option<u64> {
         let mut short = lock(&self.0.short);
         if short.refusals == 0 {
             return None;
@@ -133,22 +133,22 @@ impl Medium {
             return None;
         }
         short.refusals -= 1;
-        self.0.has_refused.store(true, Ordering::Relaxed);
+        self.0.has_io_error.store(true, Ordering::Relaxed);
         Some(std::mem::take(&mut short.bytes))
     }
 
-    /// From now on what is written waits, or does so no more.
+    /// Blocks or unblocks log writes.
     pub(crate) fn set_frozen(&self, is_frozen: bool) {
         self.0.is_frozen.store(is_frozen, Ordering::Relaxed);
     }
 
-    /// The next sync fails, and so does all that follows.
+    /// Makes all syncs fail until the replica restarts.
     pub(crate) fn break_syncs(&self) {
         self.0.sync_fails.store(true, Ordering::Relaxed);
     }
 
-    /// What follows does not reach the disk. To be called before the replica is torn down: that
-    /// closes its files, which a process that dies does not.
+    /// Discards all further writes. Call this before dropping the replica: dropping closes its files cleanly,
+    /// which a killed process would not do.
     pub(crate) fn die(&self) -> io::Result<()> {
         self.0.is_dead.store(true, Ordering::Relaxed);
         for name in ["output", "periods"] {
@@ -159,9 +159,9 @@ impl Medium {
         Ok(())
     }
 
-    /// Puts the disk into the state in which the next start finds it. With `is_power_cut`, what was
-    /// not synced is at stake; otherwise only the process has died.
-    pub(crate) fn come_back(&self, is_power_cut: bool) -> io::Result<()> {
+    /// Prepares the disk for the next start. With `is_power_cut`, unsynced changes may be lost. Otherwise
+    /// only the process died and they are kept.
+    pub(crate) fn recover(&self, is_power_cut: bool) -> io::Result<()> {
         for name in ["output", "periods"] {
             let (aside, place) = (self.0.dir.join(name), self.dir().join(name));
             if aside.is_dir() {
@@ -171,25 +171,25 @@ impl Medium {
         }
         for file in lock(&self.0.files).drain(..) {
             if is_power_cut {
-                file.cut(&mut lock(&self.0.dice))?;
+                file.cut(&mut lock(&self.0.rng))?;
             }
         }
         self.0.is_dead.store(false, Ordering::Relaxed);
         self.0.sync_fails.store(false, Ordering::Relaxed);
         self.cut_short(0, 0);
-        self.0.has_refused.store(false, Ordering::Relaxed);
+        self.0.has_io_error.store(false, Ordering::Relaxed);
         Ok(())
     }
 
-    /// Keeps a copy of all that is on it. To be called while the replica is down.
+    /// Saves a copy of the data directory. The replica must be down.
     pub(crate) fn copy(&self) -> io::Result<()> {
         let aside = self.0.dir.join("copy");
         remove(&aside)?;
         copy(&self.dir(), &aside)
     }
 
-    /// Puts that copy in its place.
-    pub(crate) fn set_back(&self) -> io::Result<()> {
+    /// Replaces the data directory with the saved copy.
+    pub(crate) fn roll_back(&self) -> io::Result<()> {
         remove(&self.dir())?;
         fs::rename(self.0.dir.join("copy"), self.dir())
     }
@@ -203,7 +203,7 @@ impl Medium {
 }
 
 #[derive(Debug)]
-struct Root(Medium);
+struct Root(SimDisk);
 
 impl FileHook for Root {
     fn write(&self, _offset: u64, _data: &[u8]) -> io::Result<()> {
@@ -222,27 +222,28 @@ impl FileHook for Root {
         let file = File::options().read(true).write(true).open(path).ok()?;
         let inode = file.metadata().ok()?.ino();
         let mut files = lock(&self.0.0.files);
-        // Whoever opens a file again has no sync of what was written before.
-        if let Some(same) = files.iter().find(|watched| watched.inode == inode) {
-            let same: Arc<dyn FileHook> = Arc::<Watched>::clone(same);
+        // Reopening a file does not sync earlier writes, so keep its recorded changes.
+        if let Some(same) = files.iter().find(|tracked| tracked.inode == inode) {
+            let same: Arc<dyn FileHook> = Arc::<TrackedFile>::clone(same);
             return Some(same);
         }
-        let watched = Watched { file, inode, changes: Mutex::default(), medium: self.0.clone() };
-        let watched = Arc::new(watched);
-        files.push(Arc::clone(&watched));
-        Some(watched)
+        let tracked =
+            TrackedFile { file, inode, changes: Mutex::default(), sim_disk: self.0.clone() };
+        let tracked = Arc::new(tracked);
+        files.push(Arc::clone(&tracked));
+        Some(tracked)
     }
 }
 
 impl Scheduler for Root {
     fn queued(&self, turn: WritePermit) {
-        let slowest = self.0.0.slowest_ms.load(Ordering::Relaxed);
-        let delay = Duration::from_micros(lock(&self.0.0.dice).below(slowest * 1_000 + 1));
-        let medium = self.0.clone();
+        let slowest = self.0.0.max_delay_ms.load(Ordering::Relaxed);
+        let delay = Duration::from_micros(lock(&self.0.0.rng).below(slowest * 1_000 + 1));
+        let sim_disk = self.0.clone();
         tokio::spawn(async move {
             tokio::time::sleep(delay).await;
-            while medium.0.is_frozen.load(Ordering::Relaxed) {
-                tokio::time::sleep(THAW_LOOK).await;
+            while sim_disk.0.is_frozen.load(Ordering::Relaxed) {
+                tokio::time::sleep(FROZEN_POLL_INTERVAL).await;
             }
             turn.write();
         });
@@ -255,23 +256,25 @@ impl FreeSpace for Root {
     }
 }
 
-impl FileHook for Watched {
+impl FileHook for TrackedFile {
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.medium.check()?;
-        if let Some(room) = self.medium.room_for(u64::try_from(data.len()).unwrap_or(u64::MAX)) {
-            let part = data.get(..at(room)).unwrap_or(data);
-            self.note(offset, part)?;
+        self.sim_disk.check()?;
+        if let Some(fitting) =
+            self.sim_disk.short_write_len(u64::try_from(data.len()).unwrap_or(u64::MAX))
+        {
+            let part = data.get(..at(fitting)).unwrap_or(data);
+            self.record_write(offset, part)?;
             self.file.write_all_at(part, offset)?;
             return Err(io::ErrorKind::StorageFull.into());
         }
-        self.note(offset, data)
+        self.record_write(offset, data)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.medium.check()?;
+        self.sim_disk.check()?;
         let before = self.file.metadata()?.len();
         if len < before {
-            // What is cut off comes back if this is lost.
+            // Save the truncated tail, which reappears if the truncation is lost.
             let mut tail = vec![0; usize::try_from(before - len).unwrap_or(0)];
             self.file.read_exact_at(&mut tail, len)?;
             let after = tail.clone();
@@ -282,9 +285,9 @@ impl FileHook for Watched {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.medium.check()?;
-        if self.medium.0.sync_fails.load(Ordering::Relaxed) {
-            self.medium.0.has_refused.store(true, Ordering::Relaxed);
+        self.sim_disk.check()?;
+        if self.sim_disk.0.sync_fails.load(Ordering::Relaxed) {
+            self.sim_disk.0.has_io_error.store(true, Ordering::Relaxed);
             return Err(io::Error::from_raw_os_error(5));
         }
         lock(&self.changes).clear();
@@ -292,9 +295,9 @@ impl FileHook for Watched {
     }
 }
 
-impl Watched {
-    /// Keeps what is there before it is written over.
-    fn note(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+impl TrackedFile {
+    /// Records a write together with the bytes that it overwrites.
+    fn record_write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let len = self.file.metadata()?.len();
         let there = usize::try_from(len.saturating_sub(offset)).unwrap_or(usize::MAX);
         let mut before = vec![0; data.len().min(there)];
@@ -303,20 +306,20 @@ impl Watched {
         Ok(())
     }
 
-    /// Takes away changes since the last sync, as a power cut may.
-    fn cut(&self, dice: &mut Dice) -> io::Result<()> {
+    /// Simulates a power cut by dropping some of the changes since the last sync.
+    fn cut(&self, rng: &mut Rng) -> io::Result<()> {
         let changes = std::mem::take(&mut *lock(&self.changes));
         let mut image = vec![0; usize::try_from(self.file.metadata()?.len()).unwrap_or(0)];
         self.file.read_exact_at(&mut image, 0)?;
         for change in changes.iter().rev() {
             undo(&mut image, change);
         }
-        let mood = dice.below(4);
+        let mode = rng.below(4);
         for change in &changes {
-            match (mood, dice.below(3)) {
+            match (mode, rng.below(3)) {
                 (0, _) | (2 | 3, 0) => {}
                 (1, _) | (2 | 3, 1) => redo(&mut image, change, |_| true),
-                _ => redo(&mut image, change, |_| dice.one_in(2)),
+                _ => redo(&mut image, change, |_| rng.one_in(2)),
             }
         }
         self.file.set_len(u64::try_from(image.len()).unwrap_or(0))?;
@@ -332,7 +335,7 @@ fn undo(image: &mut Vec<u8>, change: &Change) {
     match change {
         Change::Write { offset, before, after } => {
             let end = (at(*offset) + after.len()).min(image.len());
-            // What was written behind the end of the file made it longer.
+            // A write past the end extended the file.
             if before.len() < after.len() && end == image.len() {
                 image.truncate(at(*offset) + before.len());
             }

@@ -1,109 +1,108 @@
-//! What can go wrong, and how each seed draws it.
+//! The kinds of faults and how they are generated from a seed.
 
 use std::time::Duration;
 
-use crate::dice::Dice;
-use crate::scenario::FOUNDERS;
+use crate::rng::Rng;
+use crate::scenario::INITIAL_MEMBERS;
 
-/// How long a message takes at the most, and a sync, where nothing is slow.
+/// The maximum message latency and sync time of a healthy, fast cluster.
 pub(crate) const LATENCY_MS: u64 = 8;
 pub(crate) const SYNC_MS: u64 = 3;
 
-/// Something that goes wrong.
+/// A fault that affects replicas. Hosts are identified by index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// The process is killed, or the power of its machine is cut.
+    /// The processes are killed, or their hosts lose power.
     Crash { hosts: Vec<usize>, is_power_cut: bool },
-    /// No message passes between these two.
+    /// Partitions two hosts from each other.
     Cut(usize, usize),
-    /// No message passes from the one to the other; the way back is open.
+    /// Drops messages from the first host to the second, but not in the other direction.
     CutOneWay(usize, usize),
-    /// Nobody reaches the host, clients neither, and it reaches nobody.
+    /// Partitions a host from all others, including clients.
     Isolate(usize),
-    /// Messages between these two wait, and then come all at once.
+    /// Holds messages between two hosts and then delivers them all at once.
     Hold(usize, usize),
-    /// Messages take up to so many milliseconds.
+    /// Raises the maximum message latency to this many milliseconds.
     SlowNetwork(u64),
-    /// A sync takes up to so many milliseconds.
+    /// Raises the maximum sync time to this many milliseconds.
     SlowDisk(usize, u64),
-    /// The next sync fails. Whoever looks after the replica starts it anew after a while.
+    /// Syncs fail. The replica is restarted after a while.
     BadSync(usize),
-    /// The wall clocks of these jump.
+    /// The wall clocks of these hosts jump.
     Jump { hosts: Vec<usize>, by_ms: i64 },
-    /// The wall clock of this one is a little wrong.
+    /// Skews a host's wall clock by less than a second.
     Skew(usize, i64),
-    /// Of what is sent between these two, some is lost, and so is all that is on its way then.
+    /// Randomly drops messages between two hosts, together with all messages in flight at that moment.
     Loss(usize, usize),
-    /// The machine stands still: what it sends and is sent waits, and so does what it writes. Then all
-    /// of it comes at once.
+    /// Freezes a host: its incoming and outgoing messages and its writes are held, then released at once.
     Freeze(usize),
-    /// All that the machine does takes up to so many milliseconds longer.
+    /// Delays a host's messages and syncs by up to this many milliseconds.
     SlowReplica(usize, u64),
     /// The same slowdown, caused by load: the worker sees all its runs wait for a CPU.
     Overload(usize, u64),
-    /// Its disk takes nothing, and says nothing: the machine goes on otherwise.
+    /// Disk writes block without an error, while the rest of the host keeps running.
     HungDisk(usize),
-    /// So many bytes are left on its disk.
+    /// Leaves only this many bytes of free space.
     FullDisk(usize, u64),
-    /// Its disk takes so many more bytes, and then, so many times, only a part of what is written.
+    /// The disk accepts `bytes` more bytes and then cuts `refusals` writes short.
     ShortWrite { host: usize, bytes: u64, refusals: u64 },
-    /// Somebody copies its disk, and puts the copy back in the end.
-    SetBack(usize),
+    /// Copies the disk, and restores the stale copy when the fault ends.
+    Rollback(usize),
 }
 
-/// How often each of the faults is drawn, in their order, where a seed has no taste of its own.
+/// The base weight of each fault, indexed like the match arms of [`Fault::generate`].
 const WEIGHTS: [u64; 17] = [3, 1, 4, 2, 2, 1, 2, 1, 1, 2, 3, 2, 2, 2, 3, 2, 3];
 
-/// What one seed has a taste for: some faults are rare where all may happen at once.
+/// The fault mix of one seed. Varying it per seed produces situations that a uniform mix would rarely reach.
 #[derive(Debug)]
-pub(crate) struct Mood {
+pub(crate) struct FaultProfile {
     weights: [u64; WEIGHTS.len()],
-    /// Between two faults, at the least and at the most, in milliseconds.
+    /// The minimum and maximum time between two faults.
     pub(crate) pause_ms: (u64, u64),
-    /// Whose clock is the only one that is ever wrong, in some seeds.
+    /// If set, the only host whose clock may be wrong.
     wrong_clock: Option<usize>,
-    /// How long a message takes at the most, and a sync, where nothing is wrong: some clusters are slow.
+    /// The maximum message latency and sync time without faults. Some seeds simulate a slow cluster.
     pub(crate) latency_ms: u64,
     pub(crate) sync_ms: u64,
 }
 
-impl Mood {
-    pub(crate) fn draw(dice: &mut Dice) -> Self {
-        let mut weights = WEIGHTS.map(|weight| weight * *dice.of(&[0_u64, 1, 1, 3]));
+impl FaultProfile {
+    pub(crate) fn generate(rng: &mut Rng) -> Self {
+        let mut weights = WEIGHTS.map(|weight| weight * *rng.of(&[0_u64, 1, 1, 3]));
         if weights.iter().all(|weight| *weight == 0) {
             weights = WEIGHTS;
         }
-        let pause_ms = *dice.of(&[(300, 3_000), (300, 3_000), (150, 1_200), (1_000, 5_000)]);
+        let pause_ms = *rng.of(&[(300, 3_000), (300, 3_000), (150, 1_200), (1_000, 5_000)]);
         let wrong_clock = [Some(0), Some(1), Some(2), None, None, None];
-        let wrong_clock = *dice.of(&wrong_clock);
-        let latency_ms = *dice.of(&[LATENCY_MS, LATENCY_MS, 40, 100]);
-        let sync_ms = *dice.of(&[SYNC_MS, SYNC_MS, 30, 200]);
+        let wrong_clock = *rng.of(&wrong_clock);
+        let latency_ms = *rng.of(&[LATENCY_MS, LATENCY_MS, 40, 100]);
+        let sync_ms = *rng.of(&[SYNC_MS, SYNC_MS, 30, 200]);
         Self { weights, pause_ms, wrong_clock, latency_ms, sync_ms }
     }
 
-    /// The place of the fault that is next.
-    fn next(&self, dice: &mut Dice) -> usize {
-        let mut left = dice.below(self.weights.iter().sum());
-        let is_it = |weight: &u64| {
-            let is_it = left < *weight;
+    /// Picks the index of the next fault by weight.
+    fn next(&self, rng: &mut Rng) -> usize {
+        let mut left = rng.below(self.weights.iter().sum());
+        let is_chosen = |weight: &u64| {
+            let is_chosen = left < *weight;
             left = left.saturating_sub(*weight);
-            is_it
+            is_chosen
         };
-        self.weights.iter().position(is_it).expect("it is below the sum")
+        self.weights.iter().position(is_chosen).expect("the number is below the total weight")
     }
 }
 
 impl Fault {
-    pub(crate) fn draw(dice: &mut Dice, mood: &Mood, hosts: u64) -> Self {
+    pub(crate) fn generate(rng: &mut Rng, profile: &FaultProfile, hosts: u64) -> Self {
         let index = |number: u64| usize::try_from(number).unwrap_or(0);
-        let one = dice.below(hosts);
-        let other = (one + dice.between(1, hosts - 1)) % hosts;
+        let one = rng.below(hosts);
+        let other = (one + rng.between(1, hosts - 1)) % hosts;
         let (one, other) = (index(one), index(other));
-        match mood.next(dice) {
+        match profile.next(rng) {
             0 => {
-                let is_power_cut = !dice.one_in(3);
+                let is_power_cut = !rng.one_in(3);
                 let all = (0..index(hosts)).collect();
-                let hosts = match dice.below(5) {
+                let hosts = match rng.below(5) {
                     0 => all,
                     1 => vec![one, other],
                     _ => vec![one],
@@ -114,35 +113,35 @@ impl Fault {
             2 => Self::CutOneWay(one, other),
             3 => Self::Isolate(one),
             4 => Self::Hold(one, other),
-            5 => Self::SlowNetwork(dice.between(20, 300)),
-            6 => Self::SlowDisk(one, dice.between(50, 1_500)),
+            5 => Self::SlowNetwork(rng.between(20, 300)),
+            6 => Self::SlowDisk(one, rng.between(50, 1_500)),
             7 => Self::BadSync(one),
             8 => {
-                let by = i64::try_from(dice.between(5, 900)).unwrap_or(0);
-                let one = mood.wrong_clock.unwrap_or(one);
-                Self::Skew(one, if dice.one_in(2) { by } else { -by })
+                let by = i64::try_from(rng.between(5, 900)).unwrap_or(0);
+                let one = profile.wrong_clock.unwrap_or(one);
+                Self::Skew(one, if rng.one_in(2) { by } else { -by })
             }
             9 => Self::Loss(one, other),
             10 => Self::Freeze(one),
-            11 => match dice.between(30, 400) {
+            11 => match rng.between(30, 400) {
                 ms if ms % 2 == 0 => Self::Overload(one, ms),
                 ms => Self::SlowReplica(one, ms),
             },
-            // Nothing new is taken with less than 64 MiB, and nothing at all with less than 32.
-            12 => Self::FullDisk(one, dice.of(&[48, 20]) << 20),
+            // Below 64 MiB a replica rejects new work, and below 32 MiB it rejects all writes.
+            12 => Self::FullDisk(one, rng.of(&[48, 20]) << 20),
             13 => {
-                let (bytes, refusals) = (dice.below(1 << 12), dice.between(1, 4));
+                let (bytes, refusals) = (rng.below(1 << 12), rng.between(1, 4));
                 Self::ShortWrite { host: one, bytes, refusals }
             }
-            // The last one may not have joined when its disk is copied.
-            14 => Self::SetBack(one % FOUNDERS),
+            // Only initial members: the fourth replica may not have joined when its disk is copied.
+            14 => Self::Rollback(one % INITIAL_MEMBERS),
             15 => Self::HungDisk(one),
             _ => {
-                let far = i64::try_from(dice.between(200, 3_600_000)).unwrap_or(0);
-                let by_ms = if dice.one_in(2) { far } else { -far };
-                let hosts = match mood.wrong_clock {
+                let far = i64::try_from(rng.between(200, 3_600_000)).unwrap_or(0);
+                let by_ms = if rng.one_in(2) { far } else { -far };
+                let hosts = match profile.wrong_clock {
                     Some(only) => vec![only],
-                    None if dice.one_in(4) => (0..index(hosts)).collect(),
+                    None if rng.one_in(4) => (0..index(hosts)).collect(),
                     None => vec![one],
                 };
                 Self::Jump { hosts, by_ms }
@@ -150,27 +149,26 @@ impl Fault {
         }
     }
 
-    /// How long it lasts.
-    pub(crate) fn length(&self, dice: &mut Dice) -> Duration {
+    /// Picks the duration of this fault.
+    pub(crate) fn length(&self, rng: &mut Rng) -> Duration {
         match self {
-            // Questions get through, and answers are lost.
-            Self::CutOneWay(..) if !dice.one_in(3) => dice.ms(30, 600),
-            // What a worker has sent comes when its lease is over.
-            Self::Hold(..) | Self::Freeze(_) if dice.one_in(2) => dice.ms(3_500, 5_000),
-            // It is back when its lease is over, or nearly.
-            Self::Cut(..) | Self::CutOneWay(..) | Self::Isolate(_) if dice.one_in(3) => {
-                dice.ms(2_900, 4_300)
+            // Short enough that requests arrive and only their responses are lost.
+            Self::CutOneWay(..) if !rng.one_in(3) => rng.ms(30, 600),
+            // The worker's messages arrive after its lease has expired.
+            Self::Hold(..) | Self::Freeze(_) if rng.one_in(2) => rng.ms(3_500, 5_000),
+            // The host returns around the time its lease expires.
+            Self::Cut(..) | Self::CutOneWay(..) | Self::Isolate(_) if rng.one_in(3) => {
+                rng.ms(2_900, 4_300)
             }
-            Self::Isolate(_) => dice.ms(1_000, 9_000),
-            // Until others have given it up.
-            Self::HungDisk(_) if dice.one_in(2) => dice.ms(8_000, 15_000),
-            _ => dice.ms(200, 6_000),
+            Self::Isolate(_) => rng.ms(1_000, 9_000),
+            // Long enough for the other replicas to give up on it.
+            Self::HungDisk(_) if rng.one_in(2) => rng.ms(8_000, 15_000),
+            _ => rng.ms(200, 6_000),
         }
     }
 }
 
-/// All that happens to replicas, also what operators and clients do: whatever is never drawn proves
-/// nothing.
+/// The names of all faults and disruptive operations. A test checks that each one occurs in some seed.
 pub(crate) const KINDS: [&str; 32] = [
     "power cut",
     "kill",
@@ -190,23 +188,23 @@ pub(crate) const KINDS: [&str; 32] = [
     "hung disk",
     "full disk",
     "short write",
-    "disk set back",
-    "machine joined",
-    "machine killed",
-    "machine cut off",
-    "machine half open",
-    "machine held",
+    "disk rollback",
+    "remote worker joined",
+    "remote worker killed",
+    "remote worker cut off",
+    "remote worker half open",
+    "remote worker held",
     "disconnected run",
     "drain",
     "limits declared",
     "leader transfer",
     "member joined",
     "member removed",
-    "travelling snapshot",
+    "snapshot installed",
     "repeated submission",
 ];
 
-/// What it is counted as.
+/// Returns the fault's name in [`KINDS`].
 pub(crate) fn kind(fault: &Fault) -> &'static str {
     match fault {
         Fault::Crash { is_power_cut: true, .. } => "power cut",
@@ -227,6 +225,6 @@ pub(crate) fn kind(fault: &Fault) -> &'static str {
         Fault::HungDisk(_) => "hung disk",
         Fault::FullDisk(..) => "full disk",
         Fault::ShortWrite { .. } => "short write",
-        Fault::SetBack(_) => "disk set back",
+        Fault::Rollback(_) => "disk rollback",
     }
 }

@@ -1,56 +1,57 @@
-//! Simulates one seed: whole replicas on simulated time, network and disk, in this process.
+//! Runs whole replicas in this process with simulated time, network and disks, for one seed.
 //!
-//! `STINT_SIM_SEED=7 simulate` says whether the promises hold for seed 7. With `--trace`, what happened
-//! is written too; with `--quiet`, nothing goes wrong but what always may; `--kinds` says only what can go
-//! wrong. `STINT_SIM_LOG` is a filter for what the replicas log, and `STINT_SIM_DIR` where their disks are.
+//! `STINT_SIM_SEED=7 simulate` checks the guarantees for seed 7. `--trace` also prints every event, `--quiet`
+//! disables fault injection, and `--kinds` only lists the kinds of faults. `STINT_SIM_LOG` is a filter for
+//! the replicas' logs, and `STINT_SIM_DIR` is the directory for their disks.
 //!
-//! `--loop` and `--wait` do so for ever, for those who want to see what becomes of a seed that does, after
-//! `STINT_SIM_CPU_SECONDS`.
+//! `--loop` spins forever and `--wait` blocks forever, to test how stuck seeds are reported.
+//! `STINT_SIM_CPU_SECONDS` overrides the CPU time limit.
 //!
-//! Each seed has a process of its own, since what libraries draw depends on what was drawn before.
+//! Each seed needs its own process, because the random numbers that libraries get depend on all earlier
+//! calls.
 
-#![expect(clippy::wildcard_enum_match_arm, reason = "of what happens, only some is looked at")]
+#![expect(clippy::wildcard_enum_match_arm, reason = "most matches need only a few variants")]
 
 mod audit;
 mod client;
-mod dice;
 mod disk;
 mod fault;
-mod faults;
-mod machine;
+mod injector;
 mod net;
+mod observer;
 mod operator;
+mod remote_worker;
 mod replica;
+mod rng;
 mod scenario;
 mod trace;
-mod witness;
 
 use std::io::{Write as _, stdout};
 use std::process::ExitCode;
 
 use nix::sys::resource::{Resource, setrlimit};
 
-/// Seconds of a processor that one seed may take: twenty times what one takes on a slow machine's two
-/// processors. What loops is ended by a signal then, and whoever started this says so.
+/// The CPU time limit of one seed, twenty times what a seed takes on a slow two-core machine. A seed that
+/// loops is killed by a signal, which the parent process reports.
 const CPU_SECONDS_MAX: u64 = 200;
-/// After the signal that can be heard comes the one that cannot.
+/// The time between the soft limit (SIGXCPU) and the hard limit (SIGKILL).
 const CPU_SECONDS_MORE: u64 = 5;
 
 fn main() -> ExitCode {
     let has = |flag: &str| std::env::args().any(|argument| argument == flag);
     if has("--kinds") {
         for kind in fault::KINDS {
-            tell(kind);
+            print_line(kind);
         }
         return ExitCode::SUCCESS;
     }
     let Some(seed) = number("STINT_SIM_SEED") else {
-        tell("STINT_SIM_SEED has to be a number");
+        print_line("STINT_SIM_SEED must be a number");
         return ExitCode::from(2);
     };
     let seconds = number("STINT_SIM_CPU_SECONDS").unwrap_or(CPU_SECONDS_MAX);
     if let Err(error) = setrlimit(Resource::RLIMIT_CPU, seconds, seconds + CPU_SECONDS_MORE) {
-        tell(&format!("seed {seed}: its time cannot be bounded: {error}"));
+        print_line(&format!("seed {seed}: cannot limit CPU time: {error}"));
         return ExitCode::from(2);
     }
     while has("--loop") {
@@ -66,14 +67,14 @@ fn main() -> ExitCode {
     let trace = match scenario::run(plan) {
         Ok(trace) => trace,
         Err(error) => {
-            tell(&format!("seed {seed}: the simulation broke off: {error}"));
+            print_line(&format!("seed {seed}: the simulation aborted: {error}"));
             return ExitCode::from(2);
         }
     };
     let all = trace.seen();
-    all.tell_violations();
+    all.print_violations();
     let digest = trace::fingerprint(&all.text);
-    tell(&format!(
+    print_line(&format!(
         "seed {seed}: {} entries, {} states compared, {} jobs, {} accepted, {} runs, {} calls, faults {:?}, \
          trace {digest}",
         all.entries.len(),
@@ -91,7 +92,7 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-fn tell(text: &str) {
-    // Whoever has closed the pipe does not want to know.
+fn print_line(text: &str) {
+    // Ignore a closed pipe.
     let _closed = writeln!(stdout(), "{text}");
 }

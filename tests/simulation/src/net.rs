@@ -1,4 +1,4 @@
-//! The simulated network as the replicas' listeners see it.
+//! Adapts the simulated network to the replicas' listener interface.
 
 use std::fmt;
 use std::io;
@@ -11,7 +11,7 @@ use turmoil::net::{TcpListener, TcpStream};
 
 type Opening<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 
-/// One listener of one host.
+/// A simulated TCP listener.
 struct Net {
     listener: TcpListener,
     address: SocketAddr,
@@ -23,7 +23,7 @@ impl fmt::Debug for Net {
     }
 }
 
-/// A listener at this port of the host that this runs on.
+/// Binds a port on the current simulated host.
 pub(crate) async fn listener(port: u16) -> io::Result<BoundListener> {
     let listener = TcpListener::bind(("0.0.0.0", port)).await?;
     let address = listener.local_addr()?;

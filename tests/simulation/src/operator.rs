@@ -1,5 +1,5 @@
-//! The operator: declares limits and a notifier, hands leadership over, drains workers, has a replica join, and
-//! removes one, while all goes wrong.
+//! A simulated operator. While faults are injected, it declares limits and a notifier, transfers leadership,
+//! drains workers, and adds and removes replicas.
 
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -9,52 +9,52 @@ use serde_json::{Value, json};
 use stint_core::WorkerId;
 
 use crate::client::ask;
-use crate::dice::Dice;
 use crate::replica::{ACTION, Invitation, NOTIFIER};
+use crate::rng::Rng;
 use crate::trace::{Trace, now};
 
 const PAUSE: Duration = Duration::from_millis(400);
 
-/// What is to become of the members.
+/// The membership changes and drains planned for one seed.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Changes {
     /// When the fourth replica is invited.
     pub(crate) joins_at: Option<Duration>,
-    /// When which one is removed; not before the fourth is a member, if it is to be one.
+    /// When to remove which replica. The removal waits for a pending join to finish.
     pub(crate) removes: Option<(Duration, usize)>,
-    /// Whether workers are drained now and then, with little time for what they run.
+    /// Whether workers are occasionally drained with a short time limit.
     pub(crate) has_drains: bool,
 }
 
 impl Changes {
-    pub(crate) fn draw(dice: &mut Dice) -> Self {
-        let joins_at = dice.one_in(2).then(|| dice.ms(3_000, 15_000));
+    pub(crate) fn generate(rng: &mut Rng) -> Self {
+        let joins_at = rng.one_in(2).then(|| rng.ms(3_000, 15_000));
         let size = if joins_at.is_some() { 4 } else { 3 };
-        let whom = usize::try_from(dice.below(size)).unwrap_or(0);
-        // Of three founders one goes now and then, too.
-        let is_removing = if joins_at.is_some() { dice.one_in(2) } else { dice.one_in(4) };
-        let removes = is_removing.then(|| (dice.ms(12_000, 27_000), whom));
-        Self { joins_at, removes, has_drains: !dice.one_in(3) }
+        let target = usize::try_from(rng.below(size)).unwrap_or(0);
+        // Sometimes shrink a three-member cluster too.
+        let is_removing = if joins_at.is_some() { rng.one_in(2) } else { rng.one_in(4) };
+        let removes = is_removing.then(|| (rng.ms(12_000, 27_000), target));
+        Self { joins_at, removes, has_drains: !rng.one_in(3) }
     }
 }
 
 pub(crate) struct Operator {
     pub(crate) hosts: Vec<(String, WorkerId)>,
-    pub(crate) dice: Dice,
+    pub(crate) rng: Rng,
     pub(crate) trace: Trace,
     pub(crate) changes: Changes,
     pub(crate) invitation: Invitation,
-    /// Somebody is invited, and no member yet.
+    /// Whether an invited replica has yet to join.
     pub(crate) is_waiting: bool,
-    /// Whose workers may be draining, and until when.
+    /// Workers that may be draining, with the time at which to resume them.
     pub(crate) draining: Vec<(Duration, WorkerId)>,
 }
 
 impl Operator {
-    /// Works until then, and until what was begun is done.
+    /// Runs until the given time and until all started operations have finished.
     pub(crate) async fn work(mut self, until: Duration) {
-        let mut next_transfer = self.dice.ms(2_000, 6_000);
-        let mut next_drain = self.dice.ms(2_000, 5_000);
+        let mut next_transfer = self.rng.ms(2_000, 6_000);
+        let mut next_drain = self.rng.ms(2_000, 5_000);
         let mut next_rules = Duration::ZERO;
         loop {
             if self.changes.joins_at.is_some_and(|at| at <= now()) {
@@ -65,12 +65,12 @@ impl Operator {
             } else if now() >= next_rules && now() < until {
                 next_rules = now() + self.declare().await;
             } else if now() >= next_transfer && now() < until {
-                next_transfer = now() + self.dice.ms(2_000, 9_000);
+                next_transfer = now() + self.rng.ms(2_000, 9_000);
                 self.transfer().await;
             } else if self.draining.iter().any(|(at, _)| *at <= now() || until <= now()) {
                 self.resume(now() >= until).await;
             } else if self.changes.has_drains && now() >= next_drain && now() < until {
-                next_drain = now() + self.dice.ms(600, 2_500);
+                next_drain = now() + self.rng.ms(600, 2_500);
                 self.drain().await;
             }
             let is_done = self.changes.joins_at.is_none() && self.changes.removes.is_none();
@@ -85,7 +85,7 @@ impl Operator {
         }
     }
 
-    /// Whether somebody is invited, and no member yet.
+    /// Returns whether an invited replica has yet to join.
     fn is_joining(&mut self) -> bool {
         let last = self.hosts.last().map(|(name, _)| name.clone()).unwrap_or_default();
         self.is_waiting &= !self.trace.seen().members.contains(&last);
@@ -98,22 +98,22 @@ impl Operator {
         path: &str,
         body: Option<Value>,
     ) -> Option<(StatusCode, Value)> {
-        let (host, _) = self.dice.of(&self.hosts).clone();
-        let told = ask(&host, method.clone(), path, body, None).await;
-        let brief = match &told {
+        let (host, _) = self.rng.of(&self.hosts).clone();
+        let response = ask(&host, method.clone(), path, body, None).await;
+        let brief = match &response {
             Ok((code, body)) => {
                 let detail = body.get("message").and_then(Value::as_str).unwrap_or_default();
                 format!("{} {detail}", code.as_u16())
             }
             Err(why) => format!("unknown: {why}"),
         };
-        self.trace.say(now(), "operator", &format!("{host} {method} {path}: {brief}"));
-        told.ok()
+        self.trace.log(now(), "operator", &format!("{host} {method} {path}: {brief}"));
+        response.ok()
     }
 
-    /// Declares other limits, and says how long they stay.
+    /// Declares new random limits and returns the time until the next declaration.
     async fn declare(&mut self) -> Duration {
-        let [own, per_key, shared] = [(3, 5), (1, 2), (4, 5)].map(|(a, b)| self.dice.between(a, b));
+        let [own, per_key, shared] = [(3, 5), (1, 2), (4, 5)].map(|(a, b)| self.rng.between(a, b));
         let text = format!(
             r#"
             notifiers.ops = {{ action = "{NOTIFIER}", storm = {{ max = 1, within = "2s" }} }}
@@ -131,40 +131,41 @@ impl Operator {
         match self.ask(Method::POST, "/declarations", Some(json!({"text": text}))).await {
             Some((StatusCode::OK, _)) => {
                 self.trace.count("limits declared");
-                self.dice.ms(5_000, 15_000)
+                self.rng.ms(5_000, 15_000)
             }
             _ => 2 * PAUSE,
         }
     }
 
     async fn transfer(&mut self) {
-        let (_, to) = self.dice.of(&self.hosts).clone();
-        let told = self.ask(Method::POST, &format!("/meta/members/{to}/lead"), None).await;
-        if told.is_some_and(|(code, _)| code == StatusCode::NO_CONTENT) {
+        let (_, to) = self.rng.of(&self.hosts).clone();
+        let response = self.ask(Method::POST, &format!("/meta/members/{to}/lead"), None).await;
+        if response.is_some_and(|(code, _)| code == StatusCode::NO_CONTENT) {
             self.trace.count("leader transfer");
         }
     }
 
     async fn drain(&mut self) {
-        let (_, whom) = self.dice.of(&self.hosts).clone();
-        let body = json!({"limit": format!("{}ms", self.dice.between(50, 800))});
-        // Whatever the answer is, it may be done.
-        self.draining.push((now() + self.dice.ms(300, 3_000), whom));
-        let told = self.ask(Method::POST, &format!("/workers/{whom}/drain"), Some(body)).await;
-        if told.is_some_and(|(code, _)| code.is_success()) {
+        let (_, target) = self.rng.of(&self.hosts).clone();
+        let body = json!({"limit": format!("{}ms", self.rng.between(50, 800))});
+        // The drain may take effect even if the request fails.
+        self.draining.push((now() + self.rng.ms(300, 3_000), target));
+        let response =
+            self.ask(Method::POST, &format!("/workers/{target}/drain"), Some(body)).await;
+        if response.is_some_and(|(code, _)| code.is_success()) {
             self.trace.count("drain");
         }
     }
 
-    /// Has a worker take jobs again whose time has come, or any.
+    /// Resumes one drained worker that is due, or any drained worker if `is_all` is set.
     async fn resume(&mut self, is_all: bool) {
         let is_due = |(at, _): &(Duration, WorkerId)| is_all || *at <= now();
         let Some(place) = self.draining.iter().position(is_due) else { return };
-        let Some((_, whom)) = self.draining.get(place).copied() else { return };
-        let told = self.ask(Method::POST, &format!("/workers/{whom}/resume"), None).await;
-        // One that was removed is no worker any more.
+        let Some((_, target)) = self.draining.get(place).copied() else { return };
+        let response = self.ask(Method::POST, &format!("/workers/{target}/resume"), None).await;
+        // A removed replica no longer has a worker.
         let is_over = |code: StatusCode| code.is_success() || code == StatusCode::NOT_FOUND;
-        if told.is_some_and(|(code, _)| is_over(code)) {
+        if response.is_some_and(|(code, _)| is_over(code)) {
             self.draining.remove(place);
         }
     }
@@ -183,10 +184,10 @@ impl Operator {
     }
 
     async fn remove(&mut self) {
-        let Some((_, whom)) = self.changes.removes else { return };
-        let Some((name, id)) = self.hosts.get(whom).cloned() else { return };
-        let told = self.ask(Method::DELETE, &format!("/meta/members/{id}"), None).await;
-        if told.is_some_and(|(code, _)| {
+        let Some((_, target)) = self.changes.removes else { return };
+        let Some((name, id)) = self.hosts.get(target).cloned() else { return };
+        let response = self.ask(Method::DELETE, &format!("/meta/members/{id}"), None).await;
+        if response.is_some_and(|(code, _)| {
             code == StatusCode::NO_CONTENT || code == StatusCode::NOT_FOUND
         }) {
             self.trace.seen().members.remove(&name);

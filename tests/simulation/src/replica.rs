@@ -1,4 +1,4 @@
-//! One replica as a host: store, Raft, gateway and worker, all of them the real ones.
+//! A simulated host that runs the real store, Raft node, gateway and worker of one replica.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -21,111 +21,111 @@ use stint_storage::{Identity, Store};
 use stint_tls::BoundListener;
 use stint_worker::{Action, CommandLine, RunOutput, Runner, Worker};
 
-use crate::disk::Medium;
+use crate::disk::SimDisk;
 use crate::net;
+use crate::observer::Observer;
 use crate::trace::{Trace, now};
-use crate::witness::Eyes;
 
 pub(crate) const PEERS: u16 = 7000;
 pub(crate) const CLIENTS: u16 = 8000;
-/// What jobs of the simulation are.
+/// The action of the jobs that clients submit.
 pub(crate) const ACTION: &str = "work";
-/// The action that tells of their failures.
+/// The action that sends failure notifications.
 pub(crate) const NOTIFIER: &str = "tell";
-/// The crons, each the only source of jobs of its action, and what more there is to say of them.
+/// Each cron's action and JSON settings. Only the cron creates jobs of its action.
 pub(crate) const CRONS: [(&str, &str); 3] = [
     ("beat", r#"{"schedule":"*/2 * * * * *"}"#),
     ("round", r#"{"schedule":"@every 5s","missed":"skip","overlap":"skip"}"#),
     ("rare", r#"{"schedule":"@every 1m","missed":"all","missedWindow":"2s"}"#),
 ];
-/// Of this, each worker has so much, and each job takes one.
+/// The name and amount of each worker's capacity. Every job uses one unit.
 pub(crate) const CAPACITY: (&str, u64) = ("place", 2);
 
 pub(crate) const CLUSTER: [u8; 16] = [7; 16];
-/// Leases that are short, so that a seed sees many of them end.
+/// A short lease TTL, so that many leases expire in each seed.
 const TTL: Duration = Duration::from_secs(3);
-/// What it counts as that the cluster has taken one in.
+/// The counter name for a successful join.
 const JOINED: &str = "member joined";
-/// How long one that is to join waits for its invitation, at a time.
+/// How often a joining replica checks for its invitation or retries the join.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// A host of the simulation, with what outlives its process.
+/// The host of a replica. This state survives restarts of its process.
 #[derive(Debug, Clone)]
 pub(crate) struct Host {
     pub(crate) name: String,
     pub(crate) id: WorkerId,
-    pub(crate) medium: Medium,
-    /// How far its wall clock is ahead, in milliseconds.
+    pub(crate) sim_disk: SimDisk,
+    /// The offset of the wall clock, in milliseconds.
     pub(crate) skew_ms: Arc<AtomicI64>,
-    pub(crate) founders: BTreeMap<WorkerId, Member>,
+    pub(crate) initial_members: BTreeMap<WorkerId, Member>,
     pub(crate) trace: Trace,
-    /// How much of the log it keeps.
-    pub(crate) keep: LogRetention,
-    /// The last entry that it has ever applied.
-    pub(crate) last: Arc<Mutex<Last>>,
-    /// The same when its disk was copied.
-    pub(crate) last_copied: Arc<Mutex<Last>>,
-    /// It has failed in this life, and waits for somebody to start it anew.
+    /// The log retention settings.
+    pub(crate) retention: LogRetention,
+    /// The highest entry applied across all restarts.
+    pub(crate) last: Arc<Mutex<HighestApplied>>,
+    /// The value of `last` when the disk was copied.
+    pub(crate) last_copied: Arc<Mutex<HighestApplied>>,
+    /// Whether the replica has failed and is waiting to be restarted.
     pub(crate) has_failed: Arc<AtomicBool>,
-    /// What it is invited with, if it is no founder.
+    /// The invitation to join with. `None` for initial members.
     pub(crate) invitation: Option<Invitation>,
 }
 
-fn locked(last: &Mutex<Last>) -> MutexGuard<'_, Last> {
+fn locked(last: &Mutex<HighestApplied>) -> MutexGuard<'_, HighestApplied> {
     last.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// How far a host has ever come: the index of an entry that it has applied, and a term.
+/// The highest index and term that a host has ever applied.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Last {
+pub(crate) struct HighestApplied {
     pub(crate) index: u64,
     pub(crate) term: u64,
 }
 
-/// The secret by which a replica joins, once there is one.
+/// The invitation for the joining replica, set once the operator has created it.
 pub(crate) type Invitation = Arc<Mutex<Option<String>>>;
 
 pub(crate) type Outcome = Result<(), Box<dyn std::error::Error>>;
 
 impl Host {
-    /// One life of the replica: until the host is crashed, or the replica fails by itself.
-    pub(crate) async fn live(self) -> Outcome {
-        self.trace.say(now(), &self.name, "starts");
+    /// Runs the replica until the host is crashed or the replica fails.
+    pub(crate) async fn run(self) -> Outcome {
+        self.trace.log(now(), &self.name, "starts");
         self.has_failed.store(false, Ordering::Relaxed);
         let why = match self.clone().serve().await {
             Ok(why) => why,
             Err(why) => {
-                if !self.medium.has_refused() {
-                    self.trace.violation(format!("liveness: {} does not start: {why}", self.name));
+                if !self.sim_disk.has_io_error() {
+                    self.trace.violation(format!("liveness: {} failed to start: {why}", self.name));
                 }
                 why.to_string()
             }
         };
-        // Where the disk is kept is another place each time.
-        let why = why.replace(&self.medium.dir().display().to_string(), "");
-        self.trace.say(now(), &self.name, &format!("fails: {why}"));
+        // The temporary path differs between runs and would make the trace nondeterministic.
+        let why = why.replace(&self.sim_disk.dir().display().to_string(), "");
+        self.trace.log(now(), &self.name, &format!("fails: {why}"));
         self.has_failed.store(true, Ordering::Relaxed);
-        // Whoever started it would start it again.
+        // Wait for the fault injector to restart the host, as a supervisor would.
         std::future::pending::<()>().await;
         Ok(())
     }
 
-    /// Copies the disk of a replica that does not run.
+    /// Copies the disk. The replica must be down.
     pub(crate) fn copy_disk(&self) -> io::Result<()> {
         *locked(&self.last_copied) = *locked(&self.last);
-        self.medium.copy()
+        self.sim_disk.copy()
     }
 
-    /// Puts the copy in the place of the disk.
-    pub(crate) fn set_disk_back(&self) -> io::Result<()> {
+    /// Rolls the disk back to the copy.
+    pub(crate) fn roll_back_disk(&self) -> io::Result<()> {
         *locked(&self.last) = *locked(&self.last_copied);
-        self.medium.set_back()
+        self.sim_disk.roll_back()
     }
 
-    /// Serves until it fails, and says why it did.
+    /// Serves until the replica or its worker fails, and returns the error message.
     async fn serve(self) -> Result<String, Box<dyn std::error::Error>> {
         let identity = Identity { replica: self.id.get(), cluster: CLUSTER };
-        let store = Store::open_on(&self.medium.dir(), identity, &self.medium.disk())?;
+        let store = Store::open_on(&self.sim_disk.dir(), identity, &self.sim_disk.disk())?;
         self.check_vote(&store)?;
         let peer_listener = net::listener(PEERS).await?;
         self.join(&store, &peer_listener).await?;
@@ -133,35 +133,36 @@ impl Host {
         let config = Config {
             id: self.id,
             cluster: CLUSTER,
-            initial_members: self.founders.clone(),
+            initial_members: self.initial_members.clone(),
             peer_listener,
             wall_clock: WallClock::simulated(move || skewed(skew.load(Ordering::Relaxed))),
             memory: stint_consensus::Memory::default(),
             peer_tls: None,
             timing: Timing::default(),
-            retention: self.keep,
+            retention: self.retention,
         };
-        let eyes = Arc::new(Eyes::new(&self.name, &self.trace, &self.last));
-        let replica = Replica::start_with_observer(config, store, Some(eyes)).await?;
+        let observer = Arc::new(Observer::new(&self.name, &self.trace, &self.last));
+        let replica = Replica::start_with_observer(config, store, Some(observer)).await?;
         let dispatcher = Dispatcher::start(replica.clone());
         let gateway = stint_gateway::Config {
             is_open: true,
             workers: Some(dispatcher.service()),
-            // By default it depends on the machine.
+            // The default depends on the host, which would break determinism.
             pages_at_once: 2,
             ..stint_gateway::Config::default()
         };
         let _gateway =
             Gateway::start(net::listener(CLIENTS).await?, replica.clone(), gateway, None)?;
         let worker =
-            Worker::start(dispatcher.link(), worker(&self.name, self.medium.dir(), &self.trace))?;
+            Worker::start(dispatcher.link(), worker(&self.name, self.sim_disk.dir(), &self.trace))?;
         tokio::select! {
             error = replica.failed() => Ok(error.to_string()),
             error = worker.failed() => Ok(error.to_string()),
         }
     }
 
-    /// Whoever has an entry of a term has promised to follow no leader of an earlier one, and keeps that.
+    /// Checks that the stored vote is not older than any applied entry. A replica that accepted an entry has
+    /// promised not to follow a leader of an earlier term.
     fn check_vote(&self, store: &Store) -> Outcome {
         let bytes = store.log.get("vote")?;
         let vote = bytes.map(|bytes| pb::Vote::decode(bytes.as_slice())).transpose()?;
@@ -169,14 +170,13 @@ impl Host {
         let last = *locked(&self.last);
         if term < last.term {
             let (name, of) = (&self.name, last.term);
-            let what =
-                format!("{name} starts in term {term}, and has applied an entry of term {of}");
+            let what = format!("{name} started in term {term}, but applied an entry of term {of}");
             self.trace.violation(format!("one log: {what}"));
         }
         Ok(())
     }
 
-    /// Has the cluster take it in, if it is no founder; once is enough, and again is the same.
+    /// Joins the cluster unless this is an initial member. Joining is idempotent.
     async fn join(&self, store: &Store, listener: &BoundListener) -> Outcome {
         let Some(invitation) = &self.invitation else { return Ok(()) };
         let text = loop {
@@ -199,18 +199,18 @@ impl Host {
             peer_tls: None,
         };
         while let Err(error) = join_via(listener.network(), joining(), store).await {
-            self.trace.say(now(), &self.name, &format!("does not join: {error}"));
+            self.trace.log(now(), &self.name, &format!("failed to join: {error}"));
             tokio::time::sleep(PAUSE).await;
         }
-        self.trace.say(now(), &self.name, "has joined");
+        self.trace.log(now(), &self.name, "has joined");
         self.trace.count(JOINED);
-        // Once: one that was removed, and starts again, is none.
+        // Only after the first join: a removed replica that restarts must not count as a member again.
         self.trace.seen().members.insert(self.name.clone());
         Ok(())
     }
 }
 
-/// The same in a replica and on a machine.
+/// Returns the worker configuration shared by replicas and remote workers.
 pub(crate) fn worker(name: &str, dir: PathBuf, trace: &Trace) -> stint_worker::Config {
     let mut config = stint_worker::Config::new(dir);
     let command =
@@ -218,7 +218,7 @@ pub(crate) fn worker(name: &str, dir: PathBuf, trace: &Trace) -> stint_worker::C
     for action in CRONS.map(|(action, _)| action).into_iter().chain([ACTION, NOTIFIER]) {
         config.actions.insert(action.to_owned(), Action::new(command.clone()));
     }
-    // Some troubles end within this timeout, and some after it. Half of the workers go without one.
+    // Some faults end within this timeout and some after it. Half of the workers have no timeout.
     if ["two", "three", "forge"].contains(&name)
         && let Some(action) = config.actions.get_mut(ACTION)
     {
@@ -226,17 +226,17 @@ pub(crate) fn worker(name: &str, dir: PathBuf, trace: &Trace) -> stint_worker::C
     }
     config.capacity = [(CAPACITY.0.to_owned(), CAPACITY.1)].into_iter().collect();
     config.ttl = TTL;
-    config.runner = Some(Arc::new(Work { host: name.to_owned(), trace: trace.clone() }));
+    config.runner = Some(Arc::new(FakeRunner { host: name.to_owned(), trace: trace.clone() }));
     config
 }
 
-/// Where a host is reached.
+/// Returns a host's peer and client addresses.
 pub(crate) fn member(name: &str) -> Member {
     let (peer_address, client_address) = (format!("{name}:{PEERS}"), format!("{name}:{CLIENTS}"));
     Member { peer_address, client_address }
 }
 
-/// How long a worker has its lease at least after each renewal.
+/// Returns the minimum duration of a lease after a renewal.
 pub(crate) fn lease() -> Duration {
     TTL + Timing::default().lease_margin
 }
@@ -246,14 +246,14 @@ fn skewed(by_ms: i64) -> SystemTime {
     if by_ms < 0 { SystemTime::now() - by } else { SystemTime::now() + by }
 }
 
-/// Runs jobs: each for as long as its parameter says, with a line now and then.
+/// A fake runner. Each job sleeps, prints lines and exits as its parameters specify.
 #[derive(Debug)]
-struct Work {
+struct FakeRunner {
     host: String,
     trace: Trace,
 }
 
-impl Runner for Work {
+impl Runner for FakeRunner {
     fn is_overloaded(&self) -> bool {
         self.trace.seen().overloaded.contains(&self.host)
     }
@@ -274,13 +274,13 @@ impl Runner for Work {
         Box::pin(async move {
             for line in 0..lines {
                 tokio::time::sleep(Duration::from_millis(ms / lines.max(1))).await;
-                // The pipe holds all that a run may write.
+                // The pipe has capacity for all output of a run.
                 drop(output.line(&format!("{lease} {line}")));
             }
             if lines == 0 {
                 tokio::time::sleep(Duration::from_millis(ms)).await;
             }
-            // What fails tells which run it was.
+            // A failing run encodes its lease in the exit code, so that checkers can identify it.
             let code = if code == 0 { 0 } else { 1 + i32::try_from(lease.0 % 200).unwrap_or(0) };
             running.end(code);
             code
@@ -288,7 +288,7 @@ impl Runner for Work {
     }
 }
 
-/// A run that goes on, until this is dropped.
+/// A guard that records the end of a run when dropped.
 struct Running {
     trace: Trace,
     at: usize,
@@ -297,14 +297,14 @@ struct Running {
 impl Running {
     fn begin(trace: &Trace, job: &Job, attempt: &Attempt) -> Self {
         let (job, lease, worker) = (job.id, attempt.lease, attempt.worker);
-        trace.say(now(), "run", &format!("begins {job} {lease}"));
+        trace.log(now(), "run", &format!("begins {job} {lease}"));
         let mut seen = trace.seen();
         seen.runs.push(Run { job, lease, worker, began: now(), ended: None, code: None });
         let at = seen.runs.len() - 1;
         Self { trace: trace.clone(), at }
     }
 
-    /// It has ended by itself.
+    /// Records that the run exited by itself.
     fn end(self, code: i32) {
         if let Some(run) = self.trace.seen().runs.get_mut(self.at) {
             run.code = Some(code);
@@ -319,6 +319,6 @@ impl Drop for Running {
         run.ended = Some(now());
         let (job, lease) = (run.job, run.lease);
         drop(seen);
-        self.trace.say(now(), "run", &format!("ends {job} {lease}"));
+        self.trace.log(now(), "run", &format!("ends {job} {lease}"));
     }
 }

@@ -1,5 +1,6 @@
-//! One seed: three replicas, a fourth that may join, two machines, their clients and an operator, a
-//! time in which things go wrong, and one in which all is mended and has to come to rest.
+//! The scenario of one seed: three replicas, a fourth that may join, two remote workers, clients and an
+//! operator. Faults are injected in the first phase. In the second, all are healed and the cluster must
+//! become idle.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,33 +15,33 @@ use stint_core::{Timestamp, WorkerId};
 use tempfile::TempDir;
 use turmoil::Sim;
 
-use crate::dice::Dice;
-use crate::disk::Medium;
+use crate::disk::SimDisk;
 use crate::fault::LATENCY_MS;
-use crate::faults::Hand;
-use crate::machine::{MACHINES, Machines};
+use crate::injector::FaultInjector;
 use crate::operator::{Changes, Operator};
+use crate::remote_worker::{REMOTE_WORKERS, RemoteWorkers};
 use crate::replica::{Host, Invitation, lease, member};
+use crate::rng::Rng;
 use crate::trace::Trace;
 use crate::{audit, client};
 
-/// The last one is no founder.
+/// The last host is not an initial member.
 const HOSTS: [&str; 4] = ["one", "two", "three", "four"];
-pub(crate) const FOUNDERS: usize = 3;
+pub(crate) const INITIAL_MEMBERS: usize = 3;
 const CLIENT_NAMES: [&str; 2] = ["alice", "bob"];
-/// When every simulation begins; a multiple of the periods of all crons.
+/// The start time of every simulation. It is a multiple of every cron's period.
 pub(crate) const EPOCH_MS: u64 = 1_800_000_000_000;
 
-/// How long things may go wrong.
-const SAFETY: Duration = Duration::from_secs(30);
-/// How long it may take until all is at rest after that: leases have to end, backoffs to pass.
-const LIVENESS: Duration = Duration::from_secs(90);
+/// The duration of the fault phase.
+const FAULT_PHASE: Duration = Duration::from_secs(30);
+/// How long the cluster may take to become idle afterwards, while leases expire and backoffs pass.
+const RECOVERY_MAX: Duration = Duration::from_secs(90);
 
-/// A log that is cut soon.
-const SHORT: LogRetention =
+/// Retention settings that compact the log early.
+const SHORT_RETENTION: LogRetention =
     LogRetention { checkpoint_entries: 60, checkpoint_bytes: 1 << 20, entries: 20, bytes: 1 << 20 };
 
-/// What is simulated.
+/// The settings of one simulation.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Plan {
     pub(crate) seed: u64,
@@ -48,7 +49,7 @@ pub(crate) struct Plan {
     pub(crate) prints_trace: bool,
 }
 
-/// Simulates it. What must not happen is in the trace.
+/// Runs the simulation and returns its trace, which includes any violations.
 pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
     let dir = match std::env::var_os("STINT_SIM_DIR") {
         Some(dir) => TempDir::new_in(dir)?,
@@ -62,7 +63,7 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
         (seen.may_fail, seen.may_drop_tombstones) = (true, true);
     }
     let mut sim = turmoil::Builder::new()
-        .simulation_duration(SAFETY + LIVENESS + Duration::from_mins(1))
+        .simulation_duration(FAULT_PHASE + RECOVERY_MAX + Duration::from_mins(1))
         .min_message_latency(Duration::from_micros(200))
         .max_message_latency(Duration::from_millis(LATENCY_MS))
         .tcp_capacity(1 << 16)
@@ -70,42 +71,42 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
         .enable_tokio_io()
         .build();
     set_clock(Duration::ZERO)?;
-    let mut dice = Dice::new(plan.seed, 2);
-    let changes = if plan.has_faults { Changes::draw(&mut dice) } else { Changes::default() };
-    // In half of the seeds the log is cut so soon that whoever was away needs a snapshot.
-    let keep = if dice.one_in(2) { SHORT } else { LogRetention::default() };
+    let mut rng = Rng::new(plan.seed, 2);
+    let changes = if plan.has_faults { Changes::generate(&mut rng) } else { Changes::default() };
+    // In half of the seeds, the log is compacted so early that a lagging replica needs a snapshot.
+    let retention = if rng.one_in(2) { SHORT_RETENTION } else { LogRetention::default() };
     let invitation = Invitation::default();
-    let mut hosts = hosts(plan, &dir, &trace, keep);
-    for host in hosts.iter_mut().skip(FOUNDERS) {
+    let mut hosts = hosts(plan, &dir, &trace, retention);
+    for host in hosts.iter_mut().skip(INITIAL_MEMBERS) {
         host.invitation = Some(Arc::clone(&invitation));
     }
     for host in &hosts {
         let life = host.clone();
-        sim.host(host.name.as_str(), move || life.clone().live());
+        sim.host(host.name.as_str(), move || life.clone().run());
     }
     {
         let mut seen = trace.seen();
-        seen.members = HOSTS.iter().take(FOUNDERS).map(|name| (*name).to_owned()).collect();
+        seen.members = HOSTS.iter().take(INITIAL_MEMBERS).map(|name| (*name).to_owned()).collect();
         seen.is_changing = true;
     }
-    let size = if changes.joins_at.is_some() { HOSTS.len() } else { FOUNDERS };
+    let size = if changes.joins_at.is_some() { HOSTS.len() } else { INITIAL_MEMBERS };
     hosts.truncate(size);
-    set_to_work(plan, &mut sim, &hosts, &trace, (changes, invitation));
+    start_clients(plan, &mut sim, &hosts, &trace, (changes, invitation));
     let names = hosts.iter().map(|host| host.name.clone()).collect();
-    let mut machines =
-        Machines::start(&mut sim, dir.path(), names, Dice::new(plan.seed, 4), &trace);
-    let mut hand = Hand::new(
-        Dice::new(plan.seed, 1),
+    let mut remote_workers =
+        RemoteWorkers::start(&mut sim, dir.path(), names, Rng::new(plan.seed, 4), &trace);
+    let mut injector = FaultInjector::new(
+        Rng::new(plan.seed, 1),
         hosts,
         CLIENT_NAMES
             .iter()
             .chain(&["operator"])
-            .chain(&MACHINES)
+            .chain(&REMOTE_WORKERS)
             .map(|name| (*name).to_owned())
             .collect(),
         trace.clone(),
     );
-    step_through(plan, &mut sim, &mut hand, &mut machines, &trace)?;
+    step_through(plan, &mut sim, &mut injector, &mut remote_workers, &trace)?;
     drop(sim);
     let wrong = stint_promises::judge(&trace.seen(), &stint_promises::ALL);
     for what in wrong {
@@ -114,8 +115,8 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
     Ok(trace)
 }
 
-/// Clients, an operator, and the auditor.
-fn set_to_work(
+/// Starts the clients, the operator and the auditor.
+fn start_clients(
     plan: Plan,
     sim: &mut Sim<'_>,
     hosts: &[Host],
@@ -127,18 +128,18 @@ fn set_to_work(
         let client = client::Client {
             name: name.to_owned(),
             hosts: names.clone(),
-            dice: Dice::new(plan.seed, number),
+            rng: Rng::new(plan.seed, number),
             trace: trace.clone(),
             jobs: Vec::new(),
         };
         sim.client(name, async move {
-            client.work(SAFETY).await;
+            client.work(FAULT_PHASE).await;
             Ok(())
         });
     }
     let operator = Operator {
         hosts: hosts.iter().map(|host| (host.name.clone(), host.id)).collect(),
-        dice: Dice::new(plan.seed, 3),
+        rng: Rng::new(plan.seed, 3),
         trace: trace.clone(),
         changes,
         invitation,
@@ -146,7 +147,7 @@ fn set_to_work(
         draining: Vec::new(),
     };
     sim.client("operator", async move {
-        operator.work(SAFETY).await;
+        operator.work(FAULT_PHASE).await;
         Ok(())
     });
     sim.client("auditor", audit::audit(trace.clone()));
@@ -155,31 +156,31 @@ fn set_to_work(
 fn step_through(
     plan: Plan,
     sim: &mut Sim<'_>,
-    hand: &mut Hand,
-    machines: &mut Machines,
+    injector: &mut FaultInjector,
+    remote_workers: &mut RemoteWorkers,
     trace: &Trace,
 ) -> Result<(), Box<dyn std::error::Error>> {
     let mut is_healed = false;
     loop {
         let now = sim.elapsed();
         set_clock(now)?;
-        if now < SAFETY {
+        if now < FAULT_PHASE {
             if plan.has_faults {
-                hand.act(sim, now)?;
-                machines.act(sim, now);
+                injector.act(sim, now)?;
+                remote_workers.act(sim, now);
             }
         } else if !is_healed {
             is_healed = true;
-            hand.mend_all(sim, now)?;
-            machines.mend(sim);
-            trace.say(now, "PLAN", "all is mended");
+            injector.heal_all(sim, now)?;
+            remote_workers.heal(sim);
+            trace.log(now, "PLAN", "all faults are healed");
             let mut seen = trace.seen();
             seen.healed_at_index = seen.entries.last_key_value().map(|(index, _)| *index);
-        } else if now > SAFETY + LIVENESS && !trace.seen().is_at_rest() {
+        } else if now > FAULT_PHASE + RECOVERY_MAX && !trace.seen().is_idle() {
             let seen = trace.seen();
             let left = (seen.members.clone(), seen.latest.clone(), seen.is_changing);
             drop(seen);
-            trace.violation(format!("it does not come to rest: {left:?}"));
+            trace.violation(format!("the cluster did not become idle: {left:?}"));
             return Ok(());
         }
         if sim.step()? {
@@ -188,19 +189,19 @@ fn step_through(
     }
 }
 
-fn hosts(plan: Plan, dir: &TempDir, trace: &Trace, keep: LogRetention) -> Vec<Host> {
+fn hosts(plan: Plan, dir: &TempDir, trace: &Trace, retention: LogRetention) -> Vec<Host> {
     let ids = (1..).filter_map(WorkerId::new);
-    let founders: BTreeMap<_, _> =
-        ids.clone().zip(HOSTS).take(FOUNDERS).map(|(id, name)| (id, member(name))).collect();
+    let initial_members: BTreeMap<_, _> =
+        ids.clone().zip(HOSTS).take(INITIAL_MEMBERS).map(|(id, name)| (id, member(name))).collect();
     let all = ids.zip(HOSTS).zip(0..);
     let all = all.map(|((id, name), number)| Host {
         name: name.to_owned(),
         id,
-        medium: Medium::new(&dir.path().join(name), Dice::new(plan.seed, 10 + number)),
+        sim_disk: SimDisk::new(&dir.path().join(name), Rng::new(plan.seed, 10 + number)),
         skew_ms: Arc::new(AtomicI64::new(0)),
-        founders: founders.clone(),
+        initial_members: initial_members.clone(),
         trace: trace.clone(),
-        keep,
+        retention,
         last: Arc::default(),
         last_copied: Arc::default(),
         has_failed: Arc::default(),
@@ -209,7 +210,7 @@ fn hosts(plan: Plan, dir: &TempDir, trace: &Trace, keep: LogRetention) -> Vec<Ho
     all.collect()
 }
 
-/// Sets the clock that everything in this process takes for the time.
+/// Sets the simulated wall clock for the whole process.
 fn set_clock(elapsed: Duration) -> io::Result<()> {
     let nanoseconds = i64::from(elapsed.subsec_nanos());
     let seconds = i64::try_from(EPOCH_MS / 1_000 + elapsed.as_secs()).unwrap_or(0);

@@ -1,10 +1,10 @@
 /*
- * The two things of the operating system that would make a seed differ from itself: random bytes and
- * the wall clock. The program's definitions go before those of the C library, for all that is linked
- * into it: hash maps, ids, the dice of the runtime and of Raft.
+ * Replaces the two sources of nondeterminism in the operating system: random bytes and the wall
+ * clock. These definitions override the C library's for all code in the program, including hash
+ * maps, ID generation, and the random numbers of the runtime and of Raft.
  *
- * The seed is STINT_SIM_SEED of the environment. The wall clock stands still until clock_settime sets
- * it. All other clocks are the machine's.
+ * The seed comes from STINT_SIM_SEED. The wall clock changes only when clock_settime is called.
+ * All other clocks are real.
  */
 #define _GNU_SOURCE
 #include <stdatomic.h>
@@ -15,11 +15,11 @@
 #include <time.h>
 #include <unistd.h>
 
-static atomic_ullong drawn;
+static atomic_ullong calls;
 static atomic_llong wall_ns = 1800000000000000000LL;
 
 /* splitmix64 */
-static uint64_t draw(void) {
+static uint64_t next_random(void) {
     static _Atomic uint64_t seed;
     uint64_t base = atomic_load(&seed);
     if (base == 0) {
@@ -27,7 +27,7 @@ static uint64_t draw(void) {
         base = (text ? strtoull(text, NULL, 10) : 0) * 2 + 1;
         atomic_store(&seed, base);
     }
-    uint64_t next = atomic_fetch_add(&drawn, 1) + 1;
+    uint64_t next = atomic_fetch_add(&calls, 1) + 1;
     uint64_t z = base * 0xd1342543de82ef95ULL + next * 0x9e3779b97f4a7c15ULL;
     z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9ULL;
     z = (z ^ (z >> 27)) * 0x94d049bb133111ebULL;
@@ -38,7 +38,7 @@ ssize_t getrandom(void *buffer, size_t length, unsigned int flags) {
     (void)flags;
     unsigned char *out = buffer;
     for (size_t at = 0; at < length;) {
-        uint64_t word = draw();
+        uint64_t word = next_random();
         for (int byte = 0; byte < 8 && at < length; byte++, at++)
             out[at] = (unsigned char)(word >> (8 * byte));
     }

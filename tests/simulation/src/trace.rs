@@ -1,5 +1,5 @@
-//! What happened, in one order: the trace that the same seed always has, and all that the checkers
-//! look at.
+//! Records a simulation: a text trace that is identical for every run of a seed, and the history for the
+//! checkers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Write as _, stdout};
@@ -13,33 +13,33 @@ use stint_promises::History;
 
 use crate::fault::KINDS;
 
-/// All that was seen. Clones are the same.
+/// A shared handle to everything observed so far.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Trace(Arc<Mutex<Seen>>);
+pub(crate) struct Trace(Arc<Mutex<Observations>>);
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Seen {
+pub(crate) struct Observations {
     pub(crate) seed: u64,
     pub(crate) text: String,
-    /// Whether it is written to standard output, too.
+    /// Whether the trace is also written to standard output.
     pub(crate) prints_trace: bool,
-    /// What the checkers look at.
+    /// The input of the checkers.
     pub(crate) history: History,
-    /// Of each replica: the last entry that it was seen with, and the live jobs after it.
+    /// For each replica, its last applied index and the number of live jobs at that index.
     pub(crate) latest: BTreeMap<String, (u64, usize)>,
-    /// What operators want of the members is not done yet.
+    /// Whether the operator has unfinished membership changes or drains.
     pub(crate) is_changing: bool,
-    /// How often each kind of thing has gone wrong, or was done on purpose.
+    /// How often each fault or disruptive operation occurred.
     pub(crate) faults: BTreeMap<&'static str, u64>,
     /// The hosts that are overloaded now.
     pub(crate) overloaded: BTreeSet<String>,
-    /// How many states were compared with one that was there before.
+    /// How many applied states were compared with the first one seen at their index.
     pub(crate) compared: u64,
-    /// What must not have happened.
+    /// All violations found so far.
     pub(crate) violations: Vec<String>,
 }
 
-impl Deref for Seen {
+impl Deref for Observations {
     type Target = History;
 
     fn deref(&self) -> &History {
@@ -47,75 +47,75 @@ impl Deref for Seen {
     }
 }
 
-impl DerefMut for Seen {
+impl DerefMut for Observations {
     fn deref_mut(&mut self) -> &mut History {
         &mut self.history
     }
 }
 
-/// Simulated time since the beginning.
+/// Returns the simulated time since the start.
 pub(crate) fn now() -> Duration {
     turmoil::sim_elapsed().unwrap_or_default()
 }
 
-impl Seen {
-    /// Says what must not have happened.
-    pub(crate) fn tell_violations(&self) {
+impl Observations {
+    /// Prints all violations.
+    pub(crate) fn print_violations(&self) {
         for violation in &self.violations {
-            // Whoever has closed the pipe does not want to know.
+            // Ignore a closed pipe.
             let _closed = writeln!(stdout(), "seed {}: {violation}", self.seed);
         }
     }
 
-    /// Whether all is mended, and every member has come to an end with every job.
-    pub(crate) fn is_at_rest(&self) -> bool {
+    /// Returns whether all faults are healed and no member has unfinished jobs.
+    pub(crate) fn is_idle(&self) -> bool {
         let Some(from) = self.healed_at_index.filter(|_| !self.is_changing) else { return false };
         let is_done = |name: &String| {
             self.latest.get(name).is_some_and(|(index, live)| *index >= from && *live == 0)
         };
-        // A storm may hold a notification that is still to become a job.
-        let is_calm = self.entries.values().next_back().is_none_or(|last| last.storms.is_empty());
-        is_calm && self.members.iter().all(is_done)
+        // A storm may hold a notification that has yet to become a job.
+        let has_no_storms =
+            self.entries.values().next_back().is_none_or(|last| last.storms.is_empty());
+        has_no_storms && self.members.iter().all(is_done)
     }
 }
 
 impl Trace {
-    pub(crate) fn seen(&self) -> MutexGuard<'_, Seen> {
+    pub(crate) fn seen(&self) -> MutexGuard<'_, Observations> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn say(&self, at: Duration, who: &str, what: &str) {
+    pub(crate) fn log(&self, at: Duration, who: &str, what: &str) {
         let (seconds, micros) = (at.as_secs(), at.subsec_micros());
         let mut seen = self.seen();
         let line = format!("{seconds:4}.{micros:06} {who:>8} {what}\n");
         if seen.prints_trace {
-            // At once, so that a simulation that hangs says where. Whoever has closed the pipe does
-            // not want to know.
+            // Print immediately, so that a hung simulation shows where it stopped. Ignore a closed pipe.
             let _closed = stdout().write_all(line.as_bytes());
         }
         seen.text.push_str(&line);
     }
 
     pub(crate) fn violation(&self, what: String) {
-        self.say(now(), "VIOLATED", &what);
+        self.log(now(), "VIOLATED", &what);
         self.seen().violations.push(what);
     }
 
-    /// Ends this process: what is simulated does not come to an end by itself.
-    pub(crate) fn give_up(&self, what: String) -> ! {
+    /// Reports a violation and exits. Used when the simulation would never finish.
+    pub(crate) fn abort(&self, what: String) -> ! {
         self.violation(what);
-        self.seen().tell_violations();
+        self.seen().print_violations();
         std::process::exit(1)
     }
 
-    /// Takes note that something was done that makes life hard for the replicas.
+    /// Counts a fault or disruptive operation.
     pub(crate) fn count(&self, kind: &'static str) {
-        assert!(KINDS.contains(&kind), "{kind} is no kind that is looked for");
+        assert!(KINDS.contains(&kind), "{kind} is missing from KINDS");
         *self.seen().faults.entry(kind).or_default() += 1;
     }
 }
 
-/// Enough of a digest to tell two texts apart.
+/// Returns a short hash for comparing traces.
 pub(crate) fn fingerprint(text: &str) -> String {
     let digest = Sha256::digest(text.as_bytes());
     let first = digest.first_chunk::<8>().copied().unwrap_or_default();

@@ -1,18 +1,18 @@
-//! Dice: what is drawn from a seed is the same wherever it is drawn.
+//! A seeded random number generator that gives the same sequence on every platform.
 
 use std::time::Duration;
 
-/// A source of numbers (xorshift64*).
+/// A xorshift64* generator.
 #[derive(Debug, Clone)]
-pub(crate) struct Dice(u64);
+pub(crate) struct Rng(u64);
 
-impl Dice {
-    /// The dice of one seed for one purpose.
+impl Rng {
+    /// Creates a generator. Each `purpose` selects a separate stream for the same seed.
     pub(crate) fn new(seed: u64, purpose: u64) -> Self {
-        let mut dice =
+        let mut rng =
             Self((seed ^ purpose.rotate_left(32)).wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
-        dice.next();
-        dice
+        rng.next();
+        rng
     }
 
     pub(crate) fn next(&mut self) -> u64 {
@@ -26,7 +26,7 @@ impl Dice {
         self.next() % bound
     }
 
-    /// True once in so many times.
+    /// Returns true with probability `1 / times`.
     pub(crate) fn one_in(&mut self, times: u64) -> bool {
         self.below(times) == 0
     }

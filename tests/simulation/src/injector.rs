@@ -1,4 +1,4 @@
-//! What goes wrong, and when: drawn from the seed, one thing after the other, each with its end.
+//! Injects a seeded sequence of faults and heals each one when its time is up.
 
 use std::io;
 use std::sync::atomic::Ordering;
@@ -6,75 +6,75 @@ use std::time::Duration;
 
 use turmoil::Sim;
 
-use crate::dice::Dice;
-use crate::fault::{Fault, LATENCY_MS, Mood, SYNC_MS, kind};
+use crate::fault::{Fault, FaultProfile, LATENCY_MS, SYNC_MS, kind};
 use crate::replica::Host;
+use crate::rng::Rng;
 use crate::scenario::EPOCH_MS;
 use crate::trace::Trace;
 
-/// The hand that breaks things, and mends them.
-pub(crate) struct Hand {
-    dice: Dice,
-    mood: Mood,
+/// Injects and heals the faults of replicas.
+pub(crate) struct FaultInjector {
+    rng: Rng,
+    profile: FaultProfile,
     hosts: Vec<Host>,
-    /// Who has nothing but a network.
+    /// Hosts without a replica, which only network faults affect.
     others: Vec<String>,
     trace: Trace,
     next: Duration,
-    /// What is broken, and until when. Some may be broken twice.
-    broken: Vec<(Duration, Fault)>,
+    /// Active faults with their end times. Faults may overlap on one host.
+    active: Vec<(Duration, Fault)>,
 }
 
-/// A disk goes back only where nothing else is wrong, since the others have to be there to tell its replica so;
-/// and for so long nothing goes wrong then.
-const REMINDED: Duration = Duration::from_secs(3);
-const REMINDED_LOOK: Duration = Duration::from_millis(200);
-/// How much of what is sent is lost, where some is.
+/// How long no new fault starts after a disk rollback. A rollback also waits until no other fault is active,
+/// because the other replicas must be reachable for the replica to detect it.
+const ROLLBACK_GRACE: Duration = Duration::from_secs(3);
+const ROLLBACK_RETRY: Duration = Duration::from_millis(200);
+/// The fraction of messages that [`Fault::Loss`] drops.
 const LOSS: f64 = 0.03;
 
-impl Hand {
-    pub(crate) fn new(mut dice: Dice, hosts: Vec<Host>, others: Vec<String>, trace: Trace) -> Self {
-        let (mood, next) = (Mood::draw(&mut dice), Duration::from_secs(3));
-        Self { dice, mood, hosts, others, trace, next, broken: Vec::new() }
+impl FaultInjector {
+    pub(crate) fn new(mut rng: Rng, hosts: Vec<Host>, others: Vec<String>, trace: Trace) -> Self {
+        let (profile, next) = (FaultProfile::generate(&mut rng), Duration::from_secs(3));
+        Self { rng, profile, hosts, others, trace, next, active: Vec::new() }
     }
 
-    /// Sets the pace at which all goes where nothing is wrong.
-    fn set_pace(&self, sim: &Sim<'_>) {
-        sim.set_max_message_latency(Duration::from_millis(self.mood.latency_ms));
-        self.hosts.iter().for_each(|host| host.medium.set_slowest(self.mood.sync_ms));
+    /// Sets the fault-free network latency and sync time.
+    fn set_baseline_delays(&self, sim: &Sim<'_>) {
+        sim.set_max_message_latency(Duration::from_millis(self.profile.latency_ms));
+        self.hosts.iter().for_each(|host| host.sim_disk.set_max_delay(self.profile.sync_ms));
     }
 
-    /// Does what is due.
+    /// Heals expired faults and injects the next one if it is due.
     pub(crate) fn act(&mut self, sim: &mut Sim<'_>, now: Duration) -> io::Result<()> {
         if now.is_zero() {
-            self.set_pace(sim);
+            self.set_baseline_delays(sim);
         }
-        let (over, broken) =
-            std::mem::take(&mut self.broken).into_iter().partition(|(end, _)| *end <= now);
-        self.broken = broken;
+        let (over, active) =
+            std::mem::take(&mut self.active).into_iter().partition(|(end, _)| *end <= now);
+        self.active = active;
         for (_, fault) in over {
-            self.mend(sim, now, &fault)?;
+            self.heal(sim, now, &fault)?;
         }
         if now >= self.next {
-            let (soonest, latest) = self.mood.pause_ms;
-            self.next = now + self.dice.ms(soonest, latest);
+            let (soonest, latest) = self.profile.pause_ms;
+            self.next = now + self.rng.ms(soonest, latest);
             let hosts = u64::try_from(self.hosts.len()).unwrap_or(3);
-            let fault = Fault::draw(&mut self.dice, &self.mood, hosts);
-            self.strike(sim, now, fault)?;
+            let fault = Fault::generate(&mut self.rng, &self.profile, hosts);
+            self.inject(sim, now, fault)?;
         }
         Ok(())
     }
 
-    /// Mends all that is broken.
-    pub(crate) fn mend_all(&mut self, sim: &mut Sim<'_>, now: Duration) -> io::Result<()> {
-        (self.mood.latency_ms, self.mood.sync_ms) = (LATENCY_MS, SYNC_MS);
-        for (_, fault) in std::mem::take(&mut self.broken) {
-            // What was copied is not put back any more.
-            if !matches!(fault, Fault::SetBack(_)) {
-                self.mend(sim, now, &fault)?;
+    /// Heals all active faults.
+    pub(crate) fn heal_all(&mut self, sim: &mut Sim<'_>, now: Duration) -> io::Result<()> {
+        (self.profile.latency_ms, self.profile.sync_ms) = (LATENCY_MS, SYNC_MS);
+        for (_, fault) in std::mem::take(&mut self.active) {
+            // Healing this fault would roll the disk back, so skip it.
+            if !matches!(fault, Fault::Rollback(_)) {
+                self.heal(sim, now, &fault)?;
             }
         }
-        self.set_pace(sim);
+        self.set_baseline_delays(sim);
         let ahead_ms = self.log_ahead_ms(now);
         for host in &self.hosts {
             host.skew_ms.store(ahead_ms, Ordering::Relaxed);
@@ -82,8 +82,8 @@ impl Hand {
         Ok(())
     }
 
-    /// How far the time of the log is ahead: most clocks may have been wrong together, and whatever waits for a
-    /// time would wait until they have caught up.
+    /// Returns how far the log time is ahead of the true time. A majority of clocks may have jumped forward
+    /// together, and timers would stall until the clocks caught up.
     fn log_ahead_ms(&self, now: Duration) -> i64 {
         let latest =
             self.trace.seen().entries.last_key_value().map_or(0, |(_, last)| last.time.as_ms());
@@ -96,7 +96,7 @@ impl Hand {
     }
 
     fn is_down(&self, host: usize) -> bool {
-        self.broken.iter().any(|(_, fault)| match fault {
+        self.active.iter().any(|(_, fault)| match fault {
             Fault::Crash { hosts, .. } => hosts.contains(&host),
             Fault::BadSync(one) => *one == host,
             _ => false,
@@ -107,25 +107,25 @@ impl Hand {
         self.at(at).map(|host| host.name.clone()).unwrap_or_default()
     }
 
-    fn strike(&mut self, sim: &mut Sim<'_>, now: Duration, fault: Fault) -> io::Result<()> {
-        let length = fault.length(&mut self.dice);
+    fn inject(&mut self, sim: &mut Sim<'_>, now: Duration, fault: Fault) -> io::Result<()> {
+        let length = fault.length(&mut self.rng);
         let down = match &fault {
             Fault::Crash { hosts, .. } => hosts.iter().any(|host| self.is_down(*host)),
             Fault::BadSync(one) | Fault::ShortWrite { host: one, .. } => self.is_down(*one),
-            Fault::SetBack(one) => {
-                let is_one = |fault: &Fault| matches!(fault, Fault::SetBack(_));
-                self.is_down(*one) || self.broken.iter().any(|(_, fault)| is_one(fault))
+            Fault::Rollback(one) => {
+                let is_one = |fault: &Fault| matches!(fault, Fault::Rollback(_));
+                self.is_down(*one) || self.active.iter().any(|(_, fault)| is_one(fault))
             }
             _ => false,
         };
         if down {
             return Ok(());
         }
-        // It may never come to that.
-        if !matches!(fault, Fault::SetBack(_)) {
+        // A rollback is counted when it happens, which may be never.
+        if !matches!(fault, Fault::Rollback(_)) {
             self.trace.count(kind(&fault));
         }
-        self.trace.say(now, "FAULT", &format!("{fault:?} for {} ms", length.as_millis()));
+        self.trace.log(now, "FAULT", &format!("{fault:?} for {} ms", length.as_millis()));
         match &fault {
             Fault::Crash { hosts, is_power_cut } => {
                 for host in hosts {
@@ -155,9 +155,9 @@ impl Hand {
             | Fault::FullDisk(..)
             | Fault::ShortWrite { .. }
             | Fault::BadSync(_) => {
-                self.strike_disk(&fault);
+                self.inject_disk_fault(&fault);
             }
-            Fault::SetBack(one) => {
+            Fault::Rollback(one) => {
                 self.crash(sim, *one, false)?;
                 self.at(*one).map_or(Ok(()), Host::copy_disk)?;
                 sim.bounce(self.name(*one));
@@ -165,26 +165,26 @@ impl Hand {
             Fault::Jump { hosts, by_ms } => self.set_clocks(hosts, *by_ms),
             Fault::Skew(one, by_ms) => self.set_clocks(&[*one], *by_ms),
         }
-        self.broken.push((now + length, fault));
+        self.active.push((now + length, fault));
         Ok(())
     }
 
-    fn strike_disk(&self, fault: &Fault) {
+    fn inject_disk_fault(&self, fault: &Fault) {
         match fault {
             Fault::SlowDisk(one, ms) => {
-                self.at(*one).inspect(|host| host.medium.set_slowest(*ms));
+                self.at(*one).inspect(|host| host.sim_disk.set_max_delay(*ms));
             }
             Fault::HungDisk(one) => {
-                self.at(*one).inspect(|host| host.medium.set_frozen(true));
+                self.at(*one).inspect(|host| host.sim_disk.set_frozen(true));
             }
             Fault::FullDisk(one, left) => {
-                self.at(*one).inspect(|host| host.medium.set_free(Some(*left)));
+                self.at(*one).inspect(|host| host.sim_disk.set_free(Some(*left)));
             }
             Fault::ShortWrite { host, bytes, refusals } => {
-                self.at(*host).inspect(|host| host.medium.cut_short(*bytes, *refusals));
+                self.at(*host).inspect(|host| host.sim_disk.cut_short(*bytes, *refusals));
             }
             Fault::BadSync(one) => {
-                self.at(*one).inspect(|host| host.medium.break_syncs());
+                self.at(*one).inspect(|host| host.sim_disk.break_syncs());
             }
             _ => {}
         }
@@ -192,7 +192,7 @@ impl Hand {
 
     fn freeze(&self, sim: &Sim<'_>, at: usize, is_frozen: bool) {
         let Some(host) = self.at(at) else { return };
-        host.medium.set_frozen(is_frozen);
+        host.sim_disk.set_frozen(is_frozen);
         for other in self.all_but(at) {
             if is_frozen {
                 sim.hold(host.name.as_str(), other);
@@ -204,7 +204,7 @@ impl Hand {
 
     fn slow_down(&self, sim: &Sim<'_>, at: usize, ms: u64) {
         let Some(host) = self.at(at) else { return };
-        host.medium.set_slowest(ms);
+        host.sim_disk.set_max_delay(ms);
         for other in self.all_but(at) {
             sim.set_link_max_message_latency(host.name.as_str(), other, Duration::from_millis(ms));
         }
@@ -219,13 +219,13 @@ impl Hand {
 
     fn crash(&self, sim: &mut Sim<'_>, at: usize, is_power_cut: bool) -> io::Result<()> {
         let Some(host) = self.hosts.get(at) else { return Ok(()) };
-        host.medium.die()?;
+        host.sim_disk.die()?;
         sim.crash(host.name.as_str());
-        host.medium.come_back(is_power_cut)
+        host.sim_disk.recover(is_power_cut)
     }
 
-    fn mend(&mut self, sim: &mut Sim<'_>, now: Duration, fault: &Fault) -> io::Result<()> {
-        self.trace.say(now, "FAULT", &format!("over: {fault:?}"));
+    fn heal(&mut self, sim: &mut Sim<'_>, now: Duration, fault: &Fault) -> io::Result<()> {
+        self.trace.log(now, "FAULT", &format!("healed: {fault:?}"));
         match fault {
             Fault::Crash { hosts, .. } => {
                 for host in hosts {
@@ -245,22 +245,22 @@ impl Hand {
                 sim.repair(self.name(*one), self.name(*other));
             }
             Fault::SlowNetwork(_) => {
-                sim.set_max_message_latency(Duration::from_millis(self.mood.latency_ms));
+                sim.set_max_message_latency(Duration::from_millis(self.profile.latency_ms));
             }
             Fault::Freeze(one) => self.freeze(sim, *one, false),
             Fault::SlowReplica(one, _) | Fault::Overload(one, _) => {
                 self.trace.seen().overloaded.remove(&self.name(*one));
-                self.slow_down(sim, *one, self.mood.latency_ms);
-                self.at(*one).inspect(|host| host.medium.set_slowest(self.mood.sync_ms));
+                self.slow_down(sim, *one, self.profile.latency_ms);
+                self.at(*one).inspect(|host| host.sim_disk.set_max_delay(self.profile.sync_ms));
             }
             Fault::SlowDisk(one, _) => {
-                self.at(*one).inspect(|host| host.medium.set_slowest(self.mood.sync_ms));
+                self.at(*one).inspect(|host| host.sim_disk.set_max_delay(self.profile.sync_ms));
             }
             Fault::HungDisk(one) => {
-                self.at(*one).inspect(|host| host.medium.set_frozen(false));
+                self.at(*one).inspect(|host| host.sim_disk.set_frozen(false));
             }
             Fault::FullDisk(one, _) => {
-                self.at(*one).inspect(|host| host.medium.set_free(None));
+                self.at(*one).inspect(|host| host.sim_disk.set_free(None));
             }
             Fault::BadSync(one) => {
                 self.crash(sim, *one, true)?;
@@ -270,22 +270,22 @@ impl Hand {
                 let has_failed = |at: usize| {
                     self.at(at).is_some_and(|host| host.has_failed.load(Ordering::Relaxed))
                 };
-                self.at(*host).inspect(|host| host.medium.cut_short(0, 0));
+                self.at(*host).inspect(|host| host.sim_disk.cut_short(0, 0));
                 if has_failed(*host) && !self.is_down(*host) {
                     self.crash(sim, *host, false)?;
                     sim.bounce(self.name(*host));
                 }
             }
-            Fault::SetBack(one) => {
-                if !self.broken.is_empty() {
-                    self.broken.push((now + REMINDED_LOOK, fault.clone()));
+            Fault::Rollback(one) => {
+                if !self.active.is_empty() {
+                    self.active.push((now + ROLLBACK_RETRY, fault.clone()));
                     return Ok(());
                 }
                 self.crash(sim, *one, false)?;
-                self.at(*one).map_or(Ok(()), Host::set_disk_back)?;
+                self.at(*one).map_or(Ok(()), Host::roll_back_disk)?;
                 sim.bounce(self.name(*one));
                 self.trace.count(kind(fault));
-                self.next = self.next.max(now + REMINDED);
+                self.next = self.next.max(now + ROLLBACK_GRACE);
             }
             Fault::Jump { hosts, .. } => self.set_clocks(hosts, 0),
             Fault::Skew(one, _) => self.set_clocks(&[*one], 0),

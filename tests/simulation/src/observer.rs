@@ -1,4 +1,4 @@
-//! Sees each entry as a replica applies it, and compares it with what others have seen.
+//! Observes each entry as a replica applies it and compares it with the other replicas.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug, Write as _};
@@ -9,38 +9,38 @@ use stint_consensus as consensus;
 use stint_core::{Job, JobId, State};
 use stint_promises::{Entry, JobSnapshot, Sizes, difference};
 
-use crate::replica::Last;
+use crate::replica::HighestApplied;
 use crate::trace::{Trace, brief, now};
 
-/// Entries of one second, of which there are less than a hundred where nothing goes round in circles.
+/// More entries per second than this indicate a livelock. A normal second has fewer than a hundred.
 const ENTRIES_PER_SECOND_MAX: usize = 5_000;
 
-/// The eyes on one life of one replica.
+/// Observes one replica from a start to the next crash.
 #[derive(Debug)]
-pub(crate) struct Eyes {
+pub(crate) struct Observer {
     name: String,
     trace: Trace,
-    /// Of the host, whatever life: the last entry that it has applied.
-    last: Arc<Mutex<Last>>,
-    life: Mutex<Life>,
+    /// The highest entry that the host has applied across all restarts.
+    last: Arc<Mutex<HighestApplied>>,
+    life: Mutex<Incarnation>,
 }
 
 #[derive(Debug, Default)]
-struct Life {
-    /// The last entry of this life.
+struct Incarnation {
+    /// The last entry applied since the replica started.
     last: Option<u64>,
-    /// What was computed of jobs that have not changed since.
+    /// The cached hash and text length of each job, valid until the job changes.
     jobs: BTreeMap<JobId, (Arc<Job>, u64, usize)>,
 }
 
-impl Eyes {
-    pub(crate) fn new(name: &str, trace: &Trace, last: &Arc<Mutex<Last>>) -> Self {
+impl Observer {
+    pub(crate) fn new(name: &str, trace: &Trace, last: &Arc<Mutex<HighestApplied>>) -> Self {
         let (trace, last) = (trace.clone(), Arc::clone(last));
         Self { name: name.to_owned(), trace, last, life: Mutex::default() }
     }
 
-    /// Entries are applied one after the other, and a new life begins with none left out.
-    fn check_order(&self, life: &mut Life, (index, term): (u64, u64)) {
+    /// Checks that entries are applied consecutively and that a restart skips none.
+    fn check_order(&self, life: &mut Incarnation, (index, term): (u64, u64)) {
         let mut ever = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let follows = match life.last {
             Some(last) => index == last + 1,
@@ -49,30 +49,29 @@ impl Eyes {
         if !follows {
             let (life, ever) = (life.last, ever.index);
             self.trace.violation(format!(
-                "one log: {} applies entry {index} after {life:?}, and {ever} before that",
+                "one log: {} applied entry {index} after {life:?} (highest so far: {ever})",
                 self.name
             ));
         }
         life.last = Some(index);
-        *ever = Last { index: index.max(ever.index), term: term.max(ever.term) };
+        *ever = HighestApplied { index: index.max(ever.index), term: term.max(ever.term) };
     }
 
-    /// Whether this entry is one too many for one second: then something goes round in circles, and
-    /// time does not pass any more.
-    fn check_pace(&self, first: &Entry) {
+    /// Aborts if one second contains too many entries, which means a livelock has stopped simulated time.
+    fn check_livelock(&self, first: &Entry) {
         let seen = self.trace.seen();
         let of_second = |entry: &&Entry| entry.at.as_secs() == first.at.as_secs();
         let latest = seen.entries.values().rev().take(ENTRIES_PER_SECOND_MAX);
         let count = latest.take_while(of_second).count();
         drop(seen);
         if count == ENTRIES_PER_SECOND_MAX {
-            let what = format!("bounded: {count} entries, and it is still {:?}", first.at);
-            self.trace.give_up(what);
+            let what = format!("bounded: {count} entries in one second at {:?}", first.at);
+            self.trace.abort(what);
         }
     }
 }
 
-impl consensus::ApplyObserver for Eyes {
+impl consensus::ApplyObserver for Observer {
     fn applied(&self, entry: consensus::AppliedEntry<'_>) {
         let consensus::AppliedEntry { index, term, command, events, state } = entry;
         let mut life = self.life.lock().unwrap_or_else(PoisonError::into_inner);
@@ -82,7 +81,7 @@ impl consensus::ApplyObserver for Eyes {
             self.trace.violation(format!("{} after entry {index}: {violation}", self.name));
         }
         let text = format!("applied {index} of term {term} to {digest:016x}: {}", brief(events));
-        self.trace.say(now(), &self.name, &text);
+        self.trace.log(now(), &self.name, &text);
         let command = command.map(|bytes| {
             let mut hasher = DefaultHasher::new();
             bytes.hash(&mut hasher);
@@ -98,7 +97,7 @@ impl consensus::ApplyObserver for Eyes {
         all.compared += 1;
         drop(all);
         if is_new {
-            self.check_pace(&seen);
+            self.check_livelock(&seen);
             let has_disconnected = |event: &stint_core::Event| {
                 matches!(event, stint_core::Event::WorkerChanged(worker)
                     if state.disconnected_runs(worker).next().is_some())
@@ -118,24 +117,24 @@ impl consensus::ApplyObserver for Eyes {
         let mut ever = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         ever.index = index.max(ever.index);
         let (digest, sizes, _) = digest(&mut life.jobs, state);
-        let text = format!("has the state of entry {index}, {digest:016x}, from a snapshot");
-        self.trace.say(now(), &self.name, &text);
-        self.trace.count("travelling snapshot");
+        let text = format!("installed a snapshot at entry {index} with state {digest:016x}");
+        self.trace.log(now(), &self.name, &text);
+        self.trace.count("snapshot installed");
         let mut all = self.trace.seen();
         all.latest.insert(self.name.clone(), (index, sizes.live));
         let is_known = all.entries.get(&index).is_none_or(|entry| entry.state == digest);
         drop(all);
         if !is_known {
-            let what = "a snapshot has another state than the entry it stands for";
+            let what = "the snapshot differs from the state after this entry";
             self.trace.violation(format!("equal states: {} at entry {index}: {what}", self.name));
         }
     }
 }
 
-/// Hashes text as it is written.
-struct Scribe(DefaultHasher, usize);
+/// Hashes formatted text and counts its bytes without storing it.
+struct HashWriter(DefaultHasher, usize);
 
-impl fmt::Write for Scribe {
+impl fmt::Write for HashWriter {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         self.0.write(text.as_bytes());
         self.1 += text.len();
@@ -143,16 +142,15 @@ impl fmt::Write for Scribe {
     }
 }
 
-impl Scribe {
+impl HashWriter {
     fn of(thing: &impl Debug) -> (u64, usize) {
-        let mut scribe = Self(DefaultHasher::new(), 0);
-        write!(scribe, "{thing:?}").expect("a hasher takes everything");
-        (scribe.0.finish(), scribe.1)
+        let mut writer = Self(DefaultHasher::new(), 0);
+        write!(writer, "{thing:?}").expect("hashing cannot fail");
+        (writer.0.finish(), writer.1)
     }
 }
 
-/// A digest of all of a state, how large it is, and the jobs that have changed. What is computed of a
-/// job is kept for as long as it does not change.
+/// Returns the state's hash, its sizes, and the jobs that changed. `known` caches the results for each job.
 fn digest(
     known: &mut BTreeMap<JobId, (Arc<Job>, u64, usize)>,
     state: &State,
@@ -168,13 +166,13 @@ fn digest(
         tick_records: parts.crons.iter().map(|cron| cron.history.records.len()).max().unwrap_or(0),
         text: 0,
     };
-    let (mut former, mut changed) = (std::mem::take(known), Vec::new());
+    let (mut previous, mut changed) = (std::mem::take(known), Vec::new());
     for job in jobs {
-        let (hash, text) = match former.remove(&job.id) {
+        let (hash, text) = match previous.remove(&job.id) {
             Some((same, hash, text)) if Arc::ptr_eq(&same, &job) => (hash, text),
             _ => {
                 changed.push(JobSnapshot::of(&job));
-                Scribe::of(&job)
+                HashWriter::of(&job)
             }
         };
         hash.hash(&mut hasher);
@@ -182,7 +180,7 @@ fn digest(
         known.insert(job.id, (job, hash, text));
     }
     recently_ended.hash(&mut hasher);
-    let (rest, text) = Scribe::of(&parts);
+    let (rest, text) = HashWriter::of(&parts);
     rest.hash(&mut hasher);
     sizes.text += text;
     (hasher.finish(), sizes, changed)
