@@ -1,17 +1,17 @@
-"""What the sabotages are: one promise each, broken in a line or two.
+"""The injected bugs. Each breaks one guarantee by changing a line or two.
 
-Each has a name, and what is put in the place of what (which stands there exactly once) in which files.
-`SABOTAGED` is whether it is its turn.
+An entry has a name and a list of patches: a file, the original text (which must occur exactly once), and its
+replacement. `SABOTAGED` becomes an expression that is true when this bug is enabled.
 """
 
 SABOTAGES = [
-    # The specification.
-    ("a stale lease is taken", [
+    # The state machine.
+    ("a stale lease is accepted", [
         ("core/src/state.rs",
          "if holds { Ok(job) } else {",
          "if holds || (SABOTAGED && job.run().is_some()) { Ok(job) } else {"),
     ]),
-    ("a result is taken from whoever sends it, under whatever lease", [
+    ("a result is accepted from any worker and lease", [
         ("core/src/state.rs",
          "        self.run_holder(worker, epoch)?;\n",
          "        if !SABOTAGED {\n            self.run_holder(worker, epoch)?;\n        }\n"),
@@ -22,54 +22,54 @@ SABOTAGES = [
          "    state.live_worker(worker, epoch)?;\n",
          "    if !SABOTAGED {\n        state.live_worker(worker, epoch)?;\n    }\n"),
     ]),
-    ("a claim does not count what is in use", [
+    ("claims ignore capacity in use", [
         ("core/src/record/capacity.rs",
          "total.saturating_sub(in_use.amount(name))",
          "total.saturating_sub(if SABOTAGED { 0 } else { in_use.amount(name) })"),
     ]),
-    ("a claim does not ask the limits", [
+    ("claims ignore limits", [
         ("core/src/state/limiters.rs",
          "        self.of_action.get(action).map_or(",
          "        self.of_action.get(action).filter(|_| !SABOTAGED).map_or("),
     ]),
-    ("a failure is told to nobody", [
+    ("failures are not notified", [
         ("core/src/change/health.rs",
          "state.notification_of(job).is_none();",
          "state.notification_of(job).is_none() && !SABOTAGED;"),
     ]),
-    ("lines that are sent twice are taken twice", [
+    ("resent lines are duplicated", [
         ("core/src/change/lines.rs",
          "    let end = first.saturating_add(count);\n",
          "    let first = if SABOTAGED { known } else { first };\n    let end = first.saturating_add(count);\n"),
     ]),
-    ("an expiry holds under a later renewal", [
+    ("an expiry ignores a later renewal", [
         ("core/src/change/lease.rs",
          "    if state.worker_in(id, epoch)?.renewal != renewal {",
          "    if state.worker_in(id, epoch)?.renewal != renewal && !SABOTAGED {"),
     ]),
-    ("the mark of a cron does not move", [
+    ("a cron's cursor does not advance", [
         ("core/src/change/cron/fire.rs",
          "        cron.next_run = firing.next_run;\n",
          "        if !SABOTAGED {\n            cron.next_run = firing.next_run;\n        }\n"),
     ]),
-    ("a firing holds for any mark", [
+    ("a firing ignores the cron's cursor", [
         ("core/src/record/cron/firing.rs",
          "            && cron.next_run == Some(self.cursor)\n",
          "            && (SABOTAGED || cron.next_run == Some(self.cursor))\n"),
     ]),
-    # The disk.
-    ("an append is answered before it is synced", [
+    # Storage.
+    ("an append is acknowledged before it is synced", [
         ("storage/src/log/segments.rs",
          "self.segment.write(at, records)?;\n        self.segment.sync()?;",
          "self.segment.write(at, records)?;\n        if !SABOTAGED { self.segment.sync()?; }"),
     ]),
-    ("a vote is not kept", [
+    ("a vote is not persisted", [
         ("consensus/src/raft/log_store.rs",
          "        self.write(move || log.put(VOTE, &bytes, Durable::Now)).await?;\n",
          "        if SABOTAGED {\n            return Ok(());\n        }\n"
          "        self.write(move || log.put(VOTE, &bytes, Durable::Now)).await?;\n"),
     ]),
-    ("a restart takes the checkpoint for one entry less", [
+    ("a restart reads the checkpoint index one too low", [
         ("consensus/src/apply/state_machine.rs",
          "        applied: applied.as_ref().map(log_id_of),\n",
          "        applied: applied.as_ref().map(log_id_of).map(|mut id| {\n"
@@ -83,41 +83,41 @@ SABOTAGES = [
          "            }\n"),
     ]),
     # The cluster.
-    ("a read does not ask for the read index", [
+    ("a read skips the read index", [
         ("consensus/src/requests/read.rs",
          "        let (waiting, answered) = oneshot::channel();\n        let index = async {",
          "        if SABOTAGED {\n            return Ok(());\n        }\n"
          "        let (waiting, answered) = oneshot::channel();\n        let index = async {"),
     ]),
-    ("a read does not wait until its replica has the read index", [
+    ("a read does not wait for the read index to be applied", [
         ("consensus/src/requests/read.rs",
          "        let applied = self.wait_applied(index, end).await;",
          "        if SABOTAGED {\n            return Ok(());\n        }\n"
          "        let applied = self.wait_applied(index, end).await;"),
     ]),
-    ("a lease is over after half its time", [
+    ("a lease expires after half its duration", [
         ("consensus/src/tasks/ticker.rs",
          "let lease = Duration::from_millis(worker.ttl.as_ms()) + inner.timing.lease_margin;",
          "let lease = (Duration::from_millis(worker.ttl.as_ms()) + inner.timing.lease_margin) / if SABOTAGED { 2 } else { 1 };"),
     ]),
-    ("the leader's clock is the time", [
+    ("a skewed leader clock sets the log time", [
         ("consensus/src/clock.rs",
          "        state.agreed = Some(if is_skewed { median } else { own });\n",
          "        state.agreed = Some(if is_skewed && !SABOTAGED { median } else { own });\n"),
     ]),
-    # The edges.
-    ("a worker counts its lease from the answer", [
+    # Workers and the gateway.
+    ("a worker measures its lease from the response", [
         ("worker/src/agent/phase.rs",
          "        let until = self.lease_end(",
          "        let sent = if SABOTAGED { self.context.lease.now() } else { sent };\n"
          "        let until = self.lease_end("),
     ]),
-    ("a worker goes on when its lease is over", [
+    ("a worker keeps running after its lease expires", [
         ("worker/src/agent/phase.rs",
          "        sent.plus(self.config.ttl.saturating_sub(margin))\n",
          "        sent.plus(self.config.ttl.saturating_sub(margin) * if SABOTAGED { 4 } else { 1 })\n"),
     ]),
-    ("a submission that is sent again is another job", [
+    ("a repeated submission creates another job", [
         ("gateway/src/api/idempotency.rs",
          "    let hash: [u8; 32] = hash.finalize().into();\n",
          "        if SABOTAGED {\n"

@@ -1,4 +1,4 @@
-//! Three members of etcd, as processes, at their default settings.
+//! Runs a three-member etcd cluster with default settings.
 
 pub(crate) mod load;
 mod wire;
@@ -13,20 +13,19 @@ use tonic::transport::{Channel, Endpoint};
 
 use wire::{Kv, PutRequest};
 
-/// How many: as many as stint has replicas.
+/// The same as the number of stint replicas.
 const MEMBERS: u16 = 3;
 
-/// How long the cluster may take until it takes a value.
+/// How long the cluster may take to accept its first write.
 const START_MAX: Duration = Duration::from_mins(1);
 
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a client waits for a value to be taken while there may be no leader, and how long it
-/// waits until it tries again.
+/// The timeout of a write during a failover, and the pause before retrying it.
 const PUT_MAX: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
-/// A cluster that ends with this.
+/// An etcd cluster that is killed on drop.
 pub(crate) struct Etcd {
     dir: PathBuf,
     port: u16,
@@ -55,7 +54,11 @@ impl Etcd {
     fn spawn(&self, n: u16) -> anyhow::Result<Child> {
         let all: Vec<_> = (0..MEMBERS).map(|n| format!("m{n}={}", self.peer_url(n))).collect();
         let log = self.dir.join(format!("m{n}.log"));
-        let log = File::options().create(true).append(true).open(&log).context("a log")?;
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(&log)
+            .context("cannot open the log file")?;
         let (client, peer) = (self.client_url(n), self.peer_url(n));
         Command::new("etcd")
             .args(["--name", &format!("m{n}"), "--initial-cluster-state", "new"])
@@ -68,19 +71,19 @@ impl Etcd {
             .stdout(Stdio::null())
             .stderr(log)
             .spawn()
-            .context("etcd cannot be started: install Debian's etcd-server")
+            .context("cannot start etcd; install Debian's etcd-server package")
     }
 
     pub(crate) fn pids(&self) -> Vec<u32> {
         self.members.iter().map(Child::id).collect()
     }
 
-    /// A connection to a member of its own.
+    /// Opens a new connection to member `n`.
     pub(crate) fn connection(&self, n: u16) -> anyhow::Result<Kv> {
         Ok(Kv::new(channel(&self.client_url(n % MEMBERS))?))
     }
 
-    /// Waits until each member takes a value.
+    /// Waits until every member accepts a write.
     async fn wait(&self) -> anyhow::Result<()> {
         let began = Instant::now();
         for n in 0..MEMBERS {
@@ -88,15 +91,18 @@ impl Etcd {
             let probe = || PutRequest { key: b"probe".to_vec(), value: b"1".to_vec(), lease: 0 };
             while let Err(status) = kv.put(probe()).await {
                 if began.elapsed() > START_MAX {
-                    bail!("etcd takes nothing: {status}; its logs are in {}", self.dir.display());
+                    bail!(
+                        "etcd accepts no writes: {status}; its logs are in {}",
+                        self.dir.display()
+                    );
                 }
-                tokio::time::sleep(LOOK_INTERVAL).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
         Ok(())
     }
 
-    /// Which of them leads.
+    /// Returns the index of the leader.
     async fn leader(&self) -> anyhow::Result<u16> {
         for n in 0..MEMBERS {
             let status = wire::status(channel(&self.client_url(n))?).await?;
@@ -104,30 +110,30 @@ impl Etcd {
                 return Ok(n);
             }
         }
-        bail!("no member of etcd leads")
+        bail!("etcd has no leader")
     }
 
-    /// Kills the leader, and says how long no value was taken. Two clients ask, one at each of those
-    /// that are left, and the first answer counts.
+    /// Kills the leader and returns the time until the next successful write. One client writes to each
+    /// remaining member, and the first success counts.
     pub(crate) async fn outage(&mut self) -> anyhow::Result<Duration> {
         let leader = self.leader().await?;
         let mut left = Vec::new();
         for n in (0..MEMBERS).filter(|n| *n != leader) {
             let mut kv = self.connection(n)?;
             for _ in 0..50 {
-                kv.put(load::record(b"warm", 0)).await.context("a value before the kill")?;
+                kv.put(load::record(b"warm", 0)).await.context("warm-up write failed")?;
             }
             left.push(kv);
         }
         let place = usize::from(leader);
-        let child = self.members.get_mut(place).context("the leader's process")?;
+        let child = self.members.get_mut(place).context("the leader has no process")?;
         let killed = Instant::now();
-        child.kill().context("the leader cannot be killed")?;
+        child.kill().context("cannot kill the leader")?;
         let mut asked = tokio::task::JoinSet::new();
         for mut kv in left {
             asked.spawn(async move {
-                // What a follower has sent to the dead leader is lost, and is answered after seconds.
-                while !is_taken(&mut kv).await {
+                // A request forwarded to the dead leader takes seconds to fail, so time out and retry.
+                while !try_put(&mut kv).await {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
             });
@@ -136,9 +142,9 @@ impl Etcd {
         let took = killed.elapsed();
         asked.shutdown().await;
         if first.is_err() {
-            bail!("etcd takes nothing a minute after its leader was killed");
+            bail!("etcd accepted no write within a minute of losing its leader");
         }
-        child.wait().context("the leader's end")?;
+        child.wait().context("cannot wait for the killed leader")?;
         let again = self.spawn(leader)?;
         if let Some(member) = self.members.get_mut(place) {
             *member = again;
@@ -151,19 +157,19 @@ impl Etcd {
 impl Drop for Etcd {
     fn drop(&mut self) {
         for member in &mut self.members {
-            // What has ended by itself cannot be killed, and needs not.
+            // Killing fails harmlessly if the process has already exited.
             drop(member.kill());
             drop(member.wait());
         }
     }
 }
 
-async fn is_taken(kv: &mut Kv) -> bool {
+async fn try_put(kv: &mut Kv) -> bool {
     let put = kv.put(load::record(b"next", 0));
     matches!(tokio::time::timeout(PUT_MAX, put).await, Ok(Ok(_)))
 }
 
 fn channel(url: &str) -> anyhow::Result<Channel> {
-    let endpoint = Endpoint::from_shared(url.to_owned()).context("an address")?;
+    let endpoint = Endpoint::from_shared(url.to_owned()).context("invalid etcd URL")?;
     Ok(endpoint.tcp_nodelay(true).connect_timeout(Duration::from_secs(2)).connect_lazy())
 }

@@ -1,44 +1,44 @@
-//! What the processors of this machine do, and for whom.
+//! Measures CPU and disk usage on this host, including interference from other processes.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::time::{Duration, Instant};
 
-/// The kernel's own threads are children of this one.
+/// The PID of `kthreadd`, the parent of all kernel threads.
 const KERNEL_THREADS: u32 = 2;
 
-/// The processor time of everybody, at one instant.
+/// A snapshot of the host's CPU time counters, in clock ticks.
 #[derive(Debug)]
 pub(crate) struct Usage {
     at: Instant,
-    /// All that was not idle, but for interrupts, which come of our own traffic.
+    /// Non-idle time, excluding interrupts, which our own traffic causes.
     busy: u64,
-    /// What the host has given to others.
+    /// Time that the hypervisor gave to other guests.
     stolen: u64,
     kernel: u64,
     ours: u64,
 }
 
-/// A process, as the kernel tells of it.
+/// A process as described by `/proc/PID/stat`.
 struct Process {
     pid: u32,
     parent: u32,
-    /// Its own ticks.
+    /// Its own CPU time in clock ticks.
     own: u64,
-    /// Those of its children that have ended.
-    of_ended: u64,
+    /// The CPU time of its exited children.
+    exited_children: u64,
 }
 
 fn process(pid: u32) -> Option<Process> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name is in parentheses, and may have blanks; what comes behind it is counted from 3.
+    // The name is in parentheses and may contain spaces. The field after it is number 3.
     let fields: Vec<&str> = stat.rsplit(')').next()?.split_whitespace().collect();
     let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
     Some(Process {
         pid,
         parent: u32::try_from(field(4)?).ok()?,
         own: field(14)? + field(15)?,
-        of_ended: field(16)? + field(17)?,
+        exited_children: field(16)? + field(17)?,
     })
 }
 
@@ -49,11 +49,11 @@ fn processes() -> Vec<Process> {
 }
 
 impl Usage {
-    /// Reads it. What descends from this process is ours.
+    /// Takes a snapshot. This process and its descendants count as ours.
     pub(crate) fn read() -> Self {
         let all = processes();
         let mut ours = BTreeSet::from([std::process::id()]);
-        // A child has nearly always a higher number than its parent; the others take another turn.
+        // A child usually has a higher PID than its parent. The exceptions need another pass.
         loop {
             let count = ours.len();
             for process in &all {
@@ -69,7 +69,7 @@ impl Usage {
             all.iter().filter(|process| which(process)).map(|process| process.own).sum()
         };
         let ended: u64 =
-            all.iter().filter(|one| ours.contains(&one.pid)).map(|one| one.of_ended).sum();
+            all.iter().filter(|one| ours.contains(&one.pid)).map(|one| one.exited_children).sum();
         let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
         let cpu: Vec<u64> = stat
             .lines()
@@ -90,24 +90,24 @@ impl Usage {
         }
     }
 
-    /// How many percent of all processors others had since then.
+    /// Returns the percentage of total CPU capacity that other processes used since `before`.
     pub(crate) fn disturbed_percent_since(&self, before: &Self) -> f64 {
         let known = (self.ours + self.kernel).saturating_sub(before.ours + before.kernel);
         let busy = (self.busy + self.stolen).saturating_sub(before.busy + before.stolen);
         let passed = self.at.saturating_duration_since(before.at).as_secs_f64();
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let whole = passed * number(ticks_a_second()) * number(processors);
+        let whole = passed * number(ticks_per_second()) * number(processors);
         if whole > 0.0 { number(busy.saturating_sub(known)) / whole * 100.0 } else { 0.0 }
     }
 }
 
-/// The processor time of these processes together.
-pub(crate) fn processor_time(pids: &[u32]) -> Duration {
+/// Returns the total CPU time of these processes.
+pub(crate) fn cpu_time(pids: &[u32]) -> Duration {
     let ticks: u64 = pids.iter().filter_map(|pid| process(*pid)).map(|one| one.own).sum();
-    Duration::from_millis(ticks * 1_000 / ticks_a_second())
+    Duration::from_millis(ticks * 1_000 / ticks_per_second())
 }
 
-/// The bytes that these processes gave to the disk.
+/// Returns the total bytes that these processes wrote to disk.
 pub(crate) fn written(pids: &[u32]) -> u64 {
     let of = |pid: &u32| {
         let io = fs::read_to_string(format!("/proc/{pid}/io")).ok()?;
@@ -116,23 +116,23 @@ pub(crate) fn written(pids: &[u32]) -> u64 {
     pids.iter().filter_map(of).sum()
 }
 
-/// The processor time of this process.
-pub(crate) fn own() -> Duration {
+/// Returns the CPU time of this process.
+pub(crate) fn own_cpu_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     Duration::try_from(time).unwrap_or_default()
 }
 
-/// The machine in a few words.
-pub(crate) fn described() -> String {
+/// Returns the CPU count, CPU model and kernel version.
+pub(crate) fn describe() -> String {
     let info = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = info.lines().find_map(|line| line.strip_prefix("model name"));
-    let model = model.map_or("a processor", |text| text.trim_start_matches([' ', '\t', ':']));
+    let model = model.map_or("unknown CPU", |text| text.trim_start_matches([' ', '\t', ':']));
     let count = std::thread::available_parallelism().map_or(1, usize::from);
     let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     format!("{count} × {model}, Linux {}", kernel.trim())
 }
 
-fn ticks_a_second() -> u64 {
+fn ticks_per_second() -> u64 {
     rustix::param::clock_ticks_per_second()
 }
 
@@ -150,10 +150,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_this_process_burns_is_ours() {
+    fn own_cpu_time_counts_as_ours() {
         let before = Usage::read();
         let began = Instant::now();
-        while processor_time(&[std::process::id()]) < Duration::from_millis(300)
+        while cpu_time(&[std::process::id()]) < Duration::from_millis(300)
             && began.elapsed() < Duration::from_mins(1)
         {
             std::hint::spin_loop();

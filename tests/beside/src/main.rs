@@ -1,55 +1,55 @@
-//! etcd beside stint, on one machine in one session: three members of each, all durable, and the same
-//! load in turn. What counts is the ratio; a round that others on the machine have disturbed does not.
+//! Benchmarks stint against etcd on one host. Each runs three durable members and gets the same load in
+//! alternating rounds. The result is the ratio between them, excluding rounds disturbed by other processes.
 //!
-//! It measures with `stint bench`, and drives etcd by a load of its own that is made alike. Start at
-//! [`session::run`]. `tests/foreign/beside_etcd` builds both and runs it.
+//! stint is measured with `stint bench`, and etcd with an equivalent load generator. Start reading at
+//! [`session::run`]. `tests/foreign/beside_etcd` builds and runs everything.
 
 mod etcd;
 mod machine;
-mod ours;
 mod plot;
 mod report;
 mod round;
 mod session;
+mod stint;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
 
-/// Measures etcd and stint in turn, and compares them.
+/// Benchmarks etcd and stint in alternating rounds and compares them.
 #[derive(Debug, Parser)]
 struct Args {
-    /// The program that is measured.
+    /// The stint binary to measure.
     #[arg(long, value_name = "FILE", default_value = "target/release/stint")]
     stint: PathBuf,
-    /// Where the figures go: figures.json and the plots.
+    /// Output directory for figures.json and the plots.
     #[arg(long, value_name = "DIR", default_value = "docs/reference/benchmarks")]
     out: PathBuf,
-    /// Where the data of both goes, on one file system, until the end.
+    /// Directory for the temporary data of both clusters.
     #[arg(long, value_name = "DIR", default_value = "target")]
     data: PathBuf,
-    /// Rounds of each load for each of the two that count.
+    /// Undisturbed rounds to collect for each load and system.
     #[arg(long, value_name = "COUNT", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
-    /// How long each takes.
+    /// Duration of each round.
     #[arg(long, value_name = "COUNT", default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
-    /// Clients of each load.
+    /// Number of concurrent clients.
     #[arg(long, value_name = "COUNT", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=1_024))]
     clients: u32,
-    /// Leaders of each that are killed.
+    /// Number of leader kills for each system.
     #[arg(long, value_name = "COUNT", default_value_t = 5, value_parser = clap::value_parser!(u32).range(0..=100))]
     kills: u32,
-    /// A round does not count if others had more than so many percent of the machine.
+    /// Discard a round if other processes used more than this percentage of the CPUs.
     #[arg(long, value_name = "PERCENT", default_value_t = 6.0)]
     disturbed_above: f64,
-    /// The first of thirty ports.
+    /// The first of thirty consecutive ports to use.
     #[arg(long, value_name = "PORT", default_value_t = 26_500)]
     port: u16,
 }
 
-#[expect(clippy::print_stderr, reason = "it is a program for whoever measures")]
+#[expect(clippy::print_stderr, reason = "a command-line tool reports progress on stderr")]
 fn note(text: &str) {
     eprintln!("{text}");
 }

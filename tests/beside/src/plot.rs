@@ -1,25 +1,25 @@
-//! The comparison as pictures.
+//! Draws the comparison as SVG bar charts.
 
 use std::path::Path;
 
 use anyhow::anyhow;
 use plotters::prelude::*;
 
-use crate::report::{LINES, Report, Row};
-use crate::round::{Load, Side};
+use crate::report::{METRICS, Metric, Report};
+use crate::round::{Load, System};
 
-/// Of each picture, in pixels.
+/// The size of each chart in pixels.
 const SIZE: (u32, u32) = (640, 300);
 
 const COLORS: [RGBColor; 2] = [RGBColor(120, 130, 140), RGBColor(20, 110, 200)];
 
-/// The pictures, by the figure that they show.
+/// Each chart's file name and the index of its metric.
 const NAMES: [(&str, usize); 4] =
     [("rate.svg", 0), ("p50.svg", 1), ("p99.svg", 2), ("processor.svg", 3)];
 
 pub(crate) fn all(report: &Report, dir: &Path) -> anyhow::Result<()> {
     for (name, line) in NAMES {
-        if let Some(line) = LINES.get(line) {
+        if let Some(line) = METRICS.get(line) {
             let path = dir.join(name);
             one(report, line, &path).map_err(|error| anyhow!("{}: {error}", path.display()))?;
         }
@@ -27,13 +27,13 @@ pub(crate) fn all(report: &Report, dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A group of bars for each load: the median of each of the two, with all rounds as points on it.
-fn one(report: &Report, line: &Row, path: &Path) -> Result<(), Box<dyn std::error::Error>> {
+/// Draws one group of bars per load. Each bar is a system's median, with a point for every round.
+fn one(report: &Report, line: &Metric, path: &Path) -> Result<(), Box<dyn std::error::Error>> {
     let of = line.of();
     let bars: Vec<_> = (0..)
         .zip(Load::BOTH)
         .flat_map(|(group, load)| {
-            (0..).zip(Side::BOTH).map(move |(place, side)| (group, place, load, side))
+            (0..).zip(System::BOTH).map(move |(place, side)| (group, place, load, side))
         })
         .collect();
     let highest = bars
@@ -53,7 +53,7 @@ fn one(report: &Report, line: &Row, path: &Path) -> Result<(), Box<dyn std::erro
     for (group, place, load, side) in bars {
         let left = f64::from(group) + 0.12 + 0.4 * f64::from(place);
         let height = report.median(load, side, line);
-        let color = if side == Side::Etcd { COLORS[0] } else { COLORS[1] };
+        let color = if side == System::Etcd { COLORS[0] } else { COLORS[1] };
         let corners = [(left, 0.0), (left + 0.34, height)];
         chart.draw_series([Rectangle::new(corners, color.filled())])?;
         let rounds = report.counted(load, side);

@@ -1,4 +1,4 @@
-//! One round of one load on one of the two.
+//! A round: one load measured on one system.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use serde::Serialize;
 
 use crate::machine::number;
 
-/// Who is measured.
+/// The system being measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Side {
+pub(crate) enum System {
     Etcd,
     Stint,
 }
 
-impl Side {
+impl System {
     pub(crate) const BOTH: [Self; 2] = [Self::Etcd, Self::Stint];
 
     pub(crate) fn name(self) -> &'static str {
@@ -26,13 +26,13 @@ impl Side {
     }
 }
 
-/// What is asked of both.
+/// The workload of a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Load {
-    /// A put, a submission.
+    /// An etcd put or a stint submission.
     Write,
-    /// A job put, claimed and done.
+    /// A full job lifecycle: submit, claim and finish.
     Life,
 }
 
@@ -42,36 +42,36 @@ impl Load {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Write => "puts, submissions",
-            Self::Life => "whole lives of jobs",
+            Self::Life => "full job lifecycles",
         }
     }
 }
 
-/// What a round came to.
+/// The results of a round.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Round {
     pub(crate) load: Load,
-    pub(crate) side: Side,
+    pub(crate) side: System,
     pub(crate) per_second: f64,
     pub(crate) p50_ms: f64,
     pub(crate) p99_ms: f64,
-    /// Processor time of the three members together, for each.
+    /// Total CPU time of the three members per operation.
     pub(crate) members_cpu_ms: f64,
-    /// Processor time of the load itself, for each.
+    /// CPU time of the load generator per operation.
     pub(crate) load_cpu_ms: f64,
-    /// Bytes that the three members wrote, for each.
+    /// Total bytes written by the three members per operation.
     pub(crate) written_bytes: f64,
-    /// What others had of the machine meanwhile.
+    /// The percentage of CPU capacity that other processes used during the round.
     pub(crate) disturbed_percent: f64,
 }
 
-/// Milliseconds.
+/// Converts a duration to milliseconds.
 pub(crate) fn ms(time: Duration) -> f64 {
     time.as_secs_f64() * 1_000.0
 }
 
-/// The share `at` of these times, which are in microseconds, in milliseconds.
+/// Returns a quantile in milliseconds from a histogram of microseconds.
 pub(crate) fn quantile(times: &Histogram<u64>, at: f64) -> f64 {
     number(times.value_at_quantile(at)) / 1_000.0
 }

@@ -1,5 +1,5 @@
-//! The few messages of etcd's API that are needed. Names and numbers are those of `etcdserverpb` in
-//! etcd 3.4 (api/rpc.proto there).
+//! The subset of etcd's API that the benchmark uses. Names and field numbers follow `etcdserverpb` in etcd
+//! 3.4 (its api/rpc.proto).
 
 use std::fmt::Debug;
 
@@ -33,8 +33,8 @@ pub(super) struct PutResponse {
     pub(super) header: Option<ResponseHeader>,
 }
 
-/// Equality is 0, the default, of `result`; `target` is 0 for a key's version, 2 for the revision of
-/// its last change.
+/// A transaction condition. `result` is 0 for equality. `target` is 0 for the key's version and 2 for its
+/// last modified revision.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Compare {
     #[prost(int32, tag = "1")]
@@ -60,7 +60,7 @@ impl Compare {
     const VERSION: i32 = 0;
     const MOD: i32 = 2;
 
-    pub(super) fn is_there(key: &[u8]) -> Self {
+    pub(super) fn exists(key: &[u8]) -> Self {
         Self {
             result: Self::GREATER,
             target: Self::VERSION,
@@ -151,7 +151,7 @@ impl Kv {
         self.call(LeaseGrantRequest { ttl }, "/etcdserverpb.Lease/LeaseGrant").await
     }
 
-    async fn call<Q, A>(&mut self, question: Q, path: &'static str) -> Result<A, Status>
+    async fn call<Q, A>(&mut self, request: Q, path: &'static str) -> Result<A, Status>
     where
         Q: Message + Debug + 'static,
         A: Message + Default + 'static,
@@ -159,11 +159,11 @@ impl Kv {
         let not_ready = |error| Status::unavailable(format!("{error}"));
         self.0.ready().await.map_err(not_ready)?;
         let (path, codec) = (PathAndQuery::from_static(path), ProstCodec::<Q, A>::default());
-        Ok(self.0.unary(Request::new(question), path, codec).await?.into_inner())
+        Ok(self.0.unary(Request::new(request), path, codec).await?.into_inner())
     }
 }
 
-/// What a member says of itself.
+/// Fetches a member's status.
 pub(super) async fn status(channel: Channel) -> Result<StatusResponse, Status> {
     Kv::new(channel).call(StatusRequest {}, "/etcdserverpb.Maintenance/Status").await
 }

@@ -1,4 +1,4 @@
-//! stint, as its own `stint dev` starts it and its own `stint bench` measures it.
+//! Runs a stint cluster with `stint dev` and measures it with `stint bench`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -12,17 +12,16 @@ use serde_json::Value;
 use tokio::process::{Child, Command};
 
 use crate::machine::Usage;
-use crate::round::{Load, Round, Side};
+use crate::round::{Load, Round, System};
 
 const REPLICAS: u16 = 3;
 
-/// How long the cluster may take until it works, and until it has stopped.
+/// How long the cluster may take to start or to stop.
 const START_MAX: Duration = Duration::from_mins(1);
 
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Actions that are measured beside `noop`: a process that does nothing, one that says much, and as
-/// many with a schedule as the lateness of crons is measured for.
+/// The number of scheduled actions used to measure cron lateness.
 const CRONS: usize = 50;
 
 fn actions() -> String {
@@ -30,22 +29,23 @@ fn actions() -> String {
         [actions.lines]\ncommand = [\"seq\", \"20000\"]\n"
         .to_owned();
     for n in 0..CRONS {
-        writeln!(text, "[actions.tick{n}]\ncommand = [\"true\"]").expect("a text takes all");
+        writeln!(text, "[actions.tick{n}]\ncommand = [\"true\"]")
+            .expect("writing to a String cannot fail");
     }
     text
 }
 
-/// A cluster of three replicas that ends with this.
-pub(crate) struct Ours {
+/// A three-replica stint cluster that is killed on drop.
+pub(crate) struct StintCluster {
     stint: PathBuf,
     dir: PathBuf,
     port: u16,
     dev: Child,
 }
 
-impl Ours {
+impl StintCluster {
     pub(crate) async fn start(stint: &Path, dir: &Path, port: u16) -> anyhow::Result<Self> {
-        std::fs::write(dir.join("actions.toml"), actions()).context("the actions")?;
+        std::fs::write(dir.join("actions.toml"), actions()).context("cannot write actions.toml")?;
         let dev = dev(stint, dir, port)?;
         let ours = Self { stint: stint.to_owned(), dir: dir.to_owned(), port, dev };
         ours.wait().await?;
@@ -60,14 +60,14 @@ impl Ours {
     async fn call(&self, args: &[&str]) -> anyhow::Result<String> {
         let mut command = Command::new(&self.stint);
         command.args(["--address", &self.addresses()]).args(args).stdin(Stdio::null());
-        let out = command.kill_on_drop(true).output().await.context("stint cannot be started")?;
+        let out = command.kill_on_drop(true).output().await.context("cannot start stint")?;
         if !out.status.success() {
             bail!("stint {}: {}", args.join(" "), String::from_utf8_lossy(&out.stderr));
         }
         Ok(String::from_utf8_lossy(&out.stdout).into_owned())
     }
 
-    /// Waits until it takes jobs and has them run by all.
+    /// Waits until the worker of every replica has registered.
     async fn wait(&self) -> anyhow::Result<()> {
         let began = Instant::now();
         loop {
@@ -80,19 +80,21 @@ impl Ours {
                 return Ok(());
             }
             if began.elapsed() > START_MAX {
-                found.context("stint does not answer after a minute")?;
-                bail!("stint has {count} workers after a minute");
+                found.context("stint did not respond within a minute")?;
+                bail!("stint has only {count} workers after a minute");
             }
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// The figures of `stint bench` with these arguments.
+    /// Runs `stint bench` with these arguments and returns its figures.
     pub(crate) async fn bench(&self, args: &[&str]) -> anyhow::Result<BTreeMap<String, f64>> {
         let all: Vec<_> = ["bench"].iter().chain(args).chain(&["--json", "-"]).copied().collect();
         let text = self.call(&all).await?;
-        let saved: Value = serde_json::from_str(&text).context("what `stint bench` printed")?;
-        let figures = saved.get("figures").and_then(Value::as_object).context("its figures")?;
+        let saved: Value =
+            serde_json::from_str(&text).context("invalid JSON from `stint bench`")?;
+        let figures =
+            saved.get("figures").and_then(Value::as_object).context("the output has no figures")?;
         Ok(figures
             .iter()
             .filter_map(|(name, value)| Some((name.clone(), value.as_f64()?)))
@@ -117,11 +119,11 @@ impl Ours {
             figures
                 .get(name)
                 .copied()
-                .with_context(|| format!("`stint bench {word}` says no {name}"))
+                .with_context(|| format!("`stint bench {word}` did not report {name}"))
         };
         Ok(Round {
             load,
-            side: Side::Stint,
+            side: System::Stint,
             per_second: figure(rate)?,
             p50_ms: figure(&format!("{times}P50Ms"))?,
             p99_ms: figure(&format!("{times}P99Ms"))?,
@@ -132,8 +134,8 @@ impl Ours {
         })
     }
 
-    /// What only one of the two has, by what it is: `stint bench` of everything else.
-    pub(crate) async fn rest(
+    /// Runs the benchmarks that have no etcd equivalent and returns their figures by name.
+    pub(crate) async fn stint_only(
         &self,
         seconds: u64,
     ) -> anyhow::Result<Vec<(String, BTreeMap<String, f64>)>> {
@@ -161,13 +163,13 @@ impl Ours {
         Ok(all)
     }
 
-    /// Kills the leader, says how long no job was accepted, and starts the cluster anew.
+    /// Kills the leader, returns the time until a job was accepted again, and restarts the cluster.
     pub(crate) async fn outage(&mut self) -> anyhow::Result<Duration> {
         let status = self.call(&["--output", "json", "cluster", "status"]).await?;
-        let status: Value = serde_json::from_str(&status).context("the cluster's status")?;
+        let status: Value = serde_json::from_str(&status).context("invalid cluster status")?;
         let leader = status.get("leaderID").and_then(Value::as_str);
         let leader = leader.context("no leader in the cluster's status")?;
-        let pid = pid_of(&self.dir, leader).context("the leader's process is not found")?;
+        let pid = pid_of(&self.dir, leader).context("cannot find the leader's process")?;
         let figures = self.bench(&["outage", "--kill", &pid.to_string()]).await?;
         let took = figures.get("outageMs").context("no outage was measured")?;
         let took = Duration::try_from_secs_f64(took / 1_000.0)?;
@@ -177,41 +179,41 @@ impl Ours {
         Ok(took)
     }
 
-    /// Stops it as an operator does.
+    /// Stops the cluster with SIGTERM.
     pub(crate) async fn stop(&mut self) -> anyhow::Result<()> {
         let pid = self.dev.id().and_then(|pid| i32::try_from(pid).ok());
         if let Some(pid) = pid.and_then(rustix::process::Pid::from_raw) {
             rustix::process::kill_process(pid, rustix::process::Signal::TERM)
-                .context("a signal")?;
+                .context("cannot send SIGTERM")?;
         }
         match tokio::time::timeout(START_MAX, self.dev.wait()).await {
-            Ok(ended) => ended.map(drop).context("the end of stint dev"),
-            Err(_) => bail!("stint dev does not stop"),
+            Ok(ended) => ended.map(drop).context("cannot wait for stint dev"),
+            Err(_) => bail!("stint dev did not stop within a minute"),
         }
     }
 }
 
 fn dev(stint: &Path, dir: &Path, port: u16) -> anyhow::Result<Child> {
     let log = File::options().create(true).append(true).open(dir.join("dev.log"));
-    let log = log.context("a log")?;
+    let log = log.context("cannot open the log file")?;
     Command::new(stint)
         .arg("dev")
         .arg("--data-dir")
         .arg(dir.join("data"))
         .args(["--client-port", &port.to_string(), "--peer-port", &(port + 5).to_string()])
-        // What a cluster has whose operator says nothing: `stint dev` has shorter ones, to try things out.
+        // Use the production default. `stint dev` has a shorter one for experiments.
         .args(["--lease-ttl", "10s"])
         .arg("--actions")
         .arg(dir.join("actions.toml"))
         .stdin(Stdio::null())
-        .stdout(log.try_clone().context("a log")?)
+        .stdout(log.try_clone().context("cannot open the log file")?)
         .stderr(log)
         .kill_on_drop(true)
         .spawn()
-        .with_context(|| format!("{} cannot be started", stint.display()))
+        .with_context(|| format!("cannot start {}", stint.display()))
 }
 
-/// The process of a replica under this directory, by its configuration's name.
+/// Finds a replica's PID by the configuration path on its command line.
 fn pid_of(dir: &Path, replica: &str) -> Option<u32> {
     let dir = dir.to_str()?;
     let names = std::fs::read_dir("/proc").ok()?.flatten();
