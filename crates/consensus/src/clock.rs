@@ -158,8 +158,9 @@ impl Clock {
     }
 }
 
-/// Returns the median offset. With an even count it picks the earlier of the middle two, unless log time has
-/// already passed that clock: then it went backwards, or the later one is right.
+/// Returns the median offset. With an even count it picks the earlier of the middle two, unless that clock is
+/// behind log time (`floor`). In that case the earlier clock went backwards or the later one is correct, so
+/// it picks the later one.
 fn median(mut all: Vec<Offset>, floor: Offset) -> Offset {
     all.sort_unstable();
     let half = all.len() / 2;

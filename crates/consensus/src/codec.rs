@@ -1,7 +1,10 @@
 //! Converts core types to and from the `stint.log.v1` protobuf encoding.
 //!
-//! Encoding cannot fail. Decoding validates everything and returns [`DecodeError`] for invalid bytes. A replica
-//! that finds such bytes in its committed log stops.
+//! Encoding cannot fail. Decoding validates everything and returns [`DecodeError`] for invalid bytes. A
+//! replica that finds such bytes in its committed log stops.
+//!
+//! In the submodules, a function named after a type or command (`policy`) converts it to protobuf, and the
+//! one with the suffix `_of` (`policy_of`) converts it back.
 
 pub(crate) mod raft;
 

@@ -35,7 +35,8 @@ use crate::stats::Counts;
 /// The internals of a replica, shared by its tasks.
 pub(crate) struct Inner {
     pub(crate) id: WorkerId,
-    /// The cluster ID that peers exchange. After a restore or repair this is the lineage.
+    /// The cluster ID that peers exchange. A restore or repair replaces it with a new ID, the lineage, so
+    /// that replicas of the old cluster are rejected.
     pub(crate) cluster: Bytes,
     /// The cluster ID from the configuration, which is the only one that a joining replica knows.
     pub(crate) configured_cluster: [u8; 16],

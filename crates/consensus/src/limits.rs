@@ -19,7 +19,8 @@ pub(crate) const COMMIT_INDEX_SAVE_INTERVAL: Duration = Duration::from_millis(50
 /// one is durable.
 pub(crate) const READ_BYTES_MAX: usize = 256 * 1024;
 
-/// Bytes of a finished run's last lines that are accepted on a full disk: about as much as the job's own record.
+/// The size limit of a finished run's last output lines, which are accepted even on a full disk. It is about
+/// the size of a job record.
 pub(crate) const FULL_DISK_TAIL_BYTES_MAX: usize = 4 * 1024;
 
 /// The maximum number of entries in one append message.
@@ -186,17 +187,19 @@ pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 /// ticker's retry interval.
 pub(crate) const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How often the leader checks the disconnected runs. Their timeouts are mostly hours.
+/// How often the leader checks disconnected runs for an expired `disconnect_timeout`. These timeouts are
+/// typically hours long.
 pub(crate) const DISCONNECTED_CHECK: Duration = Duration::from_millis(500);
 
 /// How often a follower checks the disconnected runs. It only starts their timers, in case it becomes the
 /// leader.
 pub(crate) const DISCONNECTED_CHECK_FOLLOWER: Duration = Duration::from_secs(10);
 
-/// The cluster waits this fraction longer than a `disconnect_timeout`, for clocks that run at different rates.
+/// Each `disconnect_timeout` is extended by the timeout divided by this value, to allow for clock drift.
 pub(crate) const DISCONNECT_MARGIN_DIVISOR: u32 = 10;
 
-/// Disconnected runs that are expired at once. Cron ticks wait meanwhile.
+/// The maximum number of disconnected runs expired in one batch. Cron ticks are delayed until the batch is
+/// done.
 pub(crate) const DISCONNECTED_EXPIRIES_MAX: usize = 512;
 
 /// The longest that the leader sleeps between deadline checks, because the wall clock may jump.
@@ -224,8 +227,8 @@ pub(crate) const RETENTION_STALL_TIMEOUT: Duration = Duration::from_mins(1);
 /// How often a replica checks its disk and purges its log.
 pub(crate) const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The minimum interval between leadership transfers caused by a full disk, so that two such replicas do not
-/// pass leadership back and forth.
+/// The minimum interval between leadership transfers caused by a full or slow disk, so that two such replicas
+/// do not pass leadership back and forth.
 pub(crate) const FULL_HANDOVER_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The initial interval between attempts to fetch missing output from peers.
@@ -257,7 +260,7 @@ pub(crate) const SHRINK_RECORDS_MIN: u64 = 10_000;
 /// The number of jobs read at a time while scanning for missing output.
 pub(crate) const REFILL_STEP: usize = 256;
 
-/// The size at which one step of that scan ends early, since a record can be 4 MiB.
+/// The size at which one step of the scan for missing output ends early, since a record can be 4 MiB.
 pub(crate) const REFILL_STEP_BYTES: usize = 1024 * 1024;
 
 /// How long a shutdown waits for peer connections to close.
@@ -301,8 +304,8 @@ pub(crate) const PEER_POLL_INTERVAL_STARTUP: Duration = Duration::from_millis(10
 /// The timeout for a peer status poll. A reading can be off by half of this, which is within the tolerance.
 pub(crate) const PEER_POLL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The skew below which two clocks count as equal. It is far more than NTP leaves, and too short to matter
-/// for a cron.
+/// The skew below which two clocks count as equal. It is far larger than the typical NTP error, and too small
+/// to matter for a cron.
 pub(crate) const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
 
 /// How far log time may be ahead of cluster time before the status reports it.
@@ -319,8 +322,8 @@ pub(crate) const BOOTSTRAP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// timeout.
 pub(crate) const ABSENT_MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The bootstrap wait if all initial members answer this replica. The leader may still be unable to reach
-/// one.
+/// How long a new cluster waits for its first feature level if all initial members respond to this replica.
+/// The leader may still be unable to reach one of them.
 pub(crate) const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The length limit of a peer's version string, which is shown to users.
@@ -374,10 +377,10 @@ pub(crate) const DISK_LOW_PERCENT: u64 = 10;
 
 /// The percentage of the memory limit at which a replica warns.
 pub(crate) const MEMORY_WARN_PERCENT: u64 = 60;
-/// The percentage at which new work from clients is rejected. The rest is headroom for existing jobs, for
-/// snapshots, and for memory that the allocator cannot release.
+/// The percentage of the memory limit at which new work from clients is rejected. The rest is headroom for
+/// existing jobs, for snapshots, and for memory that the allocator cannot release.
 pub(crate) const MEMORY_FULL_PERCENT: u64 = 75;
-/// The percentage at which cron ticks are delayed too.
+/// The percentage of the memory limit at which cron ticks are delayed too.
 pub(crate) const MEMORY_CRITICAL_PERCENT: u64 = 85;
 
 /// How long a memory usage reading is cached. Each reading opens files, and jobs arrive at only a few
@@ -390,7 +393,7 @@ pub(crate) const DISK_USAGE_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a replica that was asked for a snapshot may take to write a recent enough checkpoint. It allows
 /// for the largest state on a slow disk.
 pub(crate) const RECOVER_CHECKPOINT_TIMEOUT: Duration = Duration::from_mins(1);
-/// How often the replica checks whether that checkpoint is ready.
+/// How often a replica that was asked for a snapshot checks whether its checkpoint is ready.
 pub(crate) const RECOVER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often a replica refreshes the condition that it reports to peers. Real problems last longer than this.
 pub(crate) const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);

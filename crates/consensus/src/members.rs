@@ -169,8 +169,8 @@ impl Inner {
         self.write(ChangeMembers::AddNodes(BTreeMap::from([(replica, node)]))).await
     }
 
-    /// Checks that the cluster can do without `replica`. If that is this leader, it transfers leadership
-    /// first.
+    /// Checks that `replica` can be removed without losing the quorum. If it is this leader, leadership is
+    /// transferred first.
     async fn may_remove_as_leader(&self, replica: u64) -> ChangeOutcome {
         if let Some(refusal) = self.check_removable(replica) {
             return refusal;
@@ -317,8 +317,8 @@ impl Inner {
         waiting.find(|(id, _)| membership.get_node(id).is_some()).map(|(id, _)| *id)
     }
 
-    /// Tracks since when each learner has been waiting, which only the leader does. Returns whether there are
-    /// any learners.
+    /// Records when this leader first saw each learner, and returns whether there are any. Followers track
+    /// none.
     fn track_learners(&self) -> bool {
         let is_leader = self.raft.is_leader();
         let nodes = if is_leader { self.nodes() } else { BTreeMap::new() };

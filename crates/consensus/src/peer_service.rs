@@ -110,7 +110,8 @@ fn check_member(inner: &Inner, sender: Sender, cluster: &[u8]) -> Result<(), Sta
     }
 }
 
-/// Rejects a sender with this replica's own certificate. A copy may only poll the peer status.
+/// Rejects a sender with this replica's own certificate. A duplicate of this replica may only poll the peer
+/// status.
 fn check_not_self(inner: &Inner, sender: Sender) -> Result<(), Status> {
     if sender.0 != Some(inner.id.get()) {
         return Ok(());
@@ -129,8 +130,8 @@ fn check_vote_sender(sender: Sender, vote: Option<&Vote>) -> Result<(), Status> 
     }
 }
 
-/// Refuses data once a write has been pending for as long as a leader waits for one. More entries would only pile up
-/// in memory here, and a snapshot would keep the leader from purging its log.
+/// Rejects entries and snapshots once a disk write has been pending for the leader's append timeout. More
+/// entries would only pile up in memory here, and a snapshot would keep the leader from purging its log.
 fn check_disk(inner: &Inner) -> Result<(), Status> {
     if inner.log.longest_wait() < inner.timing.election_max * APPEND_TIMEOUT_FACTOR {
         return Ok(());

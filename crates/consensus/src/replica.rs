@@ -188,8 +188,8 @@ impl Replica {
         Events::new(Arc::clone(&inner.applied.feed), from, inner.failure.stopping())
     }
 
-    /// Returns the cluster ID that configurations use, including those of joining replicas. These learn a
-    /// restored cluster's lineage when they join.
+    /// Returns the cluster ID from the configuration, which joining replicas also use. After a restore or
+    /// repair, peers exchange a different ID (the lineage), which a new replica receives when it joins.
     pub fn cluster(&self) -> [u8; 16] {
         self.0.inner.configured_cluster
     }
@@ -283,7 +283,7 @@ fn spawn(
             failure.record(Error::Failed(format!("the peer service failed: {error}")));
         }
     });
-    // These two keep running during shutdown, so that pending callers get an answer while Raft stops.
+    // These two tasks keep running during shutdown, so that pending callers get an answer while Raft stops.
     running.spawn(Arc::clone(inner).forward(forward_queue));
     running.spawn(Arc::clone(inner).answer_barriers(barrier_queue));
     let tasks: [BoxFuture<'static, ()>; 11] = [

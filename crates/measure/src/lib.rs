@@ -53,7 +53,7 @@ pub struct LatencyHistogram {
     sum_us: AtomicU64,
 }
 
-/// A snapshot of a [`LatencyHistogram`] histogram.
+/// A snapshot of a [`LatencyHistogram`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Distribution {
     /// Each bucket's inclusive upper bound in seconds, and its non-cumulative count. The last bound is

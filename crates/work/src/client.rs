@@ -21,15 +21,15 @@ pub trait ClusterClient: Send + Sync {
     /// Requests one [`Update::Offered`](crate::Update::Offered) as soon as a job is available.
     fn want(&self, want: Want);
 
-    /// Returns a page of the declared actions with names after `after`. Definitions that are not newer than
-    /// `known` are omitted.
+    /// Returns a page of the declared actions whose names sort after `after`. Definitions that have not
+    /// changed since declaration number `known` are omitted.
     fn declared(&self, known: u64, after: String) -> Call<'_, Catalog>;
 
-    /// Returns the context for the message of a notification job that this worker holds.
+    /// Returns the extra data needed to render the message of a notification job that this worker has claimed.
     fn notification_context(&self, job: JobId) -> Call<'_, NotificationContext>;
 
     /// Removes one batch of history beyond the retention settings, for a compaction job that this worker
-    /// holds.
+    /// has claimed.
     fn compact(&self, job: JobId) -> Call<'_, Compacted>;
 
     /// Returns the replicas' client addresses, the preferred one first.
@@ -39,7 +39,7 @@ pub trait ClusterClient: Send + Sync {
     fn host(&self) -> Option<&dyn Host>;
 }
 
-/// A local worker's access to its hosting replica, whose disk it shares.
+/// A local worker's handle to the replica that hosts it. The two share a disk.
 pub trait Host: Send + Sync {
     /// Returns the age of the oldest pending write, if the disk appears to hang.
     fn disk_hangs_for(&self) -> Option<Duration>;
@@ -58,10 +58,10 @@ pub enum Want {
     Notifications,
 }
 
-/// A page of declared actions, sorted by name.
+/// One page of the cluster's declared actions, sorted by name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Catalog {
-    /// The declaration number that this page is current as of.
+    /// The cluster's declaration number when this page was read.
     pub number: u64,
     /// The actions.
     pub actions: Vec<CatalogEntry>,
@@ -78,11 +78,11 @@ pub struct CatalogEntry {
     pub definition: Option<String>,
     /// Whether the action is no longer declared but still has unfinished jobs.
     pub is_leaving: bool,
-    /// Whether the action's `where` excludes this worker.
+    /// Whether the action's `where` selector excludes this worker.
     pub is_for_others: bool,
 }
 
-/// The context for a notification that its job's parameters do not contain.
+/// Extra data for a notification message, beyond the parameters of the notification job.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NotificationContext {
     /// The final note in the output of the notification's earlier attempts.
@@ -100,11 +100,11 @@ pub struct NotificationContext {
 pub struct Compacted {
     /// The retention policy, or `None` if compaction is disabled.
     pub rule: Option<Retention>,
-    /// The amounts removed, which are all zero when the compaction is complete.
+    /// The totals that this step removed. They are all zero when the compaction is complete.
     pub removed: Removed,
 }
 
-/// The amounts removed from history.
+/// The totals that a compaction step removed from history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Removed {
     /// The number of jobs.

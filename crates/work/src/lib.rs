@@ -30,7 +30,7 @@ pub struct Link {
     pub updates: mpsc::Receiver<Update>,
 }
 
-/// A renewal is delayed by at most its lease divided by this.
+/// A renewal is delayed by at most the lease duration divided by this value.
 const RENEWAL_WAIT_DIVISOR: u32 = 20;
 
 /// The maximum delay of a renewal.

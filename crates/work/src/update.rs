@@ -21,7 +21,7 @@ pub enum Update {
     },
     /// The worker's status according to the log.
     WorkerState(WorkerState),
-    /// A claim would get at least one job. The worker must ask again for the next offer.
+    /// At least one job is available for this worker to claim. The worker must ask again for the next offer.
     Offered {
         /// The worker's share of the waiting jobs.
         max: u32,
@@ -39,7 +39,8 @@ pub enum Update {
     Lost(LeaseId),
     /// The declared actions have changed.
     Declared,
-    /// The feature level has risen, so the cluster can keep more of the worker's offer.
+    /// The cluster's feature level was raised. The worker should send its offer again, because the cluster
+    /// can now store more of its fields.
     Upgraded,
     /// The number of minutes that the worker's clock is ahead of cluster time.
     ClockAhead(i64),

@@ -2,7 +2,7 @@
 
 use stint_storage::{Durable, Log};
 
-/// The flag's key in the log's metadata.
+/// The key of the missing output flag in the log's metadata.
 const KEY: &str = "output to fetch";
 
 /// Durably records that any output line may be missing.

@@ -56,7 +56,7 @@ pub(crate) struct Applied {
     pub(crate) snapshot_installed: Notify,
     /// Notified when jobs are removed from history, so that their output and space can be reclaimed.
     pub(crate) compacted: Notify,
-    /// Bytes of entries applied since the start.
+    /// The total size of the entries applied since startup.
     bytes: AtomicU64,
     /// The part of `bytes` that the last checkpoint covers.
     bytes_checkpointed: AtomicU64,

@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn alerts_of_the_sixth_level_round_trip() {
+    fn level_six_alerts_round_trip() {
         let report =
             Command::Report { check: "a".into(), report: Report::Start, run: Some("b".into()) };
         for command in [report, Command::ReportConditions([("a".into(), "b".into())].into())] {

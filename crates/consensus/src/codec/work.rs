@@ -27,6 +27,7 @@ pub(super) fn claim_of(claim: pb::Claim) -> Decoded<Command> {
     Ok(Command::Claim { worker: worker_id(worker)?, epoch: Epoch(epoch), max })
 }
 
+/// Encodes an `AppendLines` command, which adds output lines to a running job.
 pub(super) fn append_lines(
     worker: WorkerId,
     epoch: Epoch,

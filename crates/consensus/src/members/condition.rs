@@ -76,7 +76,8 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     }
 }
 
-/// How long after its last status response a peer counts as unreachable, where no heartbeats show that.
+/// How long after its last status response a peer counts as unreachable. The leader uses heartbeats for this
+/// instead.
 pub(crate) const REPORT_AGE_MAX: Duration = Duration::from_secs(6);
 
 #[cfg(test)]

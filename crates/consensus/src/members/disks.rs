@@ -174,7 +174,7 @@ pub(crate) async fn admit(inner: &Arc<Inner>, initial_members: InitialMembers) {
 }
 
 /// Checks that a data directory may be created for `id`. Fails if a running initial member has a disk ID for
-/// it or knows that it was removed. Unreachable members raise no objection.
+/// it or knows that it was removed. Unreachable members are ignored.
 pub async fn check_can_bootstrap(
     id: WorkerId,
     cluster: [u8; 16],

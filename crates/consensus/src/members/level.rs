@@ -5,8 +5,8 @@
 //! blocks the raise.
 //!
 //! An empty log has level 1. The initial members of a new cluster hold back reads and proposals until their
-//! common level is committed. Clients therefore see level 1 only if an initial member is absent, since it
-//! might support no other.
+//! common level is committed. Clients therefore see level 1 only if an initial member is absent, since that
+//! member might support only level 1.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -54,7 +54,8 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             rollback::handle_status(&inner, answer, false).await;
         }
         inner.rollback.confirmed.save(&inner.metrics().clone());
-        // If a leader reaches this process, it is the one at the registered address and not a copy.
+        // A process that the leader can reach is listening at the registered address, so it is not a
+        // duplicate.
         if inner.leader_contact.elapsed().is_none_or(|ago| ago > inner.timing.election_max) {
             rollback::check_for_duplicate(&inner).await;
         }

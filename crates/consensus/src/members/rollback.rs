@@ -64,7 +64,8 @@ impl RollbackState {
     }
 }
 
-/// A peer's view of Raft progress, which this replica may have lost.
+/// The Raft progress that a peer reports. Comparing it with the local log shows whether this replica has lost
+/// data.
 pub(crate) struct PeerRecord {
     vote: LeaderId,
     committed: Option<LogId>,
@@ -88,8 +89,8 @@ pub(crate) struct RequiredLog {
     last: LogId,
     /// The peer that reported the entry.
     by: u64,
-    /// The index at which the local log ended, if this replica had acknowledged more, which proves a
-    /// rollback.
+    /// The index at which the local log ended. Set only if this replica had acknowledged later entries, which
+    /// proves a rollback.
     had: Option<u64>,
 }
 

@@ -35,7 +35,7 @@ pub(crate) async fn answer(
 ) -> Result<StreamAppendResult<Types>, Status> {
     let (vote, position) = (heartbeat.vote, heartbeat.prev_log_id);
     let without_disk = async {
-        // openraft goes first: it also detects a log that has lost entries.
+        // Give openraft time to answer first, because it also detects a log that has lost entries.
         tokio::time::sleep(inner.timing.heartbeat / 8).await;
         let is_hung = inner.log.longest_wait() >= inner.timing.election_max * APPEND_TIMEOUT_FACTOR;
         let follows = inner.raft.with_raft_state(move |state| *state.vote_ref() == vote);

@@ -47,9 +47,9 @@ pub(crate) struct LogStore {
 /// The start times of pending disk writes.
 #[derive(Default)]
 struct Waiting {
-    /// One for each pending append, oldest first.
+    /// The start time of each pending append, oldest first.
     appends: VecDeque<Instant>,
-    /// For a pending vote, truncation, purge or feature level raise.
+    /// The start time of a pending vote, truncation, purge or feature level raise.
     write: Option<Instant>,
 }
 
@@ -163,7 +163,7 @@ impl LogStore {
         first.map_or(Duration::ZERO, Instant::elapsed)
     }
 
-    /// Whether this is the only clone.
+    /// Returns whether this is the only clone.
     pub(crate) fn is_unshared(&self) -> bool {
         Arc::strong_count(&self.cache) == 1
     }

@@ -43,8 +43,8 @@ pub struct Backup {
 }
 
 impl Backup {
-    /// Returns the next piece of the file, at most 4 MiB, or `None` at the end. An error ends the stream, and
-    /// the bytes received before it are not a valid backup.
+    /// Returns the next chunk of the backup file, at most 4 MiB, or `None` at the end. An error ends the
+    /// stream, and the bytes received before it are not a valid backup.
     pub async fn next(&mut self) -> Option<Result<Bytes, Error>> {
         self.pieces.recv().await
     }

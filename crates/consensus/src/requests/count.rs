@@ -24,7 +24,8 @@ impl Replica {
 
 impl Applied {
     fn count_jobs(&self) -> Result<Option<BTreeMap<Status, u64>>, stint_storage::Error> {
-        // This keeps the applier away without a queued write lock on the view, which would block all its readers.
+        // Holding the buffer's lock pauses the applier before it requests the view's write lock. A queued
+        // write lock would block all other readers.
         let history_buffer = self.history_buffer();
         let view = self.read();
         let live = view.state.count_by_status().iter();
@@ -34,7 +35,8 @@ impl Applied {
         for job in view.leaving.values().filter(|job| job.status != Status::Deleted) {
             *counts.entry(job.status).or_default() += 1;
         }
-        // Some of these jobs may already be in history, in this or an earlier version, so exclude them there.
+        // History may already hold a record for some of these buffered jobs, possibly an outdated one.
+        // Subtract those records from history's counts, so that no job is counted twice.
         let leaving: Vec<_> = view.leaving.keys().map(|id| id.to_bytes()).collect();
         drop(view);
         let finished = self.store().state.counted()?;

@@ -37,7 +37,8 @@ impl SpaceClass {
                 let is_essential = firings.iter().all(|one| is_compaction(&one.cron.action));
                 unless(Source::Schedules, is_essential)
             }
-            // Compactions and notifications keep their output. Workers buffer that of other jobs.
+            // Output of compaction and notification jobs is still accepted on a full disk. Workers buffer the
+            // output of other jobs.
             Command::AppendLines { job, lines, .. } => {
                 let action = state.job(*job).map_or("", |job| &job.spec.action);
                 when(is_compaction(action) || action.starts_with(SENDER_PREFIX) || is_tail(lines))
@@ -90,8 +91,9 @@ impl SpaceClass {
     }
 }
 
-/// Returns whether this is the short batch with a final note that a worker sends for a finished run when a full disk
-/// refuses the rest. The failure's notification quotes these lines.
+/// Returns whether `lines` are the last lines of a finished run: a short batch that ends with a note. A
+/// worker sends this batch when the rest of the output was rejected because of a full disk. The failure
+/// notification quotes these lines.
 fn is_tail(lines: &[Line]) -> bool {
     lines.last().is_some_and(|line| line.stream == Stream::Note)
         && lines.iter().map(|line| line.text.len() + 1).sum::<usize>() <= FULL_DISK_TAIL_BYTES_MAX

@@ -32,8 +32,9 @@ impl Replica {
         Ok(statuses)
     }
 
-    /// Maps each existing job, unfinished or finished, with a closure that also gets the number paired with
-    /// its ID. Only one history record is in memory at a time. This is linearizable after [`Self::barrier`].
+    /// Calls `map` for each unfinished or finished job in `jobs`, and skips IDs that do not exist. Each ID
+    /// comes with an index chosen by the caller, which is passed to `map`. Only one history record is in
+    /// memory at a time. This is linearizable after [`Self::barrier`].
     pub async fn map_jobs<T: Send + 'static>(
         &self,
         jobs: Vec<(usize, JobId)>,

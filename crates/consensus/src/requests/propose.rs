@@ -47,10 +47,10 @@ pub(crate) struct Forward {
     answer: oneshot::Sender<Proposed>,
 }
 
-/// Returns whether a command is idempotent, which job IDs, lease numbers and line numbers ensure for most.
-/// The exceptions: a repeated claim takes more jobs. A repeated deletion reports a missing object, or deletes
-/// one created in between. A token may have been revoked before it is created again. A compacted job may have
-/// been resubmitted under its key.
+/// Returns whether a command is safe to repeat. Most are, because they carry job IDs, lease numbers or line
+/// numbers. Among the exceptions, a repeated claim takes more jobs. A repeated deletion reports a missing
+/// object, or deletes one created in between. A token may have been revoked before it is created again. A
+/// compacted job may have been resubmitted under its key.
 fn is_idempotent(command: &Command) -> bool {
     match command {
         Command::Claim { .. }
@@ -106,8 +106,8 @@ fn is_idempotent(command: &Command) -> bool {
 }
 
 impl Replica {
-    /// Makes the checks that [`Self::propose_for`] makes before a command reaches the log: free disk space and
-    /// memory, feature level and size. Proposes nothing.
+    /// Runs the same checks as [`Self::propose_for`] without proposing anything: free disk space and memory,
+    /// feature level and size.
     pub async fn check_proposal(
         &self,
         origin: &Origin,

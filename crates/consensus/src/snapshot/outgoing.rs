@@ -82,7 +82,7 @@ pub(crate) struct Outgoing {
     /// The rate limit for each peer.
     bytes_per_second: u64,
     interrupted: Mutex<BTreeMap<u64, (Instant, Sending)>>,
-    /// The latest sender task for each peer. A task stores its transfer in `kept` when it ends.
+    /// The latest sender task for each peer. A task stores its transfer in `interrupted` when it ends.
     senders: Mutex<BTreeMap<u64, JoinHandle<()>>>,
 }
 

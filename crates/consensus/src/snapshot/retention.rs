@@ -18,7 +18,7 @@ struct Hold {
     index: u64,
     /// When the peer last made progress.
     progressed_at: Instant,
-    /// When the snapshot transfer began, while it is under way.
+    /// When the snapshot transfer began, or `None` once it has ended.
     sent_since: Option<Instant>,
     /// The applied byte count when the hold began; `None` until the first check.
     from_bytes: Option<u64>,

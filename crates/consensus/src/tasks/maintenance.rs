@@ -35,7 +35,8 @@ pub(crate) async fn run(inner: Arc<Inner>, retention: LogRetention) {
         {
             tracing::warn!(slow, "log writes are stalled");
         }
-        // Another leader helps only if its disk is faster. Replicas may share a disk, or the same load.
+        // A transfer helps only if the next leader's disk is faster. Replicas may share a disk or be under
+        // the same load.
         slow_at = is_slow.map(|_| slow_at.unwrap_or_else(|| inner.metrics().last_log_index));
         let is_slowest = slow_at.is_some_and(|index| inner.next_leader_has(index));
         if !is_recent && inner.raft.is_leader() && (is_full || is_slowest) {

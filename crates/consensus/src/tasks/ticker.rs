@@ -35,7 +35,7 @@ impl Leases {
         Self { renewals: Renewals::new(), checked_at: Instant::now(), applied: None, end: None }
     }
 
-    /// A new leader grants every worker a full lease.
+    /// Resets all timers, so that every worker gets a full lease when this replica next becomes the leader.
     fn clear(&mut self) {
         self.renewals.clear();
         (self.applied, self.end) = (None, None);
@@ -70,7 +70,8 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             let led_for = leads_since.map_or(Duration::ZERO, |since| now.duration_since(since));
             let expired = {
                 let view = inner.applied.read();
-                // Read after the state, so that no timer starts before the entry that it is for.
+                // Read the clock after locking the state, so that no timer starts before its entry was
+                // applied.
                 timers_checked = Instant::now();
                 timers.update(&view.state, timers_checked, led_for)
             };
@@ -106,7 +107,7 @@ async fn tick(inner: &Inner, invalid: &mut crons::InvalidSchedules) -> Duration 
         (view.state.next_deadline(), view.state.next_cron_due(), view.state.now())
     };
     let Some(now) = inner.clock.now() else { return LEASE_CHECK_INTERVAL };
-    // If a majority of clocks went back, log time did not. Deadlines that it has reached are due now.
+    // Log time does not go back with the clocks. Any deadline that log time has reached is due now.
     let now = now.max(reached);
     let mut wait_max = DUE_CHECK_INTERVAL;
     if cron_due.is_some_and(|due| due <= now) {

@@ -196,7 +196,7 @@ async fn invalid_forwarded_proposals_never_enter_the_log() {
     let answer = client.propose(none).await.expect("an answer").into_inner();
     assert_eq!(answer.results, []);
     replica.barrier().await.expect("a leader");
-    assert_eq!(replica.with_state(State::sequence), before, "something got into the log");
+    assert_eq!(replica.with_state(State::sequence), before, "an invalid proposal was applied");
     for number in 0..3 {
         let id = submit(cluster.replica(number)).await;
         read(cluster.replica((number + 1) % 3), id).await;

@@ -57,5 +57,5 @@ async fn a_new_leader_grants_every_worker_a_full_lease() {
     cluster.stop(first).await;
     let died = wait_until_dead(cluster.replica(worker), fake.id).await;
     let granted = died - last_seen_leading;
-    assert!(granted >= lease(&cluster.timing), "the new leader granted {granted:?} only");
+    assert!(granted >= lease(&cluster.timing), "the new leader granted only {granted:?}");
 }

@@ -77,8 +77,8 @@ async fn a_snapshot_resumes_after_broken_connections() {
     let quickest = Duration::from_millis((whole - 3 * FRAME_BYTES) * 1_000 / BYTES_PER_SECOND);
     assert!(start.elapsed() >= quickest, "{:?} for {whole} bytes", start.elapsed());
     let passed = cluster.bytes_sent_to(absent) - begun;
-    assert!(passed >= whole, "{passed} bytes are less than the history has");
-    assert!(passed < whole + 2 * TWICE_MAX, "{passed} bytes came for a history of {whole}");
+    assert!(passed >= whole, "{passed} bytes is less than the history size");
+    assert!(passed < whole + 2 * TWICE_MAX, "sent {passed} bytes for a history of {whole}");
 }
 
 /// The entries written between two polls. During a transfer they add up to far more than the log retains.

@@ -1,4 +1,4 @@
-//! Samples of what `disconnect_timeout` added to the log and to checkpoints.
+//! Samples of the commands and checkpoint fields for `disconnect_timeout`.
 
 use std::sync::Arc;
 

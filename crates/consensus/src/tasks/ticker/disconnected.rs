@@ -1,4 +1,4 @@
-//! Times the runs that outlive their worker's lease, and proposes their expiry.
+//! Tracks the timeouts of runs that outlive their worker's lease, and proposes their expiry.
 //!
 //! A run is disconnected only after its worker's lease has expired, and its guardian kills it at most one
 //! `disconnect_timeout` after that. So any replica may count the timeout on its own monotonic clock from the
@@ -21,10 +21,10 @@ pub(super) struct Timers {
 }
 
 impl Timers {
-    /// Starts timers for newly disconnected runs, and returns the runs whose time is up.
+    /// Starts timers for newly disconnected runs, and returns the runs that have timed out.
     ///
-    /// `led_for` is how long this replica has led. A worker gets one lease's time to reach a new leader,
-    /// because it may hold the exit status of a run that finished during the outage.
+    /// `led_for` is how long this replica has been the leader. A worker gets one lease TTL to reach a new
+    /// leader, because it may hold the exit status of a run that finished during the outage.
     pub(super) fn update(
         &mut self,
         state: &State,

@@ -1,6 +1,6 @@
 //! Plans the ticks of a cron that has calendars. Calendars allow or exclude whole days, so each firing covers
-//! one day and names it. The state decides whether that day runs; here the calendars only affect the catch-up
-//! count.
+//! one day and includes its date. The state machine decides whether the cron runs on that day; here the
+//! calendars only affect the catch-up count.
 
 use std::iter::successors;
 
