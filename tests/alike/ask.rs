@@ -27,7 +27,7 @@ pub(super) enum Answer {
     },
 }
 
-/// The HTTP statuses of each gRPC code, as listed in docs/api.md.
+/// The HTTP statuses of each gRPC code, as listed in docs/reference/api.md.
 const STATUSES: &[(Code, &[u16])] = &[
     (Code::InvalidArgument, &[400]),
     (Code::Unauthenticated, &[401]),

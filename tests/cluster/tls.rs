@@ -174,7 +174,7 @@ fn removing_a_ca_closes_its_connections() {
         "replica 1 should accept the connection"
     );
 
-    // Rotate the CA as docs/security.md describes, without restarting any replica.
+    // Rotate the CA as docs/operations/security.md describes, without restarting any replica.
     let next = Authority::new(dir);
     let new = fs::read(&next.certificate).expect("I/O error");
     fs::write(&file, [old, new.clone()].concat()).expect("I/O error");
