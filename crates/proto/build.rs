@@ -41,7 +41,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut public = descriptors.clone();
     public.file.retain(|file| matches!(file.package(), "stint.v0" | "google.protobuf"));
     fs::write(out.join("public.bin"), prost::Message::encode_to_vec(&public))?;
-    json::derived(tonic_prost_build::configure(), &descriptors)
+    json::derive_serialize(tonic_prost_build::configure(), &descriptors)
         .codec_path("crate::codec::Codec")
         .btree_map(".")
         .bytes(".stint.log.v1.Entry.proposal")

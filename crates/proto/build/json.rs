@@ -10,7 +10,7 @@ use crate::presence::{MAPS, Presence, type_of};
 const PACKAGE: &str = "stint.v0";
 
 /// Configures the builder so that response messages implement `Serialize`.
-pub(super) fn derived(mut builder: Builder, files: &FileDescriptorSet) -> Builder {
+pub(super) fn derive_serialize(mut builder: Builder, files: &FileDescriptorSet) -> Builder {
     let own_files = files.file.iter().filter(|file| file.package() == PACKAGE);
     for message in own_files.flat_map(|file| &file.message_type) {
         let name = message.name();

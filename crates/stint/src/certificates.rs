@@ -83,7 +83,7 @@ impl LoggedNotices {
 }
 
 /// Reloads the certificates periodically and on SIGHUP, and reports those that are expiring.
-pub(crate) async fn keep_fresh(
+pub(crate) async fn reload_periodically(
     certificates: Certificates,
     replica: Replica,
     mut hang_ups: Signal,

@@ -36,7 +36,7 @@ use stint_worker::Action;
 pub(crate) use file::LogFormat;
 pub(crate) use fixed::fixed;
 pub(crate) use layers::{Layers, misspelled_variables, variables};
-pub(crate) use machine::Machine;
+pub(crate) use machine::RemoteWorker;
 pub(crate) use preflight::{Findings, preflight};
 pub(crate) use source::Error;
 pub(crate) use text::AdminTokenHash;
@@ -65,7 +65,7 @@ pub(crate) struct Config {
     pub(crate) peer_address: SocketAddr,
     pub(crate) tls: Tls,
     /// The cluster's initial members. Empty if this replica joins an existing cluster.
-    pub(crate) founders: BTreeMap<WorkerId, Member>,
+    pub(crate) initial_members: BTreeMap<WorkerId, Member>,
     /// This replica's advertised addresses.
     pub(crate) member: Member,
     /// Raft timeouts.
@@ -106,7 +106,7 @@ impl Config {
 /// hidden unless `with_secrets` is set.
 pub(crate) fn show(layers: &Layers, with_secrets: bool) -> Result<String, Error> {
     if layers.is_remote_worker()? {
-        Machine::load(layers)?;
+        RemoteWorker::load(layers)?;
     } else {
         Config::load(layers)?;
     }
@@ -135,7 +135,7 @@ pub(crate) fn all_actions(layers: &Layers) -> Result<BTreeMap<String, Action>, E
         let separate = actions_file::ActionsFile::of(source, worker.actions_file.as_ref())?;
         return Ok(actions::all(source, separate.as_ref(), webhook, actions)?.0);
     }
-    Ok(Machine::load(layers)?.worker.actions)
+    Ok(RemoteWorker::load(layers)?.worker.actions)
 }
 
 /// Reads a file of `[actions.NAME]` tables, as accepted by `stint dev`.

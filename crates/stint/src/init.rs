@@ -13,7 +13,7 @@ use crate::{command, first_token, ownership, print};
 
 pub(crate) fn run(args: &Init) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;
-    if config.founders.is_empty() {
+    if config.initial_members.is_empty() {
         bail!(
             "replica {} has no cluster.members, so it cannot start a new cluster. To join a \
              running cluster, use: stint cluster join --config {}",
@@ -46,8 +46,8 @@ fn check_with_peers(config: &Config) -> anyhow::Result<()> {
         // The certificates may be installed later, and peers would reject a connection without them.
         return Ok(());
     };
-    let (id, founders, peers) = (config.id, &config.founders, certificates.peers);
-    let check = stint_consensus::check_can_bootstrap(id, config.cluster, founders, peers);
+    let (id, initial_members, peers) = (config.id, &config.initial_members, certificates.peers);
+    let check = stint_consensus::check_can_bootstrap(id, config.cluster, initial_members, peers);
     Ok(command::runtime()?.block_on(check)?)
 }
 

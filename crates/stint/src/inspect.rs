@@ -2,7 +2,7 @@
 
 use crate::args::{Config as Command, Layered};
 use crate::certificates::Certificates;
-use crate::config::{self, Config, Layers, Machine};
+use crate::config::{self, Config, Layers, RemoteWorker};
 use crate::exit::Exit;
 use crate::{init, logging, machine, print};
 
@@ -11,7 +11,9 @@ pub(crate) fn run(command: Command) -> anyhow::Result<Exit> {
         print::note(&note);
     }
     match command {
-        Command::Check(layered) if layered.layers()?.is_remote_worker()? => check_machine(&layered),
+        Command::Check(layered) if layered.layers()?.is_remote_worker()? => {
+            check_remote_worker(&layered)
+        }
         Command::Check(layered) => check(&layered),
         Command::Show { layered, secrets } => {
             print::text(&config::show(&layered.layers()?, secrets)?)?;
@@ -30,7 +32,7 @@ fn check(layered: &Layered) -> anyhow::Result<Exit> {
     let file = layered.config.display();
     let dir = config.data_dir.display();
     match init::owner(&config.data_dir)? {
-        None if config.founders.is_empty() => print::note(&format!(
+        None if config.initial_members.is_empty() => print::note(&format!(
             "{dir}: not initialized; to add a NEW replica to a running cluster: stint cluster \
              join --config {file} --invitation-file FILE"
         )),
@@ -53,9 +55,9 @@ fn check(layered: &Layered) -> anyhow::Result<Exit> {
 }
 
 /// Runs the checks that `worker run` makes at startup.
-fn check_machine(layered: &Layered) -> anyhow::Result<Exit> {
+fn check_remote_worker(layered: &Layered) -> anyhow::Result<Exit> {
     let layers = layered.layers()?;
-    let config = Machine::load(&layers)?;
+    let config = RemoteWorker::load(&layers)?;
     logging::filter(&config.log)?;
     check_actions(&layers)?;
     if let Some(note) = machine::check(&config)? {

@@ -25,7 +25,7 @@ pub(crate) fn run(args: &Join) -> anyhow::Result<Exit> {
             hex(config.cluster)
         );
     }
-    if !config.founders.is_empty() {
+    if !config.initial_members.is_empty() {
         bail!(
             "replica {} has cluster.members, which is only for initial members; remove the \
              list, because a joining replica learns the members from the cluster",

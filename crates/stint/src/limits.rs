@@ -16,7 +16,7 @@ pub(crate) const RAFT_TIME_MAX: Duration = Duration::from_mins(1);
 
 /// Minimum snapshot transfer rate in bytes per second. Below this, a busy cluster's log grows faster than a
 /// lagging replica catches up.
-pub(crate) const SNAPSHOT_PACE_MIN: u64 = 1 << 20;
+pub(crate) const SNAPSHOT_RATE_MIN: u64 = 1 << 20;
 
 /// How often to check for changed certificates. They are renewed days before they expire, and SIGHUP forces
 /// an immediate check.

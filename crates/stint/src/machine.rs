@@ -15,7 +15,7 @@ use stint_work::Update;
 use stint_worker::Error::Stopped;
 use stint_worker::Worker;
 
-use crate::config::{self, Layers, LogFormat, Machine};
+use crate::config::{self, Layers, LogFormat, RemoteWorker};
 use crate::exit::{Exit, Usage};
 use crate::limits::{UPGRADE_CONNECT_MAX, WORKER_SHUTDOWN_TIMEOUT, WORKER_THREADS};
 use crate::reload::Reload;
@@ -63,12 +63,12 @@ pub(crate) struct Run {
 
 pub(crate) fn run(args: &Run) -> anyhow::Result<Exit> {
     let layers = args.layers()?;
-    let config = Machine::load(&layers)?;
+    let config = RemoteWorker::load(&layers)?;
     if args.check_upgrade {
         logging::filter(&config.log)?;
         check(&config)?;
         crate::command::runtime()?.block_on(check_connection(&config))?;
-        return upgrade::accept(&Pinned::of_machine(&config));
+        return upgrade::accept(&Pinned::of_remote_worker(&config));
     }
     logging::start(&config.log, &Arc::default())?;
     match start(args, &layers, &config) {
@@ -82,7 +82,7 @@ pub(crate) fn run(args: &Run) -> anyhow::Result<Exit> {
 }
 
 /// Runs the checks that precede connecting. Returns a note if the worker still needs an invitation.
-pub(crate) fn check(config: &Machine) -> anyhow::Result<Option<String>> {
+pub(crate) fn check(config: &RemoteWorker) -> anyhow::Result<Option<String>> {
     config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
     let enrollment = Enrollment { config, given: None };
     let dir = &config.worker.data_dir;
@@ -97,7 +97,7 @@ pub(crate) fn check(config: &Machine) -> anyhow::Result<Option<String>> {
 }
 
 /// Checks that the cluster accepts a connection from this version with this configuration.
-async fn check_connection(config: &Machine) -> anyhow::Result<()> {
+async fn check_connection(config: &RemoteWorker) -> anyhow::Result<()> {
     let dir = &config.worker.data_dir;
     let saved = Saved::read(dir)?;
     let saved = saved.with_context(|| format!("{}: no worker has joined here", dir.display()))?;
@@ -120,7 +120,7 @@ pub(crate) fn remove_containers(data_dir: &Path) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-fn start(args: &Run, layers: &Layers, config: &Machine) -> anyhow::Result<Exit> {
+fn start(args: &Run, layers: &Layers, config: &RemoteWorker) -> anyhow::Result<Exit> {
     let resumed = Resumed::inherit()?;
     for note in config::misspelled_variables() {
         tracing::warn!("{note}");
@@ -172,16 +172,18 @@ async fn work(
         let route = routing::route(config, &saved.addresses);
         let page_url = routing::page_url(&route);
         // Keep reloaded settings after rejoining.
-        let latest = Machine::load(layers).map_or_else(|_| config.worker.clone(), |new| new.worker);
+        let latest =
+            RemoteWorker::load(layers).map_or_else(|_| config.worker.clone(), |new| new.worker);
         let mut latest = stint_worker::Config { data_dir, ..latest };
         latest.page_url.get_or_insert_with(|| page_url.clone());
         let link = stint_dispatch::connect(route, saved.identity.clone());
         let cluster = Arc::clone(&link.cluster);
         let (worker, requester) = Resumed::start_worker(resumed.take(), Some((link, latest)))?;
         let worker = worker.expect("a configuration was given");
-        let upgrades = Upgrades::listen(Pinned::of_machine(config));
+        let upgrades = Upgrades::listen(Pinned::of_remote_worker(config));
         supervisor::ready();
-        let reload = Reload::of_machine(layers.clone(), fixed.clone(), worker.reloader(), page_url);
+        let reload =
+            Reload::of_remote_worker(layers.clone(), fixed.clone(), worker.reloader(), page_url);
         let asked = tokio::select! {
             why = stop_requests.next() => Ok(why),
             error = worker.failed() => Err(error),

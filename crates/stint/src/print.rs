@@ -97,7 +97,7 @@ pub(crate) fn json(value: &impl Serialize) -> Result<(), Error> {
 }
 
 /// Wraps a list in an object with one field, as the API does.
-fn under<'a, T: Serialize>(name: &'a str, items: &'a [T]) -> BTreeMap<&'a str, &'a [T]> {
+fn wrap_list<'a, T: Serialize>(name: &'a str, items: &'a [T]) -> BTreeMap<&'a str, &'a [T]> {
     BTreeMap::from([(name, items)])
 }
 
@@ -114,7 +114,7 @@ pub(crate) fn table_of<const N: usize>(
 /// Detects whether standard output is a terminal.
 fn medium() -> table::Medium {
     let Ok(size) = rustix::termios::tcgetwinsize(io::stdout()) else {
-        return table::Medium::Elsewhere;
+        return table::Medium::FileOrPipe;
     };
     // Per https://no-color.org, any non-empty value disables colours.
     let is_coloured = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
@@ -238,7 +238,7 @@ impl Printer {
     pub(crate) fn queues(self, queues: &[stint_client::v0::Queue]) -> Result<(), Error> {
         match self.0 {
             Output::Table => line(&table::queues(queues)),
-            Output::Json => json(&under("queues", queues)),
+            Output::Json => json(&wrap_list("queues", queues)),
         }
     }
 
@@ -249,7 +249,7 @@ impl Printer {
                 Ok(())
             }
             Output::Table => line(&table::jobs(jobs, medium(), SystemTime::now())),
-            Output::Json => json(&under("jobs", jobs)),
+            Output::Json => json(&wrap_list("jobs", jobs)),
         }
     }
 
@@ -279,7 +279,7 @@ impl Printer {
     pub(crate) fn actions(self, actions: &[stint_client::v0::Action]) -> Result<(), Error> {
         match self.0 {
             Output::Table => line(&table::actions(actions)),
-            Output::Json => json(&under("actions", actions)),
+            Output::Json => json(&wrap_list("actions", actions)),
         }
     }
 
@@ -297,7 +297,7 @@ impl Printer {
                 Ok(())
             }
             Output::Table => line(&table::tokens(tokens)),
-            Output::Json => json(&under("tokens", tokens)),
+            Output::Json => json(&wrap_list("tokens", tokens)),
         }
     }
 
@@ -308,7 +308,7 @@ impl Printer {
                 Ok(())
             }
             Output::Table => line(&table::audit(records)),
-            Output::Json => json(&under("records", records)),
+            Output::Json => json(&wrap_list("records", records)),
         }
     }
 
@@ -363,7 +363,7 @@ impl Printer {
                 Ok(())
             }
             Output::Table => line(&table::ticks(ticks)),
-            Output::Json => json(&under("history", ticks)),
+            Output::Json => json(&wrap_list("history", ticks)),
         }
     }
 
@@ -387,7 +387,7 @@ impl Printer {
                 Ok(())
             }
             Output::Table => line(&table::crons(crons)),
-            Output::Json => json(&under("crons", crons)),
+            Output::Json => json(&wrap_list("crons", crons)),
         }
     }
 
@@ -411,7 +411,7 @@ impl Printer {
                 Ok(())
             }
             Output::Table => line(&table::action_configs(configs)),
-            Output::Json => json(&under("actionConfigs", configs)),
+            Output::Json => json(&wrap_list("actionConfigs", configs)),
         }
     }
 

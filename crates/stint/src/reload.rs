@@ -13,7 +13,7 @@ use stint_gateway::ProcessInfo;
 use stint_worker::Reloader;
 use tokio::signal::unix::Signal;
 
-use crate::config::{self, Config, Layers, Machine};
+use crate::config::{self, Config, Layers, RemoteWorker};
 
 /// The topic of the replica warning for an invalid configuration.
 const TOPIC: &str = "configuration";
@@ -33,7 +33,7 @@ enum Owner {
     /// A replica, with the diagnostics that hold a copy of its configuration.
     Replica(Replica, Arc<ProcessInfo>),
     /// A remote worker, with the default base URL for links.
-    Machine { page_url: String },
+    RemoteWorker { page_url: String },
 }
 
 impl Reload {
@@ -47,13 +47,13 @@ impl Reload {
         Self { layers, fixed, worker, owner: Owner::Replica(replica, process_info) }
     }
 
-    pub(crate) fn of_machine(
+    pub(crate) fn of_remote_worker(
         layers: Layers,
         fixed: BTreeMap<&'static str, String>,
         worker: Reloader,
         page_url: String,
     ) -> Self {
-        Self { layers, fixed, worker: Some(worker), owner: Owner::Machine { page_url } }
+        Self { layers, fixed, worker: Some(worker), owner: Owner::RemoteWorker { page_url } }
     }
 
     /// Reloads the configuration on every SIGHUP.
@@ -117,8 +117,8 @@ impl Reload {
     fn worker_config(&self) -> Result<Option<stint_worker::Config>, config::Error> {
         match &self.owner {
             Owner::Replica(..) => Ok(Config::load(&self.layers)?.worker),
-            Owner::Machine { page_url } => {
-                let mut worker = Machine::load(&self.layers)?.worker;
+            Owner::RemoteWorker { page_url } => {
+                let mut worker = RemoteWorker::load(&self.layers)?.worker;
                 worker.page_url.get_or_insert_with(|| page_url.clone());
                 Ok(Some(worker))
             }

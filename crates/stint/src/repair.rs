@@ -57,7 +57,7 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
         bail!("nothing was changed");
     }
     let copy = copy_data_dir(dir, args.copy_to.as_deref())?;
-    let sole_member = config.founders.get(&config.id).cloned();
+    let sole_member = config.initial_members.get(&config.id).cloned();
     let sole_member = sole_member
         .or_else(|| member(&own))
         .context("cannot determine this replica's addresses")?;
@@ -76,12 +76,12 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
 
 /// Replaces a damaged checkpoint and history with those of another replica.
 fn from_peers(args: &Repair, config: &Config) -> anyhow::Result<Exit> {
-    let founders = config.founders.iter();
-    let founders = founders.map(|(id, member)| (*id, member.peer_address.clone()));
+    let initial_members = config.initial_members.iter();
+    let initial_members = initial_members.map(|(id, member)| (*id, member.peer_address.clone()));
     let recovering = RecoverConfig {
         dir: config.data_dir.clone(),
         identity: config.identity(),
-        peers: args.peer.iter().cloned().chain(founders).collect(),
+        peers: args.peer.iter().cloned().chain(initial_members).collect(),
         peer_tls: Certificates::load(config)?.peers,
     };
     let recovered = command::runtime()?.block_on(stint_consensus::recover(recovering));
@@ -104,7 +104,7 @@ fn from_peers(args: &Repair, config: &Config) -> anyhow::Result<Exit> {
 fn downgrade(config: &Config) -> anyhow::Result<Exit> {
     let dir = config.data_dir.display();
     if Store::identity_of(&config.data_dir)?.is_none() {
-        bail!("{dir}: there is no data of a replica in this directory");
+        bail!("{dir}: this directory contains no replica data");
     }
     let level = Level::new(Store::level_of(&config.data_dir)?);
     if level >= Level::FIFTH {

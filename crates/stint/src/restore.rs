@@ -11,8 +11,9 @@ pub(crate) fn run(args: &Restore) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;
     let dir = config.data_dir.as_path();
     ownership::may_write(dir)?;
-    let info = stint_consensus::restore(&args.file, dir, config.identity(), &config.founders)
-        .with_context(|| format!("{}: restore failed", args.file.display()))?;
+    let info =
+        stint_consensus::restore(&args.file, dir, config.identity(), &config.initial_members)
+            .with_context(|| format!("{}: restore failed", args.file.display()))?;
     print::text(&backup::text(&info))?;
     let file = args.layered.config.display();
     print::note(&format!(
@@ -21,7 +22,7 @@ pub(crate) fn run(args: &Restore) -> anyhow::Result<Exit> {
         config.id,
         init::hex(config.cluster),
     ));
-    let others = config.founders.keys().filter(|id| **id != config.id);
+    let others = config.initial_members.keys().filter(|id| **id != config.id);
     let others: Vec<_> = others.map(ToString::to_string).collect();
     if !others.is_empty() {
         print::note(&format!(

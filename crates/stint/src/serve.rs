@@ -107,7 +107,7 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
             never = Box::pin(alerts) => match never {},
             never = reload.on(more_hang_ups) => match never {},
             never = supervisor::keep_replica_alive(watched) => match never {},
-            never = certificates::keep_fresh(certificates, replica, hang_ups) => match never {},
+            never = certificates::reload_periodically(certificates, replica, hang_ups) => match never {},
         }
     });
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
@@ -166,7 +166,7 @@ async fn start(
     let consensus_config = stint_consensus::Config {
         id,
         cluster: config.cluster,
-        initial_members: config.founders,
+        initial_members: config.initial_members,
         peer_listener: peers.into(),
         wall_clock: stint_consensus::WallClock::default(),
         memory: crate::memory::of_this_process(config.memory_bytes),
@@ -185,7 +185,9 @@ async fn start(
         );
     }
     if !is_open && first_token.is_none() {
-        tracing::info!("callers need a token; this replica does not have the first admin token");
+        tracing::info!(
+            "authentication is required; the initial admin token is not configured on this replica"
+        );
     }
     let traces = config.traces.as_ref().map(Traces::start).transpose()?.unwrap_or_default();
     let dispatcher = Dispatcher::start(replica.clone());
@@ -296,7 +298,7 @@ fn check_initialized(config: &Config, args: &Serve) -> anyhow::Result<()> {
         return Ok(());
     }
     let (id, dir) = (config.id, config.data_dir.display());
-    let (how, of) = if config.founders.is_empty() {
+    let (how, of) = if config.initial_members.is_empty() {
         ("cluster join", "a running cluster, join it with")
     } else {
         ("init", "a NEW cluster, initialize it with")

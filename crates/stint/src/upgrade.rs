@@ -48,7 +48,7 @@ pub(crate) struct Upgrade {
 /// One JSON line of the response. The two ends are different builds, so the format must stay compatible.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Answer {
+enum Response {
     Waiting(String),
     Done(String),
     Failed(String),
@@ -68,9 +68,9 @@ pub(crate) async fn run(args: &Upgrade) -> anyhow::Result<Exit> {
             bail!("process {pid} closed the connection before the upgrade finished; see its log");
         };
         match serde_json::from_str(&line).with_context(|| format!("invalid answer {line:?}"))? {
-            Answer::Waiting(reason) => print::note(&format!("waiting: {reason}")),
-            Answer::Failed(reason) => bail!("process {pid}: {reason}"),
-            Answer::Done(text) => {
+            Response::Waiting(reason) => print::note(&format!("waiting: {reason}")),
+            Response::Failed(reason) => bail!("process {pid}: {reason}"),
+            Response::Done(text) => {
                 print::line(&format!("process {pid} {text}"))?;
                 return Ok(Exit::Done);
             }
@@ -97,7 +97,7 @@ fn connect(pid: u32) -> anyhow::Result<UnixStream> {
     let Ok(stream) = std::os::unix::net::UnixStream::connect_addr(&address(pid)?) else {
         bail!(
             "process {pid} does not accept upgrades: it is not a running `stint serve` or `stint \
-             worker run`, is still starting, or is of a release without `stint upgrade`, which \
+             worker run`, is still starting, or is from a release without `stint upgrade`, which \
              needs a restart"
         );
     };
@@ -117,7 +117,7 @@ fn address(pid: u32) -> io::Result<SocketAddr> {
     SocketAddr::from_abstract_name(format!("stint-upgrade-{namespace}-{pid}"))
 }
 
-impl Answer {
+impl Response {
     async fn send(&self, stream: &mut UnixStream) -> io::Result<()> {
         let line = format!("{}\n", serde_json::to_string(self)?);
         stream.write_all(line.as_bytes()).await

@@ -18,7 +18,7 @@ pub(crate) enum SpanRole {
 }
 
 /// Returns the last eight bytes of a job ID, which are random in generated IDs.
-fn low(job: JobId) -> u64 {
+fn low_bits(job: JobId) -> u64 {
     let all = u128::from_be_bytes(job.to_bytes());
     u64::try_from(all & u128::from(u64::MAX)).unwrap_or_default()
 }
@@ -30,7 +30,7 @@ pub(crate) fn span(job: JobId, role: SpanRole) -> SpanId {
         SpanRole::Wait(attempt) => u64::from(attempt) * 2 - 1,
         SpanRole::Run(attempt) => u64::from(attempt) * 2,
     };
-    let id = low(job).wrapping_add(position.wrapping_mul(GOLDEN_RATIO));
+    let id = low_bits(job).wrapping_add(position.wrapping_mul(GOLDEN_RATIO));
     SpanId::from_bytes(if id == 0 { GOLDEN_RATIO } else { id }.to_be_bytes())
 }
 
@@ -43,7 +43,7 @@ pub(crate) fn context(job: JobId, role: SpanRole) -> SpanContext {
 
 /// Returns whether a job is sampled. All replicas reach the same decision.
 pub(crate) fn is_sampled(job: JobId, share: f64) -> bool {
-    is_in_sample(low(job), share)
+    is_in_sample(low_bits(job), share)
 }
 
 /// Returns whether an arbitrary number falls within the sampled fraction `share`.

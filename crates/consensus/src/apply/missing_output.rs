@@ -3,19 +3,19 @@
 use stint_storage::{Durable, Log};
 
 /// The key of the missing output flag in the log's metadata.
-const KEY: &str = "output to fetch";
+const MISSING_OUTPUT_KEY: &str = "output to fetch";
 
 /// Durably records that any output line may be missing.
 pub(crate) fn set_flag(log: &Log) -> Result<(), stint_storage::Error> {
-    log.put(KEY, b"all", Durable::Now)
+    log.put(MISSING_OUTPUT_KEY, b"all", Durable::Now)
 }
 
 /// Returns whether the flag is set.
 pub(crate) fn is_set(log: &Log) -> Result<bool, stint_storage::Error> {
-    Ok(log.get(KEY)?.is_some_and(|value| !value.is_empty()))
+    Ok(log.get(MISSING_OUTPUT_KEY)?.is_some_and(|value| !value.is_empty()))
 }
 
 /// Clears the flag without a sync. If a crash loses this write, the refill scan only runs once more.
 pub(crate) fn clear(log: &Log) -> Result<(), stint_storage::Error> {
-    log.put(KEY, b"", Durable::Later)
+    log.put(MISSING_OUTPUT_KEY, b"", Durable::Later)
 }

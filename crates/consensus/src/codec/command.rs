@@ -147,7 +147,7 @@ fn to_wire(command: &Command) -> Wire {
             Wire::Claim(pb::Claim { worker: worker.get(), epoch: epoch.0, max: *max })
         }
         Command::AppendLines { worker, epoch, job, lease, first, lines } => {
-            work::append_lines(*worker, *epoch, *job, *lease, *first, lines)
+            work::encode_append_lines(*worker, *epoch, *job, *lease, *first, lines)
         }
         Command::GiveToken { worker, epoch, job, lease, hash } => {
             work::give_token(*worker, *epoch, *job, *lease, *hash)
@@ -230,7 +230,7 @@ fn from_wire(command: Wire) -> Decoded<Command> {
         Wire::ReportSaturation(report) => super::saturation::command_of(report)?,
         Wire::Renew(all) => Command::Renew(all.workers.iter().map(by).collect::<Decoded<_>>()?),
         Wire::Claim(claim) => work::claim_of(claim)?,
-        Wire::AppendLines(append) => work::append_lines_of(append)?,
+        Wire::AppendLines(append) => work::decode_append_lines(append)?,
         Wire::GiveToken(given) => work::give_token_of(&given)?,
         Wire::Finish(finish) => work::finish_of(finish)?,
         Wire::Leave(of) => by(&of).map(|(worker, epoch)| Command::Leave { worker, epoch })?,

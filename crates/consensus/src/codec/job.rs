@@ -115,7 +115,7 @@ pub(super) fn from_wire(job: pb::Job) -> Decoded<Job> {
         retries_left: job.retries_left,
         retries_total: job.retries_total,
         from_config: names_of(job.from_config)?,
-        defaulted: all_left_out(&job.left_out)?,
+        defaulted: defaulted_fields_of(&job.left_out)?,
         more: more.into(),
     })
 }
@@ -271,7 +271,7 @@ fn left_out(what: DefaultedField) -> u32 {
 }
 
 /// Decodes the list of fields that a submission omitted, which must be sorted and unique.
-fn all_left_out(numbers: &[u32]) -> Decoded<DefaultedFields> {
+fn defaulted_fields_of(numbers: &[u32]) -> Decoded<DefaultedFields> {
     let known = DefaultedField::ALL.into_iter();
     let all: DefaultedFields = known.filter(|what| numbers.contains(&left_out(*what))).collect();
     if all.iter().map(left_out).eq(numbers.iter().copied()) {

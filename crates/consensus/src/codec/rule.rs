@@ -108,7 +108,7 @@ pub(super) fn rule_of(wire: pb::Rule) -> Decoded<DeclaredRule> {
         }
         RuleKey::Exclusive(set) => Rule::Exclusive(set),
         RuleKey::Cluster => {
-            let cluster = wire.cluster.ok_or_else(|| missing("alerts of the cluster"))?;
+            let cluster = wire.cluster.ok_or_else(|| missing("cluster alerts"))?;
             Rule::Cluster(ClusterAlerts {
                 notify: cluster.notify.into_iter().collect(),
                 grace: Span::from_ms(cluster.grace_ms),

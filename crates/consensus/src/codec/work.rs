@@ -28,7 +28,7 @@ pub(super) fn claim_of(claim: pb::Claim) -> Decoded<Command> {
 }
 
 /// Encodes an `AppendLines` command, which adds output lines to a running job.
-pub(super) fn append_lines(
+pub(super) fn encode_append_lines(
     worker: WorkerId,
     epoch: Epoch,
     job: JobId,
@@ -46,7 +46,7 @@ pub(super) fn append_lines(
     })
 }
 
-pub(super) fn append_lines_of(append: pb::AppendLines) -> Decoded<Command> {
+pub(super) fn decode_append_lines(append: pb::AppendLines) -> Decoded<Command> {
     Ok(Command::AppendLines {
         worker: worker_id(append.worker)?,
         epoch: Epoch(append.epoch),

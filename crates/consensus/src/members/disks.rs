@@ -30,9 +30,9 @@ pub(crate) type DiskId = [u8; 16];
 
 /// The log metadata keys for the local disk ID, the peers' disk IDs, and the flag that this replica has
 /// joined with an invitation.
-const OWN: &str = "disk";
-const OTHERS: &str = "disks of others";
-const JOINED: &str = "joined";
+const OWN_DISK_KEY: &str = "disk";
+const PEER_DISKS_KEY: &str = "disks of others";
+const JOINED_KEY: &str = "joined";
 
 /// The size of one stored peer entry: a replica ID followed by a disk ID.
 const ENTRY_BYTES: usize = 8 + 16;
@@ -40,24 +40,24 @@ const ENTRY_BYTES: usize = 8 + 16;
 /// Returns the local disk ID, and generates it on first use.
 pub(crate) fn own(log: &Log) -> Result<DiskId, Error> {
     let failed = |error: &dyn std::fmt::Display| Error::Failed(format!("the log: {error}"));
-    let stored = log.get(OWN).map_err(|error| failed(&error))?;
+    let stored = log.get(OWN_DISK_KEY).map_err(|error| failed(&error))?;
     if let Some(disk) = stored.and_then(|stored| DiskId::try_from(stored).ok()) {
         return Ok(disk);
     }
     let mut disk = DiskId::default();
     getrandom::fill(&mut disk).map_err(|error| failed(&error))?;
-    log.put(OWN, &disk, Durable::Now).map_err(|error| failed(&error))?;
+    log.put(OWN_DISK_KEY, &disk, Durable::Now).map_err(|error| failed(&error))?;
     Ok(disk)
 }
 
 /// Returns whether this replica has joined a cluster with an invitation.
 pub(crate) fn has_joined(log: &Log) -> Result<bool, Error> {
-    let joined = log.get(JOINED).map_err(|error| Error::Failed(format!("the log: {error}")))?;
+    let joined = log.get(JOINED_KEY).map_err(|error| Error::Failed(format!("the log: {error}")))?;
     Ok(joined.is_some())
 }
 
 pub(crate) fn mark_joined(log: &Log) -> Result<(), stint_storage::Error> {
-    log.put(JOINED, b"yes", Durable::Now)
+    log.put(JOINED_KEY, b"yes", Durable::Now)
 }
 
 /// The known disk IDs of all replicas.
@@ -73,7 +73,8 @@ pub(crate) struct Disks {
 
 impl Disks {
     pub(crate) fn read(log: &Log) -> Result<Self, Error> {
-        let stored = log.get(OTHERS).map_err(|error| Error::Failed(format!("the log: {error}")))?;
+        let stored =
+            log.get(PEER_DISKS_KEY).map_err(|error| Error::Failed(format!("the log: {error}")))?;
         let known = stored.unwrap_or_default();
         let known = known.chunks_exact(ENTRY_BYTES).filter_map(|entry| {
             let (id, disk) = entry.split_first_chunk::<8>()?;
@@ -103,7 +104,7 @@ impl Disks {
         next.insert(replica, disk);
         next.retain(|id, _| members.contains(id));
         let entries = next.iter().flat_map(|(id, disk)| [&id.to_le_bytes()[..], disk].concat());
-        self.log.put(OTHERS, &entries.collect::<Vec<_>>(), Durable::Now)?;
+        self.log.put(PEER_DISKS_KEY, &entries.collect::<Vec<_>>(), Durable::Now)?;
         *self.known.lock() = next;
         Ok(())
     }

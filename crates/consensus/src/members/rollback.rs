@@ -39,7 +39,7 @@ use crate::members::disks;
 use crate::members::poll::{self, PeerStatus};
 
 /// The vote floor's key in the log's metadata.
-const KEY: &str = "owed";
+const VOTE_FLOOR_KEY: &str = "owed";
 
 /// A random ID that a process generates at startup.
 pub(crate) type ProcessId = [u8; 16];
@@ -126,8 +126,10 @@ pub(crate) struct VoteFloor {
 impl VoteFloor {
     pub(crate) fn read(log: &Log) -> Result<Self, Error> {
         let failed = |error: &dyn fmt::Display| Error::Failed(format!("the log: {error}"));
-        let stored =
-            log.get(KEY).map_err(|error| failed(&error))?.filter(|stored| !stored.is_empty());
+        let stored = log
+            .get(VOTE_FLOOR_KEY)
+            .map_err(|error| failed(&error))?
+            .filter(|stored| !stored.is_empty());
         let stored = stored.map(|stored| pb::Owed::decode(stored.as_slice())).transpose();
         let required = stored.map_err(|error| failed(&error))?.and_then(|stored| {
             let pb::Owed { last, by, had } = stored;
@@ -142,7 +144,7 @@ impl VoteFloor {
 
     async fn set(&self, required: Option<RequiredLog>) -> Result<(), Error> {
         let (log, stored) = (self.log.clone(), required.as_ref().map(to_wire).unwrap_or_default());
-        let put = blocking(move || log.put(KEY, &stored, Durable::Now));
+        let put = blocking(move || log.put(VOTE_FLOOR_KEY, &stored, Durable::Now));
         let put = put.await.map_err(|error| Error::Failed(error.to_string()))?;
         put.map_err(|error| Error::Failed(format!("the log: {error}")))?;
         self.required.send_replace(required);
@@ -157,8 +159,8 @@ fn to_wire(required: &RequiredLog) -> Vec<u8> {
 
 /// Clears the vote floor during a repair, which makes this replica's log authoritative.
 pub(crate) fn clear_vote_floor(log: &Log) -> Result<(), stint_storage::Error> {
-    if log.get(KEY)?.is_some_and(|stored| !stored.is_empty()) {
-        log.put(KEY, &[], Durable::Now)?;
+    if log.get(VOTE_FLOOR_KEY)?.is_some_and(|stored| !stored.is_empty()) {
+        log.put(VOTE_FLOOR_KEY, &[], Durable::Now)?;
     }
     Ok(())
 }

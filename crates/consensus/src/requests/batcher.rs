@@ -85,13 +85,13 @@ mod tests {
     type Messages = Arc<Mutex<Vec<(Vec<usize>, oneshot::Sender<()>)>>>;
 
     /// A running batcher, and the batches that it sent with their response channels.
-    struct Sending {
+    struct TestBatcher {
         messages: Messages,
         queue: mpsc::Sender<usize>,
         task: JoinHandle<()>,
     }
 
-    impl Sending {
+    impl TestBatcher {
         fn begin(limits: BatchLimits) -> Self {
             let (queue, to_send) = mpsc::channel(100);
             let messages = Messages::default();
@@ -134,8 +134,11 @@ mod tests {
 
     #[tokio::test]
     async fn items_are_batched_while_others_are_in_flight() {
-        let sending =
-            Sending::begin(BatchLimits { in_flight_target: 2, delay_max: NEVER, in_flight_max: 9 });
+        let sending = TestBatcher::begin(BatchLimits {
+            in_flight_target: 2,
+            delay_max: NEVER,
+            in_flight_max: 9,
+        });
         sending.put(0..1).await;
         sending.wait_until_sent(&[vec![0]]).await;
         sending.put(1..2).await;
@@ -148,8 +151,11 @@ mod tests {
     #[tokio::test]
     async fn slow_batches_block_others_only_at_the_hard_limit() {
         let delay = Duration::from_millis(1);
-        let sending =
-            Sending::begin(BatchLimits { in_flight_target: 1, delay_max: delay, in_flight_max: 4 });
+        let sending = TestBatcher::begin(BatchLimits {
+            in_flight_target: 1,
+            delay_max: delay,
+            in_flight_max: 4,
+        });
         for number in 0..4 {
             sending.put(number..number + 1).await;
             let expected: Vec<_> = (0..=number).map(|number| vec![number]).collect();
@@ -164,7 +170,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_batcher_stops_when_its_queue_closes() {
-        let Sending { queue, task, .. } = Sending::begin(BATCH_LIMITS);
+        let TestBatcher { queue, task, .. } = TestBatcher::begin(BATCH_LIMITS);
         drop(queue);
         task.await.unwrap();
     }

@@ -20,7 +20,7 @@ const BREAKS_AFTER: u64 = 5 * 1024 * 1024;
 const FRAME_BYTES: u64 = 256 * 1024;
 
 /// The allowance for frames that are retransmitted after each break.
-const TWICE_MAX: u64 = 2 * 1024 * 1024;
+const RESENT_BYTES_MAX: u64 = 2 * 1024 * 1024;
 
 async fn large_job(replica: &Replica, fake: FakeWorker) -> JobId {
     let (id, command) = new_job(replica);
@@ -78,11 +78,11 @@ async fn a_snapshot_resumes_after_broken_connections() {
     assert!(start.elapsed() >= quickest, "{:?} for {whole} bytes", start.elapsed());
     let passed = cluster.bytes_sent_to(absent) - begun;
     assert!(passed >= whole, "{passed} bytes is less than the history size");
-    assert!(passed < whole + 2 * TWICE_MAX, "sent {passed} bytes for a history of {whole}");
+    assert!(passed < whole + 2 * RESENT_BYTES_MAX, "sent {passed} bytes for a history of {whole}");
 }
 
 /// The entries written between two polls. During a transfer they add up to far more than the log retains.
-const WRITTEN: usize = 20;
+const WRITES_PER_POLL: usize = 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_catches_up_despite_writes_during_a_snapshot() {
@@ -97,7 +97,7 @@ async fn a_follower_catches_up_despite_writes_during_a_snapshot() {
     }
     let had = cluster.last_index(here);
     let write = async |cluster: &Cluster| {
-        for _ in 0..WRITTEN {
+        for _ in 0..WRITES_PER_POLL {
             fake.heartbeat(cluster.replica(here)).await;
         }
     };

@@ -35,7 +35,7 @@ pub(super) fn observe(
     }
     // Half of the limit, because conditions that are ending stay in the report for the grace period.
     let all = all.into_iter().take(CONDITIONS_MAX / 2);
-    all.map(|(title, detail)| (title, cut(detail, CONDITION_DETAIL_BYTES_MAX))).collect()
+    all.map(|(title, detail)| (title, truncate(detail, CONDITION_DETAIL_BYTES_MAX))).collect()
 }
 
 fn of_replica(member: &MemberStatus, open: &BTreeSet<String>) -> Vec<Condition> {
@@ -78,8 +78,9 @@ fn of_worker(worker: &Worker) -> Option<Condition> {
             (CERTIFICATE, warnings.find(|text| topic(text) == CERTIFICATE)?.clone())
         }
     };
-    let host =
-        worker.label("host").map(|host| format!(" ({})", cut(host.to_owned(), NAME_BYTES_MAX / 2)));
+    let host = worker
+        .label("host")
+        .map(|host| format!(" ({})", truncate(host.to_owned(), NAME_BYTES_MAX / 2)));
     Some((format!("worker {}{} {what}", worker.id, host.unwrap_or_default()), detail))
 }
 
@@ -98,7 +99,7 @@ fn topic(warning: &str) -> &'static str {
     }
 }
 
-fn cut(mut text: String, bytes_max: usize) -> String {
+fn truncate(mut text: String, bytes_max: usize) -> String {
     text.truncate(text.floor_char_boundary(bytes_max));
     text
 }

@@ -24,7 +24,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         Command::Put(args) => {
             let is_confirmed = args.yes;
             let wanted = put_request(*args)?;
-            if !change::is_wanted(caller, &wanted, is_confirmed).await? {
+            if !change::confirm_changes(caller, &wanted, is_confirmed).await? {
                 bail!("nothing was changed");
             }
             let cron = caller.client.put_cron(wanted).await?;

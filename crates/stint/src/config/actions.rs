@@ -55,8 +55,8 @@ pub(super) fn worker(
             .map_err(|why| source.error_at(&place, &format!("worker.labels: {why}")))?;
         check_so_far(source, "worker.labels", &place, &config)?;
     }
-    if let Some(written) = worker.containers {
-        config.containers = containers(source, written)?;
+    if let Some(raw) = worker.containers {
+        config.containers = containers(source, raw)?;
     }
     config.capacity =
         capacity("worker.capacity", worker.capacity).map_err(|invalid| source.at(&invalid))?;
@@ -71,11 +71,8 @@ pub(super) fn worker(
 }
 
 /// Returns `worker.default_user`, falling back to `STINT_DEFAULT_USER` from the systemd unit.
-fn default_user(
-    source: Source<'_>,
-    written: Option<Spanned<String>>,
-) -> Result<Option<String>, Error> {
-    match written {
+fn default_user(source: Source<'_>, raw: Option<Spanned<String>>) -> Result<Option<String>, Error> {
+    match raw {
         Some(user) if user.get_ref().trim().is_empty() => Err(source
             .error_at(&user.span(), "worker.default_user: write a user's name, or leave it out")),
         Some(user) => Ok(Some(user.into_inner())),
@@ -83,18 +80,18 @@ fn default_user(
     }
 }
 
-fn containers(source: Source<'_>, written: Spanned<file::Containers>) -> Result<Containers, Error> {
-    let place = written.span();
+fn containers(source: Source<'_>, raw: Spanned<file::Containers>) -> Result<Containers, Error> {
+    let place = raw.span();
     let file::Containers { socket, volumes, networks, keep_images, require_fencing } =
-        written.into_inner();
+        raw.into_inner();
     let keep_images = keep_images.map_or(Containers::default().keep_images, |length| length.0);
     let containers = Containers { socket, volumes, networks, keep_images, require_fencing };
     containers.check().map_err(|why| source.error_at(&place, &why))?;
     Ok(containers)
 }
 
-fn accepts(source: Source<'_>, written: file::DeclaredActions) -> Accepts {
-    match written {
+fn accepts(source: Source<'_>, raw: file::DeclaredActions) -> Accepts {
+    match raw {
         file::DeclaredActions::AllOrNone(false) => Accepts::Nothing,
         file::DeclaredActions::AllOrNone(true) => Accepts::Everything,
         file::DeclaredActions::Some(file::DeclaredRule { users, directories }) => {
@@ -150,7 +147,7 @@ pub(super) fn all(
 /// Validates the actions and returns them by name.
 fn read(source: Source<'_>, actions: Actions) -> Result<BTreeMap<String, Action>, Error> {
     let mut read = BTreeMap::new();
-    for (name, written) in actions {
+    for (name, raw) in actions {
         let place = name.span();
         let name = name.into_inner();
         is_name("action", &name, &place).map_err(|invalid| source.at(&invalid))?;
@@ -158,7 +155,7 @@ fn read(source: Source<'_>, actions: Actions) -> Result<BTreeMap<String, Action>
             let message = format!("\"{name}\" is built in; choose another name for this action");
             return Err(source.error_at(&place, &message));
         }
-        let action = action(source, &name, written)?;
+        let action = action(source, &name, raw)?;
         let mut alone = Config::new(source.file.to_owned());
         alone.actions.insert(name.clone(), action.clone());
         alone.check().map_err(|error| source.error_at(&place, &error.to_string()))?;
@@ -171,9 +168,9 @@ fn read(source: Source<'_>, actions: Actions) -> Result<BTreeMap<String, Action>
 pub(super) fn action(
     source: Source<'_>,
     name: &str,
-    written: Spanned<RawAction>,
+    raw: Spanned<RawAction>,
 ) -> Result<Action, Error> {
-    let mut action = stint_declare::action(name, written).map_err(|errors| {
+    let mut action = stint_declare::action(name, raw).map_err(|errors| {
         // Configuration errors are reported one at a time.
         let first = errors.first().expect("the list of errors is never empty");
         source.at(first)

@@ -26,8 +26,8 @@ pub(super) fn config(source: Source<'_>) -> Result<Config, Error> {
     let File { replica, cluster, tls, limits, raft, worker, log, traces, webhook, actions } =
         source.parse()?;
     let id = replica.id.get_ref().0;
-    let founders = members(source, &cluster.members)?;
-    let member = member(source, &replica, &founders)?;
+    let initial_members = members(source, &cluster.members)?;
+    let member = member(source, &replica, &initial_members)?;
     let tls = tls::tls(source, &replica, tls)?;
     let is_open = is_open(source, &replica, &cluster)?;
     let allowed_origins = allowed_origins(source, replica.allowed_origins.as_ref())?;
@@ -49,7 +49,7 @@ pub(super) fn config(source: Source<'_>) -> Result<Config, Error> {
         admin_token_hash: cluster.admin_token_hash.map(|hash| hash.0),
         peer_address: replica.peer_address.get_ref().0,
         tls,
-        founders,
+        initial_members,
         member,
         timing: timing(source, &raft)?,
         worker,
@@ -74,7 +74,7 @@ fn members(
             format!("cluster.members: at most {} members are allowed", limits::MEMBERS_MAX);
         return Err(source.error_at(&members.span(), &message));
     }
-    let mut founders = BTreeMap::new();
+    let mut initial_members = BTreeMap::new();
     let mut peers = BTreeMap::new();
     let mut clients = BTreeMap::new();
     for member in members.get_ref() {
@@ -87,7 +87,7 @@ fn members(
                 return Err(source.error_at(&address.span(), &message));
             }
         }
-        match founders.entry(id) {
+        match initial_members.entry(id) {
             Entry::Occupied(_) => {
                 let message = format!("member {id} is listed twice; each replica needs its own ID");
                 return Err(source.error_at(&member.id.span(), &message));
@@ -98,7 +98,7 @@ fn members(
             }),
         };
     }
-    Ok(founders)
+    Ok(initial_members)
 }
 
 /// Returns the replica's advertised addresses. An initial member takes them from `cluster.members`; a joining
@@ -106,13 +106,13 @@ fn members(
 fn member(
     source: Source<'_>,
     replica: &file::Replica,
-    founders: &BTreeMap<WorkerId, Member>,
+    initial_members: &BTreeMap<WorkerId, Member>,
 ) -> Result<Member, Error> {
     let id = replica.id.get_ref().0;
-    if founders.is_empty() {
+    if initial_members.is_empty() {
         return joining(source, replica);
     }
-    let Some(member) = founders.get(&id) else {
+    let Some(member) = initial_members.get(&id) else {
         let message = format!(
             "replica {id} is not among cluster.members; the list must name all initial members, \
              including this one, and be identical on all of them. Omit the list for a replica \
@@ -240,7 +240,7 @@ fn timing(source: Source<'_>, raft: &file::Raft) -> Result<Timing, Error> {
         election_max: or(&raft.election_max, default.election_max),
         request: or(&raft.request_timeout, default.request),
         lease_margin: default.lease_margin,
-        snapshot_bytes_per_second: snapshot_pace(source, raft, default.snapshot_bytes_per_second)?,
+        snapshot_bytes_per_second: snapshot_rate(source, raft, default.snapshot_bytes_per_second)?,
     };
     let Timing { heartbeat, election_min, election_max, request, .. } = timing;
     let invalid = |given: &[&Option<Spanned<Length>>], message: String| {
@@ -280,10 +280,10 @@ fn timing(source: Source<'_>, raft: &file::Raft) -> Result<Timing, Error> {
     Ok(timing)
 }
 
-fn snapshot_pace(source: Source<'_>, raft: &file::Raft, default: u64) -> Result<u64, Error> {
+fn snapshot_rate(source: Source<'_>, raft: &file::Raft, default: u64) -> Result<u64, Error> {
     let Some(given) = &raft.snapshot_bytes_per_second else { return Ok(default) };
     let bytes = given.get_ref().0;
-    if bytes < limits::SNAPSHOT_PACE_MIN {
+    if bytes < limits::SNAPSHOT_RATE_MIN {
         let message = "raft.snapshot_bytes_per_second: must be at least 1MiB, or a replica that \
              needs a snapshot may never catch up";
         return Err(source.error_at(&given.span(), message));

@@ -37,7 +37,7 @@ pub(super) struct File {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct RemoteWorker {
-    pub(super) machine: Machine,
+    pub(super) machine: MachineTable,
     pub(super) tls: Option<Spanned<MachineTls>>,
     pub(super) worker: Worker,
     pub(super) log: Log,
@@ -47,7 +47,7 @@ pub(super) struct RemoteWorker {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Machine {
+pub(super) struct MachineTable {
     pub(super) id: Option<Spanned<String>>,
     pub(super) data_dir: Option<PathBuf>,
     pub(super) addresses: Vec<Address>,

@@ -28,14 +28,14 @@ const TARGETS: [&str; 20] = [
 ];
 
 /// Validates and normalizes a log filter.
-pub(super) fn filter(written: &str) -> Result<String, String> {
+pub(super) fn filter(raw: &str) -> Result<String, String> {
     let advice = "expected error, warn, info, debug, trace, off, or a filter like \
          info,stint_consensus=debug";
     // Span and field filters contain their own commas.
-    let filter = if written.contains(['[', '{']) {
-        written.to_owned()
+    let filter = if raw.contains(['[', '{']) {
+        raw.to_owned()
     } else {
-        let parts = written.split(',').map(str::trim).filter(|target| !target.is_empty());
+        let parts = raw.split(',').map(str::trim).filter(|target| !target.is_empty());
         let parts: Result<Vec<_>, _> = parts.map(directive).collect();
         parts.map_err(|invalid| format!("{invalid}; {advice}"))?.join(",")
     };
@@ -50,7 +50,7 @@ pub(super) fn filter(written: &str) -> Result<String, String> {
 
 /// Validates one directive: a level, a target, or `target=level`.
 fn directive(text: &str) -> Result<String, String> {
-    let Some((target, written)) = text.split_once('=') else {
+    let Some((target, raw)) = text.split_once('=') else {
         return match level(text) {
             Some(level) => Ok(level),
             None if TARGETS.contains(&crate_name(text)) => Ok(text.to_owned()),
@@ -65,7 +65,7 @@ fn directive(text: &str) -> Result<String, String> {
             TARGETS.join(", ")
         ));
     }
-    let level = level(written).ok_or_else(|| format!("\"{written}\" is not a log level"))?;
+    let level = level(raw).ok_or_else(|| format!("\"{raw}\" is not a log level"))?;
     Ok(format!("{target}={level}"))
 }
 
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn valid_filters_are_normalized() {
-        for (written, expected) in [
+        for (raw, expected) in [
             ("warning", "warn"),
             ("INFO", "info"),
             (" info , stint_gateway=Warning,", "info,stint_gateway=warn"),
@@ -97,13 +97,13 @@ mod tests {
             ("debug,stint_consensus::raft=off", "debug,stint_consensus::raft=off"),
             ("info,stint_gateway[request{id=a}]=debug", "info,stint_gateway[request{id=a}]=debug"),
         ] {
-            assert_eq!(filter(written).as_deref(), Ok(expected), "{written}");
+            assert_eq!(filter(raw).as_deref(), Ok(expected), "{raw}");
         }
     }
 
     #[test]
     fn filters_that_would_log_nothing_are_rejected() {
-        for (written, expected) in [
+        for (raw, expected) in [
             ("wran", "\"wran\" is not a log level or a stint target"),
             ("info,verbose", "\"verbose\" is not a log level"),
             ("info,stint_consensu=debug", "unknown target \"stint_consensu\""),
@@ -112,8 +112,8 @@ mod tests {
             (" , ", "the filter is empty"),
             ("info,a[b=", "expected error, warn"),
         ] {
-            let error = filter(written).unwrap_err();
-            assert!(error.contains(expected), "{written}: {error}");
+            let error = filter(raw).unwrap_err();
+            assert!(error.contains(expected), "{raw}: {error}");
         }
     }
 

@@ -15,7 +15,7 @@ use super::{Layers, Log, actions, file};
 
 /// The validated configuration of a remote worker.
 #[derive(Debug)]
-pub(crate) struct Machine {
+pub(crate) struct RemoteWorker {
     /// `None` if the worker generates its own ID.
     pub(crate) id: Option<WorkerId>,
     pub(crate) addresses: Vec<String>,
@@ -28,7 +28,7 @@ pub(crate) struct Machine {
     pub(crate) log: Log,
 }
 
-impl Machine {
+impl RemoteWorker {
     /// Reads and validates all layers.
     pub(crate) fn load(layers: &Layers) -> Result<Self, Error> {
         let text = layers.read()?;

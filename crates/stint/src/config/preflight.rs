@@ -43,10 +43,10 @@ pub(crate) fn preflight(layers: &Layers) -> Result<Findings, Error> {
 
 impl Findings {
     fn check_actions(&mut self, source: Source<'_>, actions: Actions) -> Result<(), Error> {
-        for (name, written) in actions {
-            let whole = written.span();
+        for (name, raw) in actions {
+            let whole = raw.span();
             let RawAction { command, shell, interpreter, working_dir, user, group, .. } =
-                written.get_ref();
+                raw.get_ref();
             let places = [
                 ("command", command.as_ref().map(Spanned::span)),
                 ("interpreter", interpreter.as_ref().map(Spanned::span)),
@@ -79,7 +79,7 @@ impl Findings {
                 );
                 self.warnings.push(source.error_at(&script.span(), &message));
             }
-            let action = action(source, name.get_ref(), written)?;
+            let action = action(source, name.get_ref(), raw)?;
             for (key, why) in stint_worker::obstacles(&action) {
                 let key = if key == "command" { program } else { key };
                 let place = places.iter().find(|(of, _)| *of == key);

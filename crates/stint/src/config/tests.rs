@@ -62,7 +62,7 @@ fn valid_configuration_is_parsed() {
     let config = parse(VALID).unwrap();
     assert_eq!(config.id.to_string(), "000000000001");
     assert_eq!(config.data_dir, Path::new("/etc/stint/data"), "relative to the file");
-    assert_eq!(config.founders.len(), 2);
+    assert_eq!(config.initial_members.len(), 2);
     assert!(!config.gateway.is_open, "callers need a token by default");
     assert_eq!(config.admin_token_hash, None);
     assert_eq!(config.timing.heartbeat, Duration::from_millis(50));
@@ -388,7 +388,7 @@ fn example() -> (PathBuf, String) {
 fn the_example_is_accepted() {
     let (path, _) = example();
     let config = Config::of_file(&path).unwrap();
-    assert_eq!(config.founders.len(), 3);
+    assert_eq!(config.initial_members.len(), 3);
     assert_eq!(config.worker.unwrap().actions.len(), 2);
 }
 

@@ -13,9 +13,9 @@ pub(super) const SHARE: f64 = 1.0;
 pub(super) fn traces(
     source: Source<'_>,
     replica: WorkerId,
-    written: file::Traces,
+    raw: file::Traces,
 ) -> Result<Option<stint_trace::Config>, Error> {
-    let file::Traces { endpoint, ca, share } = written;
+    let file::Traces { endpoint, ca, share } = raw;
     if let Some(share) = &share
         && !(0.0..=1.0).contains(share.get_ref())
     {

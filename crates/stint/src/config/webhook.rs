@@ -14,20 +14,20 @@ use super::source::{Error, Source};
 use crate::limits::{SECRET_BYTES_MAX, SECRET_BYTES_MIN};
 
 /// Validates the table and loads the files that it names.
-pub(super) fn webhooks(source: Source<'_>, written: file::Webhook) -> Result<Webhooks, Error> {
+pub(super) fn webhooks(source: Source<'_>, raw: file::Webhook) -> Result<Webhooks, Error> {
     let mut allow = Vec::new();
-    for place in written.allow {
+    for place in raw.allow {
         let invalid =
             |why: String| source.error_at(&place.span(), &format!("webhook.allow: {why}"));
         allow.push(place.get_ref().parse().map_err(invalid)?);
     }
-    let ca = written.ca.as_ref().map(|ca| relative_to(source.file, ca.get_ref()));
-    if let (Some(file), Some(ca)) = (&ca, &written.ca) {
+    let ca = raw.ca.as_ref().map(|ca| relative_to(source.file, ca.get_ref()));
+    if let (Some(file), Some(ca)) = (&ca, &raw.ca) {
         Outgoing::load(Some(file))
             .map_err(|error| source.error_at(&ca.span(), &format!("webhook.ca: {error}")))?;
     }
     let mut secrets = BTreeMap::new();
-    for (name, file) in written.secret_files {
+    for (name, file) in raw.secret_files {
         is_name("secret", name.get_ref(), &name.span()).map_err(|invalid| source.at(&invalid))?;
         let path = relative_to(source.file, file.get_ref());
         let secret = secret(&path).map_err(|why| {

@@ -281,7 +281,7 @@ pub(super) mod tests {
             assert_eq!(config.data_dir, layout.data_dir);
             assert_eq!(config.client_address.port(), layout.client_port);
             assert!(config.client_address.ip().is_loopback());
-            assert_eq!(config.founders.len(), 3);
+            assert_eq!(config.initial_members.len(), 3);
             assert!(config.worker.is_some());
         }
     }

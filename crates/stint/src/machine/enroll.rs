@@ -12,14 +12,14 @@ use stint_work::{Error, Update};
 
 use super::data_dir::{DataDir, Saved, Stage};
 use super::routing;
-use crate::config::Machine;
+use crate::config::RemoteWorker;
 use crate::exit::Usage;
 use crate::init::hex;
 use crate::limits::JOIN_RETRY_DELAY;
 
 /// The inputs for joining, apart from the data directory.
 pub(super) struct Enrollment<'a> {
-    pub(super) config: &'a Machine,
+    pub(super) config: &'a RemoteWorker,
     /// The invitation from the command line or the environment.
     pub(super) given: Option<Invitation>,
 }

@@ -8,12 +8,12 @@ use stint_dispatch::{Route, Tls};
 use stint_work::Cluster;
 
 use super::data_dir::{DataDir, Saved};
-use crate::config::Machine;
+use crate::config::RemoteWorker;
 use crate::limits::ADDRESSES_POLL_INTERVAL;
 
 /// Builds a route from the configured and the `known` addresses. Plain text is limited to loopback unless it
 /// is explicitly allowed.
-pub(super) fn route(config: &Machine, known: &[String]) -> Route {
+pub(super) fn route(config: &RemoteWorker, known: &[String]) -> Route {
     let first = if config.addresses.is_empty() { known } else { &config.addresses };
     let is_tls_unset = config.tls.is_none() && !config.is_plain_allowed;
     let is_loopback_only = is_tls_unset && first.iter().all(|address| is_loopback(address));
@@ -77,7 +77,8 @@ mod tests {
             (Some(("machine.addresses", "['[::1]:7400']")), vec![remote], false, vec![loopback]),
         ] {
             let set = set.map(|(key, value)| (key.to_owned(), value.to_owned()));
-            let config = Machine::load(&Layers::without_file(set.as_slice()).unwrap()).unwrap();
+            let config =
+                RemoteWorker::load(&Layers::without_file(set.as_slice()).unwrap()).unwrap();
             let route = route(&config, &known.into_iter().map(str::to_owned).collect::<Vec<_>>());
             assert_eq!(route.addresses, tried, "{set:?}");
             assert_eq!(route.tls.is_some(), is_encrypted, "{set:?}");

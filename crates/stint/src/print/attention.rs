@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use stint_client::{Timestamp, v0};
 
-use super::{Error, Printer, json, line, note, plain, table_of, under};
+use super::{Error, Printer, json, line, note, plain, table_of, wrap_list};
 use crate::args::Output;
 use crate::local;
 
@@ -99,7 +99,7 @@ impl Printer {
                 Ok(())
             }
             Output::Table => line(&table_of(head, all.iter().map(row))),
-            Output::Json => json(&under(name, all)),
+            Output::Json => json(&wrap_list(name, all)),
         }
     }
 }

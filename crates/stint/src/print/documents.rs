@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::Value;
 use stint_client::v0;
 
-use super::{table, under};
+use super::{table, wrap_list};
 use crate::command::cluster::ClusterView;
 
 pub(crate) fn cluster_table(view: &ClusterView) -> String {
@@ -16,11 +16,11 @@ pub(crate) fn cluster(status: &v0::GetClusterStatusResponse) -> String {
 }
 
 pub(crate) fn workers(workers: &[v0::Worker]) -> String {
-    text(&under("workers", workers))
+    text(&wrap_list("workers", workers))
 }
 
 pub(crate) fn queues(queues: &[v0::Queue]) -> String {
-    text(&under("queues", queues))
+    text(&wrap_list("queues", queues))
 }
 
 pub(crate) fn settings(settings: &v0::ClusterSettings) -> String {
@@ -29,7 +29,7 @@ pub(crate) fn settings(settings: &v0::ClusterSettings) -> String {
 
 /// Omits the crons' job parameters, which may be sensitive.
 pub(crate) fn crons(crons: &[v0::Cron]) -> String {
-    let mut all = serde_json::to_value(under("crons", crons)).unwrap_or_default();
+    let mut all = serde_json::to_value(wrap_list("crons", crons)).unwrap_or_default();
     let each = all.get_mut("crons").and_then(Value::as_array_mut).into_iter().flatten();
     for cron in each.filter_map(Value::as_object_mut) {
         cron.remove("parameters");

@@ -14,7 +14,7 @@ use stint_worker::Handover;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
-use crate::config::{Config, Machine};
+use crate::config::{Config, RemoteWorker};
 use crate::exit::Exit;
 use crate::limits::UPGRADE_CHECK_MAX;
 use crate::print;
@@ -27,7 +27,7 @@ const ACCEPTED: &str = "stint accepts the handover";
 pub(crate) struct Pinned(BTreeMap<String, String>);
 
 #[derive(Serialize, Deserialize)]
-struct Question {
+struct CheckRequest {
     format: u32,
     pinned: Pinned,
 }
@@ -44,7 +44,7 @@ impl Pinned {
         ])
     }
 
-    pub(crate) fn of_machine(config: &Machine) -> Self {
+    pub(crate) fn of_remote_worker(config: &RemoteWorker) -> Self {
         Self::new([("machine.data_dir", config.worker.data_dir.display().to_string())])
     }
 
@@ -65,13 +65,13 @@ pub(super) async fn ask(program: &Path, pinned: &Pinned) -> anyhow::Result<()> {
         .kill_on_drop(true)
         .spawn()
         .with_context(|| format!("cannot run {name}"))?;
-    let question = Question { format: Handover::FORMAT, pinned: pinned.clone() };
-    let question = serde_json::to_vec(&question)?;
+    let request = CheckRequest { format: Handover::FORMAT, pinned: pinned.clone() };
+    let request = serde_json::to_vec(&request)?;
     let asking = async {
         if let Some(mut stdin) = child.stdin.take() {
             // Ignore write errors: a failing program may exit without reading, and its exit status is
             // reported below.
-            stdin.write_all(&question).await.ok();
+            stdin.write_all(&request).await.ok();
         }
         child.wait_with_output().await
     };
@@ -86,7 +86,7 @@ pub(super) async fn ask(program: &Path, pinned: &Pinned) -> anyhow::Result<()> {
     let reason = match stderr.trim() {
         "" => "it gave no answer",
         text if text.contains("--check-upgrade") => {
-            "it is of a release without `stint upgrade`, so going back to it needs a restart"
+            "it is from a release without `stint upgrade`, so going back to it needs a restart"
         }
         text => text.strip_prefix("stint: ").unwrap_or(text),
     };
@@ -96,17 +96,17 @@ pub(super) async fn ask(program: &Path, pinned: &Pinned) -> anyhow::Result<()> {
 /// Handles `--check-upgrade` in the new program. The caller has validated the configuration that `pinned` is
 /// from.
 pub(crate) fn accept(pinned: &Pinned) -> anyhow::Result<Exit> {
-    let question: Question = serde_json::from_reader(std::io::stdin().lock())
+    let request: CheckRequest = serde_json::from_reader(std::io::stdin().lock())
         .context("cannot read the request of the running program")?;
-    if !Handover::is_readable(question.format) {
+    if !Handover::is_readable(request.format) {
         bail!(
             "the running program writes handover format {}, and this one reads up to format {}; \
              going back needs a restart",
-            question.format,
+            request.format,
             Handover::FORMAT
         );
     }
-    for (key, old) in &question.pinned.0 {
+    for (key, old) in &request.pinned.0 {
         if let Some(new) = pinned.0.get(key).filter(|new| *new != old) {
             bail!("{key} has changed from {old} to {new}, which needs a restart");
         }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::check::{self, Pinned};
 use super::switch::{self, Switch};
-use super::{Answer, REQUEST, address};
+use super::{REQUEST, Response, address};
 use crate::limits::{UPGRADE_BUSY_MAX, UPGRADE_REQUEST_MAX, UPGRADE_RETRY_PAUSE};
 
 /// The socket on which this process accepts `stint upgrade`.
@@ -41,7 +41,7 @@ impl Upgrades {
                 continue;
             };
             if let Err(error) = read_request(&mut stream).await {
-                Answer::Failed(format!("{error:#}")).send(&mut stream).await.ok();
+                Response::Failed(format!("{error:#}")).send(&mut stream).await.ok();
                 continue;
             }
             tracing::info!(program = %self.program.display(), "upgrade requested");
@@ -51,7 +51,7 @@ impl Upgrades {
                     let error = format!("{error:#}");
                     tracing::error!(error, "upgrade failed; the old program keeps running");
                     let text = format!("upgrade failed, the old program keeps running: {error}");
-                    Answer::Failed(text).send(&mut stream).await.ok();
+                    Response::Failed(text).send(&mut stream).await.ok();
                 }
             }
         }
@@ -75,7 +75,7 @@ impl Upgrades {
                 Ok(parcel) => return Ok(Switch { program: self.program.clone(), parcel }),
                 Err(stint_worker::Error::Busy(reason)) if Instant::now() < give_up_at => {
                     tracing::info!(reason, "upgrade postponed");
-                    Answer::Waiting(reason).send(stream).await.context("it was canceled")?;
+                    Response::Waiting(reason).send(stream).await.context("it was canceled")?;
                     tokio::select! {
                         () = sleep(UPGRADE_RETRY_PAUSE) => {}
                         _ = stream.read_u8() => bail!("it was canceled"),

@@ -19,7 +19,7 @@ use stint_work::Link;
 use stint_worker::{Adoption, Files, Handover, Parcel, Worker};
 use tokio::net::UnixStream;
 
-use super::Answer;
+use super::Response;
 use crate::exit::Exit;
 use crate::limits::UPGRADE_SIGNAL_WAIT;
 use crate::stops::StopRequests;
@@ -172,17 +172,17 @@ impl Requester {
     }
 }
 
-fn outcome(runs: Option<usize>) -> Answer {
+fn outcome(runs: Option<usize>) -> Response {
     let version = args::LONG_VERSION.as_str();
     match (std::env::var(FAILURE_VARIABLE), runs) {
         (Ok(failure), _) => {
-            Answer::Failed(format!("upgrade failed, the old program keeps running: {failure}"))
+            Response::Failed(format!("upgrade failed, the old program keeps running: {failure}"))
         }
         (Err(_), Some(runs)) => {
             tracing::info!(version, runs, "upgrade finished");
-            Answer::Done(format!("runs stint {version} and kept {}", print::counted(runs, "run")))
+            Response::Done(format!("runs stint {version} and kept {}", print::counted(runs, "run")))
         }
-        (Err(_), None) => Answer::Failed(format!(
+        (Err(_), None) => Response::Failed(format!(
             "it runs stint {version}, but its lease expired during the upgrade, which killed its \
              runs; raise worker.lease_ttl if it starts slowly"
         )),

@@ -203,7 +203,7 @@ impl Ledger {
                     tracing::warn!(
                         period = number,
                         ?failure,
-                        "cannot salvage the rest of a period"
+                        "cannot salvage the remaining job output of a corrupt period"
                     );
                 }
             }

@@ -52,7 +52,7 @@ pub(super) async fn fire(
     if due.is_empty() {
         return LEASE_CHECK_INTERVAL;
     }
-    let planned = blocking(move || plan_all(&due, now)).await;
+    let planned = blocking(move || plan_firings(&due, now)).await;
     let Ok(plan) = planned else { return LEASE_CHECK_INTERVAL };
     for (cron, error) in plan.failed {
         let CronKey { action, name: cron_name } = cron.key();
@@ -90,12 +90,12 @@ struct Plan {
 
 /// Plans as many firings as fit one entry, and at least one. The more crons are due, the fewer ticks each
 /// gets.
-fn plan_all(due: &[Due], now: Timestamp) -> Plan {
+fn plan_firings(due: &[Due], now: Timestamp) -> Plan {
     let ticks_max = (TICKS_PER_ENTRY_MAX / due.len().max(1)).clamp(1, FIRING_TICKS_MAX);
     let mut plan = Plan::default();
     let mut bytes = 0;
     for (cron, days) in due {
-        match plan_one(cron, days.as_ref(), now, ticks_max) {
+        match plan_firing(cron, days.as_ref(), now, ticks_max) {
             Ok(firing) => {
                 bytes += firing.ticks.len().max(1) * bytes_of(&cron.spec);
                 if bytes > FIRE_BYTES_MAX && !plan.firings.is_empty() {
@@ -111,7 +111,7 @@ fn plan_all(due: &[Due], now: Timestamp) -> Plan {
 
 /// Plans the due ticks of one cron. Skips those beyond the catch-up limit, and takes up to `ticks_max` of the
 /// rest. If the backlog exceeds the scan limit, this firing only skips the oldest ticks.
-fn plan_one(
+fn plan_firing(
     cron: &Cron,
     days: Option<&AllowedDays>,
     now: Timestamp,

@@ -10,7 +10,7 @@ use crate::{command, print};
 
 /// Returns whether to go ahead. Changes to an existing cron are printed, and on a terminal they need
 /// confirmation unless `--yes` was given.
-pub(super) async fn is_wanted(
+pub(super) async fn confirm_changes(
     caller: &Caller,
     wanted: &v0::PutCronRequest,
     is_confirmed: bool,

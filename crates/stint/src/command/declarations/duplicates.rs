@@ -35,7 +35,10 @@ pub(super) async fn warn(caller: &Caller, sent: &Source, pruned: Option<&str>) {
         )));
     }
     if pairs.len() > PAIRS_MAX {
-        print::note(&format!("WARNING: the same holds for {} more.", pairs.len() - PAIRS_MAX));
+        print::note(&format!(
+            "WARNING: {} more actions look like duplicates.",
+            pairs.len() - PAIRS_MAX
+        ));
     }
 }
 

@@ -30,13 +30,13 @@ pub(in crate::print) enum Medium {
         is_coloured: bool,
     },
     /// A file or a pipe.
-    Elsewhere,
+    FileOrPipe,
 }
 
 pub(in crate::print) fn jobs(jobs: &[v0::Job], medium: Medium, now: SystemTime) -> String {
     match medium {
         Medium::Terminal { columns, is_coloured } => brief(jobs, columns, is_coloured, now),
-        Medium::Elsewhere => full_table(jobs, now),
+        Medium::FileOrPipe => full_table(jobs, now),
     }
 }
 
@@ -200,7 +200,7 @@ mod tests {
             wait_reason: "the capacity scan: 1 is in use".into(),
             ..job(IDS[0], "waiting")
         };
-        for medium in [Medium::Elsewhere, Medium::Terminal { columns: 150, is_coloured: false }] {
+        for medium in [Medium::FileOrPipe, Medium::Terminal { columns: 150, is_coloured: false }] {
             let shown = jobs(std::slice::from_ref(&job), medium, SystemTime::now());
             assert_eq!(shown.lines().count(), 2, "{shown}");
             assert!(!shown.contains('\u{1b}'), "{shown}");
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn piped_columns_keep_their_positions() {
-        let shown = jobs(&[job(IDS[0], "done")], Medium::Elsewhere, SystemTime::now());
+        let shown = jobs(&[job(IDS[0], "done")], Medium::FileOrPipe, SystemTime::now());
         let columns: Vec<_> = shown.lines().last().unwrap().split_whitespace().collect();
         assert_eq!(columns[..5], [IDS[0], "scan", "done", "00000000002a", "0"], "{shown}");
         assert_eq!(columns[7..], ["1m01s", "3"], "{shown}");
@@ -244,7 +244,7 @@ mod tests {
     fn only_colour_terminals_get_colours() {
         let coloured = Medium::Terminal { columns: 100, is_coloured: true };
         for (medium, expected) in
-            [(coloured, true), (AT_TERMINAL, false), (Medium::Elsewhere, false)]
+            [(coloured, true), (AT_TERMINAL, false), (Medium::FileOrPipe, false)]
         {
             let shown = jobs(&[job(IDS[0], "error")], medium, SystemTime::now());
             assert_eq!(shown.contains('\u{1b}'), expected, "{medium:?}: {shown}");

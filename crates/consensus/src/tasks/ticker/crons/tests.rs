@@ -55,7 +55,7 @@ fn due(state: &State, now: u64) -> Vec<Due> {
 fn planned(state: &State, now: u64, ticks_max: usize) -> Firing {
     let due = due(state, now);
     let (cron, days) = due.first().expect("a cron is due");
-    plan_one(cron, days.as_ref(), at(now), ticks_max).unwrap()
+    plan_firing(cron, days.as_ref(), at(now), ticks_max).unwrap()
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn catch_up(state: &mut State, now: u64) -> usize {
         if due.is_empty() {
             return entries;
         }
-        let plan = plan_all(&due, at(now));
+        let plan = plan_firings(&due, at(now));
         assert!(plan.failed.is_empty());
         assert!(state.apply(at(now), Command::Fire(plan.firings)).reply.is_ok());
     }
@@ -138,7 +138,7 @@ fn many_due_crons_share_one_entry() {
         let state = with_cron("* * * * * *", CronPolicy::default());
         all.extend(due(&state, START + 60 * SECOND));
     }
-    let plan = plan_all(&all, at(START + 60 * SECOND));
+    let plan = plan_firings(&all, at(START + 60 * SECOND));
     assert_eq!(plan.firings.len(), FIRINGS_PER_ENTRY_MAX);
     let ticks: usize = plan.firings.iter().map(|firing| firing.ticks.len()).sum();
     assert!(ticks <= TICKS_PER_ENTRY_MAX);
@@ -154,7 +154,7 @@ fn large_jobs_limit_the_firings_per_entry() {
     cron.spec.parameters = Some([("a".to_owned(), value)].into());
     let cron = Arc::new(cron);
     let due: Vec<_> = (0..FIRINGS_PER_ENTRY_MAX).map(|_| (Arc::clone(&cron), None)).collect();
-    let plan = plan_all(&due, at(START + SECOND));
+    let plan = plan_firings(&due, at(START + SECOND));
     assert!((1..=32).contains(&plan.firings.len()), "{}", plan.firings.len());
 }
 
@@ -164,7 +164,8 @@ fn an_invalid_schedule_does_not_block_others() {
     let cron = state.cron("sleep").unwrap();
     let mut invalid = Cron::clone(cron);
     invalid.time_zone = Some("Mars/Olympus".to_owned());
-    let plan = plan_all(&[(Arc::new(invalid), None), (Arc::clone(cron), None)], at(START + SECOND));
+    let plan =
+        plan_firings(&[(Arc::new(invalid), None), (Arc::clone(cron), None)], at(START + SECOND));
     assert_eq!((plan.failed.len(), plan.firings.len()), (1, 1));
 }
 
