@@ -2,6 +2,7 @@
 
 use std::process::{Command, Stdio};
 
+use crate::harness::machine::Machine;
 use crate::harness::program::STINT;
 use crate::harness::{Cluster, Options, wait_for};
 
@@ -111,4 +112,31 @@ fn check_detects_what_would_fail_at_startup() {
     let (code, _, err) = check("tls.peer_certificate=not-there.pem");
     assert_eq!(code, Some(2), "{err}");
     assert!(err.contains("not-there.pem"), "{err}");
+}
+
+#[test]
+fn a_job_of_an_own_action_waits_until_the_worker_can_run_it() {
+    let cluster = Cluster::for_machines(Options { replicas: 1, ..Options::default() }).started();
+    let config = "[worker]\nsecrets_dir = '.'\n\
+                  [actions.dump]\ncommand = ['true']\nenvironment.A = '{secret:db}'\n\
+                  [actions.stranger]\ncommand = ['true']\nuser = 'no-such'\n\
+                  [actions.plain]\ncommand = ['true']";
+    let machine = Machine::new(&cluster, config).start(&cluster);
+    let submit = |action: &str| cluster.submit(0, &format!(r#"{{"action": "{action}"}}"#));
+    let (dump, stranger) = (submit("dump"), submit("stranger"));
+    // The worker has passed over both jobs once it has run a later one.
+    cluster.wait_for_status(0, &submit("plain"), "done");
+    for (id, reason) in [
+        (&dump, "refuses the action \"dump\": the secret \"db\""),
+        (&stranger, "there is no user \"no-such\""),
+    ] {
+        assert_eq!(cluster.job(0, id)["status"], "waiting");
+        let shown = cluster.tell(&["job", "get", id]);
+        assert!(shown.contains(reason), "{shown}");
+    }
+    let status = cluster.stint(&["status"]);
+    assert!(status.out.contains("refuses the action \"dump\""), "{status:?}");
+
+    machine.write("db", "hunter2");
+    cluster.wait_for_status(0, &dump, "done");
 }

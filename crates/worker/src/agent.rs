@@ -26,6 +26,7 @@ mod disconnect;
 pub(crate) mod handover;
 mod load;
 mod offer;
+mod own;
 mod phase;
 mod profile;
 mod proposals;

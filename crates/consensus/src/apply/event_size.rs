@@ -201,8 +201,10 @@ fn of_worker(worker: &Worker) -> usize {
         of_strings(refused.keys().chain(refused.values()))
     });
     let profile = profile.as_deref().map_or(0, |profile| {
-        let Profile { labels, runs_max: _, version, warnings, place: _, keeps_runs: _ } = profile;
-        size_of::<Profile>() + of_labels(labels) + version.len() + of_strings(warnings)
+        let Profile { labels, runs_max: _, version, warnings, place: _, keeps_runs: _, unable } =
+            profile;
+        let texts = of_strings(warnings) + of_strings(unable.keys().chain(unable.values()));
+        size_of::<Profile>() + of_labels(labels) + version.len() + texts
     });
     let remote = remote.as_deref().map_or(0, |remote| {
         let RemoteIdentity { token: _, labels, joined_at: _, is_revoked: _ } = remote;

@@ -66,13 +66,14 @@ pub(super) fn machine_of(machine: pb::Machine) -> Decoded<Arc<RemoteIdentity>> {
 }
 
 pub(super) fn profile(profile: &Profile) -> pb::Profile {
-    let Profile { labels, runs_max, version, warnings, place, keeps_runs } = profile.clone();
-    pb::Profile { labels, runs_max, version, warnings, place, keeps_runs }
+    let Profile { labels, runs_max, version, warnings, place, keeps_runs, unable } =
+        profile.clone();
+    pb::Profile { labels, runs_max, version, warnings, place, keeps_runs, unable }
 }
 
 pub(super) fn profile_of(profile: pb::Profile) -> Arc<Profile> {
-    let pb::Profile { labels, runs_max, version, warnings, place, keeps_runs } = profile;
-    Arc::new(Profile { labels, runs_max, version, warnings, place, keeps_runs })
+    let pb::Profile { labels, runs_max, version, warnings, place, keeps_runs, unable } = profile;
+    Arc::new(Profile { labels, runs_max, version, warnings, place, keeps_runs, unable })
 }
 
 pub(super) fn refusal(refused: &RemoteWorkerRefusal) -> peer::Refusal {

@@ -82,6 +82,8 @@ pub fn offers_within_limits(
 /// Validates a profile's labels, and truncates its version and warnings.
 pub(crate) fn truncate_profile(mut profile: Arc<Profile>) -> Result<Arc<Profile>, Refusal> {
     check_labels(&profile.labels).map_err(Refusal::BadLabels)?;
+    let bytes = profile.unable.iter().map(|(name, reason)| name.len() + reason.len()).sum();
+    at_most("bytes of refused actions", count(bytes), count(limits::REFUSED_ACTIONS_BYTES_MAX))?;
     let cut = |text: &mut String, most| {
         text.truncate(text.floor_char_boundary(most));
         text.shrink_to_fit();

@@ -94,6 +94,8 @@ pub struct Profile {
     pub place: u64,
     /// Whether it implements `disconnect_timeout`. Never set below feature level 6.
     pub keeps_runs: bool,
+    /// The actions of its own file that it cannot run, with the reasons. Empty below feature level 6.
+    pub unable: BTreeMap<String, String>,
 }
 
 /// The drain state of a worker.
@@ -105,6 +107,12 @@ pub struct Draining {
 }
 
 impl Worker {
+    /// Returns why it cannot run this action of its own file, if it has reported that.
+    pub fn obstacle_to(&self, action: &str) -> Option<&str> {
+        let reason = self.profile.as_ref()?.unable.get(action)?;
+        self.actions.contains_key(action).then_some(reason.as_str())
+    }
+
     /// Creates the record of a remote worker that has joined but not yet registered.
     pub(crate) fn admitted(id: WorkerId, remote: RemoteIdentity) -> Self {
         Self {

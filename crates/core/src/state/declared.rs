@@ -156,9 +156,10 @@ impl State {
         worker.actions.get(action).or_else(|| self.declared_offer_by(worker, action))
     }
 
-    /// Checks whether the worker offers the action and matches its `where`.
+    /// Checks whether the worker offers the action, matches its `where` and is able to run it.
     pub fn may_run(&self, worker: &Worker, action: &str) -> bool {
         self.offer_by(worker, action).is_some_and(|offer| offer.allows(worker))
+            && worker.obstacle_to(action).is_none()
     }
 
     /// Like [`Self::offer_by`], but considers only declared actions.

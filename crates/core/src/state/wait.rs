@@ -19,7 +19,7 @@ pub enum WaitReason {
     Paused(String),
     /// No live worker offers its action.
     NoWorkerOffers(String),
-    /// A worker has the labels for the job but refuses its declared action, and no other can run it.
+    /// A worker has the labels for the job but refuses its action, and no other can run it.
     Refused {
         /// The action.
         action: String,
@@ -229,6 +229,7 @@ impl State {
         let offering: Vec<&Worker> = all
             .map(|(_, worker)| &**worker)
             .filter(|worker| worker.is_ready() && self.offer_by(worker, action).is_some())
+            .filter(|worker| worker.obstacle_to(action).is_none())
             .collect();
         let nobody = || WaitReason::NoWorkerOffers(action.to_owned());
         let offer = offering.first().and_then(|worker| self.offer_by(worker, action));
@@ -240,13 +241,16 @@ impl State {
 
     /// Returns the refusal of a worker that has the labels for these jobs, or else `fallback`.
     fn refusal_or(&self, action: &str, shape: &Shape, fallback: WaitReason) -> WaitReason {
-        let Some(declared) = self.declared.for_jobs(action) else { return fallback };
-        let mut candidates = self.workers.values().filter(|worker| {
+        let selected = self.workers.values().filter(|worker| {
             worker.is_ready()
                 && shape.worker.is_none_or(|id| id == worker.id)
                 && shape.selects(worker)
-                && declared.offer.allows(worker)
         });
+        if let Some(refusal) = selected.clone().find_map(|worker| own_refusal(worker, action)) {
+            return refusal;
+        }
+        let Some(declared) = self.declared.for_jobs(action) else { return fallback };
+        let mut candidates = selected.filter(|worker| declared.offer.allows(worker));
         let refusal = candidates.clone().find_map(|worker| declared.refusal_by(worker));
         // A worker that accepts no declared actions reports nothing about them. Its labels are not to blame.
         let accepts_none = || {
@@ -333,6 +337,17 @@ impl DeclaredAction {
             reason: reason.to_owned(),
         })
     }
+}
+
+/// Returns [`WaitReason::Refused`] if the worker cannot run an action of its own file whose `where` it meets.
+fn own_refusal(worker: &Worker, action: &str) -> Option<WaitReason> {
+    let reason = worker.obstacle_to(action)?;
+    let reason = reason.get(..reason.floor_char_boundary(limits::WARNING_BYTES_MAX))?;
+    worker.actions.get(action)?.allows(worker).then(|| WaitReason::Refused {
+        action: action.to_owned(),
+        worker: worker.id,
+        reason: reason.to_owned(),
+    })
 }
 
 /// Filters workers by a selector. If none matches, returns what they lack.

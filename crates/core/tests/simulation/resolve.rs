@@ -269,7 +269,9 @@ fn registration(op: &Op, model: &Model) -> Option<Registration> {
     let worker = worker_id(*worker);
     let previous = model.worker(worker).map(|w| model.workers[w].incarnation);
     let actions = actions::offered(*actions);
-    let keeps_runs = Profile { keeps_runs: true, runs_max: u32::MAX, ..Profile::default() };
+    let unable = ttl.is_multiple_of(9).then(|| ("slow".to_owned(), "no secret".to_owned()));
+    let unable = unable.into_iter().collect();
+    let keeps_runs = Profile { keeps_runs: true, unable, runs_max: u32::MAX, ..Profile::default() };
     let profile = ttl.is_multiple_of(3).then(|| keeps_runs.into());
     let survived = model.worker(worker).filter(|_| ttl % 7 == 3);
     let epoch = survived.map_or(Epoch(0), |w| model.workers[w].epoch);

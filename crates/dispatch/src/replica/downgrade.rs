@@ -14,18 +14,17 @@ pub(super) fn below_sixth(level: Level, command: &mut Command) {
     }
     if let Command::Register(new) = command {
         new.previous = Previous::default();
-        without_timeouts(&mut new.profile, &mut new.actions);
+        strip_offer(&mut new.profile, &mut new.actions);
     } else if let Command::Offer(new) = command {
-        without_timeouts(&mut new.profile, &mut new.actions);
+        strip_offer(&mut new.profile, &mut new.actions);
     }
 }
 
-fn without_timeouts(
-    profile: &mut Option<Arc<Profile>>,
-    actions: &mut BTreeMap<String, ActionOffer>,
-) {
+fn strip_offer(profile: &mut Option<Arc<Profile>>, actions: &mut BTreeMap<String, ActionOffer>) {
     if let Some(profile) = profile {
-        Arc::make_mut(profile).keeps_runs = false;
+        let profile = Arc::make_mut(profile);
+        profile.keeps_runs = false;
+        profile.unable.clear();
     }
     for offer in actions.values_mut() {
         offer.traits.disconnect_timeout = None;

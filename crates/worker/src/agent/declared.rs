@@ -6,7 +6,7 @@
 //!
 //! Notifier senders are declared in the same way. They are rechecked periodically, because secret files can
 //! change without notice, and a worker that lacks a secret leaves the messages to other workers. The same
-//! goes for actions that need a secret or a user.
+//! goes for actions that need a secret or a user, including those of the worker's own file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,6 +26,7 @@ use crate::limits::{APPEND_RETRY_PAUSE, RECHECK_INTERVAL};
 use crate::notify::SendPolicy;
 
 use super::Agent;
+use super::own::OwnVerdicts;
 
 /// The most action names in one warning.
 const NAMES_MAX: usize = 8;
@@ -47,6 +48,7 @@ pub(super) struct Declared {
     unable: BTreeMap<String, String>,
     /// Accepted actions whose secrets or users can appear or vanish at any time.
     rechecked: BTreeSet<String>,
+    own: OwnVerdicts,
     /// All senders that parse, even refused ones: the policy is checked again for each message.
     senders: BTreeMap<String, Arc<Sender>>,
     /// When the next periodic recheck is due.
@@ -66,6 +68,7 @@ pub(super) struct Refreshed {
     decisions: Vec<(String, Result<Action, String>)>,
     /// Whether this worker can run the actions that were accepted or checked again.
     verdicts: Vec<(String, Verdict)>,
+    own: OwnVerdicts,
     /// All senders that parse, and whether this worker sends for each.
     senders: Vec<(String, Arc<Sender>, Result<(), String>)>,
 }
@@ -111,6 +114,11 @@ impl Declared {
         self.accepted.iter().filter(move |(name, _)| runs(name))
     }
 
+    /// Returns which actions of its own file this worker cannot run.
+    pub(super) fn own(&self) -> &OwnVerdicts {
+        &self.own
+    }
+
     /// Returns the warning that local actions shadow declared ones.
     pub(super) fn warning(&self) -> Option<&String> {
         self.warning.as_ref()
@@ -124,7 +132,8 @@ impl Declared {
     /// Discards all decisions, for example after a policy change. Returns the actions that were accepted.
     pub(super) fn reset(&mut self) -> BTreeMap<String, Arc<Action>> {
         let senders = std::mem::take(&mut self.senders);
-        std::mem::replace(self, Self { senders, ..Self::stale() }).accepted
+        let own = std::mem::take(&mut self.own);
+        std::mem::replace(self, Self { own, senders, ..Self::stale() }).accepted
     }
 
     /// Returns the refresh tasks.
@@ -191,6 +200,8 @@ impl Declared {
     fn take(&mut self, refreshed: Refreshed) -> bool {
         let mut has_changes = self.catalog_number != refreshed.number;
         self.catalog_number = refreshed.number;
+        has_changes |= self.own.unable != refreshed.own.unable;
+        self.own = refreshed.own;
         for (name, decision) in refreshed.decisions {
             match decision {
                 Ok(action) => {
@@ -254,7 +265,9 @@ impl Agent {
         let (containers, default_user) =
             (self.config.containers.clone(), self.config.default_user.clone());
         let rules = Rules { accepts, containers, default_user, policy };
-        let abilities = Abilities::new(&self.config, &self.context.program);
+        let mut abilities = Abilities::new(&self.config, &self.context.program);
+        // Simulated runs start no process and need nothing.
+        let own = if self.config.runner.is_some() { BTreeMap::new() } else { self.actions.clone() };
         let rechecked: BTreeMap<_, _> = (self.declared.rechecked.iter())
             .filter_map(|name| Some((name.clone(), Arc::clone(self.declared.get(name)?))))
             .collect();
@@ -266,9 +279,12 @@ impl Agent {
             let catalog = if is_stale { Some(fetch(&cluster, known).await?) } else { None };
             let number = catalog.as_ref().filter(|_| is_wanted).map_or(current, |all| all.number);
             let all = catalog.map(|catalog| catalog.actions);
-            let is_quick = number == current && senders.is_empty() && rechecked.is_empty();
-            let refresh =
-                move || Refreshed::at(number, all, senders, &rules).checked(abilities, rechecked);
+            let is_quick =
+                number == current && senders.is_empty() && rechecked.is_empty() && own.is_empty();
+            let refresh = move || Refreshed {
+                own: OwnVerdicts::check(&own, &mut abilities, &rules.containers),
+                ..Refreshed::at(number, all, senders, &rules).checked(abilities, rechecked)
+            };
             if is_quick { Some(refresh()) } else { tokio::task::spawn_blocking(refresh).await.ok() }
         });
     }
@@ -300,7 +316,7 @@ impl Agent {
         let has_files = |sender: &Arc<Sender>| sender.ca.is_some() || !sender.secrets().is_empty();
         let watches_senders = SendPolicy::of(&self.config).is_enabled()
             && self.declared.senders.values().any(has_files);
-        if watches_senders || !self.declared.rechecked.is_empty() {
+        if watches_senders || !self.declared.rechecked.is_empty() || self.declared.own.may_change {
             self.declared.refresh_at = Some(Instant::now() + RECHECK_INTERVAL);
         }
     }
@@ -345,7 +361,8 @@ impl Refreshed {
             let decision = rules.policy.check_policy(&sender);
             (name, sender, decision)
         });
-        Self { number, all, decisions, verdicts: Vec::new(), senders: senders.collect() }
+        let own = OwnVerdicts::default();
+        Self { number, all, decisions, verdicts: Vec::new(), own, senders: senders.collect() }
     }
 
     /// Adds whether this worker can run the newly accepted actions, and the unchanged ones of `rechecked`.
@@ -420,6 +437,7 @@ mod tests {
             all: None,
             decisions: decisions.collect(),
             verdicts: Vec::new(),
+            own: OwnVerdicts::default(),
             senders: Vec::new(),
         }
     }

@@ -82,6 +82,7 @@ impl Agent {
             warnings: warnings.cloned().collect(),
             place: *place,
             keeps_runs: true,
+            unable: self.declared.own().unable.clone(),
         })
     }
 

@@ -292,22 +292,19 @@ async fn an_unenforceable_limit_reports_its_reason() {
         config.actions.insert(name.to_owned(), action);
     };
     let user = |name: &str| Confinement { user: Some(name.to_owned()), ..Confinement::default() };
-    add("stranger", user("no-such-user"), None);
     add("files", Confinement { open_files: Some(u64::MAX / 2), ..Confinement::default() }, None);
     add("place", Confinement::default(), Some("/nonexistent"));
     add("nobody", user("nobody"), is_root.then_some("/proc/1/fd"));
     let worker = cluster.start_worker(config);
-    let nobody = if is_root {
-        "cannot start in /proc/1/fd: Permission denied (os error 13)"
-    } else {
-        "cannot become user \"nobody\": Operation not permitted (os error 1)"
-    };
+    // A worker that cannot switch users does not claim this job.
+    let nobody = ("nobody", "cannot start in /proc/1/fd: Permission denied (os error 13)");
     for (name, expected) in [
-        ("stranger", "cannot start \"sh\": there is no user \"no-such-user\""),
         ("files", "cannot set the limit Nofile to 9223372036854775807: Operation not permitted"),
         ("place", "cannot start in /nonexistent: there is no such directory"),
-        ("nobody", nobody),
-    ] {
+    ]
+    .into_iter()
+    .chain(is_root.then_some(nobody))
+    {
         let job = submit(&cluster.replica, spec(name), 0).await;
         let job = finished(&cluster.replica, job).await;
         let AttemptEnd::CouldNotStart(why) = end(&job) else { panic!("{job:?}") };

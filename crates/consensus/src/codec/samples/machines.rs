@@ -32,7 +32,7 @@ fn profile() -> Arc<Profile> {
         version,
         warnings,
         place: 77,
-        keeps_runs: false,
+        ..Profile::default()
     })
 }
 

@@ -30,7 +30,7 @@ pub(crate) fn workers(state: &State, action: &str) -> Vec<(WorkerId, Option<Skip
 /// apply` is not lost. A worker that refuses the action is a target only if a `where` selects it.
 fn offers(state: &State, worker: &Worker, action: &str) -> Option<bool> {
     if let Some(own) = worker.actions.get(action) {
-        return own.allows(worker).then_some(true);
+        return own.allows(worker).then_some(worker.obstacle_to(action).is_none());
     }
     let declared = &state.declared.get(action)?.offer;
     let offers = worker.declared.as_ref().is_some_and(|said| !said.refused.contains_key(action));

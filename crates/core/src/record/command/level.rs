@@ -18,12 +18,10 @@ impl Command {
             | Self::Report { run: Some(_), .. } => Level::SIXTH,
             Self::Declare(new) if new.changes.iter().any(is_of_cluster_alerts) => Level::SIXTH,
             Self::Register(new) if new.previous != Previous::default() => Level::SIXTH,
-            Self::Register(new) if has_disconnect(new.profile.as_deref(), &new.actions) => {
+            Self::Register(new) if needs_sixth(new.profile.as_deref(), &new.actions) => {
                 Level::SIXTH
             }
-            Self::Offer(new) if has_disconnect(new.profile.as_deref(), &new.actions) => {
-                Level::SIXTH
-            }
+            Self::Offer(new) if needs_sixth(new.profile.as_deref(), &new.actions) => Level::SIXTH,
             Self::Finish { runs, .. } if runs.iter().any(lost_lease) => Level::SIXTH,
             Self::SubmitAll(_) | Self::Renew(_) | Self::RemoteWorkers(_) => Level::FIFTH,
             Self::Register(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
@@ -108,8 +106,8 @@ fn is_placed(actions: &BTreeMap<String, ActionOffer>) -> bool {
     actions.values().any(|offer| offer.placement.is_some())
 }
 
-fn has_disconnect(profile: Option<&Profile>, actions: &BTreeMap<String, ActionOffer>) -> bool {
-    profile.is_some_and(|profile| profile.keeps_runs)
+fn needs_sixth(profile: Option<&Profile>, actions: &BTreeMap<String, ActionOffer>) -> bool {
+    profile.is_some_and(|profile| profile.keeps_runs || !profile.unable.is_empty())
         || actions.values().any(|offer| offer.traits.disconnect_timeout.is_some())
 }
 

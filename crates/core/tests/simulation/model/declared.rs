@@ -148,7 +148,7 @@ impl Model {
     /// Returns the action's offer on this worker, or `None` if the worker cannot run it.
     pub(super) fn offer_to(&self, worker: &Worker, action: &str) -> Option<ActionOffer> {
         if let Some(own) = worker.actions.get(action) {
-            return Some(own.clone());
+            return own_obstacle(worker, action).is_none().then(|| own.clone());
         }
         let all = self.declared.actions.iter().chain(&self.declared.leaving);
         let declared = all.into_iter().find(|declared| declared.name == action)?;
@@ -159,16 +159,26 @@ impl Model {
 
     /// Returns the refusal of the ready worker with the lowest id that has refused the current definition.
     pub(super) fn refusal_of(&self, action: &str) -> Option<stint_core::WaitReason> {
+        let is_ready = |worker: &&Worker| {
+            worker.status == stint_core::WorkerStatus::Running && worker.is_confirmed
+        };
+        let ready = || self.workers.iter().filter(is_ready);
+        let refused = |(worker, reason)| stint_core::WaitReason::Refused {
+            action: action.to_owned(),
+            worker,
+            reason,
+        };
+        let own = ready().filter_map(|worker| Some((worker.id, own_obstacle(worker, action)?)));
+        if let Some(first) = own.min() {
+            return Some(refused(first));
+        }
         let mut all = self.declared.actions.iter().chain(&self.declared.leaving);
         let declared = all.find(|declared| declared.name == action)?;
-        let refusals = self.workers.iter().filter_map(|worker| {
-            let is_ready =
-                worker.status == stint_core::WorkerStatus::Running && worker.is_confirmed;
+        let refusals = ready().filter_map(|worker| {
             let seen = worker.declared.as_ref().filter(|seen| seen.number >= declared.number)?;
-            Some((worker.id, seen.refused.get(action).filter(|_| is_ready)?.clone()))
+            Some((worker.id, seen.refused.get(action)?.clone()))
         });
-        let (worker, reason) = refusals.min()?;
-        Some(stint_core::WaitReason::Refused { action: action.to_owned(), worker, reason })
+        refusals.min().map(refused)
     }
 
     /// Returns the declared and the removed actions, sorted by name like the state's.
@@ -179,4 +189,10 @@ impl Model {
             actions.into_iter().map(Arc::new).collect()
         })
     }
+}
+
+/// Returns why the worker cannot run an action of its own file.
+fn own_obstacle(worker: &Worker, action: &str) -> Option<String> {
+    worker.actions.get(action)?;
+    worker.profile.as_ref()?.unable.get(action).cloned()
 }

@@ -1,0 +1,44 @@
+//! Finds the actions of the worker's own file that it cannot run. The cluster assigns it none of their jobs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stint_core::limits::REFUSED_ACTIONS_BYTES_MAX;
+use stint_declare::Action;
+
+use crate::container::Containers;
+use crate::feasible::Abilities;
+
+/// The result of checking the actions of the worker's own file.
+#[derive(Debug, Default)]
+pub(super) struct OwnVerdicts {
+    /// The actions that it cannot run, with the reasons. Jobs of those that do not fit the limit are claimed
+    /// and fail.
+    pub(super) unable: BTreeMap<String, String>,
+    /// Whether a later check can differ without a reload.
+    pub(super) may_change: bool,
+}
+
+impl OwnVerdicts {
+    /// Checks the actions. Reads files and the user database.
+    pub(super) fn check(
+        actions: &BTreeMap<String, Arc<Action>>,
+        abilities: &mut Abilities,
+        containers: &Containers,
+    ) -> Self {
+        let (mut found, mut free_bytes) = (Self::default(), REFUSED_ACTIONS_BYTES_MAX);
+        for (name, action) in actions {
+            let verdict = abilities.check(action);
+            found.may_change |= verdict.may_change;
+            // A container action without an engine is a mistake in the same file, so its jobs fail with advice.
+            let unfenced = containers.socket.as_ref().and_then(|_| containers.offers(action).err());
+            if let Some(reason) = unfenced.or(verdict.obstacle)
+                && let Some(rest) = free_bytes.checked_sub(name.len() + reason.len())
+            {
+                free_bytes = rest;
+                found.unable.insert(name.clone(), reason);
+            }
+        }
+        found
+    }
+}
