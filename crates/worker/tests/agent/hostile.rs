@@ -327,6 +327,9 @@ async fn a_run_that_takes_too_much_memory_is_ended() {
     // The kernel kills it, or its allocation fails if only its address space can be limited.
     let end = end(&job);
     assert!(matches!(end, AttemptEnd::Signaled(9) | AttemptEnd::Exited(1)), "{end:?}");
-    assert!(texts(&cluster.replica, &job).await.is_empty());
+    let texts = texts(&cluster.replica, &job).await;
+    let is_noted: Vec<_> = texts.iter().map(|line| line.contains("out of memory")).collect();
+    let expected: &[bool] = if matches!(end, AttemptEnd::Signaled(9)) { &[true] } else { &[] };
+    assert_eq!(is_noted, expected, "{texts:?}");
     stop(worker).await;
 }
