@@ -80,7 +80,7 @@ fn check_log(history: &History, calls: &BTreeMap<&str, Vec<&Call>>, violations: 
         match submitted.get(&job) {
             Some((at, Some(of))) if (history.is_from_watch || *at <= call.ended) && of == key => {}
             Some((at, of)) => {
-                violations.push(format!("{call:?} does not match job {of:?} at {at:?}"))
+                violations.push(format!("{call:?} does not match job {of:?} at {at:?}"));
             }
             None if history.has_gap() => {}
             None => violations.push(format!("job {job} was accepted but is not in the log")),

@@ -26,7 +26,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
         let mut renewed = BTreeMap::new();
         let least = history.lease;
         violations.extend(entries(history, |entry, report| {
-            check_length(&mut renewed, least, entry, report)
+            check_length(&mut renewed, least, entry, report);
         }));
     }
     violations

@@ -42,7 +42,9 @@ impl PendingNotifications {
                     match pending.checked_sub(notification.folded.max(1)) {
                         Some(left) if is_new => *pending = left,
                         _ => {
-                            report(format!("{notification:?} is a duplicate or matches no failure"))
+                            report(format!(
+                                "{notification:?} is a duplicate or matches no failure"
+                            ));
                         }
                     }
                 }

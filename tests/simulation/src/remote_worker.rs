@@ -143,7 +143,7 @@ impl RemoteWorkers {
         match fault {
             WorkerFault::Kill => sim.bounce(name),
             WorkerFault::Cut | WorkerFault::Mute => {
-                replicas.for_each(|replica| sim.repair(name, replica))
+                replicas.for_each(|replica| sim.repair(name, replica));
             }
             WorkerFault::Hold => replicas.for_each(|replica| sim.release(name, replica)),
         }
