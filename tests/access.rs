@@ -9,8 +9,8 @@ use serde_json::Value;
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, http, wait_for};
 
-fn closed(replicas: usize) -> Cluster {
-    Cluster::start(&Options { replicas, is_closed: true, ..Options::default() })
+fn cluster_with_tokens(replicas: usize) -> Cluster {
+    Cluster::start(&Options { replicas, requires_token: true, ..Options::default() })
 }
 
 fn admin(cluster: &Cluster) -> &str {
@@ -22,14 +22,14 @@ fn status(cluster: &Cluster, i: usize, method: &str, path: &str, token: &str) ->
     let bearer = format!("Bearer {token}");
     let authorization = Some(bearer.as_str()).filter(|_| !token.is_empty());
     let body = (method == "POST").then_some(r#"{"action":"noop"}"#);
-    let answer = http::ask(&cluster.replicas[i].address, method, path, authorization, body);
-    let answer = answer.expect("request failed");
-    let code = if answer.status < 400 { String::new() } else { answer.error_code() };
-    (answer.status, code)
+    let response = http::request(&cluster.replicas[i].address, method, path, authorization, body);
+    let response = response.expect("request failed");
+    let code = if response.status < 400 { String::new() } else { response.error_code() };
+    (response.status, code)
 }
 
 /// Creates a token with the CLI on replica `i`, and returns its ID and secret.
-fn give(cluster: &Cluster, i: usize, user: &str, role: &str) -> (String, String) {
+fn create_token(cluster: &Cluster, i: usize, user: &str, role: &str) -> (String, String) {
     let address = &cluster.replicas[i].address;
     let token = admin(cluster);
     let run = stint(&[
@@ -62,7 +62,7 @@ fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
 
 #[test]
 fn token_works_on_every_replica_until_revoked() {
-    let mut cluster = closed(3);
+    let mut cluster = cluster_with_tokens(3);
     let refused = (401, "NOT_AUTHENTICATED".to_owned());
     for i in 0..3 {
         assert_eq!(status(&cluster, i, "GET", "/api/v0/jobs", ""), refused);
@@ -72,11 +72,11 @@ fn token_works_on_every_replica_until_revoked() {
     }
 
     // A token works on every replica as soon as its creation returns.
-    let (id, ann) = give(&cluster, 0, "ann-of-the-night-shift", "operator");
+    let (id, ann) = create_token(&cluster, 0, "ann-of-the-night-shift", "operator");
     for i in [1, 2, 0] {
         assert_eq!(status(&cluster, i, "POST", "/api/v0/jobs", &ann).0, 202, "at replica {i}");
-        let not_hers = status(&cluster, i, "GET", "/api/v0/tokens", &ann);
-        assert_eq!(not_hers, (403, "NOT_AUTHORIZED".to_owned()));
+        let forbidden = status(&cluster, i, "GET", "/api/v0/tokens", &ann);
+        assert_eq!(forbidden, (403, "NOT_AUTHORIZED".to_owned()));
     }
 
     for i in 0..3 {
@@ -91,7 +91,7 @@ fn token_works_on_every_replica_until_revoked() {
     for i in 0..3 {
         cluster.spawn(i);
     }
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     assert_eq!(status(&cluster, 1, "GET", "/api/v0/jobs", &ann).0, 200);
     assert_eq!(status(&cluster, 1, "GET", "/api/v0/jobs", ""), refused);
 
@@ -112,7 +112,7 @@ fn token_works_on_every_replica_until_revoked() {
 
 #[test]
 fn cli_takes_a_token_from_a_file_or_an_argument() {
-    let cluster = closed(1);
+    let cluster = cluster_with_tokens(1);
     let address = cluster.addresses();
     let file = cluster.dir().join("token");
     fs::write(&file, format!("{}\n", admin(&cluster))).expect("I/O error");
@@ -123,14 +123,14 @@ fn cli_takes_a_token_from_a_file_or_an_argument() {
     assert!(by_file.out.contains("the first token of the cluster"), "{by_file:?}");
     assert_eq!(run(&["--token", admin(&cluster)]).code, Some(0));
 
-    let nobody = run(&[]);
-    assert_eq!(nobody.code, Some(1), "{nobody:?}");
+    let anonymous = run(&[]);
+    assert_eq!(anonymous.code, Some(1), "{anonymous:?}");
     assert!(
-        nobody.err.contains("STINT_TOKEN"),
-        "the error should explain how to pass a token: {nobody:?}"
+        anonymous.err.contains("STINT_TOKEN"),
+        "the error should explain how to pass a token: {anonymous:?}"
     );
     assert_eq!(run(&["--token-file", "nowhere"]).code, Some(2));
-    let (id, _) = give(&cluster, 0, "ann", "viewer");
+    let (id, _) = create_token(&cluster, 0, "ann", "viewer");
     let revoke = |id: &str| {
         stint(&["token", "revoke", id, "--address", &address, "--token", admin(&cluster)]).code
     };
@@ -165,7 +165,7 @@ fn initial_token_file_is_private_and_not_overwritten() {
 /// `sha256sum FILE` includes the file's trailing newline in the hash.
 #[test]
 fn hash_of_a_token_file_is_accepted() {
-    let options = Options { replicas: 1, is_closed: true, ..Options::default() };
+    let options = Options { replicas: 1, requires_token: true, ..Options::default() };
     let mut cluster = Cluster::prepare(&options);
     let file = cluster.dir().join("admin.token");
     fs::write(&file, format!("{}\n", admin(&cluster))).expect("I/O error");
@@ -174,21 +174,21 @@ fn hash_of_a_token_file_is_accepted() {
         .expect("I/O error");
     cluster.spawn(0);
     wait_for("the token to be known", || match cluster.get(0, "/api/v0/tokens") {
-        Ok(answer) if answer.status == 200 => Ok(()),
+        Ok(response) if response.status == 200 => Ok(()),
         other => Err(other),
     });
 }
 
 #[test]
 fn audit_log_is_replicated_and_survives_a_restart() {
-    let mut cluster = closed(3);
-    let (id, ann) = give(&cluster, 0, "ann", "operator");
+    let mut cluster = cluster_with_tokens(3);
+    let (id, ann) = create_token(&cluster, 0, "ann", "operator");
     assert_eq!(status(&cluster, 1, "POST", "/api/v0/jobs", &ann).0, 202);
     cluster.delete(2, &format!("/api/v0/tokens/{id}")).expect("request failed");
     let audit = |cluster: &Cluster, i: usize| {
-        let answer = cluster.get(i, "/api/v0/audit?limit=0").expect("request failed");
-        assert_eq!(answer.status, 200, "{answer:?}");
-        answer.json()["records"].clone()
+        let response = cluster.get(i, "/api/v0/audit?limit=0").expect("request failed");
+        assert_eq!(response.status, 200, "{response:?}");
+        response.json()["records"].clone()
     };
     let before = audit(&cluster, 0);
     let changes: Vec<_> = before
@@ -230,21 +230,21 @@ fn audit_log_is_replicated_and_survives_a_restart() {
 
 #[test]
 fn reset_admin_recovers_from_lost_admin_tokens() {
-    let mut cluster = closed(3);
+    let mut cluster = cluster_with_tokens(3);
     let lost = admin(&cluster).to_owned();
     let refused = (401, "NOT_AUTHENTICATED".to_owned());
     let config = cluster.replicas[2].config.to_str().expect("invalid path").to_owned();
     let file = cluster.dir().join("found");
     let args = ["token", "reset-admin", "--config", &config, "--admin-token-file"];
     let reset = || stint(&[&args[..], &[file.to_str().expect("invalid path")]].concat());
-    let drawn = reset();
-    assert_eq!(drawn.code, Some(0), "{drawn:?}");
-    let beside = cluster.replicas[2].data_dir.join("admin_token_reset");
-    let hash = fs::read(&beside).expect("I/O error");
-    assert!(drawn.err.contains("restart replica 000000000003"), "{drawn:?}");
-    let found = fs::read_to_string(&file).expect("no token").trim().to_owned();
+    let generated = reset();
+    assert_eq!(generated.code, Some(0), "{generated:?}");
+    let hash_file = cluster.replicas[2].data_dir.join("admin_token_reset");
+    let hash = fs::read(&hash_file).expect("I/O error");
+    assert!(generated.err.contains("restart replica 000000000003"), "{generated:?}");
+    let new_token = fs::read_to_string(&file).expect("no token").trim().to_owned();
     assert_eq!(
-        status(&cluster, 2, "GET", "/api/v0/tokens", &found),
+        status(&cluster, 2, "GET", "/api/v0/tokens", &new_token),
         refused,
         "the replica has not restarted yet"
     );
@@ -254,11 +254,11 @@ fn reset_admin_recovers_from_lost_admin_tokens() {
     cluster.spawn(2);
     for i in 0..3 {
         wait_for("the new token to be accepted", || {
-            let seen = status(&cluster, i, "GET", "/api/v0/tokens", &found);
+            let seen = status(&cluster, i, "GET", "/api/v0/tokens", &new_token);
             if seen.0 == 200 { Ok(()) } else { Err(seen) }
         });
     }
-    cluster.admin = Some(found.clone());
+    cluster.admin = Some(new_token.clone());
     let audit = cluster.get(0, "/api/v0/audit").expect("request failed").json();
     let record = &audit["records"][0];
     assert_eq!(record["operation"], "ResetAdmin", "{audit}");
@@ -272,21 +272,22 @@ fn reset_admin_recovers_from_lost_admin_tokens() {
 
     // The reset applies only once. A restart does not bring back the revoked token, even if the replica was
     // killed before it could delete the hash.
-    assert!(!beside.exists(), "the hash file should be deleted");
-    let (_, other) = give(&cluster, 0, "ann", "admin");
+    assert!(!hash_file.exists(), "the hash file should be deleted");
+    let (_, other) = create_token(&cluster, 0, "ann", "admin");
     cluster.admin = Some(other);
-    let found_id = tokens["tokens"][1]["id"].as_str().expect("no ID");
-    let revoked = cluster.delete(0, &format!("/api/v0/tokens/{found_id}")).expect("request failed");
+    let new_token_id = tokens["tokens"][1]["id"].as_str().expect("no ID");
+    let revoked =
+        cluster.delete(0, &format!("/api/v0/tokens/{new_token_id}")).expect("request failed");
     assert_eq!(revoked.status, 204);
     cluster.stop(2);
-    fs::write(&beside, &hash).expect("I/O error");
+    fs::write(&hash_file, &hash).expect("I/O error");
     cluster.spawn(2);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     wait_for("the hash file to be deleted", || {
-        if beside.exists() { Err(cluster.log_tail(2)) } else { Ok(()) }
+        if hash_file.exists() { Err(cluster.log_tail(2)) } else { Ok(()) }
     });
-    assert_eq!(status(&cluster, 2, "GET", "/api/v0/tokens", &found), refused);
-    assert!(!cluster.log(2).contains(&found), "a token was logged");
+    assert_eq!(status(&cluster, 2, "GET", "/api/v0/tokens", &new_token), refused);
+    assert!(!cluster.log(2).contains(&new_token), "a token was logged");
 }
 
 #[test]

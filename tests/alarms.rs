@@ -12,7 +12,7 @@ use crate::harness::program::{Run, stint};
 use crate::harness::{Cluster, Options, wait_for};
 
 /// Sends each notification as a `noop` job, whose parameters hold its content.
-const TOLD: &str = r#"
+const NOTIFIER: &str = r#"
 [defaults]
 notify = { failure = "pager", recovery = "pager" }
 [notifiers.pager]
@@ -48,11 +48,11 @@ rate = "1/h"
 
 fn declare(cluster: &Cluster, text: &str) {
     wait_for_newest_level(cluster);
-    let body = json!({"text": format!("{TOLD}{text}")}).to_string();
+    let body = json!({"text": format!("{NOTIFIER}{text}")}).to_string();
     wait_for("the declarations", || {
-        let answer = cluster.post(0, "/api/v0/declarations", &body)?;
-        assert_ne!(answer.status, 400, "{answer:?}");
-        if answer.status == 200 { Ok(()) } else { Err(answer.body) }
+        let response = cluster.post(0, "/api/v0/declarations", &body)?;
+        assert_ne!(response.status, 400, "{response:?}");
+        if response.status == 200 { Ok(()) } else { Err(response.body) }
     });
 }
 
@@ -64,14 +64,14 @@ fn run(cluster: &Cluster, args: &[&str]) -> Run {
 }
 
 /// Runs a command that must succeed, and returns its stdout.
-fn done(cluster: &Cluster, line: &str) -> String {
+fn run_ok(cluster: &Cluster, line: &str) -> String {
     let run = run(cluster, &line.split(' ').collect::<Vec<_>>());
     assert_eq!(run.code, Some(0), "{line}: {run:?}");
     run.out
 }
 
 /// Summarizes each value by these fields, and returns the sorted lines.
-fn brief<'a>(all: impl Iterator<Item = &'a Value>, fields: &[&str]) -> Vec<String> {
+fn summarize<'a>(all: impl Iterator<Item = &'a Value>, fields: &[&str]) -> Vec<String> {
     let line = |one: &Value| {
         let words = fields.iter().filter_map(|field| one[field].as_str());
         words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
@@ -83,24 +83,24 @@ fn brief<'a>(all: impl Iterator<Item = &'a Value>, fields: &[&str]) -> Vec<Strin
 
 /// Waits until exactly these items need attention. Warnings are ignored, because they may be about the test
 /// machine.
-fn needs(cluster: &Cluster, i: usize, expected: &[&str]) -> Vec<Value> {
+fn wait_for_attention(cluster: &Cluster, i: usize, expected: &[&str]) -> Vec<Value> {
     wait_for(&format!("{expected:?}"), || {
         let found = cluster.get(i, "/api/v0/attention")?.json();
         let items = found["items"].as_array().ok_or_else(|| found.to_string())?;
         let ours = items.iter().filter(|item| item["kind"] != "warning");
-        let is_it = brief(ours, &["kind", "action", "name"]) == expected;
-        if is_it { Ok(items.clone()) } else { Err(found.to_string()) }
+        let is_expected = summarize(ours, &["kind", "action", "name"]) == expected;
+        if is_expected { Ok(items.clone()) } else { Err(found.to_string()) }
     })
 }
 
 /// Returns the parameters of all notifications, newest first.
-fn told(cluster: &Cluster, i: usize) -> Vec<Value> {
+fn notifications(cluster: &Cluster, i: usize) -> Vec<Value> {
     let jobs = wait_for("the notifications", || cluster.list(i, "action=noop"));
     jobs.iter().map(|job| job["parameters"].clone()).collect()
 }
 
 /// Brings one job to `status`, submits a second one, and returns why the second one waits.
-fn second_waits(cluster: &Cluster, first: &str, status: &str, second: &str) -> Value {
+fn second_job_wait_detail(cluster: &Cluster, first: &str, status: &str, second: &str) -> Value {
     let submit = |action: &str| {
         let job = json!({"action": action, "parameters": {"customer": "acme"}});
         cluster.submit(0, &job.to_string())
@@ -116,35 +116,41 @@ fn alarms_survive_cron_deletion_and_failover() {
     let mut cluster = Cluster::start(&Options { worker, lease_ttl, ..Options::default() });
     let leader = cluster.leader();
     let (other, drained) = ((leader + 1) % 3, cluster.replicas[leader].id.clone());
-    done(&cluster, &format!("worker drain {drained}"));
+    run_ok(&cluster, &format!("worker drain {drained}"));
     declare(&cluster, &JOBS.replace("DIR", &cluster.dir().display().to_string()));
-    done(&cluster, "cron pause backup --name paused");
-    done(&cluster, "cron delete backup --name deleted");
-    done(&cluster, "cron run backup --name nightly");
-    let of_pool = json!({"kind": "limit", "limit": "database", "maxRunning": 1});
-    assert_eq!(second_waits(&cluster, "long", "running", "behind"), of_pool);
-    let of_key = json!({"kind": "concurrency_key", "key": "acme", "maxRunning": 1});
-    assert_eq!(second_waits(&cluster, "sync", "running", "sync"), of_key);
-    let rate = second_waits(&cluster, "seldom", "done", "seldom");
+    run_ok(&cluster, "cron pause backup --name paused");
+    run_ok(&cluster, "cron delete backup --name deleted");
+    run_ok(&cluster, "cron run backup --name nightly");
+    let limit_detail = json!({"kind": "limit", "limit": "database", "maxRunning": 1});
+    assert_eq!(second_job_wait_detail(&cluster, "long", "running", "behind"), limit_detail);
+    let key_detail = json!({"kind": "concurrency_key", "key": "acme", "maxRunning": 1});
+    assert_eq!(second_job_wait_detail(&cluster, "sync", "running", "sync"), key_detail);
+    let rate = second_job_wait_detail(&cluster, "seldom", "done", "seldom");
     assert!(rate["kind"] == "rate" && rate["action"] == "seldom", "{rate}");
 
     cluster.kill(leader);
 
     let alarms = ["late behind", "missing backup deleted", "missing backup paused", "slow long"];
-    let items =
-        needs(&cluster, other, &[&["draining", "failing backup nightly"], &alarms[..]].concat());
-    let events = brief(told(&cluster, other).iter(), &["event", "action", "schedule"]);
+    let items = wait_for_attention(
+        &cluster,
+        other,
+        &[&["draining", "failing backup nightly"], &alarms[..]].concat(),
+    );
+    let events = summarize(notifications(&cluster, other).iter(), &["event", "action", "schedule"]);
     assert_eq!(events, [&["failure backup nightly"], &alarms[..]].concat());
     let failed = items[0]["jobID"].as_str().expect("no failed job");
     let (status, retry) = (run(&cluster, &["status"]), format!("job retry {failed}"));
     assert_eq!(status.code, Some(1), "{status:?}");
-    for said in ["exit code 3", &retry, "was deleted", "stint cron resume backup --name paused"] {
-        assert!(status.out.contains(said), "{said}: {}", status.out);
+    for output in ["exit code 3", &retry, "was deleted", "stint cron resume backup --name paused"] {
+        assert!(status.out.contains(output), "{output}: {}", status.out);
     }
-    let crons = done(&cluster, "cron list");
+    let crons = run_ok(&cluster, "cron list");
     assert!(crons.contains("error, exit 3") && crons.contains("1x since"), "{crons}");
-    let of_job = done(&cluster, &format!("job notifications {failed}"));
-    assert!(of_job.lines().count() == 2 && of_job.contains("failure"), "{of_job}");
+    let job_notifications = run_ok(&cluster, &format!("job notifications {failed}"));
+    assert!(
+        job_notifications.lines().count() == 2 && job_notifications.contains("failure"),
+        "{job_notifications}"
+    );
     let page = cluster.get(other, "/metrics").expect("request failed").body;
     let lines: BTreeSet<_> = page.lines().collect();
     for line in [
@@ -157,10 +163,14 @@ fn alarms_survive_cron_deletion_and_failover() {
     }
 
     std::fs::write(cluster.dir().join("mended"), "").expect("I/O error");
-    done(&cluster, &retry);
-    done(&cluster, "job cancel --action long");
-    needs(&cluster, other, &["draining", "missing backup deleted", "missing backup paused"]);
+    run_ok(&cluster, &retry);
+    run_ok(&cluster, "job cancel --action long");
+    wait_for_attention(
+        &cluster,
+        other,
+        &["draining", "missing backup deleted", "missing backup paused"],
+    );
 
     cluster.kill((leader + 2) % 3);
-    needs(&cluster, other, &["critical"]);
+    wait_for_attention(&cluster, other, &["critical"]);
 }

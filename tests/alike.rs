@@ -3,9 +3,9 @@
 //! The operations come from `docs.json` and from reflection. A new operation fails these tests until
 //! `examples.rs` has examples for it.
 
-mod ask;
 mod examples;
 mod fields;
+mod protocols;
 mod shape;
 
 use std::collections::BTreeSet;
@@ -15,13 +15,13 @@ use serde_json::{Value, json};
 use crate::harness::document::Document;
 use crate::harness::reflection::Methods;
 use crate::harness::{Cluster, Options};
-use ask::Answer;
+use protocols::Outcome;
 
 /// Starts a cluster that requires tokens, so that the token operations are covered too.
-fn house() -> (Cluster, Document, Methods) {
+fn setup() -> (Cluster, Document, Methods) {
     let options = Options {
         replicas: 1,
-        is_closed: true,
+        requires_token: true,
         capacity: "{ scan = 2 }",
         actions: "[actions.say]\ncommand = [\"/bin/sh\", \"-c\", \"echo one; echo two >&2; echo three\"]\n",
         ..Options::default()
@@ -36,11 +36,11 @@ fn house() -> (Cluster, Document, Methods) {
 
 #[test]
 fn both_protocols_return_the_same_responses() {
-    let (cluster, document, methods) = house();
+    let (cluster, document, methods) = setup();
     let described: BTreeSet<_> = document.operations.iter().map(|one| one.name.clone()).collect();
-    let there: BTreeSet<_> = methods.by_name.keys().cloned().collect();
-    assert_eq!(described, there, "docs.json and reflection");
-    let mut wrong = Vec::new();
+    let reflected: BTreeSet<_> = methods.by_name.keys().cloned().collect();
+    assert_eq!(described, reflected, "docs.json and reflection");
+    let mut errors = Vec::new();
     for operation in &document.operations {
         let method = &methods.by_name[&operation.name];
         // No two backups are identical. The `disaster` tests restore one from each protocol.
@@ -48,31 +48,31 @@ fn both_protocols_return_the_same_responses() {
             continue;
         }
         for example in examples::of(&operation.name, &cluster) {
-            let by_http = ask::by_http(&cluster, operation, &example);
-            let by_grpc = ask::by_grpc(&methods, method, &example);
+            let by_http = protocols::by_http(&cluster, operation, &example);
+            let by_grpc = protocols::by_grpc(&methods, method, &example);
             let is_expected = match (&by_http, example.refusal) {
-                (Answer::Yes(_), None) => true,
-                (Answer::No { code, .. }, Some(expected)) => code == expected,
-                (Answer::Yes(_), Some(_)) | (Answer::No { .. }, None) => false,
+                (Outcome::Success(_), None) => true,
+                (Outcome::Failure { code, .. }, Some(expected)) => code == expected,
+                (Outcome::Success(_), Some(_)) | (Outcome::Failure { .. }, None) => false,
             };
             if by_http != by_grpc || !is_expected {
-                wrong
+                errors
                     .push(format!("{}: {example:?}\n  {by_http:?}\n  {by_grpc:?}", operation.name));
             }
         }
     }
-    assert!(wrong.is_empty(), "{} failures:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(errors.is_empty(), "{} failures:\n{}", errors.len(), errors.join("\n"));
 }
 
 /// Returns the latest audit record.
-fn latest(cluster: &Cluster) -> Value {
-    let answer = cluster.get(0, "/api/v0/audit?limit=1").expect("request failed").json();
-    answer["records"][0].clone()
+fn latest_audit_record(cluster: &Cluster) -> Value {
+    let response = cluster.get(0, "/api/v0/audit?limit=1").expect("request failed").json();
+    response["records"][0].clone()
 }
 
 /// Returns the examples of an operation, adjusted so that they really change something. Some are dry runs by
 /// default.
-fn of_change(operation: &str, cluster: &Cluster) -> Vec<examples::Example> {
+fn mutating_examples(operation: &str, cluster: &Cluster) -> Vec<examples::Example> {
     let mut examples = examples::of(operation, cluster);
     if operation == "PutCron" {
         // Putting an identical cron again would change nothing.
@@ -100,27 +100,27 @@ fn of_change(operation: &str, cluster: &Cluster) -> Vec<examples::Example> {
 }
 
 /// Operations that a single replica rejects. The `members` and `placement` tests check their audit records.
-const OF_SEVERAL: &[&str] =
+const NEED_SEVERAL_REPLICAS: &[&str] =
     &["RemoveReplica", "TransferLeader", "RevokeWorker", "ConfirmWorkerOff"];
 
 #[test]
 fn both_protocols_audit_every_change() {
-    let (cluster, document, methods) = house();
+    let (cluster, document, methods) = setup();
     let mut missing = Vec::new();
     let changes = document.operations.iter().filter(|one| one.method != "GET");
-    for operation in changes.filter(|one| !OF_SEVERAL.contains(&one.name.as_str())) {
+    for operation in changes.filter(|one| !NEED_SEVERAL_REPLICAS.contains(&one.name.as_str())) {
         let method = &methods.by_name[&operation.name];
         let (mut by_http, mut by_grpc) = (false, false);
-        for example in of_change(&operation.name, &cluster) {
-            let has_left = |ask: &dyn Fn() -> Answer| {
-                let before = latest(&cluster);
-                let answer = ask();
-                let after = latest(&cluster);
-                let is_its_own = after["user"] == "admin" && after["remote"] != "";
-                matches!(answer, Answer::Yes(_)) && before != after && is_its_own
+        for example in mutating_examples(&operation.name, &cluster) {
+            let is_audited = |send: &dyn Fn() -> Outcome| {
+                let before = latest_audit_record(&cluster);
+                let response = send();
+                let after = latest_audit_record(&cluster);
+                let is_by_caller = after["user"] == "admin" && after["remote"] != "";
+                matches!(response, Outcome::Success(_)) && before != after && is_by_caller
             };
-            by_http |= has_left(&|| ask::by_http(&cluster, operation, &example));
-            by_grpc |= has_left(&|| ask::by_grpc(&methods, method, &example));
+            by_http |= is_audited(&|| protocols::by_http(&cluster, operation, &example));
+            by_grpc |= is_audited(&|| protocols::by_grpc(&methods, method, &example));
         }
         if !(by_http && by_grpc) {
             missing.push(format!("{}: {by_http} by HTTP, {by_grpc} by gRPC", operation.name));
@@ -131,12 +131,12 @@ fn both_protocols_audit_every_change() {
 
 #[test]
 fn both_protocols_have_the_same_fields() {
-    let (_cluster, document, methods) = house();
-    let mut wrong = Vec::new();
+    let (_cluster, document, methods) = setup();
+    let mut errors = Vec::new();
     for operation in &document.operations {
         let method = &methods.by_name[&operation.name];
-        wrong.extend(fields::of_request(operation, &method.input()));
-        wrong.extend(fields::of_answer(&document, operation, &method.output()));
+        errors.extend(fields::request_difference(operation, &method.input()));
+        errors.extend(fields::response_differences(&document, operation, &method.output()));
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
 }

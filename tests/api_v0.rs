@@ -27,8 +27,8 @@ fn cluster() -> (Cluster, std::path::PathBuf) {
     let cluster = Cluster::start(&options);
     for replica in &cluster.replicas[1..] {
         let path = format!("/api/v0/workers/{}/capacity", replica.id);
-        let answer = cluster.post(0, &path, r#"{"capacityMap":{}}"#).expect("request failed");
-        assert_eq!(answer.status, 202, "{answer:?}");
+        let response = cluster.post(0, &path, r#"{"capacityMap":{}}"#).expect("request failed");
+        assert_eq!(response.status, 202, "{response:?}");
     }
     (cluster, gates)
 }
@@ -63,8 +63,8 @@ fn job_waits_until_its_capacity_is_free() {
     assert_eq!(waiting["status"], "waiting", "{waiting}");
     assert_eq!(waiting["workerID"], "", "{waiting}");
     assert_eq!(waiting["waitReason"], "the capacity scan: 1 is in use", "{waiting}");
-    let answer = cluster.get(1, "/api/v0/jobs?running=true").expect("request failed");
-    let running = answer.json();
+    let response = cluster.get(1, "/api/v0/jobs?running=true").expect("request failed");
+    let running = response.json();
     assert_eq!(running["jobs"].as_array().map(Vec::len), Some(2), "{running}");
 
     fs::write(gates.join("0"), "").expect("I/O error");

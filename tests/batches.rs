@@ -8,7 +8,7 @@ use stint_client::{Client, v0};
 use crate::actions::wait_for_newest_level;
 use crate::harness::cluster::path;
 use crate::harness::program::stint;
-use crate::harness::{Cluster, Options, PATIENCE, wait_for};
+use crate::harness::{Cluster, Options, TIMEOUT, wait_for};
 
 const ACTIONS: &str = r#"
 [actions.scan]
@@ -24,7 +24,7 @@ fn cluster(replicas: usize) -> Cluster {
     cluster
 }
 
-fn scans(cluster: &Cluster, i: usize) -> Value {
+fn due_scan_count(cluster: &Cluster, i: usize) -> Value {
     wait_for("the queue", || {
         let all = cluster.get(i, "/api/v0/queues")?.json();
         let scan = all["queues"].as_array().into_iter().flatten().find(|it| it["action"] == "scan");
@@ -37,12 +37,12 @@ fn batch_is_atomic_and_shares_keys_with_single_jobs() {
     let mut cluster = cluster(1);
     let single =
         ["job", "submit", "noop", "--idempotency-key", "old", "--address", &cluster.addresses()];
-    let over = stint(&single).out.trim().to_owned();
-    cluster.wait_for_status(0, &over, "done");
+    let finished = stint(&single).out.trim().to_owned();
+    cluster.wait_for_status(0, &finished, "done");
     // After the restart, the job's record is only on disk.
     cluster.stop(0);
     cluster.spawn(0);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     let post = |last: &Value| {
         let old = json!({"action": "noop", "idempotencyKey": "old"});
         let new = json!({"action": "scan", "idempotencyKey": "new", "uniqueKey": "one"});
@@ -56,20 +56,21 @@ fn batch_is_atomic_and_shares_keys_with_single_jobs() {
         (json!("scan"), 400, "jobs[4]: expected an object"),
         (json!({"action": "noop", "idempotencyKey": "new"}), 409, "jobs[4]: an earlier job"),
     ] {
-        let answer = post(&last);
-        assert!(answer.status == status && answer.body.contains(words), "{last}: {answer:?}");
+        let response = post(&last);
+        assert!(response.status == status && response.body.contains(words), "{last}: {response:?}");
     }
     let other = r#"{"jobs":[{"action":"scan"},{"action":"scan","idempotencyKey":"old"}]}"#;
-    let answer = cluster.post(0, "/api/v0/jobs/batch", other).expect("request failed");
-    assert!(answer.status == 409 && answer.body.contains(&over), "{answer:?}");
-    assert_eq!(scans(&cluster, 0), 0);
+    let response = cluster.post(0, "/api/v0/jobs/batch", other).expect("request failed");
+    assert!(response.status == 409 && response.body.contains(&finished), "{response:?}");
+    assert_eq!(due_scan_count(&cluster, 0), 0);
 
-    let answer = post(&json!({"action": "scan", "uniqueKey": "one"})).json();
-    let (new, plain) = (&answer["jobs"][1]["id"], &answer["jobs"][2]["id"]);
-    let expected = [(&json!(over), true), (new, false), (plain, false), (new, true), (new, true)];
+    let response = post(&json!({"action": "scan", "uniqueKey": "one"})).json();
+    let (new, plain) = (&response["jobs"][1]["id"], &response["jobs"][2]["id"]);
+    let expected =
+        [(&json!(finished), true), (new, false), (plain, false), (new, true), (new, true)];
     let expected = expected.map(|(id, existing)| json!({"id": id, "existing": existing}));
-    assert_eq!(answer, json!({"jobs": expected}));
-    assert_eq!(scans(&cluster, 0), 2);
+    assert_eq!(response, json!({"jobs": expected}));
+    assert_eq!(due_scan_count(&cluster, 0), 2);
 }
 
 #[test]
@@ -78,7 +79,7 @@ fn batch_key_returns_the_same_jobs_after_failover() {
     let runtime = tokio::runtime::Runtime::new().expect("no runtime");
     let client = Client::builder()
         .endpoints(cluster.endpoints())
-        .deadline(PATIENCE)
+        .deadline(TIMEOUT)
         .build()
         .expect("client failed");
     let submit = |key: &str| -> Vec<String> {
@@ -91,7 +92,7 @@ fn batch_key_returns_the_same_jobs_after_failover() {
     cluster.kill(leader);
     assert_eq!(submit("monday"), first);
     assert_ne!(submit("tuesday"), first);
-    assert_eq!(scans(&cluster, (leader + 1) % 3), 600);
+    assert_eq!(due_scan_count(&cluster, (leader + 1) % 3), 600);
 }
 
 #[test]
@@ -117,7 +118,7 @@ fn resubmitting_a_corrected_file_creates_no_duplicates() {
     };
     let run = submit("", r#"{"deadline":"soon"}"#);
     assert!(run.code == Some(2) && run.err.contains("jobs.jsonl:10002: deadline: "), "{run:?}");
-    assert_eq!(scans(&cluster, 0), 0);
+    assert_eq!(due_scan_count(&cluster, 0), 0);
 
     let run = submit("", r#"{"action":"scna"}"#);
     assert!(run.code == Some(7) && run.err.contains("jobs.jsonl:10002: action"), "{run:?}");
@@ -125,7 +126,7 @@ fn resubmitting_a_corrected_file_creates_no_duplicates() {
 
     let run = submit(r#"{"priority":1}"#, r#"{"action":"scan"}"#);
     assert_eq!((run.code, run.out.lines().count()), (Some(0), 10_002), "{}", run.err);
-    assert_eq!(scans(&cluster, 0), 10_002);
+    assert_eq!(due_scan_count(&cluster, 0), 10_002);
     let tenth = cluster.job(0, run.out.lines().nth(9).expect("no ID"));
     assert_eq!(tenth["parameters"]["N"], "4");
 }

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use crate::harness::program::{STINT, stint};
-use crate::harness::{Cluster, Options, PATIENCE, wait_for};
+use crate::harness::{Cluster, Options, TIMEOUT, wait_for};
 
 const ACTIONS: &str = r#"
 [actions.say]
@@ -72,8 +72,8 @@ fn followed_log_has_each_line_once_across_failover() {
     let victim = cluster.replicas.iter().position(|replica| worker != replica.id.as_str());
     let victim = victim.expect("no other replica");
     // Make it the leader, so that its death forces an election.
-    let (id_of_victim, addresses) = (&cluster.replicas[victim].id, cluster.addresses());
-    let run = stint(&["cluster", "transfer-leader", id_of_victim, "--address", &addresses]);
+    let (victim_id, addresses) = (&cluster.replicas[victim].id, cluster.addresses());
+    let run = stint(&["cluster", "transfer-leader", victim_id, "--address", &addresses]);
     assert_eq!(run.code, Some(0), "{run:?}");
     let mut order = vec![cluster.replicas[victim].address.clone()];
     order.extend(cluster.endpoints());
@@ -141,7 +141,7 @@ fn crons_action_configs_and_settings() {
     );
     assert_eq!(json(&["settings", "get"]), settings);
 
-    for (args, code, complaint) in [
+    for (args, code, expected_error) in [
         (&["cron", "get", "say"][..], 7, "\" has no cron"),
         (&["cron", "delete", "say"], 7, "stint cron list"),
         (&["action-config", "delete", "say"], 7, "stint action-config list"),
@@ -150,7 +150,7 @@ fn crons_action_configs_and_settings() {
     ] {
         let run = stint(&[&["--address", addresses.as_str()], args].concat());
         assert_eq!(run.code, Some(code), "{args:?}: {run:?}");
-        assert!(run.err.contains(complaint), "{args:?}: {run:?}");
+        assert!(run.err.contains(expected_error), "{args:?}: {run:?}");
     }
 }
 
@@ -186,8 +186,8 @@ fn queries_change_nothing_and_accept_any_id_spelling() {
         assert!(run(&["job", "get", &spelling]).out.contains(id.as_str()), "{spelling}");
     }
     let worker = cluster.replicas[0].id.to_uppercase();
-    let of_worker = run(&["job", "list", "--worker", &worker]).out;
-    assert!(of_worker.contains(id.as_str()), "{of_worker}");
+    let worker_jobs = run(&["job", "list", "--worker", &worker]).out;
+    assert!(worker_jobs.contains(id.as_str()), "{worker_jobs}");
 
     let shown = run(&["worker", "capacity", &worker]).out;
     assert!(shown.lines().any(|line| line.starts_with("scan  2")), "{shown}");
@@ -266,22 +266,22 @@ fn dev_starts_a_cluster_that_exits_with_it() {
         .expect("spawn failed");
     let addresses: Vec<_> = (0..3).map(|i| format!("127.0.0.1:{}", base + i)).collect();
     let id = wait_for("the cluster to accept a job", || {
-        let answer = crate::harness::http::post(
+        let response = crate::harness::http::post(
             &addresses[2],
             "/api/v0/jobs",
             r#"{"action":"noop","retries":0}"#,
         )?;
-        match answer.status {
-            202 => Ok(answer.json()["id"].as_str().expect("no ID").to_owned()),
-            _ => Err(format!("{answer:?}")),
+        match response.status {
+            202 => Ok(response.json()["id"].as_str().expect("no ID").to_owned()),
+            _ => Err(format!("{response:?}")),
         }
     });
     let waited = stint(&["--address", &addresses.join(","), "job", "wait", &id]);
     assert_eq!(waited.code, Some(0), "{waited:?}");
-    let said = BufReader::new(dev.stdout.take().expect("no pipe"));
+    let output = BufReader::new(dev.stdout.take().expect("no pipe"));
     let (found, is_open) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
-        let mut lines = said.lines().map_while(Result::ok);
+        let mut lines = output.lines().map_while(Result::ok);
         if lines.any(|line| {
             line.starts_with("The cluster is open: ") && line.contains("without a token")
         }) {
@@ -290,7 +290,7 @@ fn dev_starts_a_cluster_that_exits_with_it() {
         // Keep reading, so that its later output does not hit a closed pipe.
         lines.for_each(drop);
     });
-    is_open.recv_timeout(PATIENCE).expect("no notice that the cluster is open");
+    is_open.recv_timeout(TIMEOUT).expect("no notice that the cluster is open");
 
     // Its replicas exit even if it is killed without a chance to clean up.
     dev.kill().expect("kill failed");

@@ -1,8 +1,8 @@
 //! Cluster basics: bootstrap, forwarding, restart, leadership transfer, configuration, both protocols and
 //! TLS.
 
+mod bootstrap;
 mod configuration;
-mod founding;
 mod protocols;
 mod restart;
 mod tls;

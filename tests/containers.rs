@@ -42,7 +42,9 @@ impl Engine {
     /// Runs a script against this engine, with the image as `$1`, and returns its stdout.
     fn shell(&self, script: &str) -> String {
         let host = format!("unix://{}", self.socket);
-        printed(Command::new("sh").args(["-ec", script, "-", self.image]).env("DOCKER_HOST", host))
+        stdout_of(
+            Command::new("sh").args(["-ec", script, "-", self.image]).env("DOCKER_HOST", host),
+        )
     }
 
     /// Starts a cluster whose workers use this engine, may mount `dir` and read their secrets from it.
@@ -76,7 +78,7 @@ impl Engine {
     }
 }
 
-fn printed(command: &mut Command) -> String {
+fn stdout_of(command: &mut Command) -> String {
     let output = command.output().expect("spawn failed");
     assert!(output.status.success(), "{command:?}: {output:?}");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()

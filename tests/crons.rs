@@ -6,10 +6,10 @@
 mod clocks;
 mod command;
 pub(crate) mod counted;
+mod faults;
 pub(crate) mod plan;
-mod trouble;
+pub(crate) mod recorder;
 mod verdict;
-pub(crate) mod witness;
 
 use std::time::{Duration, Instant};
 
@@ -31,40 +31,40 @@ fn each_tick_is_accounted_for_when_leaders_are_killed() {
     check(Duration::from_secs(20), false);
 }
 
-fn check(time: Duration, with_all_troubles: bool) {
+fn check(time: Duration, with_all_faults: bool) {
     let out = tempfile::TempDir::new().expect("no temp dir");
     let crons = plan::crons();
     let mut cluster = Cluster::start(&Options {
         actions: Box::leak(plan::actions(&crons, out.path()).into_boxed_str()),
         lease_ttl: "5s",
-        has_hosts: with_all_troubles,
+        has_hosts: with_all_faults,
         ..Options::default()
     });
-    let witness = witness::Witness::watch(&cluster.addresses());
+    let recorder = recorder::TickRecorder::watch(&cluster.addresses());
     let mut put: Vec<_> = crons.iter().map(|cron| cron.put(&cluster)).collect();
     // Repeat a put, as a client does after a lost response. It changes nothing, although the cron has already
     // ticked.
     wait_for("a tick", || {
-        witness.told().iter().any(|told| told.action == put[0].action).then_some(()).ok_or(())
+        recorder.events().iter().any(|event| event.action == put[0].action).then_some(()).ok_or(())
     });
     put[0] = crons[0].put(&cluster);
     // Measure the downtime caused by leader kills at the same time.
     let addresses = cluster.endpoints();
     let (began, mut load) = (
         Instant::now(),
-        Load::start(addresses, Clients { meet_failures: true, ..Clients::default() }),
+        Load::start(addresses, Clients { tolerate_errors: true, ..Clients::default() }),
     );
-    trouble::make(&mut cluster, time, with_all_troubles);
+    faults::inject(&mut cluster, time, with_all_faults);
     let longest = longest_gap(began, load.end().iter().map(|job| job.at));
-    let verdict = verdict::reach(&cluster, &put, witness, out.path(), 0);
-    if !with_all_troubles {
+    let verdict = verdict::verify(&cluster, &put, recorder, out.path(), 0);
+    if !with_all_faults {
         let late = Duration::from_millis(verdict.late_ms.last().copied().unwrap_or(0));
         assert!(
             late <= longest + Duration::from_secs(1),
             "a tick was decided {late:?} late, but the longest downtime was {longest:?}"
         );
     }
-    if with_all_troubles {
+    if with_all_faults {
         let has_seen = |what| (0..3).any(|i| cluster.log(i).contains(what));
         assert!(has_seen("differs from cluster time"), "no clock skew was detected");
         assert!(has_seen("a peer cannot be reached"), "no partition was detected");

@@ -41,7 +41,7 @@ fn cluster() -> Cluster {
     let text = fs::read_to_string(config).expect("config I/O failed");
     fs::write(config, text.replace(worker, "declared_actions = false")).expect("I/O error");
     (0..3).for_each(|i| cluster.spawn(i));
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     wait_for_newest_level(&cluster);
     cluster
 }
@@ -55,7 +55,7 @@ fn apply(cluster: &Cluster, text: &str, options: &[&str]) -> Run {
 }
 
 /// Waits for a `greet` job with this output, and returns it.
-fn greeted(cluster: &Cluster, words: &str) -> Value {
+fn wait_for_greeting(cluster: &Cluster, words: &str) -> Value {
     wait_for(&format!("a job that prints {words}"), || {
         let jobs = cluster.list(0, "action=greet&status=done")?;
         let found = jobs.iter().find(|job| {
@@ -73,7 +73,7 @@ fn a_file_is_applied_runs_is_changed_and_pruned() {
     let planned = apply(&cluster, &both, &["--dry-run"]);
     assert_eq!(planned.code, Some(2), "{planned:?}");
     for line in ["+ action greet", "+ schedule of greet", "+ schedule ann of greet"] {
-        assert!(planned.out.lines().any(|said| said == line), "{line}: {planned:?}");
+        assert!(planned.out.lines().any(|output| output == line), "{line}: {planned:?}");
     }
     let exported = || stint(&["export", "--address", &cluster.addresses()]).out;
     assert!(!exported().contains('['), "a dry run must change nothing");
@@ -85,11 +85,11 @@ fn a_file_is_applied_runs_is_changed_and_pruned() {
         assert_eq!((again.code, again.out.as_str()), (Some(0), ""), "{}", again.err);
     }
     let file = exported();
-    let of_export = apply(&cluster, &file, &["--dry-run", "--prune"]);
-    assert_eq!(of_export.code, Some(0), "{file}{of_export:?}");
+    let reapplied = apply(&cluster, &file, &["--dry-run", "--prune"]);
+    assert_eq!(reapplied.code, Some(0), "{file}{reapplied:?}");
 
-    greeted(&cluster, "hello you");
-    greeted(&cluster, "hello ann");
+    wait_for_greeting(&cluster, "hello you");
+    wait_for_greeting(&cluster, "hello ann");
     let changed = apply(&cluster, &GREET.replace("hello", "good day"), &["--yes"]);
     assert_eq!(changed.code, Some(0), "{changed:?}");
     assert!(changed.out.starts_with("~ action greet\n    - shell = "), "{changed:?}");
@@ -99,7 +99,7 @@ fn a_file_is_applied_runs_is_changed_and_pruned() {
         cluster.wait_for_status(0, &job, "done");
         assert_eq!(lines(&cluster, 0, &job), ["good day you"]);
     }
-    greeted(&cluster, "good day ann");
+    wait_for_greeting(&cluster, "good day ann");
 
     let pruned = apply(&cluster, GREET, &["--prune"]);
     assert!(pruned.out.contains("- schedule ann of greet\n"), "{pruned:?}");
@@ -124,10 +124,10 @@ fn errors_name_their_file_and_change_nothing() {
     fs::write(dir.join("a.toml"), "[actions.a]\nshall = 'a'\n").expect("I/O error");
     fs::write(dir.join("b.toml"), "[actions.b]\nshell = 'b'\nretries = -1\n").expect("I/O error");
     let apply = |place: &Path| stint(&["apply", path(place), "--address", &cluster.addresses()]);
-    let wrong = apply(&dir);
-    assert_eq!((wrong.code, wrong.out.as_str()), (Some(1), ""), "{wrong:?}");
+    let errors = apply(&dir);
+    assert_eq!((errors.code, errors.out.as_str()), (Some(1), ""), "{errors:?}");
     for place in [dir.join("a.toml:2:1: actions.a: "), dir.join("b.toml:3:11: actions.b")] {
-        assert!(wrong.err.lines().any(|line| line.starts_with(path(&place))), "{wrong:?}");
+        assert!(errors.err.lines().any(|line| line.starts_with(path(&place))), "{errors:?}");
     }
     fs::write(dir.join("a.toml"), "[[actions.b.schedules]]\nschedule = '@daily'\n")
         .expect("I/O error");
@@ -173,12 +173,12 @@ fn calendar_days_skip_ticks_with_a_reason() {
     assert_eq!(applied.code, Some(0), "{applied:?}");
     assert!(applied.out.starts_with("+ calendar closed\n"), "{applied:?}");
     let addresses = cluster.addresses();
-    let get = |path: &str| cluster.get(0, path).map(|answer| answer.json());
+    let get = |path: &str| cluster.get(0, path).map(|response| response.json());
     let cron = |name: &str| get(&format!("/api/v0/crons/noop?name={name}"));
-    let wait = |name: &str, is_so: &dyn Fn(&Value) -> bool| {
+    let wait = |name: &str, predicate: &dyn Fn(&Value) -> bool| {
         wait_for(&format!("ticks of the cron {name}"), || {
             let cron = cron(name)?;
-            if is_so(&cron) { Ok(cron) } else { Err(cron.to_string()) }
+            if predicate(&cron) { Ok(cron) } else { Err(cron.to_string()) }
         })
     };
     let open = wait("open", &|cron| cron["skipped"]["calendar"].as_u64() >= Some(2));
@@ -191,8 +191,8 @@ fn calendar_days_skip_ticks_with_a_reason() {
 
     let history = stint(&["cron", "history", "noop", "--name", "open", "--address", &addresses]);
     assert!(history.out.contains("nothing: its calendars exclude that day"), "{history:?}");
-    let foretold = get("/api/v0/schedules/next?action=noop&name=open&n=1").expect("request failed");
-    assert_eq!(foretold["ticks"], json!([open["nextRun"]]));
+    let preview = get("/api/v0/schedules/next?action=noop&name=open&n=1").expect("request failed");
+    assert_eq!(preview["ticks"], json!([open["nextRun"]]));
 
     // The export is complete, and changing a calendar affects its crons.
     let exported = stint(&["export", "--address", &addresses]).out;
@@ -218,11 +218,11 @@ fn calendar_days_skip_ticks_with_a_reason() {
 fn large_file_applies_and_reports_errors_normally() {
     let cluster = cluster();
     let padding = format!("# {}\n", "x".repeat(1 << 20));
-    let wrong = format!("{GREET}retries = -1\n");
-    let [small, large] = ["", &padding].map(|end| apply(&cluster, &format!("{wrong}{end}"), &[]));
+    let errors = format!("{GREET}retries = -1\n");
+    let [small, large] = ["", &padding].map(|end| apply(&cluster, &format!("{errors}{end}"), &[]));
     assert!(small.err.contains("jobs.toml:8"), "{small:?}");
     assert_eq!((large.code, large.err), (Some(1), small.err));
     let run = apply(&cluster, &format!("{GREET}{padding}"), &[]);
     assert_eq!(run.code, Some(0), "{run:?}");
-    greeted(&cluster, "hello you");
+    wait_for_greeting(&cluster, "hello you");
 }

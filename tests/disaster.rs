@@ -4,7 +4,7 @@ mod backup;
 mod damaged;
 mod memory;
 mod repair;
-mod returned;
+mod rollback;
 mod state;
 
 use std::path::Path;
@@ -14,7 +14,7 @@ use crate::harness::{Cluster, Options};
 /// Options for a cluster that requires tokens, with an action that prints and one that runs for a long time.
 fn options() -> Options {
     Options {
-        is_closed: true,
+        requires_token: true,
         capacity: "{ slot = 4 }",
         actions: "[actions.say]\ncommand = [\"seq\", \"1\", \"{param:LINES}\"]\n\
                   parameters.LINES = { default = \"3\" }\n\

@@ -7,19 +7,19 @@ mod waiting;
 use serde_json::{Value, json};
 
 use crate::fencing::beats::Beats;
-use crate::harness::machine::Machine;
+use crate::harness::remote::RemoteWorker;
 use crate::harness::{Cluster, Options};
 
 /// Starts a cluster whose replicas run no jobs.
 fn cluster(replicas: usize) -> Cluster {
-    Cluster::for_machines(Options { replicas, ..Options::default() }).started()
+    Cluster::for_remote_workers(Options { replicas, ..Options::default() }).started()
 }
 
 /// Starts a remote worker with this label, a short lease, and the action `beat` with these extra keys.
-fn beating(cluster: &Cluster, beats: &Beats, label: &str, keys: &str) -> Machine {
+fn beating(cluster: &Cluster, beats: &Beats, label: &str, keys: &str) -> RemoteWorker {
     let worker =
         format!("[worker]\nlease_ttl = '3s'\ndeclared_actions = true\nlabels.{label} = ''\n");
-    Machine::new(cluster, &(worker + &beats.action() + keys)).start(cluster)
+    RemoteWorker::new(cluster, &(worker + &beats.action() + keys)).start(cluster)
 }
 
 fn submit(cluster: &Cluster, job: &Value) -> String {

@@ -14,42 +14,42 @@ use crate::harness::disk::{Disk, move_to};
 use crate::harness::{Cluster, Options, wait_for};
 
 /// Three replicas, some on their own disks. The field order drops the cluster before its disks.
-struct House {
+struct DiskCluster {
     cluster: Cluster,
     disks: Vec<Disk>,
 }
 
-impl Drop for House {
+impl Drop for DiskCluster {
     /// Thaws the disks, because a process that waits for a frozen disk cannot be killed.
     fn drop(&mut self) {
         self.disks.iter_mut().for_each(Disk::thaw);
     }
 }
 
-impl House {
+impl DiskCluster {
     /// Starts a cluster whose first `count` replicas each have their own disk.
     fn start(count: usize) -> Self {
-        Self::with_leases(count, "2s")
+        Self::with_lease_ttl(count, "2s")
     }
 
-    fn with_leases(count: usize, lease_ttl: &'static str) -> Self {
-        let mut house = Self::prepare(count, lease_ttl);
+    fn with_lease_ttl(count: usize, lease_ttl: &'static str) -> Self {
+        let mut setup = Self::prepare(count, lease_ttl);
         for i in 0..3 {
-            house.cluster.spawn(i);
+            setup.cluster.spawn(i);
         }
-        house.cluster.wait_until_whole();
-        house
+        setup.cluster.wait_until_healthy();
+        setup
     }
 
     /// Starts only the first two replicas; the second leads. The first has a disk of its own, and has yet to
     /// write the third replica's disk ID and the feature level.
     fn without_third() -> Self {
-        let mut house = Self::prepare(1, "10s");
-        house.cluster.spawn(0);
-        house.cluster.spawn(1);
-        house.cluster.wait_until_whole();
-        house.make_leader(1);
-        house
+        let mut setup = Self::prepare(1, "10s");
+        setup.cluster.spawn(0);
+        setup.cluster.spawn(1);
+        setup.cluster.wait_until_healthy();
+        setup.make_leader(1);
+        setup
     }
 
     fn prepare(count: usize, lease_ttl: &'static str) -> Self {
@@ -76,18 +76,18 @@ impl House {
     fn make_leader(&self, i: usize) {
         let lead = format!("/api/v0/meta/members/{}/lead", self.cluster.replicas[i].id);
         wait_for(&format!("replica {i} to lead"), || {
-            let answer = self.cluster.post(i, &lead, "")?;
-            if answer.status == 204 { Ok(()) } else { Err(format!("{answer:?}")) }
+            let response = self.cluster.post(i, &lead, "")?;
+            if response.status == 204 { Ok(()) } else { Err(format!("{response:?}")) }
         });
     }
 
     /// Submits a job through this replica and waits until it is done.
-    fn works(&self, through: usize) {
+    fn assert_runs_job(&self, through: usize) {
         let id = wait_for("a job to be accepted", || {
-            let answer = self.cluster.post(through, "/api/v0/jobs", r#"{"action":"say"}"#)?;
-            match answer.status {
-                202 => Ok(answer.json()["id"].as_str().expect("no ID").to_owned()),
-                _ => Err(format!("{answer:?}")),
+            let response = self.cluster.post(through, "/api/v0/jobs", r#"{"action":"say"}"#)?;
+            match response.status {
+                202 => Ok(response.json()["id"].as_str().expect("no ID").to_owned()),
+                _ => Err(format!("{response:?}")),
             }
         });
         self.cluster.wait_for_status(through, &id, "done");
@@ -98,7 +98,7 @@ impl House {
     }
 
     /// Waits until the replica's warnings contain `words`.
-    fn warns(&self, i: usize, words: &str) {
+    fn wait_for_warning(&self, i: usize, words: &str) {
         wait_for(&format!("replica {i} to warn: {words}"), || {
             let status = self.status(i)?;
             if status["warnings"].to_string().contains(words) {
@@ -110,8 +110,8 @@ impl House {
     }
 
     /// Waits until the replica exits with code 1, and returns the end of its log.
-    fn ends(&mut self, i: usize) -> String {
-        let code = self.cluster.wait_until_ended(i);
+    fn wait_for_failure(&mut self, i: usize) -> String {
+        let code = self.cluster.wait_for_exit(i);
         assert_eq!(code, Some(1), "{}", self.cluster.log_tail(i));
         self.cluster.log_tail(i)
     }

@@ -1,10 +1,10 @@
 //! Guarantees that hold when replicas die.
 
+mod event_buffer;
 mod followers;
+mod isolation;
 mod leader_killed;
 mod repeated;
-mod ring;
-mod silence;
 mod watch;
 
 use std::time::Duration;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use stint_client::{Client, Watch, WatchRange, v0};
 use tokio::time::timeout;
 
-use crate::harness::PATIENCE;
+use crate::harness::TIMEOUT;
 
 fn client(addresses: &[String]) -> Client {
     let builder = Client::builder().endpoints(addresses.iter().cloned());
@@ -29,7 +29,7 @@ async fn until_ended(watch: &mut Watch, count: usize) -> Vec<v0::WatchResponse> 
     let mut seen: Vec<v0::WatchResponse> = Vec::new();
     let mut ended = 0;
     while ended < count {
-        let next = timeout(PATIENCE, watch.next()).await;
+        let next = timeout(TIMEOUT, watch.next()).await;
         let event = next.unwrap_or_else(|_| panic!("{ended} of {count} jobs ended: {seen:?}"));
         let event = event.expect("request failed");
         ended += usize::from(event.kind == "job_ended");

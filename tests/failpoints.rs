@@ -1,26 +1,26 @@
 //! Makes a replica pause, fail and crash at every failpoint, and checks that accepted jobs are kept and run.
 //!
-//! `tests/upgrade/build` builds the program with failpoints. `places.rs` lists them.
+//! `tests/upgrade/build` builds the program with failpoints. `catalog.rs` lists them.
 
-mod drive;
+mod catalog;
+mod driver;
 mod load;
 mod newcomer;
 mod offline;
-mod places;
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::harness::program::{STINT, stint_of};
+use crate::harness::program::{STINT, run_program};
 use crate::harness::{Cluster, Options};
 
-use drive::Drive;
-use places::{OF_JOIN, OF_LEVEL, OF_RESTORE, PLACES, Part, Place};
+use catalog::{FAILPOINTS, Failpoint, Group, JOIN_FAILPOINT, LEVEL_FAILPOINTS, RESTORE_FAILPOINTS};
+use driver::Driver;
 
 /// Returns the program with failpoints. If it is missing, the test fails instead of being skipped.
-fn failing() -> PathBuf {
+fn failpoint_program() -> PathBuf {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/next-level/stint");
     assert!(path.is_file(), "{}: run tests/upgrade/build first", path.display());
     path.canonicalize().expect("invalid path")
@@ -48,8 +48,12 @@ fn names_in_code() -> Vec<String> {
 
 /// Returns the names of all listed failpoints.
 fn names_in_list() -> Vec<&'static str> {
-    let names = PLACES.iter().map(|place| place.name);
-    names.chain(OF_RESTORE.iter().copied()).chain(OF_LEVEL).chain([OF_JOIN]).collect()
+    let names = FAILPOINTS.iter().map(|failpoint| failpoint.name);
+    names
+        .chain(RESTORE_FAILPOINTS.iter().copied())
+        .chain(LEVEL_FAILPOINTS)
+        .chain([JOIN_FAILPOINT])
+        .collect()
 }
 
 #[test]
@@ -66,8 +70,8 @@ fn list_matches_the_failpoints_in_the_code() {
     );
     assert!(list.len() >= 45, "only {} failpoints", list.len());
     for name in list {
-        let owner = name.split("::").next().unwrap_or_default();
-        let is_crate = ["storage", "consensus", "worker", "gateway", "stint"].contains(&owner);
+        let crate_name = name.split("::").next().unwrap_or_default();
+        let is_crate = ["storage", "consensus", "worker", "gateway", "stint"].contains(&crate_name);
         assert!(is_crate && name.split("::").count() == 3, "{name} is not crate::step::moment");
     }
 }
@@ -93,7 +97,7 @@ fn normal_build_has_no_failpoints() {
 #[test]
 #[ignore = "needs the program from tests/upgrade/build"]
 fn failpoint_build_has_all_failpoints() {
-    let found = names_in(&failing());
+    let found = names_in(&failpoint_program());
     for name in names_in_list() {
         assert!(found.contains(name), "{name} is not in the program with failpoints");
     }
@@ -109,56 +113,58 @@ fn options() -> Options {
 }
 
 /// Triggers every action at every failpoint of this group, on one cluster under load.
-fn reach_all(part: Part) {
-    let mut drive = Drive::start(options());
-    let load = load::start(&drive.cluster);
-    for place in of(part) {
-        drive.reach(place);
-        drive.works();
+fn exercise_all(group: Group) {
+    let mut driver = Driver::start(options());
+    let load = load::start(&driver.cluster);
+    for failpoint in failpoints_of(group) {
+        driver.exercise(failpoint);
+        driver.assert_runs_jobs();
     }
-    load::end(load, &drive.cluster);
+    load::end(load, &driver.cluster);
 }
 
-fn of(part: Part) -> impl Iterator<Item = &'static Place> {
+fn failpoints_of(group: Group) -> impl Iterator<Item = &'static Failpoint> {
     // For debugging a single failpoint. CI does not set this variable.
     let only = std::env::var("STINT_FAILPOINT").unwrap_or_default();
-    PLACES.iter().filter(move |place| place.part == part && place.name.contains(&only))
+    FAILPOINTS
+        .iter()
+        .filter(move |failpoint| failpoint.group == group && failpoint.name.contains(&only))
 }
 
 #[test]
 #[ignore = "needs the program from tests/upgrade/build"]
 fn storage_log_failures_lose_nothing() {
-    reach_all(Part::Log);
+    exercise_all(Group::Log);
 }
 
 #[test]
 #[ignore = "needs the program from tests/upgrade/build"]
 fn storage_state_and_output_failures_lose_nothing() {
-    reach_all(Part::State);
+    exercise_all(Group::State);
 }
 
 #[test]
 #[ignore = "needs the program from tests/upgrade/build"]
 fn consensus_failures_lose_nothing() {
-    reach_all(Part::Consensus);
+    exercise_all(Group::Consensus);
 }
 
 #[test]
 #[ignore = "needs the program from tests/upgrade/build"]
 fn worker_and_gateway_failures_lose_nothing() {
-    reach_all(Part::Edge);
+    exercise_all(Group::Edge);
 }
 
 #[test]
 #[ignore = "needs the program from tests/upgrade/build"]
 fn snapshot_failures_lose_nothing() {
-    reach_all(Part::Snapshot);
+    exercise_all(Group::Snapshot);
 }
 
 #[test]
 #[ignore = "needs the program from tests/upgrade/build"]
 fn membership_change_failures_lose_nothing() {
-    reach_all(Part::Members);
+    exercise_all(Group::Members);
 }
 
 #[test]
@@ -171,13 +177,16 @@ fn failed_restore_or_join_leaves_no_partial_replica() {
     }
     let file = cluster.dir().join("stint.backup");
     let name = file.to_str().expect("invalid name");
-    let run = stint_of(&failing(), &["backup", name, "--address", &cluster.replicas[0].address]);
+    let run = run_program(
+        &failpoint_program(),
+        &["backup", name, "--address", &cluster.replicas[0].address],
+    );
     assert_eq!(run.code, Some(0), "{run:?}");
-    for place in OF_RESTORE {
-        offline::restore(&cluster, &file, place);
+    for failpoint in RESTORE_FAILPOINTS {
+        offline::restore(&cluster, &file, failpoint);
     }
     for replica in &mut cluster.replicas {
-        replica.program = failing();
+        replica.program = failpoint_program();
     }
     offline::join(&mut cluster, &options());
 }
@@ -185,15 +194,15 @@ fn failed_restore_or_join_leaves_no_partial_replica() {
 #[test]
 #[ignore = "needs the program from tests/upgrade/build"]
 fn compaction_failures_stop_no_replica() {
-    let mut drive = Drive::start(options());
-    for place in of(Part::Sweep) {
-        drive.reach(place);
-        drive.works();
+    let mut driver = Driver::start(options());
+    for failpoint in failpoints_of(Group::Sweep) {
+        driver.exercise(failpoint);
+        driver.assert_runs_jobs();
     }
 }
 
 #[test]
 #[ignore = "needs the program from tests/upgrade/build"]
 fn failed_feature_level_rise_is_retried() {
-    Drive::prepare(options()).rise(OF_LEVEL);
+    Driver::prepare(options()).exercise_level_rise(LEVEL_FAILPOINTS);
 }

@@ -4,6 +4,6 @@
 pub(crate) mod beats;
 pub(crate) mod faults;
 mod hung;
-mod machines;
+mod remote_workers;
 mod repeated;
 mod stopped;

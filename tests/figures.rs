@@ -4,11 +4,11 @@
 //! Correctness is always asserted. Speed depends on the machine, so its targets are enforced only in release
 //! builds.
 
-mod back;
 mod crons;
 mod failover;
 mod pages;
 mod protocols;
+mod recovery;
 mod retention;
 
 use std::fs;
@@ -19,8 +19,8 @@ use crate::harness::program::stint;
 use crate::harness::{Cluster, number};
 
 /// Returns the size from `STINT_FIGURES_<name>`, or a small default.
-fn size(name: &str, usual: usize) -> usize {
-    number(&format!("STINT_FIGURES_{name}"), usual)
+fn size(name: &str, default: usize) -> usize {
+    number(&format!("STINT_FIGURES_{name}"), default)
 }
 
 #[expect(clippy::print_stderr, reason = "prints the measurements")]
@@ -51,13 +51,13 @@ fn fill(cluster: &Cluster, count: usize) -> usize {
 }
 
 /// Returns whether this build must meet the performance targets.
-pub(crate) fn is_held() -> bool {
+pub(crate) fn enforces_targets() -> bool {
     !cfg!(debug_assertions)
 }
 
 /// Returns the total CPU time of all replicas in milliseconds.
 fn cpu_ms(cluster: &Cluster) -> u64 {
-    let ticks_a_second = rustix::param::clock_ticks_per_second();
+    let ticks_per_second = rustix::param::clock_ticks_per_second();
     let of = |i: usize| {
         let path = format!("/proc/{}/stat", cluster.pid(i));
         let stat = fs::read_to_string(path).expect("not running");
@@ -65,13 +65,13 @@ fn cpu_ms(cluster: &Cluster) -> u64 {
         // proc(5) numbers the fields from 1, and the first field after the name is number 3.
         let times =
             fields.skip(14 - 3).take(2).map(|time| time.parse::<u64>().expect("invalid number"));
-        times.sum::<u64>() * 1_000 / ticks_a_second
+        times.sum::<u64>() * 1_000 / ticks_per_second
     };
     (0..cluster.replicas.len()).map(of).sum()
 }
 
 /// Returns a percentile of sorted values.
-fn at(sorted: &[u64], percent: usize) -> u64 {
+fn percentile(sorted: &[u64], percent: usize) -> u64 {
     let last = sorted.len().saturating_sub(1);
     sorted.get((sorted.len() * percent / 100).min(last)).copied().unwrap_or(0)
 }

@@ -34,40 +34,41 @@ fn bad_requests_get_the_documented_error() {
     let address = &cluster.replicas[0].address;
     let cases = requests::all(&Document::of(address));
     let methods: Vec<_> = Methods::of(address, None).paths().collect();
-    let mut wrong: Vec<String> = cases.iter().filter_map(|case| ask(address, case)).collect();
+    let mut errors: Vec<String> =
+        cases.iter().filter_map(|case| check_case(address, case)).collect();
     let calls = calls::all(&methods);
-    wrong.extend(calls::check(address, &calls));
-    assert!(wrong.is_empty(), "{} failures:\n{}", wrong.len(), wrong.join("\n"));
+    errors.extend(calls::check(address, &calls));
+    assert!(errors.is_empty(), "{} failures:\n{}", errors.len(), errors.join("\n"));
     let count = cases.len() + calls.len();
     assert!(count >= CASES_MIN, "{count} cases are too few");
     println!("{count} cases");
 
-    does_not_grow(&cluster, REQUESTS.div_ceil(count), || {
+    assert_memory_bounded(&cluster, REQUESTS.div_ceil(count), || {
         for case in &cases {
-            assert_eq!(ask(address, case), None, "{}", case.name);
+            assert_eq!(check_case(address, case), None, "{}", case.name);
         }
         assert!(calls::check(address, &calls).is_empty());
     });
-    still_serves(&cluster);
+    assert_still_serving(&cluster);
 }
 
 #[test]
 #[expect(clippy::print_stdout, reason = "reports the number of cases")]
 fn bad_credentials_allow_no_operation() {
-    let options = Options { replicas: 1, is_closed: true, ..Options::default() };
+    let options = Options { replicas: 1, requires_token: true, ..Options::default() };
     let cluster = Cluster::start(&options);
     let address = &cluster.replicas[0].address;
     let operations = Document::of(address).operations;
     let paths = Methods::of(address, cluster.admin.as_deref()).paths_by_name();
-    let everybody = credentials::all(&cluster);
-    let wrong = credentials::check(address, &operations, &paths, &everybody);
-    assert!(wrong.is_empty(), "{} failures:\n{}", wrong.len(), wrong.join("\n"));
-    let count = 2 * operations.len() * everybody.len();
+    let callers = credentials::all(&cluster);
+    let errors = credentials::check(address, &operations, &paths, &callers);
+    assert!(errors.is_empty(), "{} failures:\n{}", errors.len(), errors.join("\n"));
+    let count = 2 * operations.len() * callers.len();
     assert!(count >= 2 * CASES_MIN, "{count} cases are too few");
     println!("{count} cases");
     let log = cluster.log(0);
     assert!(!log.contains("panicked"), "{}", cluster.log_tail(0));
-    assert!(!everybody.iter().any(|somebody| somebody.is_named_in(&log)), "a token was logged");
+    assert!(!callers.iter().any(|caller| caller.is_leaked_in(&log)), "a token was logged");
 }
 
 #[test]
@@ -75,27 +76,27 @@ fn misbehaving_connections_do_not_block_other_clients() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     let address = &cluster.replicas[0].address;
     let held = frames::slow_senders(address);
-    still_serves(&cluster);
+    assert_still_serving(&cluster);
     frames::half_closed(address);
-    still_serves(&cluster);
+    assert_still_serving(&cluster);
     frames::rapid_resets(address);
-    still_serves(&cluster);
+    assert_still_serving(&cluster);
     frames::giant_messages(address);
-    still_serves(&cluster);
+    assert_still_serving(&cluster);
     drop(held);
 
-    does_not_grow(&cluster, ROUNDS, || {
+    assert_memory_bounded(&cluster, ROUNDS, || {
         drop(frames::slow_senders(address));
         frames::half_closed(address);
         frames::rapid_resets(address);
         frames::giant_messages(address);
     });
-    still_serves(&cluster);
+    assert_still_serving(&cluster);
 }
 
 /// Repeats `round` and asserts that the replica's memory stays bounded.
 #[expect(clippy::print_stdout, reason = "reports the memory growth")]
-fn does_not_grow(cluster: &Cluster, rounds: usize, round: impl Fn()) {
+fn assert_memory_bounded(cluster: &Cluster, rounds: usize, round: impl Fn()) {
     let before = resident_kib(cluster.pid(0));
     for _ in 0..rounds {
         round();
@@ -107,23 +108,23 @@ fn does_not_grow(cluster: &Cluster, rounds: usize, round: impl Fn()) {
 }
 
 /// Sends the request and describes what is wrong with the response, if anything.
-fn ask(address: &str, case: &Case) -> Option<String> {
-    let answer = match wire::exchange(address, &case.bytes) {
-        Ok(answer) => answer,
+fn check_case(address: &str, case: &Case) -> Option<String> {
+    let response = match wire::exchange(address, &case.bytes) {
+        Ok(response) => response,
         Err(error) => return Some(format!("{}: {error}", case.name)),
     };
-    let json: Value = serde_json::from_str(&answer.body).unwrap_or_default();
+    let json: Value = serde_json::from_str(&response.body).unwrap_or_default();
     let code = json.pointer("/errors/0/code").and_then(Value::as_str);
     let fits = case.allowed.iter().any(|(status, expected)| {
-        answer.status == *status && expected.is_none_or(|expected| Some(expected) == code)
+        response.status == *status && expected.is_none_or(|expected| Some(expected) == code)
     });
     (!fits).then(|| {
-        let body: String = answer.body.chars().take(200).collect();
-        format!("{}: {} {body}, not one of {:?}", case.name, answer.status, case.allowed)
+        let body: String = response.body.chars().take(200).collect();
+        format!("{}: {} {body}, not one of {:?}", case.name, response.status, case.allowed)
     })
 }
 
-fn still_serves(cluster: &Cluster) {
+fn assert_still_serving(cluster: &Cluster) {
     let id = cluster.submit(0, r#"{"action":"noop"}"#);
     cluster.wait_for_status(0, &id, "done");
     let log = cluster.log(0);

@@ -13,13 +13,13 @@ mod token;
 use serde_json::Value;
 
 use crate::harness::program::{Run, stint};
-use crate::harness::records::{is_over, lines};
+use crate::harness::records::{is_finished, lines};
 use crate::harness::{Cluster, wait_for};
 
 /// Fetches a worker from replica `i`.
 fn worker(cluster: &Cluster, i: usize, id: &str) -> Value {
-    let answer = cluster.get(i, "/api/v0/workers").expect("request failed");
-    let json = answer.json();
+    let response = cluster.get(i, "/api/v0/workers").expect("request failed");
+    let json = response.json();
     let workers = json["workers"].as_array().expect("no workers");
     workers.iter().find(|worker| worker["id"] == id).expect("no worker").clone()
 }
@@ -31,15 +31,15 @@ fn ends(job: &Value) -> Vec<&str> {
 }
 
 /// Runs the CLI against the cluster.
-fn command_line(cluster: &Cluster, args: &[&str]) -> Run {
+fn cli(cluster: &Cluster, args: &[&str]) -> Run {
     let addresses = cluster.addresses();
     stint(&[&["--address", addresses.as_str()], args].concat())
 }
 
 /// Waits until replica `i` reports the job as finished, and returns it.
-fn over(cluster: &Cluster, i: usize, id: &str) -> Value {
+fn wait_for_finish(cluster: &Cluster, i: usize, id: &str) -> Value {
     wait_for("the job to finish", || {
         let job = cluster.job(i, id);
-        if is_over(&job) { Ok(job) } else { Err(job) }
+        if is_finished(&job) { Ok(job) } else { Err(job) }
     })
 }

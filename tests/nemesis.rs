@@ -4,12 +4,12 @@
 //!
 //! Needs root, network namespaces, `iptables`, cgroups, libfaketime, loop devices and `perl`.
 
+mod call_log;
 mod cell;
-mod inflict;
+mod deployment;
+mod injection;
 mod load;
 mod matrix;
-mod notes;
-mod site;
 mod verdict;
 
 use std::fmt::Write as _;
@@ -20,11 +20,11 @@ use std::time::Instant;
 
 use crate::harness::number;
 
-use self::cell::Stage;
-use self::matrix::{Cell, FAULTS, SUBSET, TARGETS, name_of, named, senseless};
+use self::cell::CellRunner;
+use self::matrix::{Cell, FAULTS, SUBSET, TARGETS, name_of, named, skip_reason};
 
 /// Number of clusters that run in parallel.
-const STAGES: usize = 2;
+const CLUSTERS: usize = 2;
 
 /// The result of each cell, in order of completion.
 type Results = Mutex<Vec<(Cell, Result<String, String>)>>;
@@ -32,56 +32,56 @@ type Results = Mutex<Vec<(Cell, Result<String, String>)>>;
 #[test]
 #[ignore = "takes minutes; needs root, namespaces, cgroups, libfaketime and loop devices"]
 fn invariants_hold_under_every_fault() {
-    let cells = wanted();
+    let cells = selected_cells();
     let seed = number("STINT_NEMESIS_SEED", u64::from(std::process::id()) * 1_000);
     let queue = Mutex::new(cells.iter().copied().enumerate());
     let results = Results::default();
     thread::scope(|scope| {
-        for _ in 0..STAGES.min(cells.len()) {
-            scope.spawn(|| stage(&queue, seed, &results));
+        for _ in 0..CLUSTERS.min(cells.len()) {
+            scope.spawn(|| run_cells(&queue, seed, &results));
         }
     });
     let results = results.into_inner().expect("lock poisoned");
-    say(&table(&results));
+    report(&table(&results));
     let failed: Vec<_> = results.iter().filter(|(_, result)| result.is_err()).collect();
     assert!(failed.is_empty(), "{} of {} cells failed", failed.len(), results.len());
     assert_eq!(results.len(), cells.len(), "some cells did not run");
 }
 
 /// Returns the cells that `STINT_NEMESIS` selects: `all`, a list of names, or by default the subset for CI.
-fn wanted() -> Vec<Cell> {
+fn selected_cells() -> Vec<Cell> {
     let all = || FAULTS.into_iter().flat_map(|fault| TARGETS.map(|target| (fault, target)));
     match std::env::var("STINT_NEMESIS").as_deref() {
         Err(_) => SUBSET.to_vec(),
-        Ok("all") => all().filter(|cell| senseless(*cell).is_none()).collect(),
+        Ok("all") => all().filter(|cell| skip_reason(*cell).is_none()).collect(),
         Ok(names) => names
             .split(',')
             .map(|name| named(name).unwrap_or_else(|| panic!("unknown cell {name}")))
-            .inspect(|cell| assert_eq!(senseless(*cell), None, "{}", name_of(*cell)))
+            .inspect(|cell| assert_eq!(skip_reason(*cell), None, "{}", name_of(*cell)))
             .collect(),
     }
 }
 
 /// Runs cells until the queue is empty. After a failure it continues on a new cluster.
-fn stage(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, results: &Results) {
-    let mut stage = None;
+fn run_cells(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, results: &Results) {
+    let mut runner = None;
     loop {
         let next = queue.lock().expect("lock poisoned").next();
         let Some((number, cell)) = next else { break };
         let seed = seed + u64::try_from(number).expect("out of range");
         let (name, began) = (name_of(cell), Instant::now());
-        let played = catch_unwind(AssertUnwindSafe(|| {
-            stage.get_or_insert_with(Stage::new).play(cell, seed)
+        let outcome = catch_unwind(AssertUnwindSafe(|| {
+            runner.get_or_insert_with(CellRunner::new).run_cell(cell, seed)
         }));
-        let result = played.map_err(|panic| {
-            stage = None;
+        let result = outcome.map_err(|panic| {
+            runner = None;
             let text = panic.downcast_ref::<String>().cloned();
             text.unwrap_or_else(|| "unknown panic".to_owned())
         });
         let took = began.elapsed().as_secs();
         match &result {
-            Ok(found) => say(&format!("{name} passed: {found}; seed {seed}, {took} s")),
-            Err(why) => say(&format!(
+            Ok(found) => report(&format!("{name} passed: {found}; seed {seed}, {took} s")),
+            Err(why) => report(&format!(
                 "{name} FAILED after {took} s: {why}\n  to repeat: STINT_NEMESIS={name} \
                  STINT_NEMESIS_SEED={seed} STINT_NEMESIS_PAUSE_MS={}",
                 load::pause().as_millis()
@@ -89,8 +89,8 @@ fn stage(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, results:
         }
         results.lock().expect("lock poisoned").push((cell, result));
     }
-    if let Some(stage) = stage {
-        stage.end();
+    if let Some(runner) = runner {
+        runner.end();
     }
 }
 
@@ -98,7 +98,7 @@ fn stage(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, results:
 fn table(results: &[(Cell, Result<String, String>)]) -> String {
     let of = |cell: Cell| {
         let result = results.iter().find(|(of, _)| *of == cell).map(|(_, result)| result);
-        match (senseless(cell), result) {
+        match (skip_reason(cell), result) {
             (Some(_), _) => "-",
             (None, None) => "",
             (None, Some(Ok(_))) => "passed",
@@ -114,7 +114,7 @@ fn table(results: &[(Cell, Result<String, String>)]) -> String {
     }
     let all = FAULTS.iter().flat_map(|fault| TARGETS.map(|target| (*fault, target)));
     for cell in all {
-        if let Some(why) = senseless(cell) {
+        if let Some(why) = skip_reason(cell) {
             writeln!(text, "{}: {why}", name_of(cell)).expect("format failed");
         }
     }
@@ -122,6 +122,6 @@ fn table(results: &[(Cell, Result<String, String>)]) -> String {
 }
 
 #[expect(clippy::print_stderr, reason = "a long test prints its progress")]
-fn say(text: &str) {
+fn report(text: &str) {
     eprintln!("nemesis: {text}");
 }

@@ -32,13 +32,13 @@ fn cluster(workers: &[&str]) -> Cluster {
         fs::write(config, text + more).expect("I/O error");
         cluster.spawn(i);
     }
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     wait_for_newest_level(&cluster);
     cluster
 }
 
 /// Writes a secret atomically.
-fn give_secret(cluster: &Cluster, name: &str, value: &str) {
+fn write_secret(cluster: &Cluster, name: &str, value: &str) {
     let new = cluster.dir().join("new");
     fs::write(&new, format!("{value}\n")).expect("I/O error");
     fs::rename(new, cluster.dir().join(name)).expect("I/O error");
@@ -60,7 +60,7 @@ fn submit(cluster: &Cluster, action: &str) -> String {
 }
 
 /// Waits until a notifier has `count` jobs with this status, and returns them.
-fn sent_by(cluster: &Cluster, notifier: &str, status: &str, count: usize) -> Vec<Value> {
+fn notifier_jobs(cluster: &Cluster, notifier: &str, status: &str, count: usize) -> Vec<Value> {
     wait_for(&format!("{count} jobs of {notifier} that are {status}"), || {
         let all = cluster.list(0, &format!("action=notify%20{notifier}"))?;
         let jobs: Vec<_> = all.iter().filter(|job| job["status"] == status).cloned().collect();

@@ -3,13 +3,13 @@
 mod bounded;
 mod bundle;
 mod configuration;
-mod crowd;
 mod deploy;
 mod local;
 mod logs;
 mod memory;
 mod metrics;
 mod names;
+mod noisy_client;
 mod readiness;
 mod status;
 mod supervisor;

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::harness::machine::Machine;
 use crate::harness::program::under_test;
+use crate::harness::remote::RemoteWorker;
 use crate::harness::{Cluster, Options, wait_for};
 
 /// `spin` computes for one second of CPU time. `fill` takes 100 MB and keeps it.
@@ -34,8 +34,8 @@ fn one_replica() -> Options {
 fn jobs(cluster: &Cluster, action: &str, status: &str) -> Vec<Value> {
     let path = format!("/api/v0/jobs?action={action}&status={status}&limit=1000");
     wait_for("a list of jobs", || {
-        let answer = cluster.get(0, &path)?;
-        answer.json()["jobs"].as_array().cloned().ok_or(answer.body)
+        let response = cluster.get(0, &path)?;
+        response.json()["jobs"].as_array().cloned().ok_or(response.body)
     })
 }
 
@@ -48,7 +48,7 @@ fn held_back(cluster: &Cluster, action: &str) -> Value {
 }
 
 /// Checks that the only worker runs few of a burst of `spin`, completes them, and keeps its lease.
-fn survives_a_burst(cluster: &Cluster) -> Value {
+fn assert_survives_burst(cluster: &Cluster) -> Value {
     cluster.submit_many(1_500, &json!({"action": "spin"}));
     let waiting = held_back(cluster, "spin");
     wait_for("jobs to be done", || {
@@ -67,7 +67,7 @@ fn survives_a_burst(cluster: &Cluster) -> Value {
 #[test]
 fn a_burst_of_cpu_bound_jobs_is_held_back() {
     let cluster = Cluster::start(&one_replica());
-    survives_a_burst(&cluster);
+    assert_survives_burst(&cluster);
     wait_for("the status to list the worker", || {
         let run = cluster.stint(&["status"]);
         if run.out.lines().any(|line| line.starts_with("saturated ")) { Ok(()) } else { Err(run) }
@@ -76,9 +76,10 @@ fn a_burst_of_cpu_bound_jobs_is_held_back() {
 
 #[test]
 fn a_remote_worker_holds_a_burst_back() {
-    let cluster = Cluster::for_machines(Options { replicas: 1, ..Options::default() }).started();
-    let _machine = Machine::new(&cluster, ACTIONS).start(&cluster);
-    survives_a_burst(&cluster);
+    let cluster =
+        Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started();
+    let _remote = RemoteWorker::new(&cluster, ACTIONS).start(&cluster);
+    assert_survives_burst(&cluster);
 }
 
 #[test]
@@ -101,7 +102,7 @@ fn wrapped(script: &str) -> Cluster {
     fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).expect("I/O error");
     cluster.replicas[0].program = wrapper;
     cluster.spawn(0);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     cluster
 }
 
@@ -110,7 +111,7 @@ fn wrapped(script: &str) -> Cluster {
 fn without_cgroups_runs_beyond_32_are_niced() {
     let hide = r#"exec unshare --mount sh -c 'umount -R /sys/fs/cgroup && exec "$@"' -"#;
     let mut cluster = wrapped(hide);
-    let niceness = || cluster.tell(&["job", "submit", "niceness", "--follow"]).trim().to_owned();
+    let niceness = || cluster.cli_ok(&["job", "submit", "niceness", "--follow"]).trim().to_owned();
     assert_ne!(niceness(), "19");
     cluster.submit_many(40, &json!({"action": "doze"}));
     wait_for("all to run", || {

@@ -44,7 +44,7 @@ fn run(cluster: &Cluster, args: &[&str]) -> Run {
     run
 }
 
-fn ask(cluster: &Cluster, args: &[&str]) -> Value {
+fn run_json(cluster: &Cluster, args: &[&str]) -> Value {
     serde_json::from_str(&run(cluster, &[args, &["--output=json"]].concat()).out)
         .expect("invalid JSON")
 }
@@ -67,25 +67,28 @@ fn labels_select_workers_for_lists_jobs_and_ticks() {
     let action = cluster.get(0, "/api/v0/actions/dump").expect("request failed").json();
     let shown = ["where", "prefer", "workers", "workerCount"].map(|field| &action[field]);
     assert_eq!(json!(shown), json!(["zone == eu", "spread", [one, three], 2]));
-    for (action, among, worker) in
+    for (action, selector, worker) in
         [("noop", "gpu", two), ("dump", "spot", three), ("dump", "!spot", one)]
     {
-        let job =
-            ask(&cluster, &["job", "submit", action, "--where", among, "--prefer=pack", "--wait"]);
-        assert_eq!([&job["workerID"], &job["where"], &job["prefer"]], [worker, among, "pack"]);
+        let job = run_json(
+            &cluster,
+            &["job", "submit", action, "--where", selector, "--prefer=pack", "--wait"],
+        );
+        assert_eq!([&job["workerID"], &job["where"], &job["prefer"]], [worker, selector, "pack"]);
     }
     // A job can narrow its action's selector, but not widen it.
-    let job = ask(&cluster, &["job", "submit", "dump", "--where", "os && gpu"]);
+    let job = run_json(&cluster, &["job", "submit", "dump", "--where", "os && gpu"]);
     assert_eq!(job["waitDetail"], json!({"kind": "label", "label": "gpu", "where": "os && gpu"}));
 
     run(&cluster, &["worker", "drain", three]);
-    let cron = ask(&cluster, &["cron", "put", "dump", "* * * * * *", "--everywhere"]);
+    let cron = run_json(&cluster, &["cron", "put", "dump", "* * * * * *", "--everywhere"]);
     assert_eq!(cron["everywhere"], true);
     let (fired, skipped) = wait_for("a tick on each worker", || {
-        let answer = cluster.get(0, "/api/v0/crons/dump/history")?.json();
-        let of = |id| answer["history"].as_array()?.iter().find(|it| it["workerID"] == id).cloned();
-        assert_eq!(of(two), None);
-        of(one).zip(of(three)).ok_or(answer.to_string())
+        let response = cluster.get(0, "/api/v0/crons/dump/history")?.json();
+        let record_of =
+            |id| response["history"].as_array()?.iter().find(|it| it["workerID"] == id).cloned();
+        assert_eq!(record_of(two), None);
+        record_of(one).zip(record_of(three)).ok_or(response.to_string())
     });
     assert_eq!(skipped["skipReason"], "worker_draining");
     let job = cluster.wait_for_status(0, fired["jobID"].as_str().expect("no job"), "done");
@@ -94,9 +97,9 @@ fn labels_select_workers_for_lists_jobs_and_ticks() {
     assert!(history.contains(&format!("nothing on worker {three}: ")), "{history}");
 }
 
-struct Running(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Running {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         drop(self.0.kill().and_then(|()| self.0.wait()));
     }
@@ -112,12 +115,12 @@ fn invited_worker_runs_the_job_that_waits_for_its_label() {
         let script = format!("exec \"$0\" {args} --data-dir \"$1\"");
         let mut shell = Command::new("sh");
         shell.args(["-c", &script, STINT, path(&cluster.dir().join(name))]);
-        Running(shell.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("spawn failed"))
+        KillOnDrop(shell.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("spawn failed"))
     };
     let _invited = start("first");
     let job = cluster.wait_for_status(0, &job, "done");
     let id = job["workerID"].as_str().expect("no worker");
-    let worker = &ask(&cluster, &["worker", "list", "--where=gpu"])["workers"][0];
+    let worker = &run_json(&cluster, &["worker", "list", "--where=gpu"])["workers"][0];
     assert_eq!([&worker["id"], &worker["kind"]], [id, "machine"]);
 
     let _uninvited = start("second");
@@ -127,8 +130,8 @@ fn invited_worker_runs_the_job_that_waits_for_its_label() {
     });
 
     run(&cluster, &["worker", "revoke", id]);
-    let list = ask(&cluster, &["worker", "list", "--where=gpu"]);
+    let list = run_json(&cluster, &["worker", "list", "--where=gpu"]);
     assert!(list["workers"] == json!([]) || list["workers"][0]["revoked"] == true, "{list}");
-    let record = &ask(&cluster, &["audit"])["records"][0];
+    let record = &run_json(&cluster, &["audit"])["records"][0];
     assert_eq!([&record["operation"], &record["object"]], ["RevokeWorker", id]);
 }

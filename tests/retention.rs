@@ -21,8 +21,8 @@ command = ["sh", "-c", "echo the mark of $STINT_PARAM_N.; echo and more"]
 "#;
 
 fn settings(cluster: &Cluster, body: &str) {
-    let answer = cluster.post(0, PATH, body).expect("request failed");
-    assert_eq!(answer.status, 202, "{answer:?}");
+    let response = cluster.post(0, PATH, body).expect("request failed");
+    assert_eq!(response.status, 202, "{response:?}");
 }
 
 /// Runs a compaction, and returns its job and output.
@@ -35,13 +35,13 @@ fn compact(cluster: &Cluster) -> (Value, Vec<String>) {
 /// Fetches the raw first page of the job list.
 fn list(cluster: &Cluster, i: usize) -> String {
     wait_for("a list", || {
-        let answer = cluster.get(i, "/api/v0/jobs?limit=0")?;
-        if answer.status == 200 { Ok(answer.body) } else { Err(format!("{answer:?}")) }
+        let response = cluster.get(i, "/api/v0/jobs?limit=0")?;
+        if response.status == 200 { Ok(response.body) } else { Err(format!("{response:?}")) }
     })
 }
 
 /// Asserts that all replicas return the same list, and returns its jobs.
-fn list_of_all(cluster: &Cluster) -> Vec<Value> {
+fn agreed_jobs(cluster: &Cluster) -> Vec<Value> {
     let first = list(cluster, 0);
     for i in 1..cluster.replicas.len() {
         assert_eq!(list(cluster, i), first, "replica {i} has a different list");

@@ -28,12 +28,12 @@ struct Terminal {
     _pts: Pts,
     before: String,
     child: Child,
-    seen: Arc<Mutex<Seen>>,
+    seen: Arc<Mutex<ScreenState>>,
     reader: Option<JoinHandle<()>>,
 }
 
 /// The screen, and every message that has appeared in its status line.
-struct Seen {
+struct ScreenState {
     parser: Parser,
     notes: Vec<String>,
 }
@@ -51,14 +51,14 @@ impl Terminal {
             command.envs(variables.iter().copied()).spawn_borrowed(&pts).expect("spawn failed");
         let size = |n| NonZeroU16::new(n).expect("out of range");
         let parser = Parser::new(size(ROWS), size(COLUMNS), 0);
-        let seen = Arc::new(Mutex::new(Seen { parser, notes: Vec::new() }));
+        let seen = Arc::new(Mutex::new(ScreenState { parser, notes: Vec::new() }));
         let pty = Arc::new(pty);
         let (from, to) = (Arc::clone(&pty), Arc::clone(&seen));
         let reader = std::thread::spawn(move || read(&from, &to));
         Self { pty, _pts: pts, before, child, seen, reader: Some(reader) }
     }
 
-    fn seen(&self) -> MutexGuard<'_, Seen> {
+    fn seen(&self) -> MutexGuard<'_, ScreenState> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -70,15 +70,15 @@ impl Terminal {
         self.seen().parser.screen().contents()
     }
 
-    fn until(&self, what: &str, fits: impl Fn(&str) -> bool) -> String {
+    fn wait_for_screen(&self, what: &str, predicate: impl Fn(&str) -> bool) -> String {
         wait_for(what, || {
             let screen = self.screen();
-            if fits(&screen) { Ok(screen) } else { Err(screen) }
+            if predicate(&screen) { Ok(screen) } else { Err(screen) }
         })
     }
 
-    fn until_said(&self, words: &str) {
-        self.until(words, |screen| screen.contains(words));
+    fn wait_for_text(&self, words: &str) {
+        self.wait_for_screen(words, |screen| screen.contains(words));
     }
 
     /// Waits for the program to exit, and checks that it restored the terminal.
@@ -108,7 +108,7 @@ impl Drop for Terminal {
     }
 }
 
-fn read(mut pty: &Pty, seen: &Mutex<Seen>) {
+fn read(mut pty: &Pty, seen: &Mutex<ScreenState>) {
     let mut bytes = [0; 4_096];
     while let Ok(count) = pty.read(&mut bytes) {
         if count == 0 {
@@ -132,7 +132,7 @@ fn modes(pty: &Pty) -> String {
 }
 
 /// Returns the prefix of an ID that `stint top` shows.
-fn shown_of(id: &str) -> &str {
+fn short_id(id: &str) -> &str {
     &id[..18]
 }
 
@@ -142,15 +142,15 @@ fn keys_cancel_a_job_and_the_view_survives_failover() {
     let leader = cluster.leader();
     // Pass only the leader's address. `stint top` discovers the others from its member list.
     let terminal = Terminal::open(&["--address", &cluster.replicas[leader].address], &[]);
-    terminal.until_said("no jobs");
-    terminal.until_said(&format!("via {}", cluster.replicas[leader].id));
+    terminal.wait_for_text("no jobs");
+    terminal.wait_for_text(&format!("via {}", cluster.replicas[leader].id));
 
     let job = cluster.submit(leader, r#"{"action":"sleep","parameters":{"seconds":"300"}}"#);
-    terminal.until("the job", |screen| {
-        screen.lines().any(|line| line.contains(shown_of(&job)) && line.contains("running"))
+    terminal.wait_for_screen("the job", |screen| {
+        screen.lines().any(|line| line.contains(short_id(&job)) && line.contains("running"))
     });
     terminal.press("c");
-    terminal.until_said("cancel job");
+    terminal.wait_for_text("cancel job");
     assert_eq!(
         cluster.job(leader, &job)["status"],
         "running",
@@ -158,42 +158,43 @@ fn keys_cancel_a_job_and_the_view_survives_failover() {
     );
     terminal.press("y");
     cluster.wait_for_status(leader, &job, "cancel");
-    terminal.until("the job to be shown as canceled", |screen| {
-        screen.lines().any(|line| line.contains(shown_of(&job)) && line.contains(" cancel "))
+    terminal.wait_for_screen("the job to be shown as canceled", |screen| {
+        screen.lines().any(|line| line.contains(short_id(&job)) && line.contains(" cancel "))
     });
 
-    let talk = cluster.submit(leader, r#"{"action":"say","parameters":{"N":"300"}}"#);
-    terminal.until_said(shown_of(&talk));
+    let chatty = cluster.submit(leader, r#"{"action":"say","parameters":{"N":"300"}}"#);
+    terminal.wait_for_text(short_id(&chatty));
     terminal.press("l");
-    terminal.until_said("word 20");
+    terminal.wait_for_text("word 20");
     cluster.kill(leader);
-    terminal.until("a new connection and a new leader", |screen| {
+    terminal.wait_for_screen("a new connection and a new leader", |screen| {
         let dead = &cluster.replicas[leader].id;
         screen.contains("voters 3")
             && screen.contains("via ")
             && !screen.lines().next().is_some_and(|head| head.contains(dead))
     });
     // All output arrives, whichever worker finishes the job.
-    terminal.until_said("word 300");
-    terminal.until_said("lines; complete");
+    terminal.wait_for_text("word 300");
+    terminal.wait_for_text("lines; complete");
     let notes = terminal.seen().notes.clone();
     assert!(notes.iter().any(|note| note.contains("is not responding,")), "{notes:?}");
     assert!(notes.iter().any(|note| note.contains("is now the leader")), "{notes:?}");
 
     terminal.press("\u{1b}");
     let after = cluster.submit((leader + 1) % 3, r#"{"action":"noop"}"#);
-    terminal.until("the list to be live again", |screen| {
-        screen.lines().any(|line| line.contains(shown_of(&after)) && line.contains("done"))
+    terminal.wait_for_screen("the list to be live again", |screen| {
+        screen.lines().any(|line| line.contains(short_id(&after)) && line.contains("done"))
     });
     terminal.press("5");
-    terminal.until_said("see below");
+    terminal.wait_for_text("see below");
     terminal.press("q");
     terminal.end();
 }
 
 #[test]
 fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
-    let cluster = Cluster::start(&Options { replicas: 1, is_closed: true, ..Options::default() });
+    let cluster =
+        Cluster::start(&Options { replicas: 1, requires_token: true, ..Options::default() });
     let address = cluster.addresses();
     let admin = cluster.admin.clone().expect("no token");
     let given = stint(&[
@@ -216,12 +217,12 @@ fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
     let job = cluster.submit(0, r#"{"action":"sleep","parameters":{"seconds":"300"}}"#);
     let variables = [("STINT_TOKEN", viewer), ("NO_COLOR", "1")];
     let terminal = Terminal::open(&["--address", &address], &variables);
-    terminal.until_said(shown_of(&job));
-    terminal.until_said("ann (read-only)");
+    terminal.wait_for_text(short_id(&job));
+    terminal.wait_for_text("ann (read-only)");
     terminal.press("cdr");
     // Keys are handled in order, so the help appears after the earlier keys took effect.
     terminal.press("?");
-    let help = terminal.until("the help", |screen| screen.contains("show this help"));
+    let help = terminal.wait_for_screen("the help", |screen| screen.contains("show this help"));
     assert!(!help.contains("cancel"), "{help}");
     assert_eq!(cluster.job(0, &job)["status"], "running");
     let seen = terminal.seen();
@@ -239,9 +240,9 @@ fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
         .expect("kill failed");
     terminal.end();
 
-    let nobody = stint(&["--address", &address, "top", "--once"]);
-    assert_eq!(nobody.code, Some(1), "{nobody:?}");
-    assert!(nobody.err.contains("STINT_TOKEN"), "{nobody:?}");
+    let anonymous = stint(&["--address", &address, "top", "--once"]);
+    assert_eq!(anonymous.code, Some(1), "{anonymous:?}");
+    assert!(anonymous.err.contains("STINT_TOKEN"), "{anonymous:?}");
 }
 
 #[test]
@@ -251,14 +252,14 @@ fn without_a_terminal_only_once_mode_works() {
     let run = |args: &[&str]| stint(&[&["--address", address.as_str()], args].concat());
     let job = cluster.submit(0, r#"{"action":"sleep","parameters":{"seconds":"300"}}"#);
     cluster.wait_for_status(0, &job, "running");
-    let picture = run(&["top", "--once"]);
-    assert_eq!(picture.code, Some(0), "{picture:?}");
-    for words in [shown_of(&job), "running 1", "IN USE OF CAPACITY", "OLDEST", "no crons", "term "]
+    let snapshot = run(&["top", "--once"]);
+    assert_eq!(snapshot.code, Some(0), "{snapshot:?}");
+    for words in [short_id(&job), "running 1", "IN USE OF CAPACITY", "OLDEST", "no crons", "term "]
     {
-        assert!(picture.out.contains(words), "{words}: {}", picture.out);
+        assert!(snapshot.out.contains(words), "{words}: {}", snapshot.out);
     }
-    assert!(!picture.out.contains('\u{1b}'), "{}", picture.out);
-    let found = run(&["job", "get", shown_of(&job)]);
+    assert!(!snapshot.out.contains('\u{1b}'), "{}", snapshot.out);
+    let found = run(&["job", "get", short_id(&job)]);
     assert!(found.out.contains(&job), "the shown prefix should find the job: {found:?}");
     let live = run(&["top"]);
     assert_eq!(live.code, Some(2), "{live:?}");
@@ -268,11 +269,11 @@ fn without_a_terminal_only_once_mode_works() {
 
     let table = run(&["cluster", "statistics"]);
     assert_eq!(table.code, Some(0), "{table:?}");
-    let lately = run(&["--output", "json", "cluster", "statistics", "--since", "1h"]);
-    let lately: serde_json::Value = serde_json::from_str(&lately.out).expect("invalid JSON");
+    let recent = run(&["--output", "json", "cluster", "statistics", "--since", "1h"]);
+    let recent: serde_json::Value = serde_json::from_str(&recent.out).expect("invalid JSON");
     assert_eq!(
-        (&lately["intervalSeconds"], lately["samples"].is_array()),
+        (&recent["intervalSeconds"], recent["samples"].is_array()),
         (&30.into(), true),
-        "{lately}"
+        "{recent}"
     );
 }

@@ -48,4 +48,4 @@ fn leader_last(cluster: &Cluster) -> Vec<usize> {
 
 /// Long enough for the leader to check the versions several times. Used to show that something does not
 /// happen.
-const A_WHILE: Duration = Duration::from_secs(3);
+const VERSION_CHECK_WAIT: Duration = Duration::from_secs(3);

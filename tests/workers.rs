@@ -13,18 +13,18 @@ use serde_json::Value;
 use crate::harness::{Cluster, Options, wait_for};
 
 /// Starts a cluster of one replica, for tests that need no more.
-fn small() -> Cluster {
-    Cluster::for_machines(Options { replicas: 1, ..Options::default() }).started()
+fn small_cluster() -> Cluster {
+    Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started()
 }
 
 /// Submits a job and returns it once it has this status.
-fn job_that_is(cluster: &Cluster, status: &str, job: &Value) -> Value {
+fn submit_and_wait(cluster: &Cluster, status: &str, job: &Value) -> Value {
     let id = cluster.submit(cluster.any(), &job.to_string());
     cluster.wait_for_status(cluster.any(), &id, status)
 }
 
 /// Waits until the output of `stint worker list` contains `words`.
-fn list_says(cluster: &Cluster, words: &str) {
+fn wait_for_list_text(cluster: &Cluster, words: &str) {
     wait_for(words, || {
         let run = cluster.stint(&["worker", "list"]);
         if run.out.contains(words) || run.err.contains(words) { Ok(()) } else { Err(run) }
@@ -32,10 +32,10 @@ fn list_says(cluster: &Cluster, words: &str) {
 }
 
 /// Waits until `count` workers offer this action.
-fn is_offered(cluster: &Cluster, action: &str, count: usize) {
+fn wait_until_offered(cluster: &Cluster, action: &str, count: usize) {
     wait_for("workers to offer the action", || {
-        let answer = cluster.get(0, &format!("/api/v0/actions/{action}"))?;
-        if answer.json()["workerCount"] == count { Ok(()) } else { Err(answer.body) }
+        let response = cluster.get(0, &format!("/api/v0/actions/{action}"))?;
+        if response.json()["workerCount"] == count { Ok(()) } else { Err(response.body) }
     });
 }
 

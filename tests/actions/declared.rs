@@ -86,13 +86,13 @@ fn invalid_parameters_are_rejected_with_the_reason() {
         ),
     ] {
         let body = json!({"action": "scan", "parameters": parameters}).to_string();
-        let answer = cluster.post(0, "/api/v0/jobs", &body).expect("request failed");
-        assert_eq!(answer.status, 400, "{body}: {answer:?}");
-        let error = &answer.json()["errors"][0];
+        let response = cluster.post(0, "/api/v0/jobs", &body).expect("request failed");
+        assert_eq!(response.status, 400, "{body}: {response:?}");
+        let error = &response.json()["errors"][0];
         assert_eq!(error["code"], "INVALID_PARAMETERS", "{error}");
         assert_eq!(error["detail"]["field"], field, "{error}");
-        let told = error["detail"]["problem"].as_str().expect("not a string");
-        assert!(told.contains(problem) && told.contains("\"scan\""), "{problem}: {told}");
+        let message = error["detail"]["problem"].as_str().expect("not a string");
+        assert!(message.contains(problem) && message.contains("\"scan\""), "{problem}: {message}");
     }
 }
 
@@ -175,13 +175,13 @@ fn action_check_works_without_a_cluster() {
     let arguments = shown["arguments"].as_array().expect("no list");
     assert_eq!(arguments[arguments.len() - 2..], ["alpine:3", "--depth=3"], "{shown}");
     assert_eq!(shown["environment"]["STINT_PARAM_IMAGE"], "alpine:3", "{shown}");
-    for (args, complaint) in [
+    for (args, expected_error) in [
         (&["scan", "-p", "image=-rf"][..], "the parameter \"image\" does not match"),
         (&["scan"], "the parameter \"image\" is missing"),
         (&["scna"], "no action \"scna\"; available actions: plain, scan"),
     ] {
         let run = check(args);
-        assert!(run.code == Some(2) && run.err.contains(complaint), "{args:?}: {run:?}");
+        assert!(run.code == Some(2) && run.err.contains(expected_error), "{args:?}: {run:?}");
     }
     std::fs::write(file, "[actions.scan]\ncommand = [\"sh\"]\nretires = 1\n").expect("I/O error");
     let run = check(&["scan"]);

@@ -7,7 +7,7 @@ use std::path::Path;
 use super::scripts::run;
 use super::wait_for_newest_level;
 use crate::harness::cluster::path;
-use crate::harness::machine::Machine;
+use crate::harness::remote::RemoteWorker;
 use crate::harness::{Cluster, Options, wait_for};
 use crate::upgrade::installation::Installation;
 
@@ -55,9 +55,9 @@ fn directories_are_checked_at_every_start() {
 
     fs::remove_file(dir.join("other/link")).unwrap();
     symlink(dir.join("other/ok"), dir.join("other/link")).unwrap();
-    run(&cluster, "link", "").failed("is not below");
+    run(&cluster, "link", "").assert_failed("is not below");
     fs::remove_file(dir.join("allowed/true")).unwrap();
-    run(&cluster, "searched", "").failed("bin/true is not below");
+    run(&cluster, "searched", "").assert_failed("bin/true is not below");
     for reason in ["not in /proc", "its PATH has", "it sets BASH_ENV", "it sets nice = -20"] {
         wait_for(reason, || {
             let log = cluster.log(0);
@@ -75,7 +75,7 @@ fn a_job_gets_no_descriptor_that_its_worker_inherited() {
     installation.install(r#"exec "$REAL" "$@" 3< "$0" 9< "$0""#);
     cluster.replicas[0].program = installation.program();
     cluster.spawn(0);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     let inherited = fs::read_link(format!("/proc/{}/fd/9", cluster.pid(0))).unwrap();
     assert_eq!(inherited.file_name(), installation.program().file_name());
     for action in ["isolated", "isolated", "shared"] {
@@ -85,7 +85,7 @@ fn a_job_gets_no_descriptor_that_its_worker_inherited() {
 
 #[test]
 fn data_directories_and_backups_are_private() {
-    let mut cluster = Cluster::for_machines(Options { replicas: 1, ..Options::default() });
+    let mut cluster = Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() });
     let data_dir = cluster.replicas[0].data_dir.clone();
     assert_eq!(mode(&data_dir), "700");
     // Earlier releases created it like this under the usual umask.
@@ -93,13 +93,13 @@ fn data_directories_and_backups_are_private() {
     cluster = cluster.started();
     assert_eq!(mode(&data_dir), "700");
 
-    let machine = Machine::new(&cluster, "").start(&cluster);
-    assert_eq!(mode(&machine.file("data")), "700");
+    let remote = RemoteWorker::new(&cluster, "").start(&cluster);
+    assert_eq!(mode(&remote.file("data")), "700");
 
     let (backup, leftover) = (cluster.dir().join("backup"), cluster.dir().join("backup.partial"));
     fs::write(&leftover, "").unwrap();
     set_mode(&leftover, 0o644);
-    cluster.tell(&["backup", path(&backup)]);
+    cluster.cli_ok(&["backup", path(&backup)]);
     assert_eq!(mode(&backup), "600");
 
     cluster.stop(0);

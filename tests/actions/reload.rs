@@ -29,13 +29,13 @@ fn rewrite(cluster: &Cluster, from: &str, to: &str) {
         let text = fs::read_to_string(&replica.config).expect("config I/O failed");
         assert!(text.contains(from), "{from}");
         fs::write(&replica.config, text.replace(from, to)).expect("config I/O failed");
-        cluster.hang_up(i);
+        cluster.send_sighup(i);
     }
 }
 
 fn workers(cluster: &Cluster) -> Vec<Value> {
-    let answer = cluster.get(0, "/api/v0/workers").expect("request failed").json();
-    answer["workers"].as_array().expect("no list").clone()
+    let response = cluster.get(0, "/api/v0/workers").expect("request failed").json();
+    response["workers"].as_array().expect("no list").clone()
 }
 
 #[test]
@@ -65,8 +65,8 @@ fn reload_applies_changes_and_keeps_running_jobs() {
         let has = |worker: &Value| worker["capacityMap"] == json!({"scan": 7, "io": 1});
         if all.iter().all(has) { Ok(()) } else { Err(all) }
     });
-    let answer = cluster.post(0, "/api/v0/jobs", &body).expect("request failed");
-    assert_eq!(answer.json()["errors"][0]["code"], "NO_SUCH_ACTION", "{answer:?}");
+    let response = cluster.post(0, "/api/v0/jobs", &body).expect("request failed");
+    assert_eq!(response.json()["errors"][0]["code"], "NO_SUCH_ACTION", "{response:?}");
     let new = cluster.submit(0, r#"{"action":"new","capacityMap":{"io":1}}"#);
     assert_eq!(cluster.wait_for_status(0, &new, "done")["retriesTotal"], 4);
     let same = cluster.submit(0, r#"{"action":"same"}"#);
@@ -88,17 +88,17 @@ fn invalid_reload_is_ignored_and_reported() {
     let id = cluster.replicas[0].id.clone();
     let health = |wanted: &str| {
         wait_for(&format!("the health to say {wanted}"), || {
-            let answer =
+            let response =
                 cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
-            let health = answer["replica_health"][&id].as_str().expect("not a string").to_owned();
+            let health = response["replica_health"][&id].as_str().expect("not a string").to_owned();
             if health.contains(wanted) { Ok(health) } else { Err(health) }
         })
     };
     rewrite(&cluster, "[actions.same]", "[actions.same]\nretires = 1\n\n[actions.more]");
     let line = fs::read_to_string(&cluster.replicas[0].config).expect("config I/O failed");
     let line = 1 + line.lines().position(|line| line.starts_with("retires")).expect("no line");
-    let said = health("unknown key \"retires\"");
-    assert!(said.contains(&format!(":{line}:1:")), "{said}");
+    let output = health("unknown key \"retires\"");
+    assert!(output.contains(&format!(":{line}:1:")), "{output}");
     assert!(cluster.log(0).contains("invalid configuration; keeping the current one"));
     assert_eq!(cluster.get(0, "/readyz").expect("request failed").status, 200);
     let job = cluster.submit(0, r#"{"action":"same"}"#);

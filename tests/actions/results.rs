@@ -36,9 +36,9 @@ fn result_must_be_a_small_regular_file() {
             run(&cluster, action, "printf why > $STINT_RESULT; exit 1").job["result"],
             "why"
         );
-        run(&cluster, action, &link).failed("not a regular file");
-        run(&cluster, action, "seq 20000 > $STINT_RESULT").failed("set worker.results_dir");
-        run(&cluster, action, "truncate -s 2G $STINT_RESULT").failed("more than");
+        run(&cluster, action, &link).assert_failed("not a regular file");
+        run(&cluster, action, "seq 20000 > $STINT_RESULT").assert_failed("set worker.results_dir");
+        run(&cluster, action, "truncate -s 2G $STINT_RESULT").assert_failed("more than");
     }
 }
 

@@ -44,9 +44,10 @@ fn submit(cluster: &Cluster, action: &str, script: &str) -> String {
 
 /// Returns a job's output lines with their sources.
 fn lines(cluster: &Cluster, id: &str) -> Vec<(String, String)> {
-    let answer = cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("request failed").json();
+    let response =
+        cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("request failed").json();
     let text = |line: &Value, name: &str| line[name].as_str().expect("not a string").to_owned();
-    let lines = answer.as_array().expect("no lines").iter();
+    let lines = response.as_array().expect("no lines").iter();
     lines.map(|line| (text(line, "source"), text(line, "data"))).collect()
 }
 
@@ -82,11 +83,11 @@ fn output_is_complete_and_killed_leftovers_are_reported() {
     let left = output(&cluster, "sh", "sleep 300 >/dev/null 2>&1 & echo $!");
     let (own, notes): (Vec<_>, Vec<_>) =
         left.into_iter().partition(|(source, _)| source != "stint");
-    let told = format!("killed processes that the job left running: sleep ({})", own[0].1);
-    assert_eq!(texts(notes), [told]);
+    let notice = format!("killed processes that the job left running: sleep ({})", own[0].1);
+    assert_eq!(texts(notes), [notice]);
 
-    let in_turn = "for i in 1 2 3; do echo out$i; echo err$i >&2; done";
-    let found = output(&cluster, "both", in_turn);
+    let interleaved = "for i in 1 2 3; do echo out$i; echo err$i >&2; done";
+    let found = output(&cluster, "both", interleaved);
     assert_eq!(texts(found), ["out1", "err1", "out2", "err2", "out3", "err3"]);
 
     let id = submit(&cluster, "sh", "printf 'Password: '; sleep 600");
@@ -151,11 +152,11 @@ fn parameters_unfit_for_the_environment_are_rejected() {
         let requests =
             [("jobs", job.clone()), ("crons", cron.to_string()), ("action_configs", job)];
         for (path, body) in requests {
-            let answer =
+            let response =
                 cluster.post(0, &format!("/api/v0/{path}"), &body).expect("request failed");
-            assert_eq!(answer.status, 400, "{path}: {answer:?}");
-            assert!(answer.body.contains("INVALID_PARAMETERS"), "{answer:?}");
-            let message = &answer.json()["errors"][0]["message"];
+            assert_eq!(response.status, 400, "{path}: {response:?}");
+            assert!(response.body.contains("INVALID_PARAMETERS"), "{response:?}");
+            let message = &response.json()["errors"][0]["message"];
             assert!(message.as_str().expect("not a string").contains(named), "{message}");
         }
     }

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::json;
 
-use super::scripts::{begin, over, run};
+use super::scripts::{run, start_job, wait_for_finish};
 use super::wait_for_newest_level;
 use crate::harness::cluster::path;
 use crate::harness::{Cluster, Options};
@@ -34,7 +34,7 @@ fn start(installation: &Installation) -> Cluster {
     fs::write(cluster.dir().join("key"), "first-line\nsecond-line\n").expect("no secret");
     cluster.replicas[0].program = installation.program();
     cluster.spawn(0);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     wait_for_newest_level(&cluster);
     cluster
 }
@@ -50,12 +50,12 @@ fn secrets_are_masked_in_output_results_and_reasons() {
     assert_eq!(done.rest, "+ : 'postgres://app:***@db'");
     assert_eq!(done.job["result"], "postgres://app:***@db");
 
-    run(&cluster, "path", "").failed("no such program in the PATH {secret:db}");
+    run(&cluster, "path", "").assert_failed("no such program in the PATH {secret:db}");
 
     let first = run(&cluster, "warm", "").out;
     assert!(first.concat().ends_with(" ***"), "{first:?}");
     assert_eq!(run(&cluster, "warm", "").out, first, "the same process");
-    run(&cluster, "warm", "wrong").failed(r#"answered "***\n""#);
+    run(&cluster, "warm", "wrong").assert_failed(r#"answered "***\n""#);
 }
 
 #[test]
@@ -64,12 +64,12 @@ fn a_secret_split_by_an_upgrade_is_masked() {
     let cluster = start(&installation);
     let wait = installation.shell_wait("go");
     let script = format!("printf %s \"${{DB:0:22}}\"; {wait}; echo \"${{DB:22}}\"");
-    let id = begin(&cluster, &json!({"action": "sh", "parameters": {"script": script}}));
+    let id = start_job(&cluster, &json!({"action": "sh", "parameters": {"script": script}}));
     fs::write(cluster.dir().join("db"), "rotated").unwrap();
     let upgraded = upgrade(cluster.pid(0));
     assert_eq!(upgraded.code, Some(0), "{upgraded:?}");
     installation.touch("go");
-    assert_eq!(over(&cluster, &id).out, [r"postgres://app:\x..", "***@db"]);
+    assert_eq!(wait_for_finish(&cluster, &id).out, [r"postgres://app:\x..", "***@db"]);
 }
 
 #[test]

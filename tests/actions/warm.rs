@@ -4,7 +4,7 @@ use std::fs::{self, File};
 
 use serde_json::json;
 
-use super::scripts::{begin, over, run};
+use super::scripts::{run, start_job, wait_for_finish};
 use super::wait_for_newest_level;
 use crate::harness::{Cluster, Options, wait_for};
 
@@ -47,7 +47,7 @@ fn warm_process_keeps_its_jobs_separate() {
     for (count, first) in [(1, "x"), (2, "None"), (3, "None"), (1, "x")] {
         let body =
             json!({"action": "warm", "parameters": {"script": script, format!("n{count}"): "x"}});
-        let done = over(&cluster, &cluster.submit(0, &body.to_string()));
+        let done = wait_for_finish(&cluster, &cluster.submit(0, &body.to_string()));
         let attempt = &done.job["attempts"][0];
         assert_eq!(done.out.concat(), format!("{count} {} {first}", attempt["lease"]), "{done:?}");
         assert_eq!(
@@ -55,27 +55,27 @@ fn warm_process_keeps_its_jobs_separate() {
             (&json!(count - 1), &done.job["id"])
         );
     }
-    let next_is_new = || assert_eq!(run(&cluster, "warm", "print(count)").out, ["1"]);
+    let assert_new_process = || assert_eq!(run(&cluster, "warm", "print(count)").out, ["1"]);
     let mut long =
         json!({"action": "warm", "parameters": {"script": "print(count); time.sleep(600)"}});
-    let id = begin(&cluster, &long);
+    let id = start_job(&cluster, &long);
     cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").unwrap();
-    assert_eq!(over(&cluster, &id).out, ["2"]);
-    next_is_new();
+    assert_eq!(wait_for_finish(&cluster, &id).out, ["2"]);
+    assert_new_process();
     long["deadline"] = json!("100ms");
-    over(&cluster, &cluster.submit(0, &long.to_string())).failed("deadline");
-    next_is_new();
+    wait_for_finish(&cluster, &cluster.submit(0, &long.to_string())).assert_failed("deadline");
+    assert_new_process();
     assert_eq!(run(&cluster, "warm", "os.system('sleep 600 &')").job["status"], "done");
-    next_is_new();
-    run(&cluster, "warm", "code = 'fine'").failed("write one exit code");
-    next_is_new();
-    run(&cluster, "warm", "os._exit(7)").failed("code 7");
+    assert_new_process();
+    run(&cluster, "warm", "code = 'fine'").assert_failed("write one exit code");
+    assert_new_process();
+    run(&cluster, "warm", "os._exit(7)").assert_failed("code 7");
     run(
         &cluster,
         "warm",
         "import select; os.write(0, b'0\\n'); select.select([0], [], []); os._exit(0)",
     );
-    run(&cluster, "warm", "").failed("without reading this job");
+    run(&cluster, "warm", "").assert_failed("without reading this job");
     assert_eq!(run(&cluster, "unaware", "").job["status"], "done");
 }
 
@@ -84,26 +84,27 @@ fn warm_process_exits_on_reload_lease_loss_or_crash() {
     let mut cluster = cluster("4s");
     let file = cluster.dir().join("lock");
     let hold = format!("held = open('{}', 'w'); fcntl.flock(held, fcntl.LOCK_EX)", file.display());
-    let is_gone = || wait_for("the process to exit", || File::open(&file).unwrap().try_lock());
+    let wait_until_gone =
+        || wait_for("the process to exit", || File::open(&file).unwrap().try_lock());
 
     run(&cluster, "warm", &hold);
     let config = &cluster.replicas[0].config;
     fs::write(config, fs::read_to_string(config).unwrap().replace("count = dict", "count =  dict"))
         .unwrap();
-    cluster.hang_up(0);
-    is_gone();
+    cluster.send_sighup(0);
+    wait_until_gone();
 
     run(&cluster, "warm", &hold);
     let script = "print(env['STINT_ATTEMPT']); time.sleep(600 if count > 1 else 0)";
-    let id = begin(&cluster, &json!({"action": "warm", "parameters": {"script": script}}));
+    let id = start_job(&cluster, &json!({"action": "warm", "parameters": {"script": script}}));
     // Meanwhile a second warm process is idle.
     run(&cluster, "warm", "");
     cluster.pause(0);
-    is_gone();
+    wait_until_gone();
     cluster.resume(0);
-    assert_eq!(over(&cluster, &id).job["status"], "done");
+    assert_eq!(wait_for_finish(&cluster, &id).job["status"], "done");
 
     run(&cluster, "warm", &hold);
     cluster.kill(0);
-    is_gone();
+    wait_until_gone();
 }

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::wait_for_newest_level;
 use crate::harness::certificates::Authority;
-use crate::harness::{Cluster, Options, PATIENCE};
+use crate::harness::{Cluster, Options, TIMEOUT};
 
 /// Starts one replica that allows webhooks to 127.0.0.1, with `more` added to `[webhook]`.
 fn cluster(more: &str) -> Cluster {
@@ -26,18 +26,18 @@ fn cluster(more: &str) -> Cluster {
     write!(text, "\n[webhook]\nallow = [\"127.0.0.1\"]\n{more}\n").expect("format failed");
     fs::write(file, text).expect("config I/O failed");
     cluster.spawn(0);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     cluster
 }
 
 /// Starts a server that always sends this response. Returns its address and the requests that it receives.
-fn server(answer: &'static str) -> (String, Receiver<String>) {
+fn server(response: &'static str) -> (String, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("no port");
     let address = listener.local_addr().expect("no address").to_string();
     let (sender, requests) = mpsc::channel();
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            if sender.send(talk(stream, answer)).is_err() {
+            if sender.send(serve_request(stream, response)).is_err() {
                 return;
             }
         }
@@ -46,21 +46,21 @@ fn server(answer: &'static str) -> (String, Receiver<String>) {
 }
 
 /// Reads a request with a known content length, and sends the response.
-fn talk(mut stream: impl Read + Write, answer: &str) -> String {
+fn serve_request(mut stream: impl Read + Write, response: &str) -> String {
     let mut request = Vec::new();
     let mut buffer = [0; 1_024];
-    while !is_whole(&request) {
+    while !is_complete(&request) {
         match stream.read(&mut buffer) {
             Ok(count @ 1..) => request.extend_from_slice(&buffer[..count]),
             Ok(0) | Err(_) => break,
         }
     }
-    stream.write_all(answer.as_bytes()).ok();
+    stream.write_all(response.as_bytes()).ok();
     stream.flush().ok();
     String::from_utf8_lossy(&request).into_owned()
 }
 
-fn is_whole(request: &[u8]) -> bool {
+fn is_complete(request: &[u8]) -> bool {
     let text = String::from_utf8_lossy(request);
     let Some((head, body)) = text.split_once("\r\n\r\n") else { return false };
     let length =
@@ -98,7 +98,7 @@ fn payload_is_signed_and_the_response_becomes_output() {
                             "headers": "X-Team: build", "secret": "main"});
     let id = submit(&cluster, &parameters, &json!({}));
     cluster.wait_for_status(0, &id, "done");
-    let request = requests.recv_timeout(PATIENCE).expect("no request");
+    let request = requests.recv_timeout(TIMEOUT).expect("no request");
     assert!(request.starts_with("POST /hook?x=1 HTTP/1.1\r\n"), "{request}");
     assert!(request.ends_with("\r\n\r\n{\"a\":1}"), "{request}");
     assert_eq!(header(&request, "host"), Some(address.as_str()));
@@ -135,14 +135,14 @@ fn redirect_is_a_failure_and_retries_keep_their_key() {
     let id = submit(&cluster, &parameters, &json!({"retries": 1}));
     let job = cluster.wait_for_status(0, &id, "error");
     assert_eq!(job["attempts"][0]["exitCode"], 1, "{job}");
-    let first = requests.recv_timeout(PATIENCE).expect("no request");
+    let first = requests.recv_timeout(TIMEOUT).expect("no request");
     let retry = job["retriedByID"].as_str().expect("no retry");
     assert_ne!(
         cluster.job(0, retry)["scheduledAt"],
         job["lastUpdated"],
         "the retry has no backoff"
     );
-    let second = requests.recv_timeout(PATIENCE).expect("no retry");
+    let second = requests.recv_timeout(TIMEOUT).expect("no retry");
     assert_eq!(header(&second, "stint-job-id"), Some(retry));
     for request in [&first, &second] {
         assert_eq!(header(request, "idempotency-key"), Some(id.as_str()), "{request}");
@@ -159,16 +159,16 @@ fn retry_after_is_respected() {
     let busy = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1200\r\nContent-Length: 0\r\n\r\n";
     let dated = "HTTP/1.1 429 Too Many Requests\r\nDate: Fri, 31 Dec 1999 23:00:00 GMT\r\n\
                  Retry-After: Fri, 31 Dec 1999 23:30:00 GMT\r\nContent-Length: 0\r\n\r\n";
-    for (answer, seconds) in [(busy, 1_200), (dated, 1_800)] {
-        let (address, requests) = server(answer);
+    for (response, seconds) in [(busy, 1_200), (dated, 1_800)] {
+        let (address, requests) = server(response);
         let parameters = json!({"url": format!("http://{address}/")});
         let id = submit(&cluster, &parameters, &json!({"retries": 1}));
         let failed = cluster.wait_for_status(0, &id, "error");
-        requests.recv_timeout(PATIENCE).expect("no request");
-        let said = output(&cluster, &id);
+        requests.recv_timeout(TIMEOUT).expect("no request");
+        let message = output(&cluster, &id);
         assert!(
-            said.contains(&format!("the server asks to wait {seconds} s before a retry")),
-            "{said}"
+            message.contains(&format!("the server asks to wait {seconds} s before a retry")),
+            "{message}"
         );
         let retry = failed["retriedByID"].as_str().unwrap_or_else(|| panic!("{failed}"));
         let retry = cluster.job(0, retry);
@@ -198,11 +198,11 @@ fn private_addresses_are_blocked_unless_allowed() {
         let parameters = json!({"url": format!("http://{host}:{port}/")});
         let id = submit(&cluster, &parameters, &json!({}));
         cluster.wait_for_status(0, &id, "error");
-        let said = output(&cluster, &id);
+        let message = output(&cluster, &id);
         // If this machine's resolver rejects the hex form, the request fails too.
         assert!(
-            said.contains(problem) || (host.starts_with("0x") && said.contains(host)),
-            "{said}"
+            message.contains(problem) || (host.starts_with("0x") && message.contains(host)),
+            "{message}"
         );
     }
     assert!(requests.try_recv().is_err());
@@ -214,12 +214,12 @@ fn timeout_deadline_and_cancel_end_a_request() {
     // A server that accepts connections and never responds.
     let silent = TcpListener::bind("127.0.0.1:0").expect("no port");
     let url = format!("http://{}/", silent.local_addr().expect("no address"));
-    let late = submit(&cluster, &json!({"url": url, "timeout": "100ms"}), &json!({}));
-    cluster.wait_for_status(0, &late, "error");
-    assert!(output(&cluster, &late).contains("no complete response within 100ms"));
-    let over =
+    let timed_out = submit(&cluster, &json!({"url": url, "timeout": "100ms"}), &json!({}));
+    cluster.wait_for_status(0, &timed_out, "error");
+    assert!(output(&cluster, &timed_out).contains("no complete response within 100ms"));
+    let past_deadline =
         submit(&cluster, &json!({"url": url, "timeout": "10m"}), &json!({"deadline": "100ms"}));
-    let job = cluster.wait_for_status(0, &over, "error");
+    let job = cluster.wait_for_status(0, &past_deadline, "error");
     assert_eq!(job["attempts"][0]["end"], "deadline", "{job}");
     let canceled = submit(&cluster, &json!({"url": url, "timeout": "10m"}), &json!({}));
     cluster.wait_for_status(0, &canceled, "running");
@@ -228,7 +228,7 @@ fn timeout_deadline_and_cancel_end_a_request() {
 }
 
 /// Starts a TLS server with a certificate for `host` from this authority.
-fn encrypted(authority: &Authority, host: &str, base: &Path) -> String {
+fn tls_server(authority: &Authority, host: &str, base: &Path) -> String {
     authority.sign(host, base);
     let read = |ending: &str| fs::read(format!("{}{ending}", base.display())).expect("I/O error");
     let chain = CertificateDer::pem_slice_iter(&read(".pem")).collect::<Result<Vec<_>, _>>();
@@ -249,7 +249,7 @@ fn encrypted(authority: &Authority, host: &str, base: &Path) -> String {
             let connection = ServerConnection::new(Arc::clone(&config)).expect("connection failed");
             let stream: StreamOwned<ServerConnection, TcpStream> =
                 StreamOwned::new(connection, stream);
-            talk(stream, OK);
+            serve_request(stream, OK);
         }
     });
     address
@@ -260,13 +260,13 @@ fn certificates_are_checked() {
     let dir = tempfile::tempdir().expect("I/O error");
     let ours = Authority::new(dir.path());
     let cluster = cluster(&format!("ca = \"{}\"", ours.certificate.display()));
-    let good = encrypted(&ours, "127.0.0.1", &dir.path().join("good"));
+    let good = tls_server(&ours, "127.0.0.1", &dir.path().join("good"));
     let id = submit(&cluster, &json!({"url": format!("https://{good}/")}), &json!({}));
     cluster.wait_for_status(0, &id, "done");
     let other = Authority::new(dir.path());
-    let stranger = encrypted(&other, "127.0.0.1", &dir.path().join("stranger"));
-    let misnamed = encrypted(&ours, "127.0.0.9", &dir.path().join("misnamed"));
-    for address in [stranger, misnamed] {
+    let untrusted = tls_server(&other, "127.0.0.1", &dir.path().join("stranger"));
+    let misnamed = tls_server(&ours, "127.0.0.9", &dir.path().join("misnamed"));
+    for address in [untrusted, misnamed] {
         let id = submit(&cluster, &json!({"url": format!("https://{address}/")}), &json!({}));
         cluster.wait_for_status(0, &id, "error");
         assert!(

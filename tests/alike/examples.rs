@@ -14,8 +14,8 @@ use crate::harness::{Cluster, wait_for};
 /// A request for each protocol, and how to compare the responses.
 #[derive(Debug, Clone)]
 pub(super) struct Example {
-    pub(super) by_http: Asked,
-    pub(super) by_grpc: Asked,
+    pub(super) by_http: ExampleRequest,
+    pub(super) by_grpc: ExampleRequest,
     /// The expected error code, if the request should fail.
     pub(super) refusal: Option<&'static str>,
     /// Response fields that differ between any two calls.
@@ -26,7 +26,7 @@ pub(super) struct Example {
 
 /// A request in HTTP terms. For gRPC, all parts become fields of one message.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Asked {
+pub(super) struct ExampleRequest {
     /// The `{id}` in the path.
     pub(super) id: Option<String>,
     pub(super) query: Vec<(&'static str, &'static str)>,
@@ -34,26 +34,26 @@ pub(super) struct Asked {
 }
 
 /// Builds a request without parameters.
-fn plain() -> Asked {
-    Asked::default()
+fn plain() -> ExampleRequest {
+    ExampleRequest::default()
 }
 
 /// Builds a request for the resource with this ID.
-fn about(id: impl Into<String>) -> Asked {
-    Asked { id: Some(id.into()), ..Asked::default() }
+fn about(id: impl Into<String>) -> ExampleRequest {
+    ExampleRequest { id: Some(id.into()), ..ExampleRequest::default() }
 }
 
 /// Builds a request with this query.
-fn query<const N: usize>(query: [(&'static str, &'static str); N]) -> Asked {
-    Asked { query: query.to_vec(), ..Asked::default() }
+fn query<const N: usize>(query: [(&'static str, &'static str); N]) -> ExampleRequest {
+    ExampleRequest { query: query.to_vec(), ..ExampleRequest::default() }
 }
 
 /// Builds a request with this body.
-fn body(body: Value) -> Asked {
-    Asked { body: Some(body), ..Asked::default() }
+fn body(body: Value) -> ExampleRequest {
+    ExampleRequest { body: Some(body), ..ExampleRequest::default() }
 }
 
-impl Asked {
+impl ExampleRequest {
     fn with_query<const N: usize>(self, query: [(&'static str, &'static str); N]) -> Self {
         Self { query: query.to_vec(), ..self }
     }
@@ -64,12 +64,12 @@ impl Asked {
 }
 
 /// Sends the same request over both protocols.
-fn same(asked: Asked) -> Example {
-    each(asked.clone(), asked)
+fn same(request: ExampleRequest) -> Example {
+    separate(request.clone(), request)
 }
 
 /// Sends a separate but equivalent request over each protocol.
-fn each(by_http: Asked, by_grpc: Asked) -> Example {
+fn separate(by_http: ExampleRequest, by_grpc: ExampleRequest) -> Example {
     Example { by_http, by_grpc, refusal: None, differs: &[], count_max: 10_000 }
 }
 
@@ -80,7 +80,7 @@ impl Example {
     }
 
     /// Compares only the presence of these response fields, not their values.
-    fn but(self, differs: &'static [&'static str]) -> Self {
+    fn ignoring(self, differs: &'static [&'static str]) -> Self {
         Self { differs, ..self }
     }
 
@@ -91,7 +91,7 @@ impl Example {
 }
 
 /// An ID that does not exist.
-const NOBODY: &str = "1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b";
+const UNKNOWN_ID: &str = "1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b";
 
 /// Far enough in the future that a job waits for as long as a test runs.
 const LATER: &str = "2199-01-02T03:04:05.678Z";
@@ -107,27 +107,27 @@ pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
         "GetJob" => vec![
             same(about(ended(cluster))),
             same(about(waiting(cluster))),
-            same(about(NOBODY)).refused("NO_SUCH_JOB"),
+            same(about(UNKNOWN_ID)).refused("NO_SUCH_JOB"),
             same(about("x")).refused("NO_SUCH_JOB"),
             same(about(ended(cluster).to_uppercase().replace('-', ""))),
-            same(about(only(&ended(cluster)))),
-            same(about(shared(cluster))).refused("INVALID_PARAMETERS"),
+            same(about(unique_prefix(&ended(cluster)))),
+            same(about(ambiguous_prefix(cluster))).refused("INVALID_PARAMETERS"),
         ],
         "DeleteJob" => vec![
-            each(about(waiting(cluster)), about(waiting(cluster))),
-            each(about(ended(cluster)), about(ended(cluster))),
-            same(about(NOBODY)).refused("NO_SUCH_JOB"),
+            separate(about(waiting(cluster)), about(waiting(cluster))),
+            separate(about(ended(cluster)), about(ended(cluster))),
+            same(about(UNKNOWN_ID)).refused("NO_SUCH_JOB"),
         ],
         "CancelJob" => vec![
-            each(about(waiting(cluster)), about(waiting(cluster))),
+            separate(about(waiting(cluster)), about(waiting(cluster))),
             same(about(ended(cluster))).refused("CONFLICT"),
-            same(about(NOBODY)).refused("NO_SUCH_JOB"),
+            same(about(UNKNOWN_ID)).refused("NO_SUCH_JOB"),
         ],
         "GetJobLogs" => get_job_logs(cluster),
         "ListJobAttempts" => vec![
             same(about(ended(cluster))),
             same(about(waiting(cluster))),
-            same(about(NOBODY)).refused("NO_SUCH_JOB"),
+            same(about(UNKNOWN_ID)).refused("NO_SUCH_JOB"),
         ],
         "ListWorkers" | "InviteWorker" | "RevokeWorker" | "ConfirmWorkerOff" => {
             workers::of(operation)
@@ -151,7 +151,7 @@ pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
         }
         "Watch" => watch(cluster),
         "GetClusterStatus" | "GetDiagnostics" | "GetStatistics" | "InviteReplica"
-        | "RemoveReplica" | "TransferLeader" => of_members(operation),
+        | "RemoveReplica" | "TransferLeader" => member_examples(operation),
         "GetSettings" => vec![same(plain())],
         "ChangeSettings" => vec![
             same(body(json!({}))),
@@ -164,14 +164,14 @@ pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
             same(body(json!({"forgetWorkersAfter": "0s"}))).refused("INVALID_PARAMETERS"),
             same(body(json!({"jobHistoryMaxAge": "soon"}))).refused("INVALID_PARAMETERS"),
         ],
-        other => of_retries_and_queues(other, cluster),
+        other => queue_examples(other, cluster),
     }
 }
 
-fn of_retries_and_queues(operation: &str, cluster: &Cluster) -> Vec<Example> {
+fn queue_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
     match operation {
         "RetryJob" => {
-            let drawn = &[
+            let generated = &[
                 "id",
                 "lastUpdated",
                 "scheduledAt",
@@ -185,9 +185,9 @@ fn of_retries_and_queues(operation: &str, cluster: &Cluster) -> Vec<Example> {
                 "waitDetail",
             ];
             vec![
-                each(about(ended(cluster)), about(ended(cluster))).but(drawn),
+                separate(about(ended(cluster)), about(ended(cluster))).ignoring(generated),
                 same(about(waiting(cluster))).refused("CONFLICT"),
-                same(about(NOBODY)).refused("NO_SUCH_JOB"),
+                same(about(UNKNOWN_ID)).refused("NO_SUCH_JOB"),
                 same(about("x")).refused("NO_SUCH_JOB"),
             ]
         }
@@ -220,22 +220,22 @@ fn of_retries_and_queues(operation: &str, cluster: &Cluster) -> Vec<Example> {
         | "ListNotifiers"
         | "TestNotifier"
         | "ListJobNotifications" => attention::of(operation, cluster),
-        other => crons::of_crons_and_configs(other, cluster),
+        other => crons::cron_examples(other, cluster),
     }
 }
 
-fn of_members(operation: &str) -> Vec<Example> {
+fn member_examples(operation: &str) -> Vec<Example> {
     match operation {
         // A sampling interval may end between the two calls.
         "GetStatistics" => {
             vec![
-                same(plain()).but(&["samples", "jobs"]),
-                same(query([("since", LATER)])).but(&["jobs"]),
+                same(plain()).ignoring(&["samples", "jobs"]),
+                same(query([("since", LATER)])).ignoring(&["jobs"]),
             ]
         }
         "GetClusterStatus" => {
             // Other tests write to the same disk, and the feature level rises in the first seconds.
-            vec![same(plain()).but(&[
+            vec![same(plain()).ignoring(&[
                 "lastLogIndex",
                 "committedIndex",
                 "appliedIndex",
@@ -251,11 +251,11 @@ fn of_members(operation: &str) -> Vec<Example> {
             ])]
         }
         "GetDiagnostics" => {
-            vec![same(plain()).but(&["at", "log", "logLinesBefore", "metrics", "machine"])]
+            vec![same(plain()).ignoring(&["at", "log", "logLinesBefore", "metrics", "machine"])]
         }
         "InviteReplica" => vec![
-            same(body(json!({"expiresIn": "2h"}))).but(&["invitation", "expiresAt"]),
-            same(body(json!({}))).but(&["invitation", "expiresAt"]),
+            same(body(json!({"expiresIn": "2h"}))).ignoring(&["invitation", "expiresAt"]),
+            same(body(json!({}))).ignoring(&["invitation", "expiresAt"]),
             same(body(json!({"expiresIn": "169h"}))).refused("INVALID_PARAMETERS"),
             same(body(json!({"expiresIn": "soon"}))).refused("INVALID_PARAMETERS"),
         ],
@@ -266,14 +266,14 @@ fn of_members(operation: &str) -> Vec<Example> {
     }
 }
 
-fn of_access(operation: &str, cluster: &Cluster) -> Vec<Example> {
+fn access_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
     match operation {
         "ListTokens" | "GetCaller" => vec![same(plain())],
         "CreateToken" => {
             let user = json!({"user": "ann", "role": "viewer", "expiresIn": "1h",
                               "description": "to look"});
             vec![
-                same(body(user)).but(&["id", "secret", "createdAt", "expiresAt"]),
+                same(body(user)).ignoring(&["id", "secret", "createdAt", "expiresAt"]),
                 same(body(json!({"user": "ann", "role": "king"}))).refused("INVALID_PARAMETERS"),
                 same(body(json!({"role": "viewer"}))).refused("INVALID_PARAMETERS"),
                 same(body(json!({"user": "a:b", "role": "viewer"}))).refused("INVALID_PARAMETERS"),
@@ -283,9 +283,9 @@ fn of_access(operation: &str, cluster: &Cluster) -> Vec<Example> {
             let first = cluster.get(0, "/api/v0/tokens").expect("request failed").json();
             let first = first["tokens"][0]["id"].as_str().expect("no ID").to_owned();
             vec![
-                each(about(token(cluster)), about(token(cluster))),
+                separate(about(token(cluster)), about(token(cluster))),
                 same(about(first)).refused("CONFLICT"),
-                same(about(NOBODY)).refused("NO_SUCH_TOKEN"),
+                same(about(UNKNOWN_ID)).refused("NO_SUCH_TOKEN"),
             ]
         }
         "ListAudit" => vec![
@@ -314,7 +314,7 @@ fn list_jobs(cluster: &Cluster) -> Vec<Example> {
         same(query([("running", "maybe")])).refused("INVALID_PARAMETERS"),
         same(query([("status", "waiting,done"), ("limit", "2")])),
         same(query([("status", "deleted")])).refused("INVALID_PARAMETERS"),
-        same(query([("parent", NOBODY), ("cron", NOBODY)])),
+        same(query([("parent", UNKNOWN_ID), ("cron", UNKNOWN_ID)])),
         same(query([("parent", "me")])).refused("INVALID_PARAMETERS"),
         same(query([("text", "nothing"), ("failed", "true")])),
         same(query([("since", LATER), ("until", LATER)])),
@@ -348,7 +348,7 @@ fn bulk_jobs(cluster: &Cluster) -> Vec<Example> {
 }
 
 fn submit_job() -> Vec<Example> {
-    const DRAWN: &[&str] = &["id", "retryFromID", "lastUpdated"];
+    const GENERATED: &[&str] = &["id", "retryFromID", "lastUpdated"];
     let full = json!({
         "action": "say", "parameters": {"A": "b", "": "é"}, "retries": 3,
         "capacityMap": {"scan": 1}, "deadline": "1h30m", "stopTimeout": "1.5h",
@@ -357,11 +357,11 @@ fn submit_job() -> Vec<Example> {
     let with = |field: &str, value: Value| {
         let mut body = json!({"action": "noop", "scheduledAt": LATER});
         body[field] = value;
-        Asked { body: Some(body), ..Asked::default() }
+        ExampleRequest { body: Some(body), ..ExampleRequest::default() }
     };
     vec![
-        same(body(full)).but(DRAWN),
-        same(with("capacityMap", json!({}))).but(DRAWN),
+        same(body(full)).ignoring(GENERATED),
+        same(with("capacityMap", json!({}))).ignoring(GENERATED),
         same(body(json!({}))).refused("INVALID_PARAMETERS"),
         same(with("action", json!("unheard-of"))).refused("NO_SUCH_ACTION"),
         same(with("retries", json!(1_001))).refused("INVALID_PARAMETERS"),
@@ -377,13 +377,14 @@ fn submit_job() -> Vec<Example> {
 
 fn submit_jobs() -> Vec<Example> {
     let first = json!({"action": "noop", "scheduledAt": LATER});
-    let beside = |job: Value| same(body(json!({"jobs": [first, job]})));
+    let batch_with = |job: Value| same(body(json!({"jobs": [first, job]})));
     vec![
-        beside(first.clone()).but(&["id"]),
-        beside(json!({"action": "unheard-of"})).refused("NO_SUCH_ACTION"),
-        beside(json!({})).refused("INVALID_PARAMETERS"),
-        beside(json!({"action": "noop", "retries": 1_001})).refused("INVALID_PARAMETERS"),
-        beside(json!({"action": "noop", "idempotencyKey": "a b"})).refused("INVALID_PARAMETERS"),
+        batch_with(first.clone()).ignoring(&["id"]),
+        batch_with(json!({"action": "unheard-of"})).refused("NO_SUCH_ACTION"),
+        batch_with(json!({})).refused("INVALID_PARAMETERS"),
+        batch_with(json!({"action": "noop", "retries": 1_001})).refused("INVALID_PARAMETERS"),
+        batch_with(json!({"action": "noop", "idempotencyKey": "a b"}))
+            .refused("INVALID_PARAMETERS"),
         same(body(json!({}))).refused("INVALID_PARAMETERS"),
         same(body(json!({"jobs": vec![json!({"action": "noop"}); 10_001]})))
             .refused("INVALID_PARAMETERS"),
@@ -392,18 +393,18 @@ fn submit_jobs() -> Vec<Example> {
 
 fn get_job_logs(cluster: &Cluster) -> Vec<Example> {
     let job = ended(cluster);
-    let with = |query: &[(&'static str, &'static str)]| Asked {
+    let with = |query: &[(&'static str, &'static str)]| ExampleRequest {
         query: query.to_vec(),
         ..about(job.clone())
     };
     // Only the JSON response repeats the line in `Data`.
     vec![
-        same(with(&[])).but(&["Data?"]),
-        same(with(&[("stream", "true")])).but(&["Data?"]),
-        same(with(&[("offset", "1"), ("limit", "1")])).but(&["Data?"]),
+        same(with(&[])).ignoring(&["Data?"]),
+        same(with(&[("stream", "true")])).ignoring(&["Data?"]),
+        same(with(&[("offset", "1"), ("limit", "1")])).ignoring(&["Data?"]),
         same(with(&[("offset", "1000")])),
-        same(about(NOBODY)).refused("NO_SUCH_JOB"),
-        same(about(NOBODY).with_query([("stream", "true")])).refused("NO_SUCH_JOB"),
+        same(about(UNKNOWN_ID)).refused("NO_SUCH_JOB"),
+        same(about(UNKNOWN_ID).with_query([("stream", "true")])).refused("NO_SUCH_JOB"),
     ]
 }
 
@@ -423,12 +424,12 @@ fn watch(cluster: &Cluster) -> Vec<Example> {
 
 /// Drops the last four digits of an ID. The prefix is still unique, because nothing else was created in the
 /// same microseconds.
-fn only(id: &str) -> String {
+fn unique_prefix(id: &str) -> String {
     id[..id.len() - 4].to_owned()
 }
 
 /// Returns a prefix that two job IDs share. IDs start with a timestamp.
-fn shared(cluster: &Cluster) -> String {
+fn ambiguous_prefix(cluster: &Cluster) -> String {
     let (one, other) = (ended(cluster), ended(cluster));
     let alike = one.chars().zip(other.chars()).take_while(|(one, other)| one == other).count();
     one[..alike].to_owned()

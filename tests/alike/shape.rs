@@ -20,7 +20,7 @@ pub(super) fn id_field(message: &MessageDescriptor) -> String {
 }
 
 /// Returns the item type if the message's only field is a repeated message.
-pub(super) fn of_items(message: &MessageDescriptor) -> Option<MessageDescriptor> {
+pub(super) fn item_type(message: &MessageDescriptor) -> Option<MessageDescriptor> {
     let mut fields = message.fields();
     match (fields.next(), fields.next()) {
         (Some(field), None) if field.is_list() => field.kind().as_message().cloned(),
@@ -120,13 +120,13 @@ pub(super) fn json(message: &DynamicMessage) -> Json {
         return Json::from(at.to_string());
     }
     if let Some(field) = entries(&descriptor) {
-        return of_value(&message.get_field(&field));
+        return value_to_json(&message.get_field(&field));
     }
     let fields = message.fields();
-    fields.map(|(field, value)| (field.json_name().to_owned(), of_value(value))).collect()
+    fields.map(|(field, value)| (field.json_name().to_owned(), value_to_json(value))).collect()
 }
 
-fn of_value(value: &Value) -> Json {
+fn value_to_json(value: &Value) -> Json {
     match value {
         Value::Bool(is) => Json::from(*is),
         Value::I32(number) | Value::EnumNumber(number) => Json::from(*number),
@@ -138,10 +138,10 @@ fn of_value(value: &Value) -> Json {
         Value::String(text) => Json::from(text.as_str()),
         Value::Bytes(bytes) => Json::from(bytes.to_vec()),
         Value::Message(message) => json(message),
-        Value::List(list) => list.iter().map(of_value).collect(),
+        Value::List(list) => list.iter().map(value_to_json).collect(),
         Value::Map(map) => {
             let name = |key: &MapKey| key.as_str().expect("invalid name").to_owned();
-            map.iter().map(|(key, value)| (name(key), of_value(value))).collect()
+            map.iter().map(|(key, value)| (name(key), value_to_json(value))).collect()
         }
     }
 }
@@ -149,18 +149,18 @@ fn of_value(value: &Value) -> Json {
 /// Normalizes JSON so that both protocols can be compared. Drops default values, formats timestamps uniformly
 /// and masks the values of the fields in `differs`. A field listed as `name?` is dropped entirely, because it
 /// may have its default value.
-pub(super) fn compared(json: Json, differs: &[&str]) -> Json {
+pub(super) fn normalized(json: Json, differs: &[&str]) -> Json {
     match json {
         Json::Object(fields) => {
             let fields = fields.into_iter().map(|(name, field)| {
-                let field = compared(field, differs);
+                let field = normalized(field, differs);
                 let is_masked = differs.contains(&name.as_str()) && !is_default(&field);
                 (name, if is_masked { Json::from("masked") } else { field })
             });
             let may_lack = |name: &str| differs.contains(&format!("{name}?").as_str());
             fields.filter(|(name, field)| !is_default(field) && !may_lack(name)).collect()
         }
-        Json::Array(items) => items.into_iter().map(|item| compared(item, differs)).collect(),
+        Json::Array(items) => items.into_iter().map(|item| normalized(item, differs)).collect(),
         Json::String(text) => match text.parse::<Timestamp>() {
             Ok(at) => Json::from(at.to_string()),
             Err(_) => Json::String(text),

@@ -8,7 +8,7 @@ use std::sync::mpsc::channel;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::harness::program::{STINT, stint};
-use crate::harness::{PATIENCE, http, wait_for};
+use crate::harness::{TIMEOUT, http, wait_for};
 
 fn signal(pid: u32, signal: Signal) {
     let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).expect("invalid PID");
@@ -34,12 +34,12 @@ fn dev_reloads_actions_and_its_suggested_commands_work() {
         .spawn()
         .expect("spawn failed");
     let out = BufReader::new(dev.stdout.take().expect("no pipe"));
-    let (said, lines) = channel();
+    let (message, lines) = channel();
     std::thread::spawn(move || {
-        out.lines().map_while(Result::ok).for_each(|line| drop(said.send(line)));
+        out.lines().map_while(Result::ok).for_each(|line| drop(message.send(line)));
     });
     let next = |what: &str| loop {
-        let line = lines.recv_timeout(PATIENCE).unwrap_or_else(|_| panic!("no line with {what}"));
+        let line = lines.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("no line with {what}"));
         if line.contains(what) {
             return line;
         }

@@ -35,9 +35,10 @@ fn each_skipped_file_of_a_directory_is_named() {
     let import =
         ["import", "crontab", dir.path().to_str().expect("invalid UTF-8"), "--host", "no-such"];
     let debian = stint(&import);
-    for said in ["warning: report~: not imported", "warning: sync.cron: not imported", "1 action "]
+    for output in
+        ["warning: report~: not imported", "warning: sync.cron: not imported", "1 action "]
     {
-        assert!(debian.err.contains(said), "{said}: {debian:?}");
+        assert!(debian.err.contains(output), "{output}: {debian:?}");
     }
     let cronie = stint(&[&import[..], &["--cron", "cronie"]].concat());
     assert!(

@@ -15,15 +15,15 @@ const SETTINGS: &str = "/api/v0/meta/settings";
 
 /// Posts to replica `i`, expects status 202 and returns the response body.
 fn put(cluster: &Cluster, i: usize, path: &str, body: &str) -> String {
-    let answer = cluster.post(i, path, body).expect("request failed");
-    assert_eq!(answer.status, 202, "{path}: {answer:?}");
-    without_replica(&answer.body)
+    let response = cluster.post(i, path, body).expect("request failed");
+    assert_eq!(response.status, 202, "{path}: {response:?}");
+    without_replica(&response.body)
 }
 
 fn get(cluster: &Cluster, i: usize, path: &str) -> String {
-    let answer = cluster.get(i, path).expect("request failed");
-    assert_eq!(answer.status, 200, "replica {i}, {path}: {answer:?}");
-    without_replica(&answer.body)
+    let response = cluster.get(i, path).expect("request failed");
+    assert_eq!(response.status, 200, "replica {i}, {path}: {response:?}");
+    without_replica(&response.body)
 }
 
 /// Strips the trailing newline and the `replicaID` field from a response.

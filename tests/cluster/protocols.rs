@@ -20,20 +20,20 @@ fn health_watch_reports_loss_of_quorum() {
         let channel = tonic::transport::Endpoint::new(endpoint).expect("invalid endpoint");
         let mut health = HealthClient::new(channel.connect().await.expect("connection failed"));
         let request = || HealthCheckRequest { service: "stint.v0.Jobs".to_owned() };
-        let mut news = health.watch(request()).await.expect("request failed").into_inner();
-        let mut until = async |status| {
-            let heard = async {
-                while news.message().await.expect("watch failed").expect("stream ended").status
+        let mut updates = health.watch(request()).await.expect("request failed").into_inner();
+        let mut wait_for_health = async |status| {
+            let reached = async {
+                while updates.message().await.expect("watch failed").expect("stream ended").status
                     != status
                 {}
             };
-            let waited = tokio::time::timeout(crate::harness::PATIENCE, heard).await;
+            let waited = tokio::time::timeout(crate::harness::TIMEOUT, reached).await;
             assert!(waited.is_ok(), "health status {status} was not reported");
         };
-        until(2).await;
+        wait_for_health(2).await;
         let now = health.check(request()).await.expect("request failed").into_inner();
         assert_eq!(now.status, 2);
         cluster.spawn(1);
-        until(1).await;
+        wait_for_health(1).await;
     });
 }

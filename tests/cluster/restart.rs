@@ -9,9 +9,9 @@ fn accepted_jobs_survive_killing_all_replicas() {
     let mut cluster = Cluster::start(&Options::default());
     let later = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
     let mut ids: Vec<_> = (0..50).map(|i| cluster.submit(i % 3, later)).collect();
-    let over = cluster.submit(0, r#"{"action":"noop"}"#);
-    cluster.wait_for_status(0, &over, "done");
-    ids.push(over);
+    let finished = cluster.submit(0, r#"{"action":"noop"}"#);
+    cluster.wait_for_status(0, &finished, "done");
+    ids.push(finished);
     ids.sort();
     for round in 0..3 {
         cluster.restart_all();

@@ -75,9 +75,9 @@ fn cli_explains_tls_misconfiguration() {
     assert_eq!(run.code, Some(6), "{run:?}");
     assert!(run.err.contains("https://"), "{run:?}");
 
-    let stranger = Authority::new(cluster.dir());
-    let stranger = stranger.certificate.to_str().expect("invalid path");
-    let run = list(address, &["--ca", stranger]);
+    let unknown_ca = Authority::new(cluster.dir());
+    let unknown_ca = unknown_ca.certificate.to_str().expect("invalid path");
+    let run = list(address, &["--ca", unknown_ca]);
     assert_eq!(run.code, Some(6), "{run:?}");
     assert!(run.err.contains("not signed by"), "{run:?}");
 
@@ -128,12 +128,12 @@ fn certificates_reload_unless_they_are_invalid() {
     let first = shown().expect("no certificate");
 
     fs::write(&pem, "-----BEGIN CERTIFICATE-----\nbroken").expect("I/O error");
-    cluster.hang_up(0);
+    cluster.send_sighup(0);
     wait_for_log(&cluster, 0, &["is invalid; the old one stays in use", "1-client.pem"]);
     assert_eq!(shown().expect("no certificate"), first);
 
     let authority = cluster.authority().expect("no CA");
-    let until_new = |old: &_| {
+    let wait_for_new = |old: &_| {
         let new = tls::certificates(&pem).remove(0);
         assert_ne!(&new, old);
         wait_for("the new certificate", || match shown() {
@@ -142,12 +142,12 @@ fn certificates_reload_unless_they_are_invalid() {
         })
     };
     authority.sign(&host, &stem);
-    cluster.hang_up(0);
-    let second = until_new(&first);
+    cluster.send_sighup(0);
+    let second = wait_for_new(&first);
 
     // The replica also picks up a new certificate without SIGHUP.
     authority.sign(&host, &stem);
-    until_new(&second);
+    wait_for_new(&second);
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn removing_a_ca_closes_its_connections() {
     fs::write(&file, [old, new.clone()].concat()).expect("I/O error");
     let reload = |texts: &[&str], count: usize| {
         for i in 0..3 {
-            cluster.hang_up(i);
+            cluster.send_sighup(i);
             wait_for("the replica to reload its certificates", || {
                 let log = cluster.log(i);
                 let found = texts.iter().all(|text| log.matches(text).count() >= count);
@@ -201,13 +201,14 @@ fn removing_a_ca_closes_its_connections() {
     let _broken = thief.read_to_end(&mut rest).is_err();
     let again =
         tls::connect(&peer_address(&cluster, 0), &name(0), &next.certificate, Some(&stolen));
-    let heard = again.and_then(|mut it| it.read(&mut [0; 64]).map_err(|error| error.to_string()));
-    assert!(!matches!(heard, Ok(1..)), "the stolen certificate is still accepted: {heard:?}");
+    let received =
+        again.and_then(|mut it| it.read(&mut [0; 64]).map_err(|error| error.to_string()));
+    assert!(!matches!(received, Ok(1..)), "the stolen certificate is still accepted: {received:?}");
     for i in 0..3 {
         let id = cluster.submit(i, r#"{"action":"noop"}"#);
         cluster.wait_for_status(i, &id, "done");
     }
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
 }
 
 #[test]
@@ -218,55 +219,55 @@ fn expiring_certificate_is_reported_until_renewed() {
     let week = Duration::from_hours(7 * 24);
     cluster.authority().expect("no CA").sign_for(&host, &stem, week);
     cluster.spawn(0);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     let health = |cluster: &Cluster| {
         let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
         status["replica_health"]["000000000001"].as_str().expect("not a string").to_owned()
     };
-    let until = |cluster: &Cluster, text: &str| {
+    let wait_for_health = |cluster: &Cluster, text: &str| {
         wait_for(&format!("the health status to contain {text:?}"), || {
             let health = health(cluster);
             if health.contains(text) { Ok(()) } else { Err(health) }
         });
     };
-    until(&cluster, "1-client.pem: a certificate expires in 6 days");
+    wait_for_health(&cluster, "1-client.pem: a certificate expires in 6 days");
     wait_for_log(&cluster, 0, &["ERROR", "1-client.pem: a certificate expires in 6 days"]);
 
     cluster.authority().expect("no CA").sign(&host, &stem);
-    cluster.hang_up(0);
-    until(&cluster, "OK");
+    cluster.send_sighup(0);
+    wait_for_health(&cluster, "OK");
 }
 
 /// Replica 3 has a certificate from an unknown CA. It trusts either only that CA, or the cluster's CA too.
 #[test]
 fn peer_with_an_unknown_ca_is_rejected_with_a_reason() {
-    for (believes_ours, by_it, by_us) in [
+    for (trusts_cluster_ca, outsider_error, member_error) in [
         (false, "not signed by an authority", "rejected a connection to the peer address"),
         (true, "UnknownCA", "not signed by an authority"),
     ] {
         let mut cluster = Cluster::prepare(&options(3));
         let dir = cluster.dir().to_owned();
-        let stranger = Authority::new(&dir);
-        stranger.sign(&peer_name("000000000003"), &dir.join("3-peer"));
-        let mut believed = fs::read(&stranger.certificate).expect("I/O error");
-        if believes_ours {
-            believed.extend(fs::read(ca(&cluster)).expect("I/O error"));
+        let unknown_ca = Authority::new(&dir);
+        unknown_ca.sign(&peer_name("000000000003"), &dir.join("3-peer"));
+        let mut trusted = fs::read(&unknown_ca.certificate).expect("I/O error");
+        if trusts_cluster_ca {
+            trusted.extend(fs::read(ca(&cluster)).expect("I/O error"));
         }
-        fs::write(dir.join("believed.pem"), believed).expect("I/O error");
+        fs::write(dir.join("believed.pem"), trusted).expect("I/O error");
         let text = fs::read_to_string(&cluster.replicas[2].config).expect("I/O error");
         let text = text.replace("peer-ca.pem", "believed.pem");
         fs::write(&cluster.replicas[2].config, text).expect("I/O error");
-        third_comes_later(&mut cluster);
-        wait_for_log(&cluster, 2, &["a peer cannot be reached", by_it]);
-        wait_for_log(&cluster, 0, &["refused", by_us]);
+        start_third_last(&mut cluster);
+        wait_for_log(&cluster, 2, &["a peer cannot be reached", outsider_error]);
+        wait_for_log(&cluster, 0, &["refused", member_error]);
         assert_ne!(cluster.get(2, "/readyz").expect("request failed").status, 200);
     }
 }
 
-fn third_comes_later(cluster: &mut Cluster) {
+fn start_third_last(cluster: &mut Cluster) {
     cluster.spawn(0);
     cluster.spawn(1);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     cluster.spawn(2);
 }
 
@@ -277,16 +278,20 @@ fn peer_without_a_certificate_is_rejected_with_a_reason() {
     let lines = text.lines().filter(|line| !line.starts_with("peer_") || line.contains(":7500"));
     let text: String = lines.flat_map(|line| [line, "\n"]).collect();
     fs::write(&cluster.replicas[2].config, text).expect("I/O error");
-    third_comes_later(&mut cluster);
+    start_third_last(&mut cluster);
     wait_for_log(&cluster, 2, &["a peer cannot be reached", "this port speaks TLS only"]);
     wait_for_log(&cluster, 0, &["received plain text on a TLS port"]);
     assert_ne!(cluster.get(2, "/readyz").expect("request failed").status, 200);
 
     // A TLS client without a certificate is rejected too.
     let name = peer_name("000000000001");
-    let talk = tls::connect(&peer_address(&cluster, 0), &name, ca(&cluster), None);
-    let heard =
-        talk.and_then(|mut talk| talk.read(&mut [0; 64]).map_err(|error| error.to_string()));
-    assert!(heard.as_ref().is_err_and(|error| error.contains("CertificateRequired")), "{heard:?}");
+    let connection = tls::connect(&peer_address(&cluster, 0), &name, ca(&cluster), None);
+    let received = connection.and_then(|mut connection| {
+        connection.read(&mut [0; 64]).map_err(|error| error.to_string())
+    });
+    assert!(
+        received.as_ref().is_err_and(|error| error.contains("CertificateRequired")),
+        "{received:?}"
+    );
     wait_for_log(&cluster, 0, &["presented no certificate"]);
 }

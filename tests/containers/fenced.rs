@@ -7,9 +7,9 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::Engine;
-use crate::actions::scripts::begin;
+use crate::actions::scripts::start_job;
 use crate::fencing::beats::Beats;
-use crate::fencing::faults::{Fault, suffer};
+use crate::fencing::faults::{Fault, check_fault};
 use crate::harness::guardians::{guardians, signal};
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options};
@@ -23,10 +23,14 @@ fn container_ends_with_its_lease_under_any_fault() {
     let action = beats.action() + "container = { image = '$IMAGE', volumes = ['$DIR:$DIR'] }";
     let options = Options { actions: action.leak(), lease_ttl: "5s", ..Options::default() };
     let mut cluster = engine.cluster(dir.path(), &options);
-    for fault in
-        [Fault::Killed, Fault::Restarted, Fault::Stopped, Fault::KilledWhole, Fault::StoppedWhole]
-    {
-        suffer(&mut cluster, &beats, fault);
+    for fault in [
+        Fault::Killed,
+        Fault::Restarted,
+        Fault::Stopped,
+        Fault::KilledWithGuardians,
+        Fault::StoppedWithGuardians,
+    ] {
+        check_fault(&mut cluster, &beats, fault);
         engine.wait_until_empty();
     }
 }
@@ -35,22 +39,23 @@ fn container_ends_with_its_lease_under_any_fault() {
 #[ignore = "needs root and a container engine"]
 fn containers_of_a_killed_unprivileged_worker_are_removed() {
     let engine = Engine::shared("stint-test-untraced");
-    let cluster = Cluster::for_machines(Options { replicas: 1, ..Options::default() }).started();
+    let cluster =
+        Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started();
     let group = std::fs::metadata(&engine.socket).unwrap().gid();
     let config = format!(
         "[worker.containers]\nsocket = '{}'\n\
          [actions.long]\nshell = 'echo up; sleep 600'\ncontainer.image = '{}'",
         engine.socket, engine.image
     );
-    let mut machine = unprivileged(&cluster, &config, group);
-    begin(&cluster, &json!({"action": "long"}));
-    machine.writes("log", "cannot trace");
+    let mut remote = unprivileged(&cluster, &config, group);
+    start_job(&cluster, &json!({"action": "long"}));
+    remote.wait_for_text("log", "cannot trace");
 
     // This is what systemd does when a unit's main process dies.
-    machine.signal(Signal::STOP);
-    signal(&guardians(machine.pid()), Signal::KILL);
-    machine.kill();
+    remote.signal(Signal::STOP);
+    signal(&guardians(remote.pid()), Signal::KILL);
+    remote.kill();
     assert!(engine.containers().contains(" Up "));
-    let run = stint(&["worker", "remove-containers", machine.file("data").to_str().unwrap()]);
+    let run = stint(&["worker", "remove-containers", remote.file("data").to_str().unwrap()]);
     assert_eq!((run.code, engine.containers().as_str()), (Some(0), ""), "{run:?}");
 }

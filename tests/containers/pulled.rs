@@ -8,7 +8,7 @@ use std::time::SystemTime;
 
 use rustix::process::Signal;
 
-use super::{Engine, printed};
+use super::{Engine, stdout_of};
 use crate::actions::scripts::run;
 use crate::fencing::beats::Beats;
 use crate::harness::guardians::signal;
@@ -44,12 +44,12 @@ absent.container = { image = "127.0.0.1:5000/app:none", credentials = "{secret:r
 "#;
 
 /// The test's engine and registry. Dropping this stops them, even if the test fails.
-struct Own {
+struct PrivateEngine {
     disk: PathBuf,
     registry: Option<Child>,
 }
 
-impl Own {
+impl PrivateEngine {
     fn script(&self, verb: &str) -> Command {
         let mut command = Command::new(ENGINE);
         command.arg(verb).arg(self.disk.join("e"));
@@ -62,7 +62,7 @@ impl Own {
     }
 }
 
-impl Drop for Own {
+impl Drop for PrivateEngine {
     fn drop(&mut self) {
         if let Some(registry) = &mut self.registry {
             registry.kill().and_then(|()| registry.wait()).ok();
@@ -77,18 +77,20 @@ impl Drop for Own {
 #[ignore = "needs root, docker.io and docker-registry"]
 fn images_are_pulled_and_a_hung_engine_keeps_fencing() {
     let (dir, disk) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let mut own = Own { disk: disk.path().to_owned(), registry: None };
-    printed(Command::new("mount").args(["-t", "tmpfs", "-o", "size=64m", "tmpfs"]).arg(&own.disk));
-    let engine = Engine::at(&printed(&mut own.script("start")), "stint-test-pulled");
+    let mut private = PrivateEngine { disk: disk.path().to_owned(), registry: None };
+    stdout_of(
+        Command::new("mount").args(["-t", "tmpfs", "-o", "size=64m", "tmpfs"]).arg(&private.disk),
+    );
+    let engine = Engine::at(&stdout_of(&mut private.script("start")), "stint-test-pulled");
     for (name, text) in
         [("users", USERS), ("r.yml", REGISTRY), ("right", "me:open:sesame\n"), ("wrong", "me:no")]
     {
         fs::write(dir.path().join(name), text).unwrap();
     }
-    printed(Command::new("docker-registry").arg("--version"));
-    let mut registry = own.script("enter");
+    stdout_of(Command::new("docker-registry").arg("--version"));
+    let mut registry = private.script("enter");
     registry.args(["docker-registry", "serve", "r.yml"]).current_dir(&dir);
-    own.registry = Some(registry.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    private.registry = Some(registry.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
     wait_for(
         "the registry",
         || if engine.shell(PUSH).is_empty() { Err("no login") } else { Ok(()) },
@@ -98,30 +100,30 @@ fn images_are_pulled_and_a_hung_engine_keeps_fencing() {
         Options { replicas: 1, actions: (beats.action() + ACTIONS).leak(), ..Options::default() };
     let mut cluster = engine.cluster(dir.path(), &options);
 
-    run(&cluster, "absent", "").failed("check the name and the tag");
-    let filler = own.disk.join("filler");
+    run(&cluster, "absent", "").assert_failed("check the name and the tag");
+    let filler = private.disk.join("filler");
     engine
         .shell(&format!("head -c 64M /dev/zero > {0} || truncate -s -300K {0}", filler.display()));
-    run(&cluster, "app", "").failed("free up space on the engine's disk");
+    run(&cluster, "app", "").assert_failed("free up space on the engine's disk");
     fs::remove_file(filler).unwrap();
     let first = run(&cluster, "app", "");
     assert_eq!(first.out, ["pulled"], "{first:?}");
     assert!(first.rest.contains("of 1 layers downloaded"), "{first:?}");
     assert_eq!(run(&cluster, "app", "").rest, "", "the image was pulled again");
-    run(&cluster, "wrong", "").failed("`credentials`");
+    run(&cluster, "wrong", "").assert_failed("`credentials`");
 
     let (id, _) = beats.start(&cluster, r#"{"action":"beat"}"#);
     assert_ne!(beats.alive(&id).len(), 0);
-    own.signal(Signal::STOP);
+    private.signal(Signal::STOP);
     cluster.kill(0);
     wait_for("the container to exit", || beats.alive(&id).pop().map_or(Ok(()), Err));
-    own.signal(Signal::CONT);
+    private.signal(Signal::CONT);
 
     for note in fs::read_dir(cluster.replicas[0].data_dir.join("images")).unwrap() {
         File::open(note.unwrap().path()).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
     }
     cluster.spawn(0);
-    beats.are_fenced(&cluster.wait_for_status(0, &id, "done"));
+    beats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
     wait_for("all pulled images to be removed", || {
         let images = engine.shell("docker images --format '{{.Repository}}'");
         if images == engine.image { Ok(()) } else { Err(images) }

@@ -4,7 +4,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::Engine;
-use crate::actions::scripts::{Over, begin, over, run};
+use crate::actions::scripts::{FinishedJob, run, start_job, wait_for_finish};
 use crate::fencing::beats::index_of;
 use crate::harness::guardians::{guardians, signal};
 use crate::harness::{Cluster, Options, wait_for};
@@ -54,7 +54,7 @@ fn container_gets_its_configured_settings() {
         if workers.contains(r#""engine":"#) { Ok(()) } else { Err(workers) }
     });
 
-    let Over { job, out, rest } =
+    let FinishedJob { job, out, rest } =
         run(&cluster, "sh", "ls /sys/class/net > /data/net; seq 30000; echo oh >&2; exit 3");
     assert_eq!(job["attempts"][0]["exitCode"], 3, "{job}");
     assert!(out.iter().cloned().eq((1..=30_000).map(|n| n.to_string())), "{} lines", out.len());
@@ -64,20 +64,20 @@ fn container_gets_its_configured_settings() {
     let script = "echo $(id -u) $(id -g) $PWD $(ulimit -n) $(ulimit -t) $(ls /sys/class/net | grep -c eth) \
         $(cat /sys/fs/cgroup/pids.max /sys/fs/cgroup/pids/pids.max) $(grep -c '/data .* ro,' /proc/mounts)
         printf $STINT_JOB_ID > $STINT_RESULT";
-    let Over { job, out, .. } = run(&cluster, "small", script);
+    let FinishedJob { job, out, .. } = run(&cluster, "small", script);
     assert_eq!(out, ["1234 56 /usr 99 60 0 40 1"], "{job}");
     assert_eq!(job["result"], job["id"]);
-    let greedy = run(&cluster, "small", "dd if=/dev/zero of=/dev/null bs=100M count=1");
-    assert_eq!(greedy.job["attempts"][0]["exitCode"], 137, "{greedy:?}");
+    let out_of_memory = run(&cluster, "small", "dd if=/dev/zero of=/dev/null bs=100M count=1");
+    assert_eq!(out_of_memory.job["attempts"][0]["exitCode"], 137, "{out_of_memory:?}");
 
     std::fs::write(dir.path().join("key"), "hunter2").unwrap();
-    let Over { job, out, .. } = run(&cluster, "secret", "");
+    let FinishedJob { job, out, .. } = run(&cluster, "secret", "");
     assert_eq!((out.concat().as_str(), job["result"].as_str()), ("key ***", Some("key ***\n")));
 
-    run(&cluster, "absent", "").failed("the engine has no image stint-test-absent");
-    run(&cluster, "outside", "").failed("add it to worker.containers.volumes");
-    run(&cluster, "networked", "").failed("add it to worker.containers.networks");
-    run(&cluster, "stranger", "").failed("unable to find user stranger");
+    run(&cluster, "absent", "").assert_failed("the engine has no image stint-test-absent");
+    run(&cluster, "outside", "").assert_failed("add it to worker.containers.volumes");
+    run(&cluster, "networked", "").assert_failed("add it to worker.containers.networks");
+    run(&cluster, "stranger", "").assert_failed("unable to find user stranger");
     assert_eq!(engine.containers(), "");
 }
 
@@ -86,36 +86,36 @@ fn container_gets_its_configured_settings() {
 fn container_is_removed_however_its_job_ends() {
     let (engine, dir) = (Engine::shared("stint-test-ends"), tempfile::tempdir().unwrap());
     let mut cluster = engine.cluster(dir.path(), &options());
-    let polite = "trap 'echo bye; exit 5' TERM; echo up; sleep 600 & wait";
-    let deaf = "trap '' TERM; echo up; sleep 600";
+    let handles_term = "trap 'echo bye; exit 5' TERM; echo up; sleep 600 & wait";
+    let ignores_term = "trap '' TERM; echo up; sleep 600";
     let job = |script, timeout| json!({"action": "sh", "parameters": {"script": script}, "stopTimeout": timeout});
     for (job, last, stops) in [
-        (job(polite, "5m"), "bye", false),
-        (job(deaf, "0s"), "up", false),
-        (job(deaf, "0s"), "up", true),
+        (job(handles_term, "5m"), "bye", false),
+        (job(ignores_term, "0s"), "up", false),
+        (job(ignores_term, "0s"), "up", true),
     ] {
-        let id = begin(&cluster, &job);
+        let id = start_job(&cluster, &job);
         if stops {
             signal(&guardians(cluster.pid(0)), Signal::STOP);
         }
         cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").unwrap();
-        let Over { job, out, .. } = over(&cluster, &id);
+        let FinishedJob { job, out, .. } = wait_for_finish(&cluster, &id);
         assert_eq!(job["attempts"][0]["end"], "canceled", "{job}");
         assert_eq!((out.last().unwrap().as_str(), engine.containers().as_str()), (last, ""));
     }
 
-    let mut late = job(deaf, "100ms");
+    let mut late = job(ignores_term, "100ms");
     late["deadline"] = json!("3s");
-    let late = over(&cluster, &cluster.submit(0, &late.to_string()));
+    let late = wait_for_finish(&cluster, &cluster.submit(0, &late.to_string()));
     assert_eq!(late.job["attempts"][0]["end"], "deadline", "{late:?}");
     assert!(!engine.containers().contains(" Up "));
 
-    let id = begin(&cluster, &job(deaf, "0s"));
+    let id = start_job(&cluster, &job(ignores_term, "0s"));
     signal(&guardians(cluster.pid(0)), Signal::KILL);
-    over(&cluster, &id).failed("its guardian was killed");
+    wait_for_finish(&cluster, &id).assert_failed("its guardian was killed");
     assert!(!engine.containers().contains(&id));
 
-    let id = begin(&cluster, &job(deaf, "0s"));
+    let id = start_job(&cluster, &job(ignores_term, "0s"));
     assert_eq!(cluster.stop(0), Some(0));
     assert!(!engine.containers().contains(&id));
 }
@@ -128,14 +128,14 @@ fn no_output_is_lost_while_the_quorum_is_down() {
     // The job writes until all buffers are full, and counts its lines in a file.
     let script = "echo up; until [ -e /data/go ]; do sleep 0.1; done; line=$(printf %03999d 0)
         while echo $line; do echo >> /data/count; done & sleep 3";
-    let id = begin(&cluster, &json!({"action": "sh", "parameters": {"script": script}}));
+    let id = start_job(&cluster, &json!({"action": "sh", "parameters": {"script": script}}));
     let other = 1 - index_of(&cluster, &cluster.job(0, &id));
     cluster.pause(other);
     std::fs::write(dir.path().join("go"), "").unwrap();
     engine.wait_until_empty();
     cluster.resume(other);
     let written = std::fs::read(dir.path().join("count")).unwrap().len();
-    let Over { job, out, .. } = over(&cluster, &id);
+    let FinishedJob { job, out, .. } = wait_for_finish(&cluster, &id);
     assert_eq!(job["attempt"], 1, "the container stayed until its lease expired");
     let kept = out.concat().matches('0').count() / 3_999;
     assert!(kept >= written, "{kept} of {written} lines");
@@ -145,10 +145,10 @@ fn no_output_is_lost_while_the_quorum_is_down() {
 fn missing_engine_fails_the_job_with_advice() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options { actions: "[actions.plain]\ncontainer.image = 'a'", ..options() };
-    run(&Cluster::start(&options), "plain", "").failed("set worker.containers.socket");
+    run(&Cluster::start(&options), "plain", "").assert_failed("set worker.containers.socket");
     let engine = Engine { socket: format!("{}/none.sock", dir.path().display()), image: "a" };
     run(&engine.cluster(dir.path(), &options), "plain", "")
-        .failed("cannot connect to the container engine at");
+        .assert_failed("cannot connect to the container engine at");
 }
 
 #[test]
@@ -159,15 +159,17 @@ fn containers_keep_running_through_an_upgrade() {
     let counting = "n=0; until [ -e /data/end ]; do seq $((n + 1)) $((n + 50)); n=$((n + 50)); sleep 0.02; done
         printf $n > $STINT_RESULT";
     let [counter, canceled] = [counting, "trap 'echo bye; exit' TERM; echo a; sleep 600 & wait"]
-        .map(|script| begin(&cluster, &json!({"action": "sh", "parameters": {"script": script}})));
+        .map(|script| {
+            start_job(&cluster, &json!({"action": "sh", "parameters": {"script": script}}))
+        });
     for _ in 0..2 {
         let run = upgrade(cluster.pid(0));
         assert!(run.code == Some(0) && run.out.contains("kept 2 runs"), "{run:?}");
     }
-    cluster.tell(&["job", "cancel", &canceled]);
-    assert_eq!(over(&cluster, &canceled).out, ["a", "bye"]);
+    cluster.cli_ok(&["job", "cancel", &canceled]);
+    assert_eq!(wait_for_finish(&cluster, &canceled).out, ["a", "bye"]);
     std::fs::write(dir.path().join("end"), "").unwrap();
-    let Over { job, out, .. } = over(&cluster, &counter);
+    let FinishedJob { job, out, .. } = wait_for_finish(&cluster, &counter);
     assert!(job["status"] == "done" && job["attempt"] == 1, "{job}");
     let count: usize = job["result"].as_str().unwrap().parse().unwrap();
     assert!(out.iter().cloned().eq((1..=count).map(|n| n.to_string())), "{count}: {out:?}");

@@ -3,10 +3,10 @@
 
 use serde_json::{Value, json};
 
-use super::counted::{count_of, ticks_of};
+use super::counted::{check_counters, ticks_of};
 use super::plan;
-use super::witness::Witness;
-use super::{trouble, verdict};
+use super::recorder::TickRecorder;
+use super::{faults, verdict};
 use crate::harness::records::{ms_of, now_ms};
 use crate::harness::{Cluster, Options, http, wait_for};
 
@@ -23,9 +23,9 @@ fn set_clocks(cluster: &Cluster, replicas: [usize; 2], off_seconds: i64) {
 }
 
 /// Waits until a tick was decided at or after this cluster time.
-fn wait_for_log_time(witness: &Witness, at_ms: u64) {
+fn wait_for_log_time(recorder: &TickRecorder, at_ms: u64) {
     wait_for("cluster time to advance", || {
-        let latest = witness.told().iter().map(|told| told.record.at.as_ms()).max();
+        let latest = recorder.events().iter().map(|event| event.record.at.as_ms()).max();
         if latest >= Some(at_ms) { Ok(()) } else { Err((latest, at_ms)) }
     });
 }
@@ -41,47 +41,48 @@ fn each_tick_is_accounted_for_when_most_clocks_jump() {
         has_hosts: true,
         ..Options::default()
     });
-    let witness = Witness::watch(&cluster.addresses());
+    let recorder = TickRecorder::watch(&cluster.addresses());
     let put: Vec<_> = crons.iter().map(|cron| cron.put(&cluster)).collect();
-    trouble::rest(4);
+    faults::sleep_seconds(4);
 
     set_clocks(&cluster, [0, 1], AHEAD);
     let ahead_ms = u64::try_from(AHEAD * 1_000).expect("out of range");
-    wait_for_log_time(&witness, now_ms() + ahead_ms);
-    trouble::rest(4);
+    wait_for_log_time(&recorder, now_ms() + ahead_ms);
+    faults::sleep_seconds(4);
     set_clocks(&cluster, [0, 1], 0);
     // Replicas compare their clocks every two seconds.
-    trouble::rest(5);
-    let latest = || witness.told().iter().map(|told| told.record.at.as_ms()).max().unwrap_or(0);
+    faults::sleep_seconds(5);
+    let latest =
+        || recorder.events().iter().map(|event| event.record.at.as_ms()).max().unwrap_or(0);
     let peak_ms = latest();
     // Now set a majority behind and change the leader. Cluster time must stand still, never go back.
     set_clocks(&cluster, [1, 2], -AHEAD);
     let leader = cluster.leader();
     cluster.kill(leader);
-    trouble::rest(4);
+    faults::sleep_seconds(4);
     cluster.spawn(leader);
     set_clocks(&cluster, [1, 2], 0);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     let (latest_ms, end_ms) = (latest(), peak_ms.max(now_ms() + 1_000));
     assert!(latest_ms <= end_ms, "cluster time advanced to {latest_ms}, beyond {end_ms}");
-    wait_for_log_time(&witness, peak_ms + 5_000);
+    wait_for_log_time(&recorder, peak_ms + 5_000);
 
-    let verdict = verdict::reach(&cluster, &put, witness, out.path(), ahead_ms + 1_000);
+    let verdict = verdict::verify(&cluster, &put, recorder, out.path(), ahead_ms + 1_000);
     assert!(verdict.skipped.contains_key("missed"), "{:?}", verdict.skipped);
     let has_seen = |what| (0..3).any(|i| cluster.log(i).contains(what));
     assert!(has_seen("differs from cluster time"), "no clock skew was detected");
 }
 
 /// Retries a request until it returns this status.
-fn ask(status: u16, ask: impl Fn() -> Result<http::Answer, String>) -> Value {
+fn send(status: u16, send: impl Fn() -> Result<http::Response, String>) -> Value {
     wait_for("the expected status", || {
-        let answer = ask()?;
-        if answer.status == status { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
+        let response = send()?;
+        if response.status == status { Ok(response.json()) } else { Err(format!("{response:?}")) }
     })
 }
 
 fn cron(cluster: &Cluster, name: &str) -> Value {
-    ask(200, || cluster.get(0, &format!("/api/v0/crons/{name}")))
+    send(200, || cluster.get(0, &format!("/api/v0/crons/{name}")))
 }
 
 #[test]
@@ -98,7 +99,7 @@ fn ticks_lost_to_a_clock_jump_follow_the_missed_policy() {
     for name in names {
         // No worker has this capacity, because only the ticks matter.
         let cron = json!({ "action": name, "schedule": "* * * * * *", "missed": name, "capacityMap": { "none": 1 } });
-        ask(202, || cluster.post(0, "/api/v0/crons", &cron.to_string()));
+        send(202, || cluster.post(0, "/api/v0/crons", &cron.to_string()));
     }
     wait_for("two ticks of each cron", || {
         let all = names.map(|name| cron(&cluster, name)["fired"].as_u64());
@@ -115,18 +116,18 @@ fn ticks_lost_to_a_clock_jump_follow_the_missed_policy() {
             let last = cron["lastTick"].as_str().map(ms_of);
             if last >= Some(after_ms) { Ok(()) } else { Err(cron) }
         });
-        ask(202, || cluster.post(0, &format!("/api/v0/crons/{name}/pause"), ""));
+        send(202, || cluster.post(0, &format!("/api/v0/crons/{name}/pause"), ""));
     }
     // The default window is 10 s. Ticks that are later than that count as missed.
-    for (name, reason, made_up) in
+    for (name, reason, caught_up) in
         [("skip", "missed", 0), ("one", "missed", 0), ("all", "too_many", CAUGHT_UP_MAX)]
     {
         let cron = cron(&cluster, name);
         // Every second was a tick, and each has exactly one outcome.
         let ticks = ticks_of(&cluster, &cron).expect("no list");
         let first = ticks.first().copied().expect("no job");
-        assert_eq!(count_of(&cron, first, &ticks), Ok(()), "{cron}");
-        let in_leap = cron["skipped"][reason].as_u64().unwrap_or(0) + made_up;
+        assert_eq!(check_counters(&cron, first, &ticks), Ok(()), "{cron}");
+        let in_leap = cron["skipped"][reason].as_u64().unwrap_or(0) + caught_up;
         assert!(in_leap + 60 >= leap, "only {in_leap} ticks were missed: {cron}");
     }
 }

@@ -11,10 +11,10 @@ const ACTIONS: &str =
     "[actions.say]\ncommand = [\"sh\", \"-c\", \"echo said; exit $1\", \"--\", \"{param:CODE}\"]\n";
 
 /// Runs a command on a terminal and types `answer`. Returns the terminal's output and the exit code.
-fn typed(args: &[&str], answer: &str) -> (String, Option<i32>) {
+fn run_on_terminal(args: &[&str], response: &str) -> (String, Option<i32>) {
     let (mut pty, pts) = pty_process::blocking::open().expect("no pty");
     let mut child = Command::new(STINT).args(args).spawn(pts).expect("spawn failed");
-    pty.write_all(answer.as_bytes()).expect("I/O error");
+    pty.write_all(response.as_bytes()).expect("I/O error");
     let mut shown = Vec::new();
     // Reading fails when the last process closes the terminal.
     drop(pty.read_to_end(&mut shown));
@@ -32,15 +32,15 @@ fn changing_a_cron_prompts_only_on_a_terminal() {
     assert_eq!((first.code, first.err.as_str()), (Some(0), ""), "{first:?}");
 
     let change = with(&["cron", "set", "noop", "0 4 * * *"]);
-    let (shown, code) = typed(&change, "no\n");
+    let (shown, code) = run_on_terminal(&change, "no\n");
     assert!(shown.contains("overlap: skip becomes allow"), "{shown}");
     assert_eq!(code, Some(1), "{shown}");
     assert!(schedule().contains("0 3 * * *"), "{}", schedule());
-    let (shown, code) = typed(&change, "yes\n");
+    let (shown, code) = run_on_terminal(&change, "yes\n");
     assert_eq!(code, Some(0), "{shown}");
     assert!(schedule().contains("0 4 * * *"), "{}", schedule());
     // An unchanged cron needs no confirmation.
-    let (shown, code) = typed(&change, "");
+    let (shown, code) = run_on_terminal(&change, "");
     assert!(shown.contains("this cron already"), "{shown}");
     assert_eq!(code, Some(0), "{shown}");
 

@@ -16,20 +16,20 @@ pub(crate) fn put_every_second(cluster: &Cluster, action: &str, missed: &str) ->
 
 pub(super) fn put(cluster: &Cluster, cron: &Value) -> Value {
     wait_for("the cron to be created", || {
-        let answer = cluster.post(0, "/api/v0/crons", &cron.to_string())?;
-        if answer.status == 202 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
+        let response = cluster.post(0, "/api/v0/crons", &cron.to_string())?;
+        if response.status == 202 { Ok(response.json()) } else { Err(format!("{response:?}")) }
     })
 }
 
 /// Waits until the counters of an every-second cron match its jobs. `first` is the response to its creation.
 /// Two jobs for one tick fail immediately.
-pub(crate) fn has_each_tick_once(cluster: &Cluster, first: &Value) {
+pub(crate) fn assert_each_tick_once(cluster: &Cluster, first: &Value) {
     let action = first["action"].as_str().expect("not a string");
     let first_tick = first_tick(first);
     wait_for("each tick to be accounted for", || {
         let cron = cluster.get(0, &format!("/api/v0/crons/{action}"))?.json();
         let ticks = ticks_of(cluster, first)?;
-        count_of(&cron, first_tick, &ticks).map_err(|wrong| format!("{wrong}: {cron}"))
+        check_counters(&cron, first_tick, &ticks).map_err(|errors| format!("{errors}: {cron}"))
     });
 }
 
@@ -54,7 +54,7 @@ fn counts(cron: &Value) -> (u64, u64) {
 }
 
 /// Checks the counters of an every-second cron against the ticks of its jobs, starting at `first`.
-pub(super) fn count_of(
+pub(super) fn check_counters(
     cron: &Value,
     first: Timestamp,
     jobs: &BTreeSet<Timestamp>,

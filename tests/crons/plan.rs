@@ -29,7 +29,7 @@ pub(crate) struct Cron {
 }
 
 /// A cron that the cluster has accepted.
-pub(crate) struct Put {
+pub(crate) struct CreatedCron {
     pub(crate) action: String,
     pub(crate) id: String,
     pub(crate) window_ms: u64,
@@ -41,7 +41,7 @@ pub(crate) struct Put {
 
 enum Ticks {
     Every(u64),
-    Line(Box<croner::Cron>, Zone),
+    Expression(Box<croner::Cron>, Zone),
 }
 
 /// Returns 50 different crons, with about four ticks per second in total.
@@ -90,23 +90,23 @@ pub(crate) fn actions(crons: &[Cron], out: &Path) -> String {
 
 impl Cron {
     /// Creates the cron, and derives its first tick from the response.
-    pub(crate) fn put(&self, cluster: &Cluster) -> Put {
+    pub(crate) fn put(&self, cluster: &Cluster) -> CreatedCron {
         let body = json!({
             "action": self.action, "schedule": self.schedule,
             "timeZone": self.zone, "missed": self.missed, "overlap": self.overlap,
             "missedWindow": format!("{}ms", self.window_ms),
             "jitter": if self.jitter_ms > 0 { format!("{}ms", self.jitter_ms) } else { String::new() },
         });
-        let answer = put(cluster, &body);
-        let next_run = answer["nextRun"].as_str().expect("no next run");
+        let response = put(cluster, &body);
+        let next_run = response["nextRun"].as_str().expect("no next run");
         let next_ms = ms_of(next_run);
         let (ticks, tick_ms) = self.ticks(next_ms);
         let share_ms = next_ms - tick_ms;
-        let first_ms = (0..decided(&answer)).fold(tick_ms, |tick_ms, _| ticks.before(tick_ms));
+        let first_ms = (0..decided(&response)).fold(tick_ms, |tick_ms, _| ticks.before(tick_ms));
         assert!(share_ms <= self.jitter_ms, "{}: {next_run} exceeds the jitter", self.schedule);
-        let id = answer["id"].as_str().expect("no ID").to_owned();
+        let id = response["id"].as_str().expect("no ID").to_owned();
         let (action, window_ms) = (self.action.clone(), self.window_ms);
-        Put { action, id, window_ms, share_ms, first_ms, ticks }
+        CreatedCron { action, id, window_ms, share_ms, first_ms, ticks }
     }
 
     /// Returns the tick sequence, and the tick whose job is due at `next_ms`.
@@ -123,14 +123,14 @@ impl Cron {
         loop {
             let later = next_of(&cron, &zone, tick);
             if later > next_ms {
-                return (Ticks::Line(Box::new(cron), zone), tick);
+                return (Ticks::Expression(Box::new(cron), zone), tick);
             }
             tick = later;
         }
     }
 }
 
-impl Put {
+impl CreatedCron {
     /// Returns the tick sequence from the first tick on.
     pub(crate) fn course(&self) -> TickSequence<'_> {
         TickSequence {
@@ -153,14 +153,14 @@ impl Ticks {
     fn after(&self, tick_ms: u64) -> u64 {
         match self {
             Self::Every(ms) => tick_ms + ms,
-            Self::Line(cron, zone) => next_of(cron, zone, tick_ms),
+            Self::Expression(cron, zone) => next_of(cron, zone, tick_ms),
         }
     }
 
     fn before(&self, tick_ms: u64) -> u64 {
         match self {
             Self::Every(ms) => tick_ms - ms,
-            Self::Line(cron, zone) => {
+            Self::Expression(cron, zone) => {
                 let before = cron.find_previous_occurrence(&at(zone, tick_ms), false);
                 u64::try_from(before.expect("no previous tick").timestamp_millis())
                     .expect("time out of range")

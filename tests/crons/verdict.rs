@@ -8,8 +8,8 @@ use serde_json::Value;
 use stint_core::{JobId, TickOutcome, TickRecord, Timestamp};
 use stint_promises::{ObservedCron, TickJob};
 
-use super::plan::Put;
-use super::witness::{Told, Witness};
+use super::plan::CreatedCron;
+use super::recorder::{TickEvent, TickRecorder};
 use crate::harness::cluster::Cluster;
 use crate::harness::records::{id, id_of, now_ms, time};
 use crate::harness::wait_for;
@@ -27,10 +27,10 @@ pub(crate) struct Verdict {
 
 /// Waits until all ticks so far are decided and their jobs have finished, then checks them. `ahead_ms` is how
 /// far the majority's clocks were ever ahead of the test's clock.
-pub(crate) fn reach(
+pub(crate) fn verify(
     cluster: &Cluster,
-    crons: &[Put],
-    witness: Witness,
+    crons: &[CreatedCron],
+    recorder: TickRecorder,
     out: &Path,
     ahead_ms: u64,
 ) -> Verdict {
@@ -38,7 +38,8 @@ pub(crate) fn reach(
     for put in crons {
         let Some(last) = put.due(end_ms).last().copied() else { continue };
         wait_for(&format!("{}: its ticks to be decided", put.action), || {
-            let latest = records_of(&witness.told(), put).map(|record| record.last.as_ms()).max();
+            let latest =
+                records_of(&recorder.events(), put).map(|record| record.last.as_ms()).max();
             if latest >= Some(last) { Ok(()) } else { Err((latest, last)) }
         });
     }
@@ -48,10 +49,10 @@ pub(crate) fn reach(
         let left = jobs.iter().filter(|job| time(&job["cronTick"]) <= until).count();
         if left == 0 { Ok(()) } else { Err(format!("{left} are unfinished")) }
     });
-    let told = witness.told();
-    witness.end();
-    let mut wrong = Vec::new();
-    let say = &mut |what| wrong.push(what);
+    let ticks = recorder.events();
+    recorder.end();
+    let mut errors = Vec::new();
+    let report = &mut |what| errors.push(what);
     let (mut decided, mut started) = (Vec::new(), Vec::new());
     let (mut due, mut skipped) = (0, BTreeMap::<String, u64>::new());
     for put in crons {
@@ -61,7 +62,7 @@ pub(crate) fn reach(
         let mut found = ObservedCron {
             course: put.course(),
             window_ms: put.window_ms,
-            records: records_of(&told, put).collect(),
+            records: records_of(&ticks, put).collect(),
             jobs: jobs_of(cluster, put, &runs),
             runs,
         };
@@ -78,13 +79,13 @@ pub(crate) fn reach(
                 }
             }
         }
-        found.check(Timestamp::from_ms(end_ms), ahead_ms, say);
+        found.check(Timestamp::from_ms(end_ms), ahead_ms, report);
         for i in 0..cluster.replicas.len() {
             let cron = wait_for("a cron", || {
-                let answer = cluster.get(i, &format!("/api/v0/crons/{}", put.action))?;
-                if answer.status == 200 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
+                let reply = cluster.get(i, &format!("/api/v0/crons/{}", put.action))?;
+                if reply.status == 200 { Ok(reply.json()) } else { Err(format!("{reply:?}")) }
             });
-            put.course().check_next(time(&cron["lastTick"]), time(&cron["nextRun"]), say);
+            put.course().check_next(time(&cron["lastTick"]), time(&cron["nextRun"]), report);
         }
     }
     let (fired, late) = (decided.len(), quantiles(&mut decided));
@@ -93,24 +94,24 @@ pub(crate) fn reach(
         eprintln!(
             "{due} ticks were due, {fired} became jobs, {skipped:?} were skipped; {} are wrong\n\
              decided late by: {late}\nstarted late by: {}",
-            wrong.len(),
+            errors.len(),
             quantiles(&mut started)
         );
     }
-    let shown: Vec<_> = wrong.iter().take(40).map(String::as_str).collect();
-    assert!(wrong.is_empty(), "{} ticks are wrong:\n{}", wrong.len(), shown.join("\n"));
+    let shown: Vec<_> = errors.iter().take(40).map(String::as_str).collect();
+    assert!(errors.is_empty(), "{} ticks are wrong:\n{}", errors.len(), shown.join("\n"));
     assert!(fired > 0 && due > 0, "nothing was tested");
     Verdict { skipped, late_ms: decided }
 }
 
-fn records_of(told: &[Told], put: &Put) -> impl Iterator<Item = TickRecord> {
-    told.iter().filter(|told| told.action == put.action).map(|told| told.record)
+fn records_of(ticks: &[TickEvent], put: &CreatedCron) -> impl Iterator<Item = TickRecord> {
+    ticks.iter().filter(|event| event.action == put.action).map(|event| event.record)
 }
 
 /// Returns the jobs of a cron's action, once the replica knows the job of every run.
 fn jobs_of(
     cluster: &Cluster,
-    put: &Put,
+    put: &CreatedCron,
     runs: &BTreeMap<JobId, Vec<Timestamp>>,
 ) -> BTreeMap<JobId, TickJob> {
     let jobs = wait_for("the jobs of all runs", || {

@@ -47,6 +47,6 @@ fn a_full_calendar_is_reported_before_it_runs_out() {
     let last = Utc::now().date_naive() + TimeDelta::days(100);
     let days: Vec<_> = last.iter_days().rev().take(4_096).map(|day| day.to_string()).collect();
     assert_eq!(apply(&cluster, &format!("calendars.off.dates = {days:?}"), &[]).code, Some(0));
-    let said = status();
-    assert!(said.contains(&format!("calendar off is full and ends on {last}")), "{said}");
+    let output = status();
+    assert!(output.contains(&format!("calendar off is full and ends on {last}")), "{output}");
 }

@@ -44,7 +44,7 @@ fn an_exclusive_set_neither_takes_nor_is_taken_from() {
     // The cluster remembers the key, also if a later file of the set leaves it out.
     assert_eq!(cluster.stop(0), Some(0));
     cluster.spawn(0);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     assert_eq!(applied(&cluster, &backup("db", ""), &[]).out, "");
     assert_eq!(applied(&cluster, &export(&cluster, "db"), &["--prune"]).out, "");
     let post = |take_over: bool| {

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 
 use crate::actions::wait_for_newest_level;
-use crate::harness::http::Answer;
+use crate::harness::http::Response;
 use crate::harness::{Cluster, Options};
 
 const MEMORY_MIB: u64 = 256;
@@ -17,12 +17,12 @@ fn cluster() -> Cluster {
     let memory = format!("[replica]\nmemory = \"{MEMORY_MIB}MiB\"\n");
     fs::write(config, text.replacen("[replica]\n", &memory, 1)).expect("I/O error");
     cluster.spawn(0);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     wait_for_newest_level(&cluster);
     cluster
 }
 
-fn declare(cluster: &Cluster, text: &str, is_dry_run: bool) -> Answer {
+fn declare(cluster: &Cluster, text: &str, is_dry_run: bool) -> Response {
     let body = json!({"text": text, "dryRun": is_dry_run}).to_string();
     cluster.post(0, "/api/v0/declarations", &body).expect("request failed")
 }
@@ -62,8 +62,8 @@ fn large_texts_are_refused_within_the_memory_limit() {
         (dates("{a=1},", 20_000), "calendars.c: it has too many keys and values"),
         (format!("#{}", "\u{7f}".repeat(2_000_000)), "invalid comment character"),
     ] {
-        let answer = declare(&cluster, &text, true);
-        assert!(answer.status == 400 && answer.body.contains(words), "{words}: {answer:?}");
+        let response = declare(&cluster, &text, true);
+        assert!(response.status == 400 && response.body.contains(words), "{words}: {response:?}");
     }
     let status = fs::read_to_string(format!("/proc/{}/status", cluster.pid(0))).expect("no status");
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));

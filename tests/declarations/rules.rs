@@ -43,13 +43,13 @@ fn cluster() -> Cluster {
     let worker = "declared_actions = true";
     let cluster = Cluster::start(&Options { replicas: 1, worker, ..Options::default() });
     wait_for_newest_level(&cluster);
-    changed(&cluster, BASE, &[]);
-    changed(&cluster, SHOP, &[]);
+    apply_diff(&cluster, BASE, &[]);
+    apply_diff(&cluster, SHOP, &[]);
     cluster
 }
 
 /// Applies a text and returns the printed diff.
-fn changed(cluster: &Cluster, text: &str, options: &[&str]) -> String {
+fn apply_diff(cluster: &Cluster, text: &str, options: &[&str]) -> String {
     let run = apply(cluster, text, options);
     assert_eq!(run.code, Some(0), "{text}{run:?}");
     run.out
@@ -66,7 +66,7 @@ fn changes_to_rules_never_leave_dangling_references() {
     let cluster = cluster();
     for set in ["base", "shop"] {
         let exported = call(&cluster, &["export", "--set", set]);
-        assert_eq!(changed(&cluster, &exported, &["--prune"]), "");
+        assert_eq!(apply_diff(&cluster, &exported, &["--prune"]), "");
     }
     for (text, words) in [
         ("set = 'base'", "limit \"database\" would be removed, but is still needed by the action"),
@@ -84,30 +84,33 @@ fn changes_to_rules_never_leave_dangling_references() {
     fs::write(dir.join("a.toml"), SHOP.replace("database", "db")).expect("I/O error");
     let more = "[[actions.sync.schedules]]\nname = 'b'\nschedule = '@daily'\nnotify.late = 'who'";
     fs::write(dir.join("b.toml"), more).expect("I/O error");
-    let said = stint(&["apply", path(&dir), "--address", &cluster.addresses()]).err;
+    let output = stint(&["apply", path(&dir), "--address", &cluster.addresses()]).err;
     for words in ["a.toml:8:1: actions.sync.uses: there is no [limits.db]", "b.toml:4:8: "] {
-        assert!(said.contains(words), "{said}");
+        assert!(output.contains(words), "{output}");
     }
 
     // Removing a key deletes it, but keeps what another set declared for the same action.
-    changed(&cluster, "set = 'night'\nactions.sync.slow = '1h'", &[]);
-    let fewer = changed(&cluster, &SHOP.replace("uses", "# uses"), &[]);
+    apply_diff(&cluster, "set = 'night'\nactions.sync.slow = '1h'", &[]);
+    let fewer = apply_diff(&cluster, &SHOP.replace("uses", "# uses"), &[]);
     assert_eq!(fewer, "~ action sync\n    - uses = [\"database\"]\n");
-    changed(&cluster, "set = 'night'", &["--prune"]);
+    apply_diff(&cluster, "set = 'night'", &["--prune"]);
 
     call(&cluster, &["cron", "delete", "sync"]);
     assert!(call(&cluster, &["export"]).contains("#   late = \"10m\""));
-    let of_page = json!({"text": "set = 'shop'", "prune": true, "action": "sync"}).to_string();
+    let prune_one_action =
+        json!({"text": "set = 'shop'", "prune": true, "action": "sync"}).to_string();
     assert_eq!(
-        cluster.post(0, "/api/v0/declarations", &of_page).expect("request failed").status,
+        cluster.post(0, "/api/v0/declarations", &prune_one_action).expect("request failed").status,
         200
     );
     let left = call(&cluster, &["export", "--set", "shop"]);
     assert!(!left.contains("sync") && left.contains("[defaults]") && left.contains("[checks.old]"));
 
-    assert!(changed(&cluster, BASE, &["--set", "shop"]).starts_with("~ notifier chat\n    - set"));
-    assert_eq!(changed(&cluster, "set = 'base'", &["--prune"]), "");
-    changed(&cluster, "set = 'shop'", &["--prune"]);
+    assert!(
+        apply_diff(&cluster, BASE, &["--set", "shop"]).starts_with("~ notifier chat\n    - set")
+    );
+    assert_eq!(apply_diff(&cluster, "set = 'base'", &["--prune"]), "");
+    apply_diff(&cluster, "set = 'shop'", &["--prune"]);
     assert_eq!(call(&cluster, &["export"]), "set = \"default\"\n");
     assert!(!call(&cluster, &["queue", "list"]).contains("chat"));
 }
@@ -117,20 +120,20 @@ fn export_of_several_sets_keeps_their_notifiers() {
     let cluster = cluster();
     let night = "set = 'night'\ndefaults.notify.success = 'two'\n\
                  [[actions.sync.schedules]]\nname = 'night'\nschedule = '@every 1000h'";
-    changed(&cluster, night, &[]);
-    changed(&cluster, "defaults.notify.success = 'chat'", &[]);
+    apply_diff(&cluster, night, &[]);
+    apply_diff(&cluster, "defaults.notify.success = 'chat'", &[]);
     for round in 1..=2 {
         call(&cluster, &["cron", "run", "sync"]);
         call(&cluster, &["cron", "run", "sync", "--name", "night"]);
         wait_for("a notification of each schedule", || {
             let jobs = cluster.list(0, "action=page")?;
-            let told = [("", "one"), ("night", "two")].map(|(schedule, by)| {
+            let counts = [("", "one"), ("night", "two")].map(|(schedule, by)| {
                 let all = jobs.iter().map(|job| &job["parameters"]);
-                all.filter(|told| told["schedule"] == schedule && told["notifier"] == by).count()
+                all.filter(|item| item["schedule"] == schedule && item["notifier"] == by).count()
             });
-            if told == [round; 2] { Ok(()) } else { Err(format!("{jobs:?}")) }
+            if counts == [round; 2] { Ok(()) } else { Err(format!("{jobs:?}")) }
         });
-        let taken = changed(&cluster, &call(&cluster, &["export"]), &["--prune"]);
+        let taken = apply_diff(&cluster, &call(&cluster, &["export"]), &["--prune"]);
         assert_eq!(taken.is_empty(), round == 2, "{taken}");
     }
 }
@@ -148,13 +151,13 @@ fn prompt_repeats_if_the_plan_grew_meanwhile() {
         || lines.by_ref().take_while(|line| !line.contains("Type yes")).collect::<String>();
     assert!(shown().contains("- check old"));
 
-    changed(&cluster, "set = 'shop'\n[checks.new]", &[]);
+    apply_diff(&cluster, "set = 'shop'\n[checks.new]", &[]);
     (&pty).write_all(b"yes\n").expect("I/O error");
     assert!(shown().contains("- check new"));
     assert!(call(&cluster, &["export"]).contains("[checks.old]"), "nothing should be applied yet");
 
     // An unrelated change does not cause another prompt.
-    changed(&cluster, "set = 'other'\n[checks.other]", &[]);
+    apply_diff(&cluster, "set = 'other'\n[checks.other]", &[]);
     (&pty).write_all(b"yes\n").expect("I/O error");
     assert!(shown().contains("done: 0 new, 0 changed, 5 removed"));
     assert!(child.wait().expect("wait failed").success());

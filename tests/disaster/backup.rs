@@ -8,13 +8,13 @@ use std::time::{Duration, SystemTime};
 use serde_json::Value;
 
 use super::{back_up, options, text};
-use crate::harness::program::{stint, stint_told};
+use crate::harness::program::{stint, stint_with_stdin};
 use crate::harness::{Cluster, Options, http, wait_for};
 
 /// The data that must survive the restore.
-struct Kept {
+struct Expected {
     /// The records and output of finished jobs.
-    over: Vec<(Value, Value)>,
+    finished: Vec<(Value, Value)>,
     /// A running job and its lease.
     running: (String, u64),
     /// A job scheduled for the next century.
@@ -27,18 +27,18 @@ struct Kept {
 const LATER: &str = "2199-01-02T03:04:05Z";
 
 /// Creates one of each kind of data.
-fn furnish(cluster: &Cluster) -> Kept {
+fn populate(cluster: &Cluster) -> Expected {
     let ids: Vec<_> = (1..=5)
         .map(|lines| {
             let body = format!(r#"{{"action":"say","parameters":{{"LINES":"{}"}}}}"#, lines * 700);
             cluster.submit(0, &body)
         })
         .collect();
-    let over = ids.iter().map(|id| {
+    let finished = ids.iter().map(|id| {
         let job = cluster.wait_for_status(0, id, "done");
         (job, logs(cluster, id))
     });
-    let over = over.collect();
+    let finished = finished.collect();
     let running = cluster.submit(0, r#"{"action":"long","capacityMap":{"slot":1}}"#);
     let job = cluster.wait_for_status(0, &running, "running");
     let lease = job["attempts"][0]["lease"].as_u64().expect("no lease");
@@ -49,11 +49,11 @@ fn furnish(cluster: &Cluster) -> Kept {
         ("/api/v0/action_configs", r#"{"action":"say","parameters":{"COLOUR":"blue"}}"#),
         ("/api/v0/meta/settings", r#"{"jobHistoryToKeep":1000000}"#),
     ] {
-        let answer = cluster.post(0, path, body).expect("request failed");
-        assert_eq!(answer.status, 202, "{answer:?}");
+        let response = cluster.post(0, path, body).expect("request failed");
+        assert_eq!(response.status, 202, "{response:?}");
     }
     let settings = cluster.get(0, "/api/v0/meta/settings").expect("request failed").json();
-    Kept { over, running: (running, lease), waiting, accepted: Vec::new(), settings }
+    Expected { finished, running: (running, lease), waiting, accepted: Vec::new(), settings }
 }
 
 fn logs(cluster: &Cluster, id: &str) -> Value {
@@ -62,16 +62,16 @@ fn logs(cluster: &Cluster, id: &str) -> Value {
 
 /// Runs `work` while submitting jobs, and returns the jobs that were accepted before it started.
 fn under_load(cluster: &Cluster, work: impl FnOnce()) -> Vec<String> {
-    let is_over = AtomicBool::new(false);
+    let should_stop = AtomicBool::new(false);
     thread::scope(|scope| {
         let before: Vec<_> = (0..20).map(|_| cluster.submit(1, r#"{"action":"say"}"#)).collect();
         scope.spawn(|| {
-            while !is_over.load(Ordering::Relaxed) {
+            while !should_stop.load(Ordering::Relaxed) {
                 cluster.submit(1, r#"{"action":"say"}"#);
             }
         });
         work();
-        is_over.store(true, Ordering::Relaxed);
+        should_stop.store(true, Ordering::Relaxed);
         before
     })
 }
@@ -79,10 +79,10 @@ fn under_load(cluster: &Cluster, work: impl FnOnce()) -> Vec<String> {
 #[test]
 fn backup_under_load_restores_completely() {
     let mut old = Cluster::start(&options());
-    let mut kept = furnish(&old);
+    let mut kept = populate(&old);
     let file = old.dir().join("stint.backup");
     kept.accepted = under_load(&old, || back_up(&old, &file));
-    let taken_at = checked(&file)["at"].as_str().expect("invalid time").to_owned();
+    let taken_at = backup_info(&file)["at"].as_str().expect("invalid time").to_owned();
     for i in 0..3 {
         old.kill(i);
     }
@@ -99,8 +99,8 @@ fn backup_under_load_restores_completely() {
     for i in 0..3 {
         new.spawn(i);
     }
-    new.wait_until_whole();
-    for (job, lines) in &kept.over {
+    new.wait_until_healthy();
+    for (job, lines) in &kept.finished {
         let id = job["id"].as_str().expect("no ID");
         assert_eq!((&new.job(2, id), &logs(&new, id)), (job, lines));
     }
@@ -112,17 +112,17 @@ fn backup_under_load_restores_completely() {
     assert_eq!(new.get(0, "/api/v0/meta/settings").expect("request failed").json(), kept.settings);
     let configs = new.get(0, "/api/v0/action_configs").expect("request failed").json();
     assert_eq!(configs["actionConfigs"][0]["parameters"]["COLOUR"], "blue", "{configs}");
-    lost_its_worker(&new, &kept.running);
-    missed_ticks_made_one_job(&new, &taken_at, &begun_at);
-    says_so_in_its_audit_log(&new);
-    outlives_its_watchers(&new);
-    goes_on_after_a_restart(&mut new, &kept);
-    takes_in_a_new_replica(&mut new, &kept);
+    assert_run_restarts(&new, &kept.running);
+    assert_one_catch_up_job(&new, &taken_at, &begun_at);
+    assert_restore_audited(&new);
+    assert_old_watch_rejected(&new);
+    assert_survives_restart(&mut new, &kept);
+    assert_replica_can_join(&mut new, &kept);
 }
 
 /// Asserts that the old run is lost, and that the job runs again under a lease that the old cluster cannot
 /// have issued.
-fn lost_its_worker(new: &Cluster, (id, lease): &(String, u64)) {
+fn assert_run_restarts(new: &Cluster, (id, lease): &(String, u64)) {
     let job = wait_for("the job to run again", || {
         let job = new.job(0, id);
         if job["status"] == "running" { Ok(job) } else { Err(job) }
@@ -135,7 +135,7 @@ fn lost_its_worker(new: &Cluster, (id, lease): &(String, u64)) {
 }
 
 /// By default, a cron creates one job for all its missed ticks.
-fn missed_ticks_made_one_job(new: &Cluster, taken_at: &str, begun_at: &str) {
+fn assert_one_catch_up_job(new: &Cluster, taken_at: &str, begun_at: &str) {
     let ticks = wait_for("ticks of the new cluster", || {
         let jobs = new.get(0, "/api/v0/jobs?action=say&limit=1000").expect("request failed").json();
         let jobs = jobs["jobs"].as_array().cloned().unwrap_or_default();
@@ -148,7 +148,7 @@ fn missed_ticks_made_one_job(new: &Cluster, taken_at: &str, begun_at: &str) {
     assert!(missed.len() <= 1, "{missed:?} between {taken_at} and {begun_at}, of {ticks:?}");
 }
 
-fn says_so_in_its_audit_log(new: &Cluster) {
+fn assert_restore_audited(new: &Cluster) {
     let audit = new.get(0, "/api/v0/audit?limit=100").expect("request failed").json();
     let records = audit["records"].as_array().expect("no records");
     let refound = records.iter().find(|record| record["operation"] == "Refound");
@@ -157,31 +157,35 @@ fn says_so_in_its_audit_log(new: &Cluster) {
 }
 
 /// A watcher of the old cluster must not mistake the new cluster's events for a continuation.
-fn outlives_its_watchers(new: &Cluster) {
-    let answer = new.get(0, "/api/v0/watch?from=100").expect("request failed");
-    assert_eq!((answer.status, answer.error_code().as_str()), (410, "COMPACTED"), "{answer:?}");
+fn assert_old_watch_rejected(new: &Cluster) {
+    let response = new.get(0, "/api/v0/watch?from=100").expect("request failed");
+    assert_eq!(
+        (response.status, response.error_code().as_str()),
+        (410, "COMPACTED"),
+        "{response:?}"
+    );
 }
 
-fn goes_on_after_a_restart(new: &mut Cluster, kept: &Kept) {
+fn assert_survives_restart(new: &mut Cluster, kept: &Expected) {
     new.restart_all();
-    let (job, lines) = &kept.over[4];
+    let (job, lines) = &kept.finished[4];
     let id = job["id"].as_str().expect("no ID");
     assert_eq!((&new.job(0, id), &logs(new, id)), (job, lines));
 }
 
 /// A joining replica receives everything, including output from before the backup.
-fn takes_in_a_new_replica(new: &mut Cluster, kept: &Kept) {
+fn assert_replica_can_join(new: &mut Cluster, kept: &Expected) {
     // Setting `backup` selects the restored cluster's ID.
-    let joined = new.grow(1, 4, &Options { backup: Some(PathBuf::new()), ..options() });
-    let (job, lines) = &kept.over[4];
+    let joined = new.add_replica(1, 4, &Options { backup: Some(PathBuf::new()), ..options() });
+    let (job, lines) = &kept.finished[4];
     let id = job["id"].as_str().expect("no ID");
     let path = format!("/api/v0/jobs/{id}/logs");
-    let there = new.get(joined, &path).expect("request failed").json();
-    assert_eq!((&new.job(joined, id), &there), (job, lines));
+    let replicated = new.get(joined, &path).expect("request failed").json();
+    assert_eq!((&new.job(joined, id), &replicated), (job, lines));
 }
 
 /// Returns the JSON output of `stint backup --check`.
-fn checked(file: &Path) -> Value {
+fn backup_info(file: &Path) -> Value {
     let run = stint(&["--output", "json", "backup", "--check", text(file)]);
     assert_eq!(run.code, Some(0), "{run:?}");
     serde_json::from_str(&run.out).expect("invalid JSON")
@@ -195,8 +199,8 @@ fn now() -> String {
 #[test]
 fn only_admins_can_back_up_over_either_protocol() {
     let cluster = Cluster::start(&Options { replicas: 1, ..options() });
-    let over = cluster.submit(0, r#"{"action":"say"}"#);
-    cluster.wait_for_status(0, &over, "done");
+    let finished = cluster.submit(0, r#"{"action":"say"}"#);
+    cluster.wait_for_status(0, &finished, "done");
     let address = &cluster.replicas[0].address;
     let (by_http, by_grpc) = (cluster.dir().join("http"), cluster.dir().join("grpc"));
     let bearer = format!("Bearer {}", cluster.admin.as_deref().expect("no token"));
@@ -205,7 +209,7 @@ fn only_admins_can_back_up_over_either_protocol() {
     std::fs::write(&by_http, bytes).expect("I/O error");
     back_up(&cluster, &by_grpc);
     for file in [&by_http, &by_grpc] {
-        let info = checked(file);
+        let info = backup_info(file);
         assert_eq!((&info["jobsOver"], &info["lines"]), (&1.into(), &3.into()), "{info}");
         let bytes = std::fs::read(file).expect("I/O error");
         let secret = cluster.admin.as_deref().expect("no token").as_bytes();
@@ -226,10 +230,10 @@ fn only_admins_can_back_up_over_either_protocol() {
 #[test]
 fn initialized_replicas_cannot_join_restored_ones() {
     // Replicas that were only initialized would not know any token.
-    let options = Options { is_closed: false, ..options() };
+    let options = Options { requires_token: false, ..options() };
     let mut old = Cluster::start(&Options { replicas: 1, ..options.clone() });
-    let over = old.submit(0, r#"{"action":"say"}"#);
-    old.wait_for_status(0, &over, "done");
+    let finished = old.submit(0, r#"{"action":"say"}"#);
+    old.wait_for_status(0, &finished, "done");
     let file = old.dir().join("stint.backup");
     back_up(&old, &file);
     old.kill(0);
@@ -238,7 +242,7 @@ fn initialized_replicas_cannot_join_restored_ones() {
     // majority.
     for i in [1, 2] {
         std::fs::remove_dir_all(&new.replicas[i].data_dir).expect("I/O error");
-        let run = stint_told(&["init", "--config", text(&new.replicas[i].config)], "");
+        let run = stint_with_stdin(&["init", "--config", text(&new.replicas[i].config)], "");
         assert_eq!(run.code, Some(0), "{run:?}");
     }
     for i in 0..3 {

@@ -51,12 +51,12 @@ fn damaged_or_newer_backup_is_rejected_before_writing() {
         (b"no backup at all".to_vec(), "is not a stint backup"),
     ] {
         fs::write(&other, bytes).expect("I/O error");
-        let said = refused(&config, &other);
-        assert!(said.contains(words), "{said}");
+        let output = refused(&config, &other);
+        assert!(output.contains(words), "{output}");
         assert!(!config.with_file_name("new").exists(), "no directory should be created");
     }
-    let said = refused(&config, &cluster.dir().join("nowhere"));
-    assert!(said.contains("No such file"), "{said}");
+    let output = refused(&config, &cluster.dir().join("nowhere"));
+    assert!(output.contains("No such file"), "{output}");
 }
 
 #[test]
@@ -65,22 +65,22 @@ fn restore_rejects_a_used_directory_or_the_old_id() {
     let dir = config.with_file_name("new");
     fs::create_dir(&dir).expect("I/O error");
     fs::write(dir.join("notes.txt"), "mine").expect("I/O error");
-    let said = refused(&config, &file);
-    assert!(said.contains("not empty") && said.contains("notes.txt"), "{said}");
+    let output = refused(&config, &file);
+    assert!(output.contains("not empty") && output.contains("notes.txt"), "{output}");
     fs::remove_file(dir.join("notes.txt")).expect("I/O error");
 
     let same = fs::read_to_string(&config).expect("config I/O failed");
     let same = same.replace(&"ab".repeat(16), "000102030405060708090a0b0c0d0e0f");
     let same_config = cluster.dir().join("same.toml");
     fs::write(&same_config, same).expect("config I/O failed");
-    let said = refused(&same_config, &file);
-    assert!(said.contains("put a new id"), "{said}");
+    let output = refused(&same_config, &file);
+    assert!(output.contains("put a new id"), "{output}");
 
     // An empty directory is accepted, because it may be a mount point.
     let run = stint(&["restore", "--config", text(&config), text(&file)]);
     assert_eq!(run.code, Some(0), "{run:?}");
-    let said = stint(&["restore", "--config", text(&config), text(&file)]).err;
-    assert!(said.contains("not empty"), "{said}");
+    let output = stint(&["restore", "--config", text(&config), text(&file)]).err;
+    assert!(output.contains("not empty"), "{output}");
 }
 
 #[test]

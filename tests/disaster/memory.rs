@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::text;
-use crate::harness::memory::own_kib;
+use crate::harness::memory::anonymous_kib;
 use crate::harness::program::STINT;
 use crate::harness::{Cluster, Options, number};
 use crate::members::snapshot::fill;
@@ -21,7 +21,7 @@ const JOB_KIB: usize = 32;
 const OUTPUT_MIB: usize = 4;
 
 /// Timeout of each step per 100 MiB, sized for a slow machine.
-const PATIENCE: Duration = Duration::from_mins(2);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[test]
 #[ignore = "takes minutes and needs gigabytes of disk; see tests/README.md"]
@@ -34,8 +34,8 @@ fn backup_and_restore_use_bounded_memory() {
         ..Options::default()
     };
     let cluster = Cluster::start(&options);
-    let own = |cluster: &Cluster| own_kib(cluster.pid(0)).expect("not running") / 1024;
-    let idle = own(&cluster);
+    let memory_mib = |cluster: &Cluster| anonymous_kib(cluster.pid(0)).expect("not running") / 1024;
+    let idle = memory_mib(&cluster);
     let began = Instant::now();
     let output_mib = size_mib / 4;
     let printed: Vec<_> = (0..output_mib.div_ceil(OUTPUT_MIB))
@@ -47,17 +47,17 @@ fn backup_and_restore_use_bounded_memory() {
     }
     eprintln!("{size_mib} MiB were written in {:?}; idle is {idle} MiB", began.elapsed());
 
-    let before = own(&cluster);
+    let before = memory_mib(&cluster);
     assert!(before < idle + ABOVE_IDLE_MIB, "the filled replica used {before} MiB");
     let file = cluster.dir().join("stint.backup");
-    let patience = PATIENCE * u32::try_from(1 + size_mib / 100).expect("out of range");
+    let timeout = TIMEOUT * u32::try_from(1 + size_mib / 100).expect("out of range");
     let address = &cluster.replicas[0].address;
     let began = Instant::now();
     let taking = start(&["backup", "--address", address, text(&file)]);
-    let (taker, giver) = most_until_done(taking, Some(cluster.pid(0)), patience);
+    let (client_mib, replica_mib) = peak_memory(taking, Some(cluster.pid(0)), timeout);
     let bytes = fs::metadata(&file).expect("I/O error").len();
     eprintln!(
-        "backed up {} MiB in {:?}; peak memory in MiB: client {taker}, replica {giver}, up from \
+        "backed up {} MiB in {:?}; peak memory in MiB: client {client_mib}, replica {replica_mib}, up from \
          {before}",
         bytes >> 20,
         began.elapsed()
@@ -66,15 +66,15 @@ fn backup_and_restore_use_bounded_memory() {
         bytes >> 20 >= u64::try_from(size_mib).expect("out of range") * 9 / 10,
         "{bytes} bytes only"
     );
-    assert!(taker < ABOVE_IDLE_MIB, "the client used {taker} MiB");
-    assert!(giver < idle + ABOVE_IDLE_MIB, "the replica had {giver} MiB");
+    assert!(client_mib < ABOVE_IDLE_MIB, "the client used {client_mib} MiB");
+    assert!(replica_mib < idle + ABOVE_IDLE_MIB, "the replica had {replica_mib} MiB");
 
-    let config = restorable(&cluster);
+    let config = restore_config(&cluster);
     let began = Instant::now();
     let restoring = start(&["restore", "--config", text(&config), text(&file)]);
-    let (by_restore, _) = most_until_done(restoring, None, patience);
-    eprintln!("restored in {:?}, with at most {by_restore} MiB", began.elapsed());
-    assert!(by_restore < ABOVE_IDLE_MIB, "the restore used {by_restore} MiB");
+    let (restore_mib, _) = peak_memory(restoring, None, timeout);
+    eprintln!("restored in {:?}, with at most {restore_mib} MiB", began.elapsed());
+    assert!(restore_mib < ABOVE_IDLE_MIB, "the restore used {restore_mib} MiB");
 
     // The restored replica uses the same address, so stop the old one first.
     let mut cluster = cluster;
@@ -82,8 +82,8 @@ fn backup_and_restore_use_bounded_memory() {
     cluster.replicas[0].data_dir = config.with_extension("");
     cluster.replicas[0].config = config;
     cluster.spawn(0);
-    cluster.wait_until_whole();
-    let restored = own(&cluster);
+    cluster.wait_until_healthy();
+    let restored = memory_mib(&cluster);
     eprintln!("the restored replica has {restored} MiB");
     assert!(restored < idle + ABOVE_IDLE_MIB, "the restored replica had {restored} MiB");
     for id in ids.iter().step_by(97) {
@@ -95,7 +95,7 @@ fn backup_and_restore_use_bounded_memory() {
 }
 
 /// Writes the configuration of a new cluster at the same address.
-fn restorable(cluster: &Cluster) -> std::path::PathBuf {
+fn restore_config(cluster: &Cluster) -> std::path::PathBuf {
     let replica = &cluster.replicas[0];
     let config = fs::read_to_string(&replica.config).expect("config I/O failed");
     let path = cluster.dir().join("restored.toml");
@@ -113,17 +113,18 @@ fn start(args: &[&str]) -> Child {
 }
 
 /// Waits for `child` to exit, and returns its peak memory and that of the process `other`.
-fn most_until_done(mut child: Child, other: Option<u32>, patience: Duration) -> (u64, u64) {
+fn peak_memory(mut child: Child, other: Option<u32>, timeout: Duration) -> (u64, u64) {
     let began = Instant::now();
-    let (mut most, mut of_other) = (0, 0);
+    let (mut peak, mut other_peak) = (0, 0);
     loop {
-        most = most.max(own_kib(child.id()).unwrap_or(0) / 1024);
-        of_other = of_other.max(other.map_or(0, |pid| own_kib(pid).expect("not running") / 1024));
+        peak = peak.max(anonymous_kib(child.id()).unwrap_or(0) / 1024);
+        other_peak =
+            other_peak.max(other.map_or(0, |pid| anonymous_kib(pid).expect("not running") / 1024));
         if let Some(status) = child.try_wait().expect("wait failed") {
             assert!(status.success(), "{status}");
-            return (most, of_other);
+            return (peak, other_peak);
         }
-        assert!(began.elapsed() < patience, "the process did not exit in time");
+        assert!(began.elapsed() < timeout, "the process did not exit in time");
         thread::sleep(Duration::from_millis(20));
     }
 }

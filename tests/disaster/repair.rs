@@ -6,12 +6,12 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use super::{options, text};
-use crate::harness::program::{stint, stint_told};
+use crate::harness::program::{stint, stint_with_stdin};
 use crate::harness::{Cluster, wait_for};
 
 /// Returns a stopped cluster and a finished job. Replica 0 is up to date, replica 1 has older data and
 /// replica 2 has none.
-fn ruin() -> (Cluster, String) {
+fn broken_cluster() -> (Cluster, String) {
     let mut cluster = Cluster::start(&options());
     cluster.kill(1);
     let done = cluster.submit(0, r#"{"action":"say"}"#);
@@ -23,25 +23,25 @@ fn ruin() -> (Cluster, String) {
 }
 
 /// Extracts the last log index from the output of `stint repair --look`.
-fn last_entry(said: &str) -> String {
-    let (_, rest) = said.split_once("its last entry is ").expect("no last entry");
+fn last_entry(output: &str) -> String {
+    let (_, rest) = output.split_once("its last entry is ").expect("no last entry");
     rest.split(' ').next().expect("no index").to_owned()
 }
 
 #[test]
 fn lone_survivor_continues_only_after_a_repair() {
-    let (mut cluster, done) = ruin();
+    let (mut cluster, done) = broken_cluster();
     let config = cluster.replicas[0].config.clone();
     let older = cluster.replicas[1].data_dir.clone();
 
-    let looked = stint(&["repair", "--look", "--config", text(&config), "--also", text(&older)]);
-    assert_eq!(looked.code, Some(0), "{looked:?}");
-    assert!(looked.out.contains("the newest is the first one listed"), "{looked:?}");
-    let last = last_entry(&looked.out);
+    let inspected = stint(&["repair", "--look", "--config", text(&config), "--also", text(&older)]);
+    assert_eq!(inspected.code, Some(0), "{inspected:?}");
+    assert!(inspected.out.contains("the newest is the first one listed"), "{inspected:?}");
+    let last = last_entry(&inspected.out);
 
     // Without the right confirmation, nothing changes.
-    for told in ["", "yes\n", "0\n"] {
-        let run = stint_told(&["repair", "--config", text(&config)], told);
+    for input in ["", "yes\n", "0\n"] {
+        let run = stint_with_stdin(&["repair", "--config", text(&config)], input);
         assert_eq!(run.code, Some(1), "{run:?}");
         assert!(run.out.contains("What may be lost"), "{run:?}");
         assert!(run.err.contains("nothing was changed"), "{run:?}");
@@ -57,7 +57,7 @@ fn lone_survivor_continues_only_after_a_repair() {
     assert_eq!(run.code, Some(1), "{run:?}");
     assert!(run.err.contains("has newer entries: repair that one"), "{run:?}");
 
-    let run = stint_told(&["repair", "--config", text(&config)], &format!("{last}\n"));
+    let run = stint_with_stdin(&["repair", "--config", text(&config)], &format!("{last}\n"));
     assert_eq!(run.code, Some(0), "{run:?}");
     let copies = fs::read_dir(cluster.dir()).expect("I/O error").filter_map(Result::ok);
     let copies: Vec<_> = copies
@@ -71,7 +71,7 @@ fn lone_survivor_continues_only_after_a_repair() {
     assert_eq!(mode & 0o777, 0o700, "the copy must be private");
 
     cluster.spawn(0);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     assert_eq!(cluster.job(0, &done)["status"], "done");
     let job = cluster.submit(0, r#"{"action":"say"}"#);
     cluster.wait_for_status(0, &job, "done");
@@ -92,13 +92,13 @@ fn lone_survivor_continues_only_after_a_repair() {
     cluster.kill(0);
     cluster.spawn(0);
     wait_for("the replica to serve after a restart", || {
-        let answer = cluster.get(0, &format!("/api/v0/jobs/{job}"))?;
-        if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
+        let response = cluster.get(0, &format!("/api/v0/jobs/{job}"))?;
+        if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
     });
 
     // New replicas join with the original cluster ID. After that, the cluster can lose the survivor.
-    let one = cluster.grow(0, 4, &options());
-    let other = cluster.grow(one, 5, &options());
+    let one = cluster.add_replica(0, 4, &options());
+    let other = cluster.add_replica(one, 5, &options());
     cluster.kill(0);
     cluster.wait_for_status(other, &done, "done");
     let job = cluster.submit(one, r#"{"action":"say"}"#);
@@ -124,26 +124,26 @@ fn repair_restarts_runs_under_fresh_leases() {
     }
     // Every replica has the job, because it was reported as running.
     let config = cluster.replicas[0].config.clone();
-    let looked = stint(&["repair", "--look", "--config", text(&config)]);
-    let last = last_entry(&looked.out);
+    let inspected = stint(&["repair", "--look", "--config", text(&config)]);
+    let last = last_entry(&inspected.out);
     let repair = ["repair", "--config", text(&config), "--confirm", &last, "--copy-to"];
     // The copy's destination must exist and be outside the data directory.
     let inside = cluster.replicas[0].data_dir.join("output");
-    for (place, why) in
+    for (destination, why) in
         [(inside, "inside the data directory"), (PathBuf::from("/not/there"), "No such")]
     {
-        let run = stint(&[&repair[..], &[text(&place)]].concat());
+        let run = stint(&[&repair[..], &[text(&destination)]].concat());
         assert_eq!(run.code, Some(1), "{run:?}");
         assert!(run.err.contains(why) && run.err.contains("nothing was changed"), "{run:?}");
     }
-    let place = tempfile::tempdir().expect("no temp dir");
-    let run = stint(&[&repair[..], &[text(place.path())]].concat());
+    let destination = tempfile::tempdir().expect("no temp dir");
+    let run = stint(&[&repair[..], &[text(destination.path())]].concat());
     assert_eq!(run.code, Some(0), "{run:?}");
     let copies: Vec<_> =
-        fs::read_dir(place.path()).expect("I/O error").filter_map(Result::ok).collect();
+        fs::read_dir(destination.path()).expect("I/O error").filter_map(Result::ok).collect();
     assert!(copies.len() == 1 && copies[0].path().join("log").is_dir(), "{copies:?}");
     cluster.spawn(0);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     let job = wait_for("the job to run again", || {
         let job = cluster.job(0, &id);
         if job["status"] == "running" && job["attempt"] == 2 { Ok(job) } else { Err(job) }

@@ -12,8 +12,8 @@ use crate::harness::{Cluster, Options, wait_for};
 fn garble(path: &Path) {
     let file = OpenOptions::new().write(true).open(path).expect("I/O error");
     let len = file.metadata().expect("I/O error").len();
-    for place in (1 << 13..len).step_by(1 << 12) {
-        file.write_all_at(&[0xa5; 1 << 12], place).expect("page failed");
+    for offset in (1 << 13..len).step_by(1 << 12) {
+        file.write_all_at(&[0xa5; 1 << 12], offset).expect("page failed");
     }
     file.sync_all().expect("I/O error");
 }
@@ -21,9 +21,9 @@ fn garble(path: &Path) {
 #[test]
 fn damaged_state_is_repaired_from_peers() {
     let mut cluster = Cluster::start(&Options { tls: true, ..options() });
-    let over = cluster.submit(0, r#"{"action":"say","parameters":{"LINES":"700"}}"#);
-    cluster.wait_for_status(0, &over, "done");
-    let logs = format!("/api/v0/jobs/{over}/logs");
+    let finished = cluster.submit(0, r#"{"action":"say","parameters":{"LINES":"700"}}"#);
+    cluster.wait_for_status(0, &finished, "done");
+    let logs = format!("/api/v0/jobs/{finished}/logs");
     for is_missing in [false, true] {
         let i = (cluster.leader() + 1) % 3;
         let other = (i + 1) % 3;
@@ -35,14 +35,14 @@ fn damaged_state_is_repaired_from_peers() {
             garble(&state);
         }
         cluster.spawn(i);
-        assert_eq!(cluster.wait_until_ended(i), Some(1), "{}", cluster.log_tail(i));
-        let said = cluster.log_tail(i);
+        assert_eq!(cluster.wait_for_exit(i), Some(1), "{}", cluster.log_tail(i));
+        let output = cluster.log_tail(i);
         let id = cluster.replicas[i].id.clone();
         let words = format!(
             "Stop replica {id} if it is running, run `stint repair --from-peers \
              --config FILE`, then start it again"
         );
-        assert!(said.contains("state.redb") && said.contains(&words), "{said}");
+        assert!(output.contains("state.redb") && output.contains(&words), "{output}");
         let meanwhile = cluster.submit(other, r#"{"action":"say"}"#);
 
         let config = cluster.replicas[i].config.clone();
@@ -50,8 +50,8 @@ fn damaged_state_is_repaired_from_peers() {
         assert_eq!(run.code, Some(0), "{run:?}");
         assert!(run.err.contains("has state and history from replica"), "{run:?}");
         cluster.spawn(i);
-        cluster.wait_until_whole();
-        assert_eq!(cluster.job(i, &over), cluster.job(other, &over));
+        cluster.wait_until_healthy();
+        assert_eq!(cluster.job(i, &finished), cluster.job(other, &finished));
         let lines = |at: usize| cluster.get(at, &logs).expect("request failed").body;
         assert_eq!(lines(i), lines(other));
         cluster.wait_for_status(i, &meanwhile, "done");
@@ -59,8 +59,8 @@ fn damaged_state_is_repaired_from_peers() {
         assert_eq!(members.len(), 3, "the replica should keep its identity: {members:?}");
         wait_for("the repaired replica to become leader", || {
             let transfer = format!("/api/v0/meta/members/{id}/lead");
-            let answer = cluster.post(other, &transfer, "")?;
-            if answer.status == 204 { Ok(()) } else { Err(format!("{answer:?}")) }
+            let response = cluster.post(other, &transfer, "")?;
+            if response.status == 204 { Ok(()) } else { Err(format!("{response:?}")) }
         });
         cluster.wait_for_status(i, &cluster.submit(i, r#"{"action":"say"}"#), "done");
     }

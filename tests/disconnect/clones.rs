@@ -8,15 +8,16 @@ use super::{assert_first_attempt, beating, cluster, start_beat};
 use crate::fencing::beats::Beats;
 use crate::harness::Cluster;
 use crate::harness::cluster::path;
-use crate::harness::machine::Machine;
+use crate::harness::remote::RemoteWorker;
 
 /// Starts a second worker with the same identity, boot id, device and inode. Like a clone, it sees neither the
 /// original's lock nor its runs.
-fn clone_of(original: &Machine, cluster: &Cluster) -> Machine {
+fn clone_of(original: &RemoteWorker, cluster: &Cluster) -> RemoteWorker {
     fs::remove_file(original.file("data/worker.lock")).expect("I/O error");
     fs::rename(original.file("data/runs"), original.file("runs")).expect("I/O error");
     let [data, config] = ["data", "worker.toml"].map(|name| original.file(name));
-    let mut clone = Machine::told(&["--data-dir", path(&data), "--config", path(&config)]);
+    let mut clone =
+        RemoteWorker::with_args(&["--data-dir", path(&data), "--config", path(&config)]);
     clone.spawn(cluster);
     clone
 }
@@ -29,7 +30,7 @@ fn a_clone_waits_for_the_lease_of_an_unreachable_original() {
     let id = start_beat(&cluster, &beats, "a");
     original.signal(Signal::STOP);
     let _clone = clone_of(&original, &cluster);
-    beats.are_fenced(&cluster.wait_for_status(0, &id, "done"));
+    beats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
 }
 
 #[test]
@@ -60,5 +61,5 @@ fn an_earlier_copy_cannot_end_the_wait_for_a_run() {
     assert_first_attempt(&cluster.job(0, &id), "running");
     let status = cluster.stint(&["status"]).out;
     assert!(status.contains("cannot confirm the end of 1 run"), "{status}");
-    beats.never_overlap(&id);
+    beats.assert_no_overlap(&id);
 }

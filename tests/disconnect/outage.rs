@@ -6,8 +6,8 @@ use serde_json::json;
 
 use super::{assert_first_attempt, beating, cluster, start_beat, submit};
 use crate::fencing::beats::Beats;
-use crate::harness::machine::Machine;
 use crate::harness::records::lines;
+use crate::harness::remote::RemoteWorker;
 use crate::harness::{Cluster, Options, wait_for};
 
 const ACTIONS: &str = r#"
@@ -31,7 +31,7 @@ shell = 'trap "echo yes > terminated; exit 1" TERM; sleep 600 & wait'
 fn runs_with_a_timeout_survive_the_loss_of_all_replicas() {
     let mut cluster = cluster(3);
     let beats = Beats::new(cluster.dir());
-    let machine = beating(&cluster, &beats, "host = 'db1'\nlabels.db", ACTIONS);
+    let remote = beating(&cluster, &beats, "host = 'db1'\nlabels.db", ACTIONS);
     let ordinary = start_beat(&cluster, &beats, "db");
     let pinned = start_beat(&cluster, &beats, "host == db1");
     let built_in =
@@ -39,20 +39,20 @@ fn runs_with_a_timeout_survive_the_loss_of_all_replicas() {
     let built_in = submit(&cluster, &built_in);
     let [backup, flood, slow] =
         ["backup", "flood", "slow"].map(|action| submit(&cluster, &json!({"action": action})));
-    let before = machine.wait_for(&cluster, "all runs", |worker| worker["running"] == 6);
+    let before = remote.wait_for(&cluster, "all runs", |worker| worker["running"] == 6);
     wait_for("all runs to start", || {
-        let started = fs::read_dir(machine.file("data/runs")).unwrap().flatten();
+        let started = fs::read_dir(remote.file("data/runs")).unwrap().flatten();
         let notes =
             started.filter(|file| file.file_name().to_string_lossy().parse::<u64>().is_ok());
         Some(notes.count()).filter(|count| *count == 5).ok_or("not yet")
     });
 
     (0..3).for_each(|i| cluster.kill(i));
-    machine.writes("log", "is disconnected");
-    machine.write("go", "");
+    remote.wait_for_text("log", "is disconnected");
+    remote.write("go", "");
     // Neither a full pipe nor a full spool blocks a job, and deadlines need no cluster.
     for file in ["written", "flooded", "terminated"] {
-        machine.writes(file, "yes");
+        remote.wait_for_text(file, "yes");
     }
     assert_eq!(beats.alive(&ordinary), Vec::<String>::new());
     (0..3).for_each(|i| cluster.spawn(i));
@@ -61,21 +61,21 @@ fn runs_with_a_timeout_survive_the_loss_of_all_replicas() {
     assert_first_attempt(&job, "error");
     assert_eq!(job["attempts"][0]["exitCode"], 3, "{job}");
     let expected: Vec<_> = (1..=5000).map(|number| format!("{number:0100}")).collect();
-    let output = cluster.tell(&["job", "logs", &backup]);
+    let output = cluster.cli_ok(&["job", "logs", &backup]);
     assert!(output.lines().eq(expected.iter()), "{} lines", output.lines().count());
     assert_first_attempt(&cluster.wait_for_status(0, &flood, "done"), "done");
     let output = cluster.stint(&["job", "logs", &flood]);
     assert!(output.out.ends_with("6000\nlast\n") && output.out.len() < 17 << 20);
     assert!((output.out + &output.err).contains("lines were dropped while the cluster"));
     assert_eq!(cluster.wait_for_status(0, &slow, "error")["attempts"][0]["end"], "deadline");
-    beats.are_fenced(&cluster.wait_for_status(0, &ordinary, "done"));
+    beats.assert_fenced(&cluster.wait_for_status(0, &ordinary, "done"));
     for id in [&pinned, &built_in] {
         let job = cluster.job(0, id);
         assert_first_attempt(&job, "running");
         assert_eq!(job["attempts"][0]["disconnectTimeout"], "3600s", "{job}");
     }
     assert!(!beats.alive(&pinned).is_empty());
-    assert_eq!(machine.wait_until(&cluster, "running")["epoch"], before["epoch"]);
+    assert_eq!(remote.wait_until(&cluster, "running")["epoch"], before["epoch"]);
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_replica_keeps_its_warm_run_without_a_quorum() {
     cluster.apply(&format!(
         "[actions.warm]\nreuse = 9\ndisconnect_timeout = '7d'\nshell = '{script}'"
     ));
-    assert!(cluster.tell(&["action", "show", "warm"]).contains("604800s"));
+    assert!(cluster.cli_ok(&["action", "show", "warm"]).contains("604800s"));
     let id = submit(&cluster, &json!({"action": "warm"}));
     wait_for("its output", || lines(&cluster, 0, &id).pop().ok_or("none"));
     let own = crate::fencing::beats::index_of(&cluster, &cluster.job(0, &id));
@@ -114,9 +114,9 @@ fn a_replica_keeps_its_warm_run_without_a_quorum() {
 #[test]
 fn outages_do_not_use_up_the_attempts_of_a_job() {
     let mut cluster = cluster(1);
-    let machine = Machine::new(&cluster, "worker.lease_ttl = '1s'").start(&cluster);
+    let remote = RemoteWorker::new(&cluster, "worker.lease_ttl = '1s'").start(&cluster);
     let id = submit(&cluster, &json!({"action": "sleep", "parameters": {"seconds": "600"}}));
-    let logged = |words: &str| machine.read("log").matches(words).count();
+    let logged = |words: &str| remote.read("log").matches(words).count();
     let mut attempts = 0;
     loop {
         attempts = wait_for("the next attempt", || {

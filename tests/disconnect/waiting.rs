@@ -14,15 +14,15 @@ const HOUR: &str = "disconnect_timeout = '1h'\n";
 fn a_dead_worker_keeps_its_runs_and_their_limits() {
     let cluster = cluster(1);
     let beats = Beats::new(cluster.dir());
-    let machine = beating(&cluster, &beats, "a", HOUR);
+    let remote = beating(&cluster, &beats, "a", HOUR);
     cluster.apply("actions.beat.max_running = 2");
     let [kept, canceled] = ["a || b"; 2].map(|place| start_beat(&cluster, &beats, place));
     let _spare = beating(&cluster, &beats, "b", HOUR);
-    let refused = cluster.stint(&["worker", "confirm-off", &machine.id()]);
+    let refused = cluster.stint(&["worker", "confirm-off", &remote.id()]);
     assert!(refused.err.contains("still has its lease"), "{refused:?}");
 
-    machine.signal(Signal::STOP);
-    assert_eq!(machine.wait_until(&cluster, "dead")["running"], 2);
+    remote.signal(Signal::STOP);
+    assert_eq!(remote.wait_until(&cluster, "dead")["running"], 2);
     let third = submit(&cluster, &json!({"action": "beat", "where": "b"}));
     assert_eq!(cluster.job(0, &third)["waitDetail"]["kind"], "limit");
     let status = cluster.stint(&["status"]).out;
@@ -30,10 +30,10 @@ fn a_dead_worker_keeps_its_runs_and_their_limits() {
     cluster.post(0, &format!("/api/v0/jobs/{canceled}/cancel"), "").unwrap();
     assert_first_attempt(&cluster.job(0, &canceled), "cancel_request");
 
-    machine.signal(Signal::CONT);
+    remote.signal(Signal::CONT);
     assert_first_attempt(&cluster.wait_for_status(0, &canceled, "cancel"), "cancel");
     beats.wait_for(&third);
-    assert_eq!(machine.wait_until(&cluster, "running")["epoch"], 1);
+    assert_eq!(remote.wait_until(&cluster, "running")["epoch"], 1);
     assert_first_attempt(&cluster.job(0, &kept), "running");
     assert!(!beats.alive(&kept).is_empty());
 }
@@ -42,57 +42,57 @@ fn a_dead_worker_keeps_its_runs_and_their_limits() {
 fn a_run_is_gone_and_reported_when_its_timeout_passes() {
     let mut cluster = cluster(3);
     let beats = Beats::new(cluster.dir());
-    let machine = beating(&cluster, &beats, "a", "disconnect_timeout = '5s'\n");
+    let remote = beating(&cluster, &beats, "a", "disconnect_timeout = '5s'\n");
     cluster.apply(
         "notifiers.ops.action = 'page'\nactions.page.command = ['true']\nactions.beat.notify.failure = 'ops'",
     );
     let id = start_beat(&cluster, &beats, "a || b");
     let _spare = beating(&cluster, &beats, "b", "");
 
-    let guardians = guardians(machine.pid());
-    machine.signal(Signal::STOP);
+    let guardians = guardians(remote.pid());
+    remote.signal(Signal::STOP);
     signal(&guardians, Signal::STOP);
-    machine.wait_until(&cluster, "dead");
+    remote.wait_until(&cluster, "dead");
     assert!(!beats.alive(&id).is_empty(), "the run was killed when the lease expired");
     cluster.kill(cluster.leader());
 
-    beats.are_fenced(&cluster.wait_for_status(cluster.any(), &id, "done"));
-    let told = wait_for("a notification", || {
+    beats.assert_fenced(&cluster.wait_for_status(cluster.any(), &id, "done"));
+    let notification = wait_for("a notification", || {
         cluster.list(cluster.any(), "action=page")?.pop().ok_or_else(String::new)
     });
-    assert!(told["parameters"].to_string().contains("worker_lost"), "{told}");
+    assert!(notification["parameters"].to_string().contains("worker_lost"), "{notification}");
 }
 
 #[test]
 fn a_restarted_worker_ends_the_wait_for_its_runs() {
     let cluster = cluster(1);
     let beats = Beats::new(cluster.dir());
-    let mut machine = beating(&cluster, &beats, "a", HOUR);
+    let mut remote = beating(&cluster, &beats, "a", HOUR);
     let id = start_beat(&cluster, &beats, "a");
-    machine.kill();
-    machine.wait_until(&cluster, "dead");
+    remote.kill();
+    remote.wait_until(&cluster, "dead");
     assert_first_attempt(&cluster.job(0, &id), "running");
-    machine.spawn(&cluster);
-    beats.are_fenced(&cluster.wait_for_status(0, &id, "done"));
+    remote.spawn(&cluster);
+    beats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
 }
 
 #[test]
 fn a_revoked_worker_keeps_its_runs_until_its_host_is_off() {
     let cluster = cluster(1);
     let beats = Beats::new(cluster.dir());
-    let mut machine = beating(&cluster, &beats, "a", HOUR);
+    let mut remote = beating(&cluster, &beats, "a", HOUR);
     let id = start_beat(&cluster, &beats, "a || b");
     let _spare = beating(&cluster, &beats, "b", HOUR);
-    machine.signal(Signal::STOP);
-    cluster.tell(&["worker", "revoke", &machine.id()]);
-    machine.wait_until(&cluster, "dead");
+    remote.signal(Signal::STOP);
+    cluster.cli_ok(&["worker", "revoke", &remote.id()]);
+    remote.wait_until(&cluster, "dead");
     assert_first_attempt(&cluster.job(0, &id), "running");
 
-    machine.kill();
+    remote.kill();
     wait_for("its run to end", || beats.alive(&id).is_empty().then_some(()).ok_or("still running"));
-    cluster.tell(&["worker", "confirm-off", &machine.id()]);
-    beats.are_fenced(&cluster.wait_for_status(0, &id, "done"));
-    machine.wait_for(&cluster, "the worker's record to be removed", serde_json::Value::is_null);
-    let audit = cluster.tell(&["audit"]);
+    cluster.cli_ok(&["worker", "confirm-off", &remote.id()]);
+    beats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
+    remote.wait_for(&cluster, "the worker's record to be removed", serde_json::Value::is_null);
+    let audit = cluster.cli_ok(&["audit"]);
     assert!(audit.contains("ConfirmWorkerOff"), "{audit}");
 }

@@ -2,68 +2,68 @@
 
 use serde_json::json;
 
-use super::House;
-use crate::actions::scripts::{begin, over};
+use super::DiskCluster;
+use crate::actions::scripts::{start_job, wait_for_finish};
 use crate::actions::wait_for_newest_level;
 use crate::harness::disk::Disk;
-use crate::harness::machine::Machine;
+use crate::harness::remote::RemoteWorker;
 use crate::harness::{Cluster, Options, wait_for};
 use crate::notifications::servers::Receiver;
 
 /// Free space between the two thresholds: too little for new work, but enough to continue.
-const FEW: u64 = 48 << 20;
+const LOW_SPACE: u64 = 48 << 20;
 
 /// A lease TTL that outlasts an election on a busy machine.
-const KEPT: &str = "6s";
+const LEASE_TTL: &str = "6s";
 
 #[test]
 #[ignore = "needs root and loop devices"]
 fn leader_with_a_full_disk_steps_down() {
-    let house = House::start(1);
-    house.make_leader(0);
+    let setup = DiskCluster::start(1);
+    setup.make_leader(0);
     // The replica continues on its reserve.
-    house.disks[0].fill(20 << 20);
-    wait_for("another leader", || match house.cluster.leader() {
+    setup.disks[0].fill(20 << 20);
+    wait_for("another leader", || match setup.cluster.leader() {
         0 => Err("replica 0 is still the leader"),
         _ => Ok(()),
     });
     // Leave only the worker on the full disk. Its output must not wait for free space there.
-    for replica in &house.cluster.replicas[1..] {
+    for replica in &setup.cluster.replicas[1..] {
         let drain = format!("/api/v0/workers/{}/drain", replica.id);
         wait_for("a worker to be drained", || {
-            let answer = house.cluster.post(1, &drain, "")?;
-            if answer.status == 202 { Ok(()) } else { Err(format!("{answer:?}")) }
+            let response = setup.cluster.post(1, &drain, "")?;
+            if response.status == 202 { Ok(()) } else { Err(format!("{response:?}")) }
         });
     }
-    house.works(1);
-    house.warns(0, "the disk is full");
-    house.warns(0, "free some space");
+    setup.assert_runs_job(1);
+    setup.wait_for_warning(0, "the disk is full");
+    setup.wait_for_warning(0, "free some space");
     let refused =
-        house.cluster.post(0, "/api/v0/jobs", r#"{"action":"say"}"#).expect("request failed");
+        setup.cluster.post(0, "/api/v0/jobs", r#"{"action":"say"}"#).expect("request failed");
     assert_eq!((refused.status, refused.error_code().as_str()), (507, "INSUFFICIENT_STORAGE"));
 
-    house.disks[0].clear();
-    house.works(0);
-    let status = house.status(0).expect("no status");
+    setup.disks[0].clear();
+    setup.assert_runs_job(0);
+    let status = setup.status(0).expect("no status");
     assert!(!status["warnings"].to_string().contains("full"), "{status}");
 }
 
 #[test]
 #[ignore = "needs root and loop devices"]
 fn full_disks_keep_runs_and_allow_compaction() {
-    let house = House::with_leases(3, KEPT);
-    let cluster = &house.cluster;
+    let setup = DiskCluster::with_lease_ttl(3, LEASE_TTL);
+    let cluster = &setup.cluster;
     for _ in 0..30 {
-        house.works(0);
+        setup.assert_runs_job(0);
     }
     let long = cluster.submit(0, r#"{"action":"long"}"#);
     cluster.wait_for_status(0, &long, "running");
-    for disk in &house.disks {
-        disk.fill(FEW);
+    for disk in &setup.disks {
+        disk.fill(LOW_SPACE);
     }
     wait_for("new work to be refused", || {
-        let answer = cluster.post(1, "/api/v0/jobs", r#"{"action":"say"}"#)?;
-        if answer.status == 507 { Ok(()) } else { Err(format!("{answer:?}")) }
+        let response = cluster.post(1, "/api/v0/jobs", r#"{"action":"say"}"#)?;
+        if response.status == 507 { Ok(()) } else { Err(format!("{response:?}")) }
     });
     // Wait for longer than the lease TTL, to show that leases are still renewed.
     let lease = cluster.job(0, &long)["attempts"][0]["lease"].clone();
@@ -84,79 +84,79 @@ fn full_disks_keep_runs_and_allow_compaction() {
     );
 
     let settings = r#"{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":5}"#;
-    let answer = cluster.post(0, "/api/v0/meta/settings", settings).expect("request failed");
-    assert_eq!(answer.status, 202, "{answer:?}");
+    let response = cluster.post(0, "/api/v0/meta/settings", settings).expect("request failed");
+    assert_eq!(response.status, 202, "{response:?}");
     let run = cluster.submit(0, r#"{"action":"onlinegc_joblogs"}"#);
     cluster.wait_for_status(0, &run, "done");
     let listed = cluster.get(0, "/api/v0/jobs?limit=100").expect("request failed").json();
     let count = listed["jobs"].as_array().map(Vec::len);
     assert!(count.is_some_and(|count| count <= 8), "{count:?} jobs are left");
 
-    for disk in &house.disks {
+    for disk in &setup.disks {
         disk.clear();
     }
-    house.works(2);
+    setup.assert_runs_job(2);
 }
 
 #[test]
 #[ignore = "needs root and loop devices"]
 fn replicas_survive_completely_full_disks() {
-    let mut house = House::with_leases(3, KEPT);
-    house.works(0);
-    let long = house.cluster.submit(0, r#"{"action":"long"}"#);
-    house.cluster.wait_for_status(0, &long, "running");
+    let mut setup = DiskCluster::with_lease_ttl(3, LEASE_TTL);
+    setup.assert_runs_job(0);
+    let long = setup.cluster.submit(0, r#"{"action":"long"}"#);
+    setup.cluster.wait_for_status(0, &long, "running");
     let reserves: Vec<_> =
-        house.cluster.replicas.iter().map(|replica| replica.data_dir.join("reserve")).collect();
-    let held = |path: &std::path::Path| std::fs::metadata(path).map_or(0, |found| found.len());
-    let are_held = || {
-        let all: Vec<_> = reserves.iter().map(|path| held(path)).collect();
+        setup.cluster.replicas.iter().map(|replica| replica.data_dir.join("reserve")).collect();
+    let file_size = |path: &std::path::Path| std::fs::metadata(path).map_or(0, |found| found.len());
+    let reserves_allocated = || {
+        let all: Vec<_> = reserves.iter().map(|path| file_size(path)).collect();
         if all.iter().all(|bytes| *bytes == 48 << 20) { Ok(()) } else { Err(all) }
     };
-    wait_for("the reserve to be allocated", are_held);
-    for disk in &house.disks {
+    wait_for("the reserve to be allocated", reserves_allocated);
+    for disk in &setup.disks {
         disk.fill(0);
     }
     wait_for("new work to be refused", || {
-        let answer = house.cluster.post(1, "/api/v0/jobs", r#"{"action":"say"}"#)?;
-        if answer.status == 507 { Ok(()) } else { Err(format!("{answer:?}")) }
+        let response = setup.cluster.post(1, "/api/v0/jobs", r#"{"action":"say"}"#)?;
+        if response.status == 507 { Ok(()) } else { Err(format!("{response:?}")) }
     });
     // Each renewal writes a log entry to every disk.
     let mut at = String::new();
     for _ in 0..4 {
         at = wait_for("a renewal", || {
-            let workers = house.cluster.get(0, "/api/v0/workers")?.json();
+            let workers = setup.cluster.get(0, "/api/v0/workers")?.json();
             let next = workers["workers"][0]["heartbeatExpiration"].as_str().unwrap_or_default();
             if next > at.as_str() { Ok(next.to_owned()) } else { Err(workers.to_string()) }
         });
     }
     for i in 0..3 {
-        assert!(!house.cluster.has_ended(i), "{}", house.cluster.log_tail(i));
-        assert_eq!(house.cluster.job(i, &long)["status"], "running");
+        assert!(!setup.cluster.has_ended(i), "{}", setup.cluster.log_tail(i));
+        assert_eq!(setup.cluster.job(i, &long)["status"], "running");
     }
     // A restarted replica starts on its reserve.
-    house.cluster.kill(2);
-    house.cluster.spawn(2);
-    house.cluster.wait_until_whole();
-    assert_eq!(house.cluster.job(2, &long)["id"], long.as_str());
+    setup.cluster.kill(2);
+    setup.cluster.spawn(2);
+    setup.cluster.wait_until_healthy();
+    assert_eq!(setup.cluster.job(2, &long)["id"], long.as_str());
 
-    for disk in &house.disks {
+    for disk in &setup.disks {
         disk.clear();
     }
-    house.works(2);
-    wait_for("the reserve to be allocated again", are_held);
+    setup.assert_runs_job(2);
+    wait_for("the reserve to be allocated again", reserves_allocated);
 }
 
 #[test]
 #[ignore = "needs root and loop devices"]
 fn a_failed_job_is_reported_while_the_disk_is_full() {
     let (disk, receiver) = (Disk::new(), Receiver::start(0));
-    let cluster = Cluster::for_machines(Options {
+    let cluster = Cluster::for_remote_workers(Options {
         replicas: 1,
         data_dirs: vec![disk.mount.join("data")],
         ..Options::default()
     })
     .started();
-    let _machine = Machine::new(&cluster, "[worker]\ndeclared_actions = true").start(&cluster);
+    let _remote = RemoteWorker::new(&cluster, "[worker]\ndeclared_actions = true").start(&cluster);
     wait_for_newest_level(&cluster);
     let go = cluster.dir().join("go");
     // More output than the job's pipe and the worker's usual buffer hold.
@@ -166,15 +166,15 @@ fn a_failed_job_is_reported_while_the_disk_is_full() {
         receiver.url,
         go.display()
     ));
-    let failing = begin(&cluster, &json!({"action": "fail"}));
-    disk.fill(FEW);
+    let failing = start_job(&cluster, &json!({"action": "fail"}));
+    disk.fill(LOW_SPACE);
     wait_for("new work to be refused", || {
-        let answer = cluster.post(0, "/api/v0/jobs", r#"{"action":"sleep"}"#)?;
-        if answer.status == 507 { Ok(()) } else { Err(format!("{answer:?}")) }
+        let response = cluster.post(0, "/api/v0/jobs", r#"{"action":"sleep"}"#)?;
+        if response.status == 507 { Ok(()) } else { Err(format!("{response:?}")) }
     });
     std::fs::write(go, "").unwrap();
-    let ended = over(&cluster, &failing);
-    ended.failed("code 3");
+    let ended = wait_for_finish(&cluster, &failing);
+    ended.assert_failed("code 3");
     assert_eq!(ended.out.last().unwrap(), "no space");
     assert!(ended.rest.contains("output before these last lines was dropped"), "{}", ended.rest);
     let message = receiver.requests(1)[0].body.to_string();

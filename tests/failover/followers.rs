@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use serde_json::Value;
 
-use crate::harness::{Cluster, Options, PATIENCE};
+use crate::harness::{Cluster, Options, TIMEOUT};
 
 /// Each run prints its lease and a counter.
 const ACTIONS: &str = r#"
@@ -16,7 +16,7 @@ command = ["sh", "-c", "for i in $(seq 1 60); do echo $STINT_LEASE $i; sleep 0.0
 /// Opens a log stream and skips the response headers.
 fn follow(cluster: &Cluster, i: usize, id: &str, accept: &str) -> BufReader<TcpStream> {
     let mut stream = TcpStream::connect(&cluster.replicas[i].address).expect("connection failed");
-    stream.set_read_timeout(Some(PATIENCE)).expect("setsockopt failed");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("setsockopt failed");
     // HTTP/1.0 responses are not chunked.
     let path = format!("/api/v0/jobs/{id}/logs?stream=true");
     let head = format!("GET {path} HTTP/1.0\r\nHost: x\r\nAccept: {accept}\r\n\r\n");
@@ -46,9 +46,9 @@ fn log_stream_continues_with_the_next_attempt() {
     let victim = victim.expect("unknown worker");
     let mut lines = follow(&cluster, (victim + 1) % 3, &id, "application/x-ndjson");
     let mut events = follow(&cluster, (victim + 2) % 3, &id, "text/event-stream");
-    let (mut printed, mut told) = (next(&mut lines), next(&mut events));
+    let (mut printed, mut streamed) = (next(&mut lines), next(&mut events));
     cluster.kill(victim);
-    for (reader, text) in [(&mut lines, &mut printed), (&mut events, &mut told)] {
+    for (reader, text) in [(&mut lines, &mut printed), (&mut events, &mut streamed)] {
         while reader.read_line(text).expect("read timed out") > 0 {}
     }
     let job = cluster.wait_for_status((victim + 1) % 3, &id, "done");
@@ -60,16 +60,16 @@ fn log_stream_continues_with_the_next_attempt() {
     assert_eq!(job["lineCount"], printed.len(), "{job}");
     assert!(printed.iter().enumerate().all(|(i, line)| line["lineNum"] == i), "{printed:?}");
     let last = format!("{} ", attempts[attempts.len() - 1]["lease"]);
-    let of_last: Vec<_> =
+    let last_attempt: Vec<_> =
         printed.iter().filter_map(|line| line["data"].as_str()?.strip_prefix(&last)).collect();
-    assert_eq!(of_last, (1..=60).map(|i| i.to_string()).collect::<Vec<_>>());
+    assert_eq!(last_attempt, (1..=60).map(|i| i.to_string()).collect::<Vec<_>>());
     assert!(printed.len() > 60, "the first attempt's output is missing");
 
-    let told: Vec<Value> = told
+    let streamed: Vec<Value> = streamed
         .lines()
         .filter_map(|line| line.strip_prefix("data: "))
         .map(|data| serde_json::from_str(data).expect("invalid JSON"))
         .collect();
-    let (end, told) = told.split_last().expect("no end");
-    assert_eq!((told, end), (&printed[..], &serde_json::json!({})));
+    let (end, streamed) = streamed.split_last().expect("no end");
+    assert_eq!((streamed, end), (&printed[..], &serde_json::json!({})));
 }

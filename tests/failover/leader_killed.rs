@@ -28,7 +28,7 @@ fn jobs_finish_exactly_once_across_a_leader_kill() {
     let mut by_end: BTreeMap<String, usize> = BTreeMap::new();
     for id in &ids {
         let job = cluster.wait_for_status(other, id, "done");
-        ends_done_exactly_once(&job);
+        assert_done_once(&job);
         for attempt in job["attempts"].as_array().expect("no attempts") {
             let end = attempt["end"].as_str().expect("no end").to_owned();
             if end == "worker_dead" {
@@ -45,7 +45,7 @@ fn jobs_finish_exactly_once_across_a_leader_kill() {
 }
 
 /// Asserts that only the last attempt exited, and that leases increase.
-fn ends_done_exactly_once(job: &Value) {
+fn assert_done_once(job: &Value) {
     let attempts = job["attempts"].as_array().expect("no attempts");
     let exited = attempts.iter().filter(|attempt| attempt["end"] == "exited").count();
     assert_eq!(exited, 1, "{job}");
@@ -66,14 +66,14 @@ fn accepted_jobs_survive_repeated_leader_kills() {
                 cluster.kill(leader);
             }
             let address = &cluster.replicas[(leader + i) % 3].address;
-            if let Ok(answer) = crate::harness::http::post(address, "/api/v0/jobs", later)
-                && answer.status == 202
+            if let Ok(response) = crate::harness::http::post(address, "/api/v0/jobs", later)
+                && response.status == 202
             {
-                accepted.push(answer.json()["id"].as_str().expect("no ID").to_owned());
+                accepted.push(response.json()["id"].as_str().expect("no ID").to_owned());
             }
         }
         cluster.spawn(leader);
-        cluster.wait_until_whole();
+        cluster.wait_until_healthy();
     }
     assert!(accepted.len() > 60, "only {} were accepted", accepted.len());
     for id in &accepted {

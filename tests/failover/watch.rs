@@ -26,11 +26,12 @@ async fn watch_fails_over_without_gaps_or_duplicates() {
             cluster.submit(survivor, r#"{"action":"noop"}"#);
         }
         seen.extend(until_ended(&mut watched, 35).await);
-        let places = seen.iter().map(|event| (event.index, event.number));
-        assert_eq!(check_order(places), Vec::<String>::new());
-        let told = until_ended(&mut watch(&addresses[survivor..=survivor], 0), already + 40).await;
-        assert_eq!(seen, told);
+        let positions = seen.iter().map(|event| (event.index, event.number));
+        assert_eq!(check_order(positions), Vec::<String>::new());
+        let expected =
+            until_ended(&mut watch(&addresses[survivor..=survivor], 0), already + 40).await;
+        assert_eq!(seen, expected);
         cluster.spawn(victim);
-        cluster.wait_until_whole();
+        cluster.wait_until_healthy();
     }
 }

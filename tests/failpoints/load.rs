@@ -8,17 +8,17 @@ use crate::harness::load::{Clients, Load};
 use crate::harness::{Cluster, records, wait_for};
 
 /// Number of jobs that may fail to start: one for each failpoint on the start path.
-const COULD_NOT_START_MAX: usize = 3;
+const START_FAILURES_MAX: usize = 3;
 
 pub(super) fn start(cluster: &Cluster) -> Load {
     let cron = r#"{"action":"tick","schedule":"@every 1s"}"#;
     wait_for("a cron", || match cluster.post(0, "/api/v0/crons", cron) {
-        Ok(answer) if answer.status == 202 => Ok(()),
+        Ok(response) if response.status == 202 => Ok(()),
         other => Err(other),
     });
     let addresses = cluster.endpoints();
     let pace = Duration::from_millis(150);
-    Load::start(addresses, Clients { count: 2, pace, meet_failures: true, reads: true, body })
+    Load::start(addresses, Clients { count: 2, pace, tolerate_errors: true, reads: true, body })
 }
 
 /// One job in four runs a process, and one is scheduled slightly in the future.
@@ -39,13 +39,17 @@ pub(super) fn end(mut load: Load, cluster: &Cluster) {
     let ends = accepted.iter().enumerate().map(|(n, job)| {
         wait_for(&format!("accepted job {} to finish", job.id), || {
             let job = cluster.job(n % 3, &job.id);
-            if records::is_over(&job) { Ok(records::end("some replica", &job)) } else { Err(job) }
+            if records::is_finished(&job) {
+                Ok(records::end("some replica", &job))
+            } else {
+                Err(job)
+            }
         })
     });
     let ends: Vec<_> = ends.collect();
     let failed = ends.iter().filter(|end| end.status.as_deref() == Some("error")).count();
     let calls = accepted.iter().map(|job| records::accepted(&job.key, &job.id)).collect();
-    records::are_kept(calls, ends, true);
+    records::assert_jobs_kept(calls, ends, true);
     // A job that could not start is retried as a new job.
-    assert!(failed <= COULD_NOT_START_MAX, "{failed} jobs have failed");
+    assert!(failed <= START_FAILURES_MAX, "{failed} jobs have failed");
 }

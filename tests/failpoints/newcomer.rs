@@ -6,8 +6,8 @@ use std::thread::JoinHandle;
 
 use crate::harness::{http, wait_for};
 
-use super::drive::Drive;
-use super::failing;
+use super::driver::Driver;
+use super::failpoint_program;
 
 /// A replica that is being added and then removed.
 pub(super) struct Newcomer {
@@ -17,12 +17,12 @@ pub(super) struct Newcomer {
     removal: Option<JoinHandle<()>>,
 }
 
-impl Drive {
+impl Driver {
     /// Advances the new replica by one step: invite it, start it once it has joined, and remove it once it is
     /// a voter.
-    pub(super) fn come_and_go(&mut self, target: usize) {
+    pub(super) fn step_newcomer(&mut self, target: usize) {
         let by = (target + 1) % 3;
-        let Some(newcomer) = &mut self.newcomer else { return self.ask_in(by) };
+        let Some(newcomer) = &mut self.newcomer else { return self.invite_newcomer(by) };
         let i = newcomer.number;
         if let Some(joining) = &mut newcomer.joining {
             match joining.try_wait() {
@@ -51,7 +51,7 @@ impl Drive {
                     newcomer.removal = Some(std::thread::spawn(move || {
                         let path = format!("/api/v0/meta/members/{id}");
                         // The member list shows whether the removal worked.
-                        drop(http::ask(&address, "DELETE", &path, None, None));
+                        drop(http::request(&address, "DELETE", &path, None, None));
                     }));
                 }
             }
@@ -59,17 +59,17 @@ impl Drive {
         }
     }
 
-    fn ask_in(&mut self, by: usize) {
+    fn invite_newcomer(&mut self, by: usize) {
         let body = r#"{"expiresIn":"5m"}"#;
-        let Ok(answer) = self.cluster.post(by, "/api/v0/meta/invitations", body) else { return };
-        if answer.status != 201 {
+        let Ok(response) = self.cluster.post(by, "/api/v0/meta/invitations", body) else { return };
+        if response.status != 201 {
             return;
         }
-        let invitation = answer.json()["invitation"].as_str().expect("no invitation").to_owned();
+        let invitation = response.json()["invitation"].as_str().expect("no invitation").to_owned();
         self.numbers += 1;
         let options = self.options.clone();
-        let number = self.cluster.newcomer(self.numbers, &options);
-        self.cluster.replicas[number].program = failing();
+        let number = self.cluster.new_replica(self.numbers, &options);
+        self.cluster.replicas[number].program = failpoint_program();
         let joining = Some(join(&self.cluster.replicas[number].config, &invitation));
         self.newcomer = Some(Newcomer { number, invitation, joining, removal: None });
     }
@@ -85,12 +85,12 @@ impl Drive {
     }
 
     /// Keeps stepping until the new replica is gone.
-    pub(super) fn part_with_newcomer(&mut self) {
+    pub(super) fn remove_newcomer(&mut self) {
         wait_for("the new replica to be removed", || {
             if self.newcomer.is_none() {
                 return Ok(());
             }
-            self.come_and_go(0);
+            self.step_newcomer(0);
             std::thread::sleep(std::time::Duration::from_millis(100));
             Err(self.newcomer.as_ref().map(|newcomer| newcomer.number))
         });
@@ -98,7 +98,7 @@ impl Drive {
 }
 
 fn join(config: &Path, invitation: &str) -> Child {
-    Command::new(failing())
+    Command::new(failpoint_program())
         .args(["cluster", "join", "--invitation", invitation, "--config"])
         .arg(config)
         .stdin(Stdio::null())

@@ -6,32 +6,32 @@ use std::process::{Command, Stdio};
 
 use crate::harness::{Cluster, Options};
 
-use super::failing;
-use super::places::OF_JOIN;
+use super::catalog::JOIN_FAILPOINT;
+use super::failpoint_program;
 
 /// Exercises a failpoint of `stint restore`.
-pub(super) fn restore(cluster: &Cluster, backup: &Path, place: &str) {
-    let dir = cluster.dir().join(place.replace(':', "-"));
+pub(super) fn restore(cluster: &Cluster, backup: &Path, failpoint: &str) {
+    let dir = cluster.dir().join(failpoint.replace(':', "-"));
     fs::create_dir(&dir).expect("I/O error");
     let (config, data) = (dir.join("stint.toml"), dir.join("data"));
     let founder = &cluster.replicas[0];
     let text = fs::read_to_string(&founder.config).expect("config I/O failed");
-    let text = text.replace(text_of(&founder.data_dir), text_of(&data));
+    let text = text.replace(path_str(&founder.data_dir), path_str(&data));
     let text = text.replace("000102030405060708090a0b0c0d0e0f", &"f0".repeat(16));
     fs::write(&config, text).expect("I/O error");
-    let args = ["restore", "--config", text_of(&config), text_of(backup)];
+    let args = ["restore", "--config", path_str(&config), path_str(backup)];
     for action in ["pause", "error", "crash"] {
-        reach(place, action, &args);
+        exercise(failpoint, action, &args);
         if action != "pause" {
             assert!(
                 !data.join("format.toml").exists(),
-                "{place}: a partial data directory looks complete"
+                "{failpoint}: a partial data directory looks complete"
             );
             fs::remove_dir_all(&data).expect("I/O error");
-            let (code, said) = run("", &args);
-            assert_eq!(code, Some(0), "{place} again after {action}: {said}");
+            let (code, message) = run("", &args);
+            assert_eq!(code, Some(0), "{failpoint} again after {action}: {message}");
         }
-        assert!(data.join("format.toml").exists(), "{place}: no data directory was created");
+        assert!(data.join("format.toml").exists(), "{failpoint}: no data directory was created");
         fs::remove_dir_all(&data).expect("I/O error");
     }
 }
@@ -39,41 +39,41 @@ pub(super) fn restore(cluster: &Cluster, backup: &Path, place: &str) {
 /// Exercises the failpoint of `stint cluster join`, which can be retried with the same invitation.
 pub(super) fn join(cluster: &mut Cluster, options: &Options) {
     for (number, action) in (4..).zip(["pause", "error", "crash"]) {
-        let new = cluster.newcomer(number, options);
+        let new = cluster.new_replica(number, options);
         let invitation = cluster.invite(0, "5m");
         let config: PathBuf = cluster.replicas[new].config.clone();
-        let args = ["cluster", "join", "--config", text_of(&config), "--invitation", &invitation];
-        reach(OF_JOIN, action, &args);
+        let args = ["cluster", "join", "--config", path_str(&config), "--invitation", &invitation];
+        exercise(JOIN_FAILPOINT, action, &args);
         if action != "pause" {
-            let (code, said) = run("", &args);
-            assert_eq!(code, Some(0), "joining again after {action}: {said}");
+            let (code, message) = run("", &args);
+            assert_eq!(code, Some(0), "joining again after {action}: {message}");
         }
-        let answer = cluster.remove(0, new);
-        assert_eq!(answer.status, 204, "{answer:?}");
+        let response = cluster.remove(0, new);
+        assert_eq!(response.status, 204, "{response:?}");
     }
 }
 
 /// Runs the command with this action at the failpoint, and asserts that the failpoint was hit.
-fn reach(place: &str, action: &str, args: &[&str]) {
-    let (code, said) = run(&format!("{place}=1*return({action})"), args);
-    let is_hit = said.contains(&format!("failpoint {place}: {action}"));
-    assert!(is_hit, "{place} was not reached with {action}: {said}");
+fn exercise(failpoint: &str, action: &str, args: &[&str]) {
+    let (code, message) = run(&format!("{failpoint}=1*return({action})"), args);
+    let is_hit = message.contains(&format!("failpoint {failpoint}: {action}"));
+    assert!(is_hit, "{failpoint} was not reached with {action}: {message}");
     match action {
-        "pause" => assert_eq!(code, Some(0), "{place}: {said}"),
+        "pause" => assert_eq!(code, Some(0), "{failpoint}: {message}"),
         "error" => {
-            assert!(code.is_some_and(|code| code != 0), "{place}: {code:?} {said}");
+            assert!(code.is_some_and(|code| code != 0), "{failpoint}: {code:?} {message}");
             assert!(
-                said.matches("failpoint").count() > 1,
-                "{place}: the error should name the cause: {said}"
+                message.matches("failpoint").count() > 1,
+                "{failpoint}: the error should name the cause: {message}"
             );
         }
-        _ => assert_eq!(code, None, "{place}: {said}"),
+        _ => assert_eq!(code, None, "{failpoint}: {message}"),
     }
 }
 
 /// Runs the program and returns its exit code and stderr.
 fn run(failpoints: &str, args: &[&str]) -> (Option<i32>, String) {
-    let output = Command::new(failing())
+    let output = Command::new(failpoint_program())
         .args(args)
         .env("FAILPOINTS", failpoints)
         .stdin(Stdio::null())
@@ -82,6 +82,6 @@ fn run(failpoints: &str, args: &[&str]) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-fn text_of(path: &Path) -> &str {
+fn path_str(path: &Path) -> &str {
     path.to_str().expect("invalid path")
 }

@@ -68,15 +68,15 @@ impl Beats {
     }
 
     /// Asserts that the job had several attempts and that they did not overlap.
-    pub(crate) fn are_fenced(&self, job: &Value) {
+    pub(crate) fn assert_fenced(&self, job: &Value) {
         let id = job["id"].as_str().expect("no ID");
-        self.never_overlap(id);
+        self.assert_no_overlap(id);
         let attempts: BTreeSet<_> = self.leases(id).into_iter().collect();
         assert!(attempts.len() >= 2, "only {attempts:?} wrote heartbeats: {job}");
     }
 
     /// Asserts that no attempt wrote after a later one, or found a process of an earlier one.
-    pub(crate) fn never_overlap(&self, id: &str) {
+    pub(crate) fn assert_no_overlap(&self, id: &str) {
         assert_eq!(check_beats(&self.leases(id)), Vec::<String>::new(), "{id}");
         assert_eq!(self.read(id, ".faults"), "", "{id}");
     }
@@ -85,9 +85,10 @@ impl Beats {
     pub(crate) fn alive(&self, id: &str) -> Vec<String> {
         let lock = self.dir.join(format!("{id}.lock"));
         let processes = fs::read_dir("/proc").expect("/proc").flatten().map(|entry| entry.path());
-        let has_it = |dir: &PathBuf| fs::read_link(dir.join("fd/9")).is_ok_and(|file| file == lock);
+        let holds_lock =
+            |dir: &PathBuf| fs::read_link(dir.join("fd/9")).is_ok_and(|file| file == lock);
         processes
-            .filter(has_it)
+            .filter(holds_lock)
             .map(|dir| fs::read_to_string(dir.join("stat")).unwrap_or_default())
             .collect()
     }

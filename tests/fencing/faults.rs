@@ -18,22 +18,22 @@ pub(crate) enum Fault {
     /// SIGSTOP.
     Stopped,
     /// SIGKILL for the worker and its guardians at once.
-    KilledWhole,
+    KilledWithGuardians,
     /// SIGSTOP for the worker and its guardians.
-    StoppedWhole,
+    StoppedWithGuardians,
     /// Frozen by one of the machine's cgroup hierarchies.
     Frozen(usize),
     /// Its network is cut.
     Cut,
     /// SIGSTOP with the clock an hour ahead. The clock is behind when the worker resumes.
-    Jumped,
+    ClockJump,
 }
 
 pub(super) const JOB: &str = r#"{"action":"beat"}"#;
 
 /// Injects the fault into the worker of a heartbeat job, and checks that the next attempt does not overlap
 /// the first.
-pub(crate) fn suffer(cluster: &mut Cluster, beats: &Beats, fault: Fault) {
+pub(crate) fn check_fault(cluster: &mut Cluster, beats: &Beats, fault: Fault) {
     let (id, victim) = beats.start(cluster, JOB);
     let other = (victim + 1) % cluster.replicas.len();
     let mut frozen = None;
@@ -46,13 +46,13 @@ pub(crate) fn suffer(cluster: &mut Cluster, beats: &Beats, fault: Fault) {
             cluster.spawn(victim);
         }
         Fault::Stopped => cluster.pause(victim),
-        Fault::KilledWhole => {
+        Fault::KilledWithGuardians => {
             // Stop the worker first, so that it cannot react to the death of its guardians.
             cluster.pause(victim);
             signal(&guardians, Signal::KILL);
             cluster.kill(victim);
         }
-        Fault::StoppedWhole => {
+        Fault::StoppedWithGuardians => {
             cluster.pause(victim);
             signal(&guardians, Signal::STOP);
         }
@@ -62,35 +62,35 @@ pub(crate) fn suffer(cluster: &mut Cluster, beats: &Beats, fault: Fault) {
             frozen = Some(Frozen::new(freezer, cluster.pid(victim)));
         }
         Fault::Cut => cluster.hosts().cut(victim),
-        Fault::Jumped => {
+        Fault::ClockJump => {
             cluster.hosts().set_clock(victim, 3_600);
             cluster.pause(victim);
         }
     }
     let job = cluster.wait_for_status(other, &id, "done");
-    beats.are_fenced(&job);
+    beats.assert_fenced(&job);
     match fault {
-        Fault::Killed | Fault::KilledWhole => cluster.spawn(victim),
+        Fault::Killed | Fault::KilledWithGuardians => cluster.spawn(victim),
         Fault::Restarted => {}
         Fault::Stopped => cluster.resume(victim),
-        Fault::StoppedWhole => {
+        Fault::StoppedWithGuardians => {
             signal(&guardians, Signal::CONT);
             cluster.resume(victim);
         }
         Fault::Frozen(_) => drop(frozen),
-        Fault::Cut => cluster.hosts().mend(victim),
-        Fault::Jumped => {
+        Fault::Cut => cluster.hosts().reconnect(victim),
+        Fault::ClockJump => {
             cluster.hosts().set_clock(victim, -1_800);
             cluster.resume(victim);
         }
     }
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     // The returning worker must not write or report anything under its lost lease.
     let job = cluster.job(victim, &id);
-    beats.are_fenced(&job);
+    beats.assert_fenced(&job);
     assert_eq!(job["status"], "done", "{fault:?}: {job}");
     assert_eq!(job["attempts"][0]["end"], "worker_dead", "{fault:?}: {job}");
-    if fault == Fault::Jumped {
+    if fault == Fault::ClockJump {
         cluster.hosts().set_clock(victim, 0);
     }
 }

@@ -25,8 +25,8 @@ fn install(disk: &Disk) -> PathBuf {
 fn allow(cluster: &Cluster, replica: usize, count: u64) {
     let path = format!("/api/v0/workers/{}/capacity", cluster.replicas[replica].id);
     let body = format!(r#"{{"capacityMap":{{"only":{count}}}}}"#);
-    let answer = cluster.post(1, &path, &body).expect("request failed");
-    assert_eq!(answer.status, 202, "{answer:?}");
+    let response = cluster.post(1, &path, &body).expect("request failed");
+    assert_eq!(response.status, 202, "{response:?}");
 }
 
 /// Starts a cluster whose first replica has its data and executables on the disk.
@@ -38,7 +38,7 @@ fn cluster(disk: &Disk, stall: &Stall, dir: &Path, actions: &'static str) -> Clu
     stall.wrap(&install(disk), &program);
     cluster.replicas[0].program = program;
     (0..3).for_each(|i| cluster.spawn(i));
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     cluster
 }
 
@@ -59,10 +59,10 @@ fn worker_with_a_hung_disk_is_fenced() {
         allow(&cluster, 1, 1);
         let stalled = stall.begin();
         let job = cluster.wait_for_status(1, &id, "done");
-        beats.are_fenced(&job);
+        beats.assert_fenced(&job);
         assert_eq!(job["attempts"][0]["end"], "worker_dead", "{job}");
         assert_eq!(job["workerID"], cluster.replicas[1].id.as_str(), "{job}");
         drop(stalled);
-        cluster.wait_until_whole();
+        cluster.wait_until_healthy();
     }
 }

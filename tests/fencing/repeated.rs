@@ -5,7 +5,7 @@ use std::thread;
 use crate::harness::{Cluster, Options};
 
 use super::beats::Beats;
-use super::faults::{Fault, suffer};
+use super::faults::{Fault, check_fault};
 
 const CLUSTERS: usize = 4;
 const ROUNDS: usize = 25;
@@ -15,11 +15,11 @@ const FAULTS: &[Fault] = &[
     Fault::Stopped,
     Fault::Frozen(0),
     Fault::Cut,
-    Fault::Jumped,
+    Fault::ClockJump,
     Fault::Restarted,
     Fault::Frozen(1),
-    Fault::KilledWhole,
-    Fault::StoppedWhole,
+    Fault::KilledWithGuardians,
+    Fault::StoppedWithGuardians,
 ];
 
 #[test]
@@ -29,7 +29,7 @@ fn killed_restarted_or_paused_worker_is_fenced() {
     let actions = Box::leak(beats.action().into_boxed_str());
     let mut cluster = Cluster::start(&Options { actions, lease_ttl: "2s", ..Options::default() });
     for fault in [Fault::Killed, Fault::Restarted, Fault::Stopped] {
-        suffer(&mut cluster, &beats, fault);
+        check_fault(&mut cluster, &beats, fault);
     }
 }
 
@@ -43,8 +43,8 @@ fn run_ends_when_its_guardians_fail_with_the_worker() {
     let beats = Beats::new(dir.path());
     let actions = Box::leak(beats.action().into_boxed_str());
     let mut cluster = Cluster::start(&Options { actions, lease_ttl: "2s", ..Options::default() });
-    for fault in [Fault::KilledWhole, Fault::StoppedWhole] {
-        suffer(&mut cluster, &beats, fault);
+    for fault in [Fault::KilledWithGuardians, Fault::StoppedWithGuardians] {
+        check_fault(&mut cluster, &beats, fault);
     }
 }
 
@@ -54,7 +54,7 @@ fn run_without_a_namespace_ends_when_all_are_paused() {
     let beats = Beats::new(dir.path());
     let actions = Box::leak(format!("{}private_pids = false\n", beats.action()).into_boxed_str());
     let mut cluster = Cluster::start(&Options { actions, lease_ttl: "2s", ..Options::default() });
-    suffer(&mut cluster, &beats, Fault::StoppedWhole);
+    check_fault(&mut cluster, &beats, Fault::StoppedWithGuardians);
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn no_runs_overlap_across_a_hundred_lost_workers() {
         let options = Options { actions, has_hosts: true, lease_ttl: "2s", ..Options::default() };
         let mut cluster = Cluster::start(&options);
         for round in 0..ROUNDS {
-            suffer(&mut cluster, &beats, FAULTS[(number + round) % FAULTS.len()]);
+            check_fault(&mut cluster, &beats, FAULTS[(number + round) % FAULTS.len()]);
         }
     };
     thread::scope(|scope| {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use stint_client::{Client, WatchRange};
 use tokio::time::timeout;
 
-use crate::harness::{Cluster, Options, PATIENCE};
+use crate::harness::{Cluster, Options, TIMEOUT};
 
 use super::beats::{Beats, index_of};
 
@@ -26,7 +26,7 @@ async fn kinds(cluster: &Cluster, id: &str) -> Vec<String> {
     let mut watch = client.build().expect("client failed").watch(range);
     let mut kinds = Vec::new();
     while kinds.last().map(String::as_str) != Some("job_ended") {
-        let next = timeout(PATIENCE, watch.next()).await;
+        let next = timeout(TIMEOUT, watch.next()).await;
         let event = next.unwrap_or_else(|_| panic!("only {kinds:?}")).expect("no event");
         kinds.extend((event.name == id).then_some(event.kind));
     }
@@ -42,9 +42,9 @@ async fn job_resumes_on_its_only_worker_in_a_new_epoch() {
     let leader = cluster.leader();
     let only = (leader + 1) % 3;
     let path = format!("/api/v0/workers/{}/capacity", cluster.replicas[only].id);
-    let answer =
+    let response =
         cluster.post(leader, &path, r#"{"capacityMap":{"only":1}}"#).expect("request failed");
-    assert_eq!(answer.status, 202, "{answer:?}");
+    assert_eq!(response.status, 202, "{response:?}");
 
     let job = r#"{"action":"beat","capacityMap":{"only":1}}"#;
     let (id, victim) = beats.start(&cluster, job);
@@ -59,7 +59,7 @@ async fn job_resumes_on_its_only_worker_in_a_new_epoch() {
     cluster.resume(victim);
 
     let job = cluster.wait_for_status(leader, &id, "done");
-    beats.are_fenced(&job);
+    beats.assert_fenced(&job);
     let first = job["attempts"][0]["lease"].as_u64();
     let by_first = beats.leases(&id).iter().filter(|lease| Some(lease.0) == first).count();
     assert_eq!(by_first, written, "the run wrote a heartbeat after its lease expired");

@@ -8,8 +8,8 @@ use chrono::{DateTime, Timelike as _, Utc};
 use serde_json::json;
 use stint_core::TickOutcome;
 
-use super::{at, cpu_ms, print, size};
-use crate::crons::witness::{Told, Witness};
+use super::{cpu_ms, percentile, print, size};
+use crate::crons::recorder::{TickEvent, TickRecorder};
 use crate::harness::records::now_ms;
 use crate::harness::{Cluster, Options, wait_for};
 
@@ -42,13 +42,13 @@ fn with_actions(count: usize) -> Cluster {
     }
     let mut cluster = cluster;
     (0..3).for_each(|i| cluster.spawn(i));
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     cluster
 }
 
 /// Creates one cron per action, from several clients at once. The jobs need a capacity that no worker has, so
 /// only the ticks are measured.
-fn put(cluster: &Cluster, count: usize, schedule: &str) {
+fn create_crons(cluster: &Cluster, count: usize, schedule: &str) {
     thread::scope(|scope| {
         for client in 0..6 {
             scope.spawn(move || {
@@ -58,9 +58,9 @@ fn put(cluster: &Cluster, count: usize, schedule: &str) {
                         "capacityMap": { "none": 1 },
                     });
                     wait_for("the cron to be created", || {
-                        let answer =
+                        let response =
                             cluster.post(client % 3, "/api/v0/crons", &cron.to_string())?;
-                        if answer.status == 202 { Ok(()) } else { Err(format!("{answer:?}")) }
+                        if response.status == 202 { Ok(()) } else { Err(format!("{response:?}")) }
                     });
                 }
             });
@@ -68,17 +68,17 @@ fn put(cluster: &Cluster, count: usize, schedule: &str) {
     });
 }
 
-fn first_ms(told: &Told) -> u64 {
-    told.record.first.as_ms()
+fn first_ms(event: &TickEvent) -> u64 {
+    event.record.first.as_ms()
 }
 
 /// Returns the sorted delays of the ticks, and asserts that each tick created a job.
-fn lateness(told: &[Told]) -> Vec<u64> {
-    let late = |told: &Told| {
-        assert!(matches!(told.record.fate, TickOutcome::Fired(_)), "{told:?}");
-        told.record.at.as_ms() - told.record.first.as_ms()
+fn lateness(ticks: &[TickEvent]) -> Vec<u64> {
+    let late = |event: &TickEvent| {
+        assert!(matches!(event.record.fate, TickOutcome::Fired(_)), "{event:?}");
+        event.record.at.as_ms() - event.record.first.as_ms()
     };
-    let mut all: Vec<_> = told.iter().map(late).collect();
+    let mut all: Vec<_> = ticks.iter().map(late).collect();
     all.sort_unstable();
     all
 }
@@ -88,25 +88,26 @@ fn lateness(told: &[Told]) -> Vec<u64> {
 fn tick_latency_in_a_healthy_cluster() {
     let (count, seconds) = (size("CRONS", 50), size("SECONDS", 10));
     let cluster = with_actions(count);
-    let witness = Witness::watch(&cluster.addresses());
-    put(&cluster, count, "* * * * * *");
+    let recorder = TickRecorder::watch(&cluster.addresses());
+    create_crons(&cluster, count, "* * * * * *");
     let from_ms = now_ms();
     thread::sleep(Duration::from_secs(u64::try_from(seconds).expect("out of range")));
     let to_ms = now_ms();
-    let count_of_last = || witness.told().iter().filter(|told| first_ms(told) >= to_ms).count();
+    let count_of_last =
+        || recorder.events().iter().filter(|event| first_ms(event) >= to_ms).count();
     wait_for("all ticks to be reported", || {
         if count_of_last() >= count { Ok(()) } else { Err(count_of_last()) }
     });
-    let is_measured = |told: &Told| (from_ms..to_ms).contains(&first_ms(told));
-    let told: Vec<_> = witness.told().into_iter().filter(is_measured).collect();
-    witness.end();
-    let late = lateness(&told);
+    let is_measured = |event: &TickEvent| (from_ms..to_ms).contains(&first_ms(event));
+    let ticks: Vec<_> = recorder.events().into_iter().filter(is_measured).collect();
+    recorder.end();
+    let late = lateness(&ticks);
     print(&format!(
         "{count} crons firing every second, {} ticks: delay p50 {} ms, p99 {} ms, max {} ms",
         late.len(),
-        at(&late, 50),
-        at(&late, 99),
-        at(&late, 100)
+        percentile(&late, 50),
+        percentile(&late, 99),
+        percentile(&late, 100)
     ));
     assert!(late.len() >= count, "{} ticks", late.len());
 }
@@ -116,23 +117,27 @@ fn tick_latency_in_a_healthy_cluster() {
 fn throughput_of_crons_due_in_the_same_second() {
     let count = size("DUE", 300);
     let cluster = with_actions(count);
-    let witness = Witness::watch(&cluster.addresses());
+    let recorder = TickRecorder::watch(&cluster.addresses());
     // Time the shared tick for after all crons exist. Creating them takes a while on a slow machine.
-    put(&cluster, count, "0 0 0 1 1 *");
+    create_crons(&cluster, count, "0 0 0 1 1 *");
     let due = DateTime::<Utc>::from(std::time::SystemTime::now());
     let due = due + chrono::Duration::seconds(5 + i64::try_from(count).expect("out of range") / 50);
-    put(&cluster, count, &format!("{} {} {} * * *", due.second(), due.minute(), due.hour()));
-    let told = wait_for("all crons to fire", || {
-        let told = witness.told();
-        if told.len() == count { Ok(told) } else { Err(told.len()) }
+    create_crons(
+        &cluster,
+        count,
+        &format!("{} {} {} * * *", due.second(), due.minute(), due.hour()),
+    );
+    let ticks = wait_for("all crons to fire", || {
+        let ticks = recorder.events();
+        if ticks.len() == count { Ok(ticks) } else { Err(ticks.len()) }
     });
-    witness.end();
-    let late = lateness(&told);
+    recorder.end();
+    let late = lateness(&ticks);
     let in_time = late.iter().filter(|ms| **ms < 1_000).count();
     print(&format!(
         "{count} crons due in the same second: {in_time} fired within it; delay p50 {} ms, max {} ms",
-        at(&late, 50),
-        at(&late, 100)
+        percentile(&late, 50),
+        percentile(&late, 100)
     ));
 }
 
@@ -151,7 +156,7 @@ fn cpu_cost_of_idle_crons() {
         })
     };
     let without = costs();
-    put(&cluster, count, "0 0 0 1 1 *");
+    create_crons(&cluster, count, "0 0 0 1 1 *");
     let with = costs();
     let crons = cluster.get(0, "/metrics").expect("request failed").body;
     assert!(crons.contains(&format!("stint_crons {count}")), "some crons are missing");

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{at, is_held, print, size};
+use super::{enforces_targets, percentile, print, size};
 use crate::harness::load::{Accepted, Clients, Load, longest_gap};
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, wait_for};
@@ -15,7 +15,7 @@ const KILLED_P99: Duration = Duration::from_secs(3);
 const PLANNED: Duration = Duration::from_millis(100);
 
 /// A leader change counts as complete once this many jobs were accepted after it.
-const ACCEPTED_BEHIND: usize = 20;
+const ACCEPTED_AFTER_CHANGE: usize = 20;
 
 fn cluster() -> Cluster {
     Cluster::start(&Options { lease_ttl: "10s", ..Options::default() })
@@ -23,7 +23,7 @@ fn cluster() -> Cluster {
 
 /// Waits until the cluster is healthy and replica `i` is ready.
 fn settle(cluster: &Cluster, i: usize) {
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     cluster.wait_until_ready(i);
 }
 
@@ -40,24 +40,28 @@ fn longest_gap_since(load: &Load, since: Instant) -> Duration {
     let now = Instant::now();
     wait_for("jobs to be accepted again", || {
         let accepted = load.accepted();
-        let behind = accepted.iter().filter(|job| job.at > now).count();
+        let accepted_since = accepted.iter().filter(|job| job.at > now).count();
         let all = accepted.iter().map(|job| job.at);
-        if behind < ACCEPTED_BEHIND { Err(behind) } else { Ok(longest_gap(since, all)) }
+        if accepted_since < ACCEPTED_AFTER_CHANGE {
+            Err(accepted_since)
+        } else {
+            Ok(longest_gap(since, all))
+        }
     })
 }
 
 /// Asserts that all of these jobs exist and finish.
-fn nothing_is_lost(cluster: &Cluster, jobs: &[Accepted]) {
+fn assert_all_done(cluster: &Cluster, jobs: &[Accepted]) {
     for job in jobs {
         cluster.wait_for_status(0, &job.id, "done");
     }
 }
 
-fn figures(name: &str, mut gaps: Vec<Duration>) -> (Duration, Duration) {
+fn report_gaps(name: &str, mut gaps: Vec<Duration>) -> (Duration, Duration) {
     gaps.sort_unstable();
     let ms: Vec<_> =
         gaps.iter().map(|gap| u64::try_from(gap.as_millis()).expect("out of range")).collect();
-    let (p50, p99) = (at(&ms, 50), at(&ms, 99));
+    let (p50, p99) = (percentile(&ms, 50), percentile(&ms, 99));
     print(&format!("{name}, {} times: no job accepted for p50 {p50} ms, p99 {p99} ms", ms.len()));
     (Duration::from_millis(p50), Duration::from_millis(p99))
 }
@@ -76,9 +80,9 @@ fn downtime_when_the_leader_is_killed() {
         cluster.spawn(leader);
         settle(&cluster, leader);
     }
-    let (p50, p99) = figures("kill -9 of the leader", gaps);
-    nothing_is_lost(&cluster, &clients.end());
-    if is_held() {
+    let (p50, p99) = report_gaps("kill -9 of the leader", gaps);
+    assert_all_done(&cluster, &clients.end());
+    if enforces_targets() {
         assert!(p50 < KILLED_P50 && p99 < KILLED_P99, "p50 {p50:?}, p99 {p99:?}");
     }
 }
@@ -89,13 +93,13 @@ fn downtime_during_a_leadership_transfer() {
     let mut cluster = cluster();
     let addresses = cluster.addresses();
     let mut clients = clients(&cluster);
-    let (mut named, mut stopped) = (Vec::new(), Vec::new());
+    let (mut transferred, mut stopped) = (Vec::new(), Vec::new());
     for _ in 0..size("HANDOVERS", 2) {
         let next = cluster.replicas[(cluster.leader() + 1) % 3].id.clone();
         let since = Instant::now();
         let run = stint(&["cluster", "transfer-leader", &next, "--address", &addresses]);
         assert_eq!(run.code, Some(0), "{run:?}");
-        named.push(longest_gap_since(&clients, since));
+        transferred.push(longest_gap_since(&clients, since));
 
         let leader = cluster.leader();
         let since = Instant::now();
@@ -104,10 +108,13 @@ fn downtime_during_a_leadership_transfer() {
         cluster.spawn(leader);
         settle(&cluster, leader);
     }
-    let (_, named) = figures("transfer-leader", named);
-    let (_, stopped) = figures("SIGTERM of the leader", stopped);
-    nothing_is_lost(&cluster, &clients.end());
-    if is_held() {
-        assert!(named < PLANNED && stopped < PLANNED, "named {named:?}, stopped {stopped:?}");
+    let (_, transferred) = report_gaps("transfer-leader", transferred);
+    let (_, stopped) = report_gaps("SIGTERM of the leader", stopped);
+    assert_all_done(&cluster, &clients.end());
+    if enforces_targets() {
+        assert!(
+            transferred < PLANNED && stopped < PLANNED,
+            "named {transferred:?}, stopped {stopped:?}"
+        );
     }
 }

@@ -5,18 +5,18 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::{at, fill, is_held, print, size};
-use crate::harness::http::Lasting;
+use super::{enforces_targets, fill, percentile, print, size};
+use crate::harness::http::KeepAliveClient;
 use crate::harness::{Cluster, Options};
 
 /// Latency target for a page of 100 jobs, with any filter.
-const PROMISED: Duration = Duration::from_millis(10);
+const LATENCY_TARGET: Duration = Duration::from_millis(10);
 
 /// Largest `start` offset for which the target holds. Skipped jobs have to be scanned.
-const START_PROMISED: usize = 10_000;
+const START_MAX: usize = 10_000;
 
 /// Number of varied jobs, submitted once before and once after the bulk of identical jobs.
-const SEVERAL: usize = 150;
+const VARIED_JOBS: usize = 150;
 
 /// Jobs of the action `fails` end with the status `error`.
 const ACTIONS: &str = "
@@ -30,34 +30,35 @@ command = [\"/bin/true\"]
 #[ignore = "a measurement; run by .ci/proof"]
 fn job_list_page_latency() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
-    let client = Lasting::new(&cluster.replicas[cluster.leader()].address);
-    let first = submit_several(&cluster, &client);
+    let client = KeepAliveClient::new(&cluster.replicas[cluster.leader()].address);
+    let first = submit_varied(&cluster, &client);
     let finished = fill(&cluster, size("FINISHED", 2_000));
-    let last = submit_several(&cluster, &client);
-    let asked = size("ASKED", 10);
-    print(&format!("{finished} finished jobs; {asked} pages of 100 per case"));
+    let last = submit_varied(&cluster, &client);
+    let page_count = size("ASKED", 10);
+    print(&format!("{finished} finished jobs; {page_count} pages of 100 per case"));
     print("| filter | pages | p50 ms | p99 ms | jobs on the last page |\n|---|---|---|---|---|");
 
     let mut slow = Vec::new();
     for (name, filter) in filters(&first, &last) {
-        for way in [Way::First, Way::After, Way::Start(1_000), Way::Start(START_PROMISED)] {
-            let (times, jobs) = ask(&client, &filter, way, asked);
-            let (p50, p99) = (at(&times, 50), at(&times, 99));
+        for paging in [Paging::First, Paging::After, Paging::Start(1_000), Paging::Start(START_MAX)]
+        {
+            let (times, jobs) = time_pages(&client, &filter, paging, page_count);
+            let (p50, p99) = (percentile(&times, 50), percentile(&times, 99));
             let ms = |us: u64| Duration::from_micros(us).as_secs_f64() * 1e3;
-            print(&format!("| {name} | {way} | {:.2} | {:.2} | {jobs} |", ms(p50), ms(p99)));
-            if Duration::from_micros(p99) >= PROMISED {
-                slow.push(format!("{name}, {way}: {:.2} ms", ms(p99)));
+            print(&format!("| {name} | {paging} | {:.2} | {:.2} | {jobs} |", ms(p50), ms(p99)));
+            if Duration::from_micros(p99) >= LATENCY_TARGET {
+                slow.push(format!("{name}, {paging}: {:.2} ms", ms(p99)));
             }
         }
     }
-    if is_held() {
+    if enforces_targets() {
         assert!(slow.is_empty(), "{slow:#?}");
     }
 }
 
 /// How consecutive pages are requested.
 #[derive(Debug, Clone, Copy)]
-enum Way {
+enum Paging {
     /// Always the first page.
     First,
     /// Each page continues where the previous one ended.
@@ -66,7 +67,7 @@ enum Way {
     Start(usize),
 }
 
-impl std::fmt::Display for Way {
+impl std::fmt::Display for Paging {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::First => f.write_str("the first"),
@@ -77,33 +78,33 @@ impl std::fmt::Display for Way {
 }
 
 /// The ID and submission time of one of the varied jobs.
-struct Mark {
+struct SampleJob {
     id: String,
     at: String,
 }
 
 /// Submits jobs that differ in every field that can be filtered on.
-fn submit_several(cluster: &Cluster, client: &Lasting) -> Mark {
+fn submit_varied(cluster: &Cluster, client: &KeepAliveClient) -> SampleJob {
     let mut newest = Value::Null;
-    for n in 0..SEVERAL {
+    for n in 0..VARIED_JOBS {
         let action = if n % 3 == 0 { "fails" } else { "fine" };
         let body = format!(
             r#"{{"action":"{action}","priority":{},"parameters":{{"IMAGE":"registry/{n}"}},"uniqueKey":"key-{n}"}}"#,
             n % 101
         );
-        let answer = client.post("/api/v0/jobs", &body);
-        assert_eq!(answer.status, 202, "{answer:?}");
-        newest = answer.json();
+        let response = client.post("/api/v0/jobs", &body);
+        assert_eq!(response.status, 202, "{response:?}");
+        newest = response.json();
     }
     let text = |name: &str| newest[name].as_str().expect("not a string").to_owned();
-    let mark = Mark { id: text("id"), at: text("scheduledAt") };
-    let status = if (SEVERAL - 1).is_multiple_of(3) { "error" } else { "done" };
-    cluster.wait_for_status(0, &mark.id, status);
-    mark
+    let sample = SampleJob { id: text("id"), at: text("scheduledAt") };
+    let status = if (VARIED_JOBS - 1).is_multiple_of(3) { "error" } else { "done" };
+    cluster.wait_for_status(0, &sample.id, status);
+    sample
 }
 
 /// Returns every list filter on its own, and some combinations.
-fn filters(first: &Mark, last: &Mark) -> Vec<(&'static str, String)> {
+fn filters(first: &SampleJob, last: &SampleJob) -> Vec<(&'static str, String)> {
     let worker = "000000000001";
     let (since, until) = (&first.at, &last.at);
     let filters = [
@@ -139,18 +140,24 @@ fn filters(first: &Mark, last: &Mark) -> Vec<(&'static str, String)> {
 }
 
 /// Returns the sorted latencies of `count` pages, and the number of jobs on the last page.
-fn ask(client: &Lasting, filter: &str, way: Way, count: usize) -> (Vec<u64>, usize) {
-    let start = if let Way::Start(start) = way { format!("&start={start}") } else { String::new() };
+fn time_pages(
+    client: &KeepAliveClient,
+    filter: &str,
+    paging: Paging,
+    count: usize,
+) -> (Vec<u64>, usize) {
+    let start =
+        if let Paging::Start(start) = paging { format!("&start={start}") } else { String::new() };
     let (mut times, mut jobs, mut after) = (Vec::new(), 0, String::new());
     for _ in 0..count {
         let path = format!("/api/v0/jobs?limit=100&{filter}{start}{after}");
         let began = Instant::now();
-        let answer = client.get(&path);
+        let response = client.get(&path);
         times.push(u64::try_from(began.elapsed().as_micros()).expect("out of range"));
-        assert_eq!(answer.status, 200, "{path}: {answer:?}");
-        let page = answer.json();
+        assert_eq!(response.status, 200, "{path}: {response:?}");
+        let page = response.json();
         jobs = page["jobs"].as_array().expect("no jobs").len();
-        if matches!(way, Way::After) {
+        if matches!(paging, Paging::After) {
             let next = page.get("next").and_then(Value::as_str);
             after = next.map(|next| format!("&after={next}")).unwrap_or_default();
         }

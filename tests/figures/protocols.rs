@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use stint_client::{Client, v0};
 use tokio::task::JoinSet;
 
-use super::{is_held, print, size};
-use crate::harness::http::Lasting;
+use super::{enforces_targets, print, size};
+use crate::harness::http::KeepAliveClient;
 use crate::harness::memory::resident_kib;
 use crate::harness::{Cluster, Options, wait_for};
 
@@ -33,8 +33,8 @@ fn submission_rate_per_protocol() {
     let turn = Duration::from_secs(size("SECONDS", 3).try_into().expect("invalid number")) / 3;
     let (mut json, mut grpc) = (0.0, 0.0);
     for _ in 0..TURNS {
-        grpc += rate(turn, |is_over, count| by_grpc(&address, is_over, count));
-        json += rate(turn, |is_over, count| by_json(&address, is_over, count));
+        grpc += rate(turn, |should_stop, count| by_grpc(&address, should_stop, count));
+        json += rate(turn, |should_stop, count| by_json(&address, should_stop, count));
     }
     let turns = f64::from(u8::try_from(TURNS).expect("out of range"));
     let ratio = json / grpc;
@@ -43,35 +43,35 @@ fn submission_rate_per_protocol() {
         json / turns,
         grpc / turns
     ));
-    if is_held() {
+    if enforces_targets() {
         assert!(ratio >= 0.5, "{ratio:.2}");
     }
 }
 
 /// Runs `work` for the duration `turn` and returns its count per second.
 fn rate(turn: Duration, work: impl FnOnce(&Arc<AtomicBool>, &Arc<AtomicU64>)) -> f64 {
-    let (is_over, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+    let (should_stop, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let began = Instant::now();
     thread::scope(|scope| {
-        let ends = Arc::clone(&is_over);
+        let ends = Arc::clone(&should_stop);
         scope.spawn(move || {
             thread::sleep(turn);
             ends.store(true, Ordering::Relaxed);
         });
-        work(&is_over, &count);
+        work(&should_stop, &count);
     });
     let count = u32::try_from(count.load(Ordering::Relaxed)).expect("out of range");
     f64::from(count) / began.elapsed().as_secs_f64()
 }
 
-fn by_json(address: &str, is_over: &AtomicBool, count: &AtomicU64) {
+fn by_json(address: &str, should_stop: &AtomicBool, count: &AtomicU64) {
     thread::scope(|scope| {
         for _ in 0..CLIENTS {
             scope.spawn(|| {
-                let client = Lasting::new(address);
-                while !is_over.load(Ordering::Relaxed) {
-                    let answer = client.post("/api/v0/jobs", r#"{"action":"noop"}"#);
-                    assert_eq!(answer.status, 202, "{answer:?}");
+                let client = KeepAliveClient::new(address);
+                while !should_stop.load(Ordering::Relaxed) {
+                    let response = client.post("/api/v0/jobs", r#"{"action":"noop"}"#);
+                    assert_eq!(response.status, 202, "{response:?}");
                     count.fetch_add(1, Ordering::Relaxed);
                 }
             });
@@ -79,15 +79,15 @@ fn by_json(address: &str, is_over: &AtomicBool, count: &AtomicU64) {
     });
 }
 
-fn by_grpc(address: &str, is_over: &Arc<AtomicBool>, count: &Arc<AtomicU64>) {
+fn by_grpc(address: &str, should_stop: &Arc<AtomicBool>, count: &Arc<AtomicU64>) {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     runtime.expect("no runtime").block_on(async {
         let mut clients = JoinSet::new();
         for _ in 0..CLIENTS {
             let client = Client::builder().endpoints([address]).build().expect("client failed");
-            let (is_over, count) = (Arc::clone(is_over), Arc::clone(count));
+            let (should_stop, count) = (Arc::clone(should_stop), Arc::clone(count));
             clients.spawn(async move {
-                while !is_over.load(Ordering::Relaxed) {
+                while !should_stop.load(Ordering::Relaxed) {
                     let job =
                         v0::SubmitJobRequest { action: "noop".to_owned(), ..Default::default() };
                     client.submit_job(job).await.expect("no job");
@@ -121,8 +121,8 @@ fn memory_cost_of_idle_log_followers() {
     assert!(taken < FOLLOWERS_KIB_MAX, "{taken} KiB, from {before} to {after}");
 
     // Check that the streams are live: cancelling the job ends them.
-    let answer = cluster.post(follower, &format!("/api/v0/jobs/{later}/cancel"), "");
-    assert_eq!(answer.expect("request failed").status, 204);
+    let response = cluster.post(follower, &format!("/api/v0/jobs/{later}/cancel"), "");
+    assert_eq!(response.expect("request failed").status, 204);
     for mut stream in held.into_iter().chain([first]) {
         let mut rest = String::new();
         stream.read_to_string(&mut rest).expect("I/O error");
@@ -139,7 +139,7 @@ fn follow(address: &str, path: &str) -> TcpStream {
     let mut stream = TcpStream::connect(address).expect("connection failed");
     let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).expect("no request");
-    stream.set_read_timeout(Some(crate::harness::PATIENCE)).expect("setsockopt failed");
+    stream.set_read_timeout(Some(crate::harness::TIMEOUT)).expect("setsockopt failed");
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         let mut byte = [0];

@@ -12,13 +12,13 @@ use super::{bench, fill, print, size};
 use crate::harness::{Cluster, Options, wait_for};
 
 /// The state file is rewritten once this many records were removed from it.
-const WRITTEN_ANEW_FROM: usize = 10_000;
+const REWRITE_THRESHOLD: usize = 10_000;
 
 /// Timeout for the compaction and for reclaiming the disk space.
-const PATIENCE: Duration = Duration::from_mins(30);
+const TIMEOUT: Duration = Duration::from_mins(30);
 
 /// Returns each replica's disk usage in MiB, excluding the Raft log.
-fn mebibytes(cluster: &Cluster) -> Vec<u64> {
+fn disk_usage_mib(cluster: &Cluster) -> Vec<u64> {
     fn blocks(path: &Path) -> u64 {
         let own = fs::symlink_metadata(path).map_or(0, |metadata| metadata.blocks());
         let below = fs::read_dir(path).into_iter().flatten().flatten();
@@ -36,35 +36,38 @@ fn compaction_space_savings_and_latency_cost() {
     let cluster = Cluster::start(&Options { lease_ttl: "10s", ..Options::default() });
     let jobs = fill(&cluster, jobs);
     let alone = bench(&cluster, &["submit", "--clients", "16", "--seconds", seconds]);
-    let before = mebibytes(&cluster);
+    let before = disk_usage_mib(&cluster);
     let settings = json!({ "jobHistoryCompactionEnabled": true, "jobHistoryToKeep": keep });
     let path = "/api/v0/meta/settings";
-    let answer = cluster.post(0, path, &settings.to_string()).expect("request failed");
-    assert_eq!(answer.status, 202, "{answer:?}");
+    let response = cluster.post(0, path, &settings.to_string()).expect("request failed");
+    assert_eq!(response.status, 202, "{response:?}");
 
     let start = Instant::now();
     let id = cluster.submit(0, r#"{"action":"onlinegc_joblogs"}"#);
-    let mut beside = Vec::new();
+    let mut concurrent = Vec::new();
     while cluster.job(0, &id)["status"] != "done" {
-        assert!(start.elapsed() < PATIENCE, "{}", cluster.job(0, &id));
-        beside.push(bench(&cluster, &["submit", "--clients", "16", "--seconds", seconds]));
+        assert!(start.elapsed() < TIMEOUT, "{}", cluster.job(0, &id));
+        concurrent.push(bench(&cluster, &["submit", "--clients", "16", "--seconds", seconds]));
     }
     let lines = cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("request failed").json();
     print(&format!("{jobs} jobs done; {}", lines[1]["data"]));
-    print(&format!("submissions of 16 clients alone: {}", figures(&alone)));
-    for one in &beside {
-        print(&format!("during the compaction: {}", figures(one)));
+    print(&format!("submissions of 16 clients alone: {}", summary(&alone)));
+    for one in &concurrent {
+        print(&format!("during the compaction: {}", summary(one)));
     }
     let removed = jobs - keep;
-    if removed >= 2 * WRITTEN_ANEW_FROM {
-        let end = Instant::now() + PATIENCE;
-        let is_anew = |i| cluster.log(i).contains("rewrote the state file");
-        while !(0..3).all(is_anew) {
+    if removed >= 2 * REWRITE_THRESHOLD {
+        let end = Instant::now() + TIMEOUT;
+        let is_rewritten = |i| cluster.log(i).contains("rewrote the state file");
+        while !(0..3).all(is_rewritten) {
             assert!(Instant::now() < end, "disk space was not reclaimed");
             thread::sleep(Duration::from_secs(1));
         }
     }
-    print(&format!("state and output, MiB: {before:?} before, {:?} after", mebibytes(&cluster)));
+    print(&format!(
+        "state and output, MiB: {before:?} before, {:?} after",
+        disk_usage_mib(&cluster)
+    ));
     // The jobs submitted during the compaction were deleted again, and their tombstones are counted
     // separately.
     let left = wait_for("a list", || {
@@ -74,7 +77,7 @@ fn compaction_space_savings_and_latency_cost() {
     assert_eq!(left, json!([]), "more than {keep} are left");
 }
 
-fn figures(bench: &Value) -> String {
+fn summary(bench: &Value) -> String {
     let ms = |name: &str| bench[name].as_f64().unwrap_or(f64::NAN);
     format!(
         "{:.0} a second, p50 {:.1} ms, p99 {:.1} ms, longest {:.1} ms",

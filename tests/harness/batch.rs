@@ -19,9 +19,9 @@ impl Cluster {
         for batch in jobs.chunks(BATCH_JOBS) {
             let body = json!({ "jobs": batch }).to_string();
             wait_for("a batch to be accepted", || {
-                let answer = self.post(0, "/api/v0/jobs/batch", &body)?;
-                assert!([202, 503].contains(&answer.status), "{answer:?}");
-                if answer.status == 202 { Ok(()) } else { Err(format!("{answer:?}")) }
+                let response = self.post(0, "/api/v0/jobs/batch", &body)?;
+                assert!([202, 503].contains(&response.status), "{response:?}");
+                if response.status == 202 { Ok(()) } else { Err(format!("{response:?}")) }
             });
         }
     }

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::certificates::{Authority, peer_name};
 use super::hosts::Hosts;
-use super::http::{self, Answer};
+use super::http::{self, Response};
 use super::program::under_test;
 use super::{loopback, tls, wait_for};
 
@@ -30,7 +30,7 @@ pub(crate) struct Options {
     /// Whether all connections are encrypted.
     pub(crate) tls: bool,
     /// Whether callers need a token. The harness sends the initial admin token with its own requests.
-    pub(crate) is_closed: bool,
+    pub(crate) requires_token: bool,
     /// A backup to restore the replicas from, under a different cluster ID.
     pub(crate) backup: Option<PathBuf>,
     /// Whether each replica runs on its own simulated host, with a separate network and clock. Needs root.
@@ -51,7 +51,7 @@ impl Default for Options {
             actions: "",
             lease_ttl: "10s",
             tls: false,
-            is_closed: false,
+            requires_token: false,
             backup: None,
             has_hosts: false,
             spare_hosts: 0,
@@ -93,7 +93,7 @@ pub(crate) struct Cluster {
 }
 
 /// The cluster ID used after a restore.
-const RESTORED: &str = "f0e0d0c0b0a090807060504030201000";
+const RESTORED_CLUSTER_ID: &str = "f0e0d0c0b0a090807060504030201000";
 
 impl Cluster {
     /// Starts a cluster and waits until it has a leader and all its workers.
@@ -102,7 +102,7 @@ impl Cluster {
         for i in 0..options.replicas {
             cluster.spawn(i);
         }
-        cluster.wait_until_whole();
+        cluster.wait_until_healthy();
         cluster
     }
 
@@ -135,13 +135,13 @@ impl Cluster {
         for replica in &replicas {
             fs::write(&replica.config, config(replica, &replicas, options)).expect("I/O error");
             if let Some(authority) = &authority {
-                certify(replica, authority, dir.path());
+                issue_certificates(replica, authority, dir.path());
             }
             let mut args = match &options.backup {
                 None => vec!["init", "--config", path(&replica.config)],
                 Some(file) => vec!["restore", "--config", path(&replica.config), path(file)],
             };
-            if options.is_closed && options.backup.is_none() && replica.id == replicas[0].id {
+            if options.requires_token && options.backup.is_none() && replica.id == replicas[0].id {
                 args.extend(["--admin-token-file", "-"]);
             }
             let run = super::program::stint(&args);
@@ -172,7 +172,7 @@ impl Cluster {
     }
 
     /// Waits until there is a leader and all workers are running.
-    pub(crate) fn wait_until_whole(&self) {
+    pub(crate) fn wait_until_healthy(&self) {
         let count = self.replicas.iter().filter(|replica| replica.child.is_some()).count();
         for (i, replica) in self.replicas.iter().enumerate() {
             if replica.child.is_some() {
@@ -182,41 +182,41 @@ impl Cluster {
     }
 
     fn workers(&self, i: usize, count: usize) -> Result<(), String> {
-        let answer = self.get(i, "/api/v0/workers")?;
-        let json = answer.json();
+        let response = self.get(i, "/api/v0/workers")?;
+        let json = response.json();
         let workers = json.get("workers").and_then(Value::as_array).cloned().unwrap_or_default();
         let workers = workers.iter().filter(|worker| worker["kind"] != "machine");
         let live = workers.filter(|worker| worker["status"] == "running").count();
-        if live == count { Ok(()) } else { Err(format!("{answer:?}\n{}", self.log_tail(i))) }
+        if live == count { Ok(()) } else { Err(format!("{response:?}\n{}", self.log_tail(i))) }
     }
 
     /// Sends a GET request to replica `i`.
-    pub(crate) fn get(&self, i: usize, path: &str) -> Result<Answer, String> {
-        self.ask(i, "GET", path, None)
+    pub(crate) fn get(&self, i: usize, path: &str) -> Result<Response, String> {
+        self.request(i, "GET", path, None)
     }
 
     /// Sends a POST request to replica `i`.
-    pub(crate) fn post(&self, i: usize, path: &str, body: &str) -> Result<Answer, String> {
-        self.ask(i, "POST", path, Some(body))
+    pub(crate) fn post(&self, i: usize, path: &str, body: &str) -> Result<Response, String> {
+        self.request(i, "POST", path, Some(body))
     }
 
     /// Sends a DELETE request to replica `i`.
-    pub(crate) fn delete(&self, i: usize, path: &str) -> Result<Answer, String> {
-        self.ask(i, "DELETE", path, None)
+    pub(crate) fn delete(&self, i: usize, path: &str) -> Result<Response, String> {
+        self.request(i, "DELETE", path, None)
     }
 
-    fn ask(
+    fn request(
         &self,
         i: usize,
         method: &str,
         path: &str,
         body: Option<&str>,
-    ) -> Result<Answer, String> {
+    ) -> Result<Response, String> {
         let bearer = self.admin.as_ref().map(|token| format!("Bearer {token}"));
         let address = &self.replicas[i].address;
         match self.ca() {
-            Some(ca) => tls::ask(address, ca, (method, path), bearer.as_deref(), body),
-            None => http::ask(address, method, path, bearer.as_deref(), body),
+            Some(ca) => tls::request(address, ca, (method, path), bearer.as_deref(), body),
+            None => http::request(address, method, path, bearer.as_deref(), body),
         }
     }
 
@@ -224,14 +224,14 @@ impl Cluster {
     /// to: it resends a request that definitely failed, and looks the job up if the outcome is unknown.
     pub(crate) fn submit(&self, i: usize, body: &str) -> String {
         wait_for("a job to be accepted", || {
-            let answer = self.post(i, "/api/v0/jobs", body).expect("request failed");
-            assert!([202, 503].contains(&answer.status), "{answer:?}");
-            let json = answer.json();
+            let response = self.post(i, "/api/v0/jobs", body).expect("request failed");
+            assert!([202, 503].contains(&response.status), "{response:?}");
+            let json = response.json();
             let id =
                 json["id"].as_str().or_else(|| json.pointer("/errors/0/detail/jobID")?.as_str());
             match id {
-                Some(id) if answer.status == 202 || self.has_job(i, id) => Ok(id.to_owned()),
-                _ => Err(answer),
+                Some(id) if response.status == 202 || self.has_job(i, id) => Ok(id.to_owned()),
+                _ => Err(response),
             }
         })
     }
@@ -239,11 +239,11 @@ impl Cluster {
     /// Returns whether the job exists, waiting until replica `i` can answer.
     fn has_job(&self, i: usize, id: &str) -> bool {
         wait_for("a consistent read", || {
-            let answer = self.get(i, &format!("/api/v0/jobs/{id}"))?;
-            if [200, 404].contains(&answer.status) {
-                Ok(answer.status == 200)
+            let response = self.get(i, &format!("/api/v0/jobs/{id}"))?;
+            if [200, 404].contains(&response.status) {
+                Ok(response.status == 200)
             } else {
-                Err(format!("{answer:?}"))
+                Err(format!("{response:?}"))
             }
         })
     }
@@ -251,8 +251,8 @@ impl Cluster {
     /// Fetches a job from replica `i`.
     pub(crate) fn job(&self, i: usize, id: &str) -> Value {
         wait_for("the job", || {
-            let answer = self.get(i, &format!("/api/v0/jobs/{id}"))?;
-            if answer.status == 200 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
+            let response = self.get(i, &format!("/api/v0/jobs/{id}"))?;
+            if response.status == 200 { Ok(response.json()) } else { Err(format!("{response:?}")) }
         })
     }
 
@@ -261,11 +261,11 @@ impl Cluster {
         let (mut jobs, mut after) = (Vec::new(), String::new());
         loop {
             let path = format!("/api/v0/jobs?{query}&limit=1000&after={after}");
-            let answer = self.get(i, &path)?;
-            if answer.status != 200 {
-                return Err(format!("{answer:?}"));
+            let response = self.get(i, &path)?;
+            if response.status != 200 {
+                return Err(format!("{response:?}"));
             }
-            let page = answer.json();
+            let page = response.json();
             jobs.extend(page["jobs"].as_array().into_iter().flatten().cloned());
             match page["next"].as_str() {
                 Some(next) => next.clone_into(&mut after),
@@ -290,14 +290,14 @@ impl Cluster {
                 if replica.child.is_none() {
                     continue;
                 }
-                let answer = self.get(i, "/api/v0/meta/cluster_status");
-                if let Ok(answer) = &answer
-                    && answer.status == 200
-                    && answer.json()["leaderID"] == replica.id.as_str()
+                let response = self.get(i, "/api/v0/meta/cluster_status");
+                if let Ok(response) = &response
+                    && response.status == 200
+                    && response.json()["leaderID"] == replica.id.as_str()
                 {
                     return Ok(i);
                 }
-                seen.push(answer);
+                seen.push(response);
             }
             Err(seen)
         })
@@ -342,7 +342,7 @@ impl Cluster {
     }
 
     /// Sends SIGTERM without waiting for the exit.
-    pub(crate) fn begin_to_stop(&self, i: usize) {
+    pub(crate) fn send_sigterm(&self, i: usize) {
         let child = self.replicas[i].child.as_ref().expect("not running");
         self.signal(child, rustix::process::Signal::TERM);
     }
@@ -360,7 +360,7 @@ impl Cluster {
     }
 
     /// Sends SIGHUP.
-    pub(crate) fn hang_up(&self, i: usize) {
+    pub(crate) fn send_sighup(&self, i: usize) {
         let child = self.replicas[i].child.as_ref().expect("not running");
         self.signal(child, rustix::process::Signal::HUP);
     }
@@ -428,11 +428,15 @@ pub(super) fn config(replica: &Replica, all: &[Replica], options: &Options) -> S
         replica.data_dir.display(),
         replica.address,
         host(replica),
-        !options.is_closed,
+        !options.requires_token,
         options.has_hosts && !options.tls,
-        if options.backup.is_none() { "000102030405060708090a0b0c0d0e0f" } else { RESTORED },
+        if options.backup.is_none() {
+            "000102030405060708090a0b0c0d0e0f"
+        } else {
+            RESTORED_CLUSTER_ID
+        },
     );
-    if !all.iter().any(|founder| founder.id == replica.id) {
+    if !all.iter().any(|initial| initial.id == replica.id) {
         let advertised = format!(
             "[replica]\nadvertise_client = \"{}\"\nadvertise_peer = \"{}:7500\"\n",
             replica.address,
@@ -474,7 +478,7 @@ fn tls_table(replica: &Replica) -> String {
 }
 
 /// Creates the files that `tls_table` refers to.
-pub(super) fn certify(replica: &Replica, authority: &Authority, dir: &Path) {
+pub(super) fn issue_certificates(replica: &Replica, authority: &Authority, dir: &Path) {
     let number = replica.config.file_stem().expect("invalid name").to_string_lossy();
     let host = replica.address.strip_suffix(":7400").expect("no port");
     authority.sign(host, &dir.join(format!("{number}-client")));

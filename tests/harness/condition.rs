@@ -22,13 +22,13 @@ impl Cluster {
     pub(crate) fn restart_all(&mut self) {
         (0..self.replicas.len()).for_each(|i| self.kill(i));
         (0..self.replicas.len()).for_each(|i| self.spawn(i));
-        self.wait_until_whole();
+        self.wait_until_healthy();
     }
 
     /// Checks that replica `i` is ready. The error contains its response.
     pub(crate) fn is_ready(&self, i: usize) -> Result<(), String> {
-        let answer = self.get(i, "/readyz")?;
-        if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
+        let response = self.get(i, "/readyz")?;
+        if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
     }
 
     pub(crate) fn wait_until_ready(&self, i: usize) {
@@ -38,7 +38,7 @@ impl Cluster {
     }
 
     /// Waits until replica `i` exits by itself, and returns its exit code.
-    pub(crate) fn wait_until_ended(&mut self, i: usize) -> Option<i32> {
+    pub(crate) fn wait_for_exit(&mut self, i: usize) -> Option<i32> {
         let mut child = self.replicas[i].child.take().expect("not running");
         let status = wait_for(&format!("replica {i} to exit"), || {
             let ended = child.try_wait().expect("wait failed");

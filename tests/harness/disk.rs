@@ -66,7 +66,7 @@ impl Disk {
     }
 
     /// Triggers a file system error, which makes ext4 turn read-only while files are open for writing.
-    pub(crate) fn turn_read_only(&self) {
+    pub(crate) fn trigger_fs_error(&self) {
         let found = Command::new("findmnt").args(["-n", "-o", "SOURCE"]).arg(&self.mount).output();
         let device = String::from_utf8(found.expect("findmnt").stdout).expect("no device");
         let device = device.trim().rsplit('/').next().expect("invalid name").to_owned();
@@ -169,19 +169,19 @@ pub(crate) fn cut_power(disks: &[Disk]) -> Duration {
 }
 
 /// Flips a bit in every occurrence of `mark` in a file or directory, and returns the number of occurrences.
-pub(crate) fn flip_in_each(path: &Path, mark: &str) -> usize {
+pub(crate) fn corrupt_occurrences(path: &Path, mark: &str) -> usize {
     if let Ok(files) = fs::read_dir(path) {
-        return files.flatten().map(|file| flip_in_each(&file.path(), mark)).sum();
+        return files.flatten().map(|file| corrupt_occurrences(&file.path(), mark)).sum();
     }
     let mut bytes = fs::read(path).expect("I/O error");
-    let places: Vec<_> =
+    let offsets: Vec<_> =
         (0..bytes.len()).filter(|at| bytes[*at..].starts_with(mark.as_bytes())).collect();
-    for at in &places {
+    for at in &offsets {
         bytes[*at] ^= 1;
     }
     fs::write(path, bytes).expect("I/O error");
     File::open(path).and_then(|file| file.sync_all()).expect("I/O error");
-    places.len()
+    offsets.len()
 }
 
 impl Drop for Disk {

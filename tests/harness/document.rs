@@ -8,7 +8,7 @@ use super::http;
 
 /// One operation as `docs.json` describes it.
 #[derive(Debug, Clone)]
-pub(crate) struct Described {
+pub(crate) struct ApiOperation {
     /// The operation ID, which is also the name of the gRPC method.
     pub(crate) name: String,
     pub(crate) method: String,
@@ -21,13 +21,13 @@ pub(crate) struct Described {
     /// The name and type of each query parameter.
     pub(crate) queries: Vec<(String, String)>,
     /// The response schema, if the response has a body.
-    pub(crate) answer: Option<Value>,
+    pub(crate) response: Option<Value>,
 }
 
 /// A parsed `docs.json`.
 #[derive(Debug)]
 pub(crate) struct Document {
-    pub(crate) operations: Vec<Described>,
+    pub(crate) operations: Vec<ApiOperation>,
     json: Value,
 }
 
@@ -45,7 +45,7 @@ impl Document {
         document
     }
 
-    fn operation(&self, path: &str, method: &str, described: &Value) -> Described {
+    fn operation(&self, path: &str, method: &str, described: &Value) -> ApiOperation {
         let none = Vec::new();
         let parameters = described["parameters"].as_array().unwrap_or(&none);
         let body = parameters.iter().find(|parameter| parameter["in"] == "body");
@@ -58,20 +58,20 @@ impl Document {
             let text = |name: &str| one[name].as_str().unwrap_or_default().to_owned();
             (text("name"), if one["enum"].is_array() { "enum".into() } else { text("type") })
         });
-        let answers = described["responses"].as_object().expect("request failed");
-        let answer = answers
+        let responses = described["responses"].as_object().expect("request failed");
+        let response = responses
             .iter()
             .find(|(status, _)| status.starts_with('2'))
             .expect("no success response");
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        Described {
+        ApiOperation {
             name: text(&described["operationId"]),
             method: method.to_uppercase(),
             path: path.to_owned(),
             role: text(&described["x-stint-role"]),
             fields,
             queries: queries.collect(),
-            answer: answer.1.get("schema").cloned(),
+            response: response.1.get("schema").cloned(),
         }
     }
 
@@ -88,7 +88,7 @@ impl Document {
     }
 }
 
-impl Described {
+impl ApiOperation {
     /// Returns the request path for the resource with this ID.
     pub(crate) fn path_of(&self, id: &str) -> String {
         format!("/api/v0{}", self.path.replace("{id}", id))

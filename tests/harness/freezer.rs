@@ -16,8 +16,8 @@ pub(crate) struct Frozen {
 /// test does not.
 pub(crate) fn remove_leftovers(data_dir: &Path) {
     use std::os::unix::fs::MetadataExt;
-    let Ok(notes) = fs::metadata(data_dir.join("runs")) else { return };
-    let key = format!("stint-{:x}-{:x}", notes.dev(), notes.ino());
+    let Ok(runs_dir) = fs::metadata(data_dir.join("runs")) else { return };
+    let key = format!("stint-{:x}-{:x}", runs_dir.dev(), runs_dir.ino());
     let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
     let roots = mounts.lines().filter(|line| line.contains(" cgroup"));
     let roots = roots.filter_map(|line| line.split(' ').nth(1));
@@ -38,8 +38,8 @@ pub(crate) fn freezers() -> Vec<(PathBuf, bool)> {
     let freezer = |line: &str| {
         let mut fields = line.split(' ').skip(1);
         let (dir, kind, options) = (fields.next()?, fields.next()?, fields.next()?);
-        let is_old = kind == "cgroup" && options.split(',').any(|option| option == "freezer");
-        (is_old || kind == "cgroup2").then(|| (PathBuf::from(dir), !is_old))
+        let is_v1 = kind == "cgroup" && options.split(',').any(|option| option == "freezer");
+        (is_v1 || kind == "cgroup2").then(|| (PathBuf::from(dir), !is_v1))
     };
     let found: Vec<_> = mounts.lines().filter_map(freezer).collect();
     assert!(!found.is_empty(), "no mounted cgroup can freeze a process: {mounts}");

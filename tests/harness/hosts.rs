@@ -35,21 +35,23 @@ impl Hosts {
         let faketime = FAKETIME.iter().find(|file| Path::new(file).exists());
         let faketime = faketime.expect("libfaketime is missing (Debian: apt install libfaketime)");
         let clocks = (0..count).map(|i| dir.join(format!("clock-{i}"))).collect();
-        let net = (0..NETS).map(|next| (net + next) % NETS).find(|net| is_taken_up(*net));
+        let net = (0..NETS).map(|next| (net + next) % NETS).find(|net| try_claim(*net));
         let net = net.expect("no free subnet");
         let hosts = Self { bridge: bridge(net), net, clocks, faketime };
         let Self { bridge, .. } = &hosts;
         ip(&["address", "add", &format!("{}/24", hosts.host(253)), "dev", bridge]);
         ip(&["link", "set", bridge, "up"]);
         for i in 0..count {
-            let (space, cable) = (hosts.space(i), hosts.cable(i));
-            ip(&["netns", "add", &space]);
-            ip(&["link", "add", &cable, "type", "veth", "peer", "name", "eth0", "netns", &space]);
-            ip(&["link", "set", &cable, "master", bridge, "up"]);
+            let (namespace, veth) = (hosts.namespace(i), hosts.veth(i));
+            ip(&["netns", "add", &namespace]);
+            ip(&[
+                "link", "add", &veth, "type", "veth", "peer", "name", "eth0", "netns", &namespace,
+            ]);
+            ip(&["link", "set", &veth, "master", bridge, "up"]);
             let address = format!("{}/24", hosts.host(i));
-            ip(&["-n", &space, "address", "add", &address, "dev", "eth0"]);
-            ip(&["-n", &space, "link", "set", "lo", "up"]);
-            ip(&["-n", &space, "link", "set", "eth0", "up"]);
+            ip(&["-n", &namespace, "address", "add", &address, "dev", "eth0"]);
+            ip(&["-n", &namespace, "link", "set", "lo", "up"]);
+            ip(&["-n", &namespace, "link", "set", "eth0", "up"]);
             hosts.set_clock(i, 0);
         }
         hosts
@@ -77,43 +79,43 @@ impl Hosts {
     /// Returns a command prefix for host `i`. The caller appends the program.
     pub(crate) fn inside(&self, i: usize) -> Command {
         let mut command = Command::new("nsenter");
-        command.arg(format!("--net=/run/netns/{}", self.space(i)));
+        command.arg(format!("--net=/run/netns/{}", self.namespace(i)));
         command
     }
 
     /// Takes the network link of host `i` down.
     pub(crate) fn cut(&self, i: usize) {
-        ip(&["link", "set", &self.cable(i), "down"]);
+        ip(&["link", "set", &self.veth(i), "down"]);
     }
 
     /// Brings the link back up.
-    pub(crate) fn mend(&self, i: usize) {
-        ip(&["link", "set", &self.cable(i), "up"]);
+    pub(crate) fn reconnect(&self, i: usize) {
+        ip(&["link", "set", &self.veth(i), "up"]);
     }
 
     /// Drops packets that host `i` receives from host `to`.
-    pub(crate) fn deafen(&self, i: usize, to: usize) {
+    pub(crate) fn drop_incoming(&self, i: usize, to: usize) {
         self.filter(i, &["-A", "INPUT", "-s", &self.host(to), "-j", "DROP"]);
     }
 
     /// Drops packets that host `i` sends to host `to`.
-    pub(crate) fn mute(&self, i: usize, to: usize) {
+    pub(crate) fn drop_outgoing(&self, i: usize, to: usize) {
         self.filter(i, &["-A", "OUTPUT", "-d", &self.host(to), "-j", "DROP"]);
     }
 
     /// Drops each packet to host `i` with this probability, including packets from clients.
-    pub(crate) fn lose(&self, i: usize, probability: &str) {
+    pub(crate) fn drop_randomly(&self, i: usize, probability: &str) {
         let random = ["-m", "statistic", "--mode", "random", "--probability", probability];
         self.filter(i, &[&["-A", "INPUT"], random.as_slice(), &["-j", "DROP"]].concat());
     }
 
     /// Removes all packet filters of host `i`.
-    pub(crate) fn hear(&self, i: usize) {
+    pub(crate) fn clear_filters(&self, i: usize) {
         self.filter(i, &["-F"]);
     }
 
     fn filter(&self, i: usize, rule: &[&str]) {
-        let net = format!("--net=/run/netns/{}", self.space(i));
+        let net = format!("--net=/run/netns/{}", self.namespace(i));
         let mut command = Command::new("nsenter");
         let output = command.args([&net, "iptables", "-w"]).args(rule).output();
         let output = output.expect("needs nsenter and iptables");
@@ -132,12 +134,12 @@ impl Hosts {
         self.clocks.iter().for_each(|file| fs::remove_file(file).expect("I/O error"));
     }
 
-    fn space(&self, i: usize) -> String {
+    fn namespace(&self, i: usize) -> String {
         format!("{}-{i}", self.bridge)
     }
 
     /// Returns the name of the bridge's end of the host's veth pair.
-    fn cable(&self, i: usize) -> String {
+    fn veth(&self, i: usize) -> String {
         format!("{}v{i}", self.bridge)
     }
 }
@@ -146,8 +148,8 @@ impl Drop for Hosts {
     fn drop(&mut self) {
         for i in 0..self.clocks.len() {
             // Deleting the namespace would also delete the link, but only asynchronously.
-            try_ip(&["link", "delete", &self.cable(i)]).ok();
-            try_ip(&["netns", "delete", &self.space(i)]).ok();
+            try_ip(&["link", "delete", &self.veth(i)]).ok();
+            try_ip(&["netns", "delete", &self.namespace(i)]).ok();
         }
         // Delete the bridge last, because that releases all these names to the next test.
         try_ip(&["link", "delete", &self.bridge]).ok();
@@ -159,23 +161,23 @@ fn bridge(net: u32) -> String {
 }
 
 /// Tries to claim a subnet by creating its bridge. Returns false if another test has it.
-fn is_taken_up(net: u32) -> bool {
+fn try_claim(net: u32) -> bool {
     let args = ["link", "add", &bridge(net), "type", "bridge"];
     match try_ip(&args) {
         Ok(()) => true,
-        Err(complaint) if complaint.contains("File exists") => false,
-        Err(complaint) => panic!("ip {}: {complaint}", args.join(" ")),
+        Err(stderr_text) if stderr_text.contains("File exists") => false,
+        Err(stderr_text) => panic!("ip {}: {stderr_text}", args.join(" ")),
     }
 }
 
 fn ip(args: &[&str]) {
-    if let Err(complaint) = try_ip(args) {
-        panic!("ip {}: {complaint}", args.join(" "));
+    if let Err(stderr_text) = try_ip(args) {
+        panic!("ip {}: {stderr_text}", args.join(" "));
     }
 }
 
 fn try_ip(args: &[&str]) -> Result<(), String> {
     let output = Command::new("ip").args(args).output().expect("needs ip (iproute2)");
-    let complaint = String::from_utf8_lossy(&output.stderr).into_owned();
-    if output.status.success() { Ok(()) } else { Err(complaint) }
+    let stderr_text = String::from_utf8_lossy(&output.stderr).into_owned();
+    if output.status.success() { Ok(()) } else { Err(stderr_text) }
 }

@@ -8,13 +8,13 @@ use ureq::http::Request;
 
 /// A fully read HTTP response.
 #[derive(Debug, Clone)]
-pub(crate) struct Answer {
+pub(crate) struct Response {
     pub(crate) status: u16,
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) body: String,
 }
 
-impl Answer {
+impl Response {
     /// Parses a complete response, delimited by its length or by the end of the connection.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (head, body) = text.split_once("\r\n\r\n")?;
@@ -25,10 +25,10 @@ impl Answer {
             Some((name.to_owned(), value.trim().to_owned()))
         };
         let headers: Vec<_> = lines.filter_map(header).collect();
-        let answer = Self { status, headers, body: body.to_owned() };
-        match answer.header("transfer-encoding") {
-            Some(_) => Some(Self { body: unchunked(body)?, ..answer }),
-            None => Some(answer),
+        let response = Self { status, headers, body: body.to_owned() };
+        match response.header("transfer-encoding") {
+            Some(_) => Some(Self { body: unchunked(body)?, ..response }),
+            None => Some(response),
         }
     }
 
@@ -83,28 +83,28 @@ fn agent() -> ureq::Agent {
         .into()
 }
 
-fn read(mut answer: http::Response<ureq::Body>) -> Result<Answer, String> {
+fn read(mut response: http::Response<ureq::Body>) -> Result<Response, String> {
     let mut body = String::new();
-    let reader = answer.body_mut().as_reader();
+    let reader = response.body_mut().as_reader();
     reader.take(64 * 1024 * 1024).read_to_string(&mut body).map_err(|error| error.to_string())?;
-    let headers = answer
+    let headers = response
         .headers()
         .iter()
         .map(|(name, value)| {
             (name.to_string(), String::from_utf8_lossy(value.as_bytes()).into_owned())
         })
         .collect();
-    Ok(Answer { status: answer.status().as_u16(), headers, body })
+    Ok(Response { status: response.status().as_u16(), headers, body })
 }
 
 /// Sends a request with an optional `Authorization` header.
-pub(crate) fn ask(
+pub(crate) fn request(
     address: &str,
     method: &str,
     path: &str,
     authorization: Option<&str>,
     body: Option<&str>,
-) -> Result<Answer, String> {
+) -> Result<Response, String> {
     read(send(address, method, path, authorization, body)?)
 }
 
@@ -123,26 +123,26 @@ fn send(
         request = request.header("Authorization", authorization);
     }
     let agent = agent();
-    let answer = match body {
+    let response = match body {
         Some(body) => agent.run(request.body(body).map_err(|error| error.to_string())?),
         None => agent.run(request.body(()).map_err(|error| error.to_string())?),
     };
-    answer.map_err(|error| error.to_string())
+    response.map_err(|error| error.to_string())
 }
 
 /// Sends a request whose response may be endless. Returns the status and up to `lines_max` lines of a stream,
 /// or the whole body as one line.
-pub(crate) fn ask_for(
+pub(crate) fn request_lines(
     address: &str,
     (method, path): (&str, &str),
     authorization: Option<&str>,
     body: Option<&str>,
     lines_max: usize,
 ) -> Result<(u16, Vec<String>), String> {
-    let mut answer = send(address, method, path, authorization, body)?;
-    let status = answer.status().as_u16();
-    let kind = answer.headers().get("content-type").cloned();
-    let reader = BufReader::new(answer.body_mut().as_reader().take(64 * 1024 * 1024));
+    let mut response = send(address, method, path, authorization, body)?;
+    let status = response.status().as_u16();
+    let kind = response.headers().get("content-type").cloned();
+    let reader = BufReader::new(response.body_mut().as_reader().take(64 * 1024 * 1024));
     let lines_max = match kind {
         Some(kind) if kind == "application/x-ndjson" => lines_max,
         Some(_) => 1,
@@ -154,44 +154,44 @@ pub(crate) fn ask_for(
 
 /// A client that reuses its connection.
 #[derive(Debug)]
-pub(crate) struct Lasting {
+pub(crate) struct KeepAliveClient {
     agent: ureq::Agent,
     base: String,
 }
 
-impl Lasting {
+impl KeepAliveClient {
     pub(crate) fn new(address: &str) -> Self {
         Self { agent: agent(), base: format!("http://{address}") }
     }
 
-    pub(crate) fn get(&self, path: &str) -> Answer {
-        let answer = self.agent.get(format!("{}{path}", self.base)).call();
-        read(answer.expect("request failed")).expect("request failed")
+    pub(crate) fn get(&self, path: &str) -> Response {
+        let response = self.agent.get(format!("{}{path}", self.base)).call();
+        read(response.expect("request failed")).expect("request failed")
     }
 
-    pub(crate) fn post(&self, path: &str, body: &str) -> Answer {
+    pub(crate) fn post(&self, path: &str, body: &str) -> Response {
         let request = self.agent.post(format!("{}{path}", self.base));
-        let answer = request.header("Content-Type", "application/json").send(body);
-        read(answer.expect("request failed")).expect("request failed")
+        let response = request.header("Content-Type", "application/json").send(body);
+        read(response.expect("request failed")).expect("request failed")
     }
 }
 
 /// Sends a GET request. Only connection failures are errors; HTTP error statuses are not.
-pub(crate) fn get(address: &str, path: &str) -> Result<Answer, String> {
-    ask(address, "GET", path, None, None)
+pub(crate) fn get(address: &str, path: &str) -> Result<Response, String> {
+    request(address, "GET", path, None, None)
 }
 
 /// Submits a job with an `Idempotency-Key` header.
-pub(crate) fn submit_once(address: &str, key: &str, body: &str) -> Result<Answer, String> {
+pub(crate) fn submit_with_key(address: &str, key: &str, body: &str) -> Result<Response, String> {
     let request = agent().post(format!("http://{address}/api/v0/jobs"));
     let request = request.header("Content-Type", "application/json");
-    let answer = request.header("Idempotency-Key", key).send(body);
-    read(answer.map_err(|error| error.to_string())?)
+    let response = request.header("Idempotency-Key", key).send(body);
+    read(response.map_err(|error| error.to_string())?)
 }
 
 /// Sends a POST request with a JSON body.
-pub(crate) fn post(address: &str, path: &str, body: &str) -> Result<Answer, String> {
-    ask(address, "POST", path, None, Some(body))
+pub(crate) fn post(address: &str, path: &str, body: &str) -> Result<Response, String> {
+    request(address, "POST", path, None, Some(body))
 }
 
 /// Downloads a file and returns its content type and bytes.
@@ -200,11 +200,11 @@ pub(crate) fn file(
     path: &str,
     authorization: &str,
 ) -> Result<(String, Vec<u8>), String> {
-    let mut answer = send(address, "GET", path, Some(authorization), None)?;
-    let kind = answer.headers().get("content-type").cloned();
+    let mut response = send(address, "GET", path, Some(authorization), None)?;
+    let kind = response.headers().get("content-type").cloned();
     let kind = kind.and_then(|kind| kind.to_str().map(str::to_owned).ok()).unwrap_or_default();
     let mut bytes = Vec::new();
-    let reader = answer.body_mut().as_reader();
+    let reader = response.body_mut().as_reader();
     reader.take(64 * 1024 * 1024).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
     Ok((kind, bytes))
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use super::{PATIENCE, http};
+use super::{TIMEOUT, http};
 
 /// Settings of the clients.
 #[derive(Debug, Clone, Copy)]
@@ -14,7 +14,7 @@ pub(crate) struct Clients {
     /// Delay between the requests of one client.
     pub(crate) pace: Duration,
     /// Whether to tolerate server errors and `NO_SUCH_ACTION`.
-    pub(crate) meet_failures: bool,
+    pub(crate) tolerate_errors: bool,
     /// Whether to read each accepted job back from another replica.
     pub(crate) reads: bool,
     /// Builds the job for an idempotency key and sequence number. It must be deterministic.
@@ -26,7 +26,7 @@ impl Default for Clients {
         Self {
             count: 1,
             pace: Duration::from_millis(100),
-            meet_failures: false,
+            tolerate_errors: false,
             reads: false,
             body: |_, _| r#"{"action":"noop"}"#.to_owned(),
         }
@@ -53,7 +53,7 @@ pub(crate) struct Load {
 struct Shared {
     addresses: Mutex<Vec<String>>,
     accepted: Mutex<Vec<Accepted>>,
-    is_over: AtomicBool,
+    should_stop: AtomicBool,
 }
 
 impl Load {
@@ -61,7 +61,7 @@ impl Load {
         let shared = Arc::new(Shared {
             addresses: Mutex::new(addresses),
             accepted: Mutex::default(),
-            is_over: AtomicBool::new(false),
+            should_stop: AtomicBool::new(false),
         });
         let client = |client| {
             let shared = Arc::clone(&shared);
@@ -72,7 +72,7 @@ impl Load {
     }
 
     /// Replaces the addresses that the clients use.
-    pub(crate) fn ask(&self, addresses: Vec<String>) {
+    pub(crate) fn set_addresses(&self, addresses: Vec<String>) {
         *lock(&self.shared.addresses) = addresses;
     }
 
@@ -83,7 +83,7 @@ impl Load {
 
     /// Stops the clients and returns all accepted jobs.
     pub(crate) fn end(&mut self) -> Vec<Accepted> {
-        self.shared.is_over.store(true, Ordering::Relaxed);
+        self.shared.should_stop.store(true, Ordering::Relaxed);
         for client in self.clients.drain(..) {
             client.join().expect("thread panicked");
         }
@@ -94,7 +94,7 @@ impl Load {
 impl Drop for Load {
     fn drop(&mut self) {
         // After a test failure, let the clients stop without joining them.
-        self.shared.is_over.store(true, Ordering::Relaxed);
+        self.shared.should_stop.store(true, Ordering::Relaxed);
     }
 }
 
@@ -115,13 +115,13 @@ fn submit(client: usize, how: Clients, shared: &Shared) {
         let (key, began) = (format!("client-{client}-{turn}"), Instant::now());
         let body = (how.body)(&key, turn);
         loop {
-            if shared.is_over.load(Ordering::Relaxed) {
+            if shared.should_stop.load(Ordering::Relaxed) {
                 return;
             }
             let known = lock(&shared.addresses).clone();
-            let seen = match http::submit_once(&known[at % known.len()], &key, &body) {
-                Ok(answer) if answer.status == 202 => {
-                    let id = answer.json()["id"].as_str().expect("no ID").to_owned();
+            let seen = match http::submit_with_key(&known[at % known.len()], &key, &body) {
+                Ok(response) if response.status == 202 => {
+                    let id = response.json()["id"].as_str().expect("no ID").to_owned();
                     let (when, took) = (Instant::now(), began.elapsed());
                     if how.reads {
                         let path = format!("/api/v0/jobs/{id}");
@@ -130,15 +130,19 @@ fn submit(client: usize, how: Clients, shared: &Shared) {
                     lock(&shared.accepted).push(Accepted { id, key, body, at: when, took });
                     break;
                 }
-                Ok(answer) => {
+                Ok(response) => {
                     // Right after the first start no worker has registered yet, so no action is known.
-                    let is_failure = answer.status >= 500 || answer.body.contains("NO_SUCH_ACTION");
-                    assert!(answer.status == 503 || how.meet_failures && is_failure, "{answer:?}");
-                    format!("{answer:?}")
+                    let is_failure =
+                        response.status >= 500 || response.body.contains("NO_SUCH_ACTION");
+                    assert!(
+                        response.status == 503 || how.tolerate_errors && is_failure,
+                        "{response:?}"
+                    );
+                    format!("{response:?}")
                 }
                 Err(error) => error,
             };
-            assert!(began.elapsed() < PATIENCE, "{key} was not accepted: {seen}");
+            assert!(began.elapsed() < TIMEOUT, "{key} was not accepted: {seen}");
             at += 1;
             thread::sleep(how.pace);
         }

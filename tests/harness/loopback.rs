@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 /// Returns the second and third byte of the next cluster's addresses.
 pub(super) fn next_net() -> (u8, u8) {
-    static OF_PROCESS: LazyLock<(u8, TcpListener)> = LazyLock::new(claim);
+    static PROCESS_NET: LazyLock<(u8, TcpListener)> = LazyLock::new(claim);
     static CLUSTERS: AtomicU8 = AtomicU8::new(1);
-    (OF_PROCESS.0, CLUSTERS.fetch_add(1, Ordering::Relaxed))
+    (PROCESS_NET.0, CLUSTERS.fetch_add(1, Ordering::Relaxed))
 }
 
 /// Claims a second byte for as long as the returned listener lives. Values from 64 up are reserved for tests

@@ -3,7 +3,7 @@
 use std::fs;
 
 /// Returns the anonymous resident memory in KiB, or `None` if the process has exited.
-pub(crate) fn own_kib(pid: u32) -> Option<u64> {
+pub(crate) fn anonymous_kib(pid: u32) -> Option<u64> {
     kib(pid, "RssAnon:")
 }
 

@@ -2,9 +2,9 @@
 
 use std::str::FromStr;
 
-pub(crate) fn number<T: FromStr>(name: &str, usual: T) -> T {
+pub(crate) fn number<T: FromStr>(name: &str, default: T) -> T {
     match std::env::var(name) {
         Ok(text) => text.parse().unwrap_or_else(|_| panic!("{name} must be a number, not {text}")),
-        Err(_) => usual,
+        Err(_) => default,
     }
 }

@@ -21,7 +21,7 @@ pub(crate) struct Run {
 }
 
 /// Runs `stint ARGS...` to completion with the given stdin.
-pub(crate) fn stint_told(args: &[&str], told: &str) -> Run {
+pub(crate) fn stint_with_stdin(args: &[&str], input: &str) -> Run {
     use std::io::Write as _;
     let mut child = Command::new(STINT)
         .args(args)
@@ -31,17 +31,17 @@ pub(crate) fn stint_told(args: &[&str], told: &str) -> Run {
         .spawn()
         .expect("spawn failed");
     // The program may exit without reading its input.
-    drop(child.stdin.take().expect("no pipe").write_all(told.as_bytes()));
+    drop(child.stdin.take().expect("no pipe").write_all(input.as_bytes()));
     run(&child.wait_with_output().expect("wait failed"))
 }
 
 /// Runs `stint ARGS...` to completion.
 pub(crate) fn stint(args: &[&str]) -> Run {
-    stint_of(&under_test(), args)
+    run_program(&under_test(), args)
 }
 
 /// Like `stint`, but runs the given executable.
-pub(crate) fn stint_of(program: &Path, args: &[&str]) -> Run {
+pub(crate) fn run_program(program: &Path, args: &[&str]) -> Run {
     let output = Command::new(program)
         .args(args)
         .env_remove("STINT_ADDRESS")

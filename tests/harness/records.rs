@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use chrono::{DateTime, Utc};
 use serde_json::Value;
-use stint_client::{Timestamp as Told, v0};
+use stint_client::{Timestamp as ApiTimestamp, v0};
 use stint_core::{
     Attempt, AttemptEnd, CapacityMap, DefaultedFields, Epoch, Event, Job, JobExtra, JobId, JobSpec,
     LeaseId, Names, Policy, Skip, SkipReason, Status, TickOutcome, TickRecord, Timestamp, WorkerId,
@@ -77,49 +77,57 @@ pub(crate) fn end(host: &str, job: &Value) -> FinalJob {
 }
 
 /// Returns whether the job has reached a final status.
-pub(crate) fn is_over(job: &Value) -> bool {
+pub(crate) fn is_finished(job: &Value) -> bool {
     ["done", "error", "cancel", "deleted"].iter().any(|status| job["status"] == *status)
 }
 
 /// Fetches a job's output lines from replica `i`.
 pub(crate) fn lines(cluster: &Cluster, i: usize, id: &str) -> Vec<String> {
-    let answer = cluster.get(i, &format!("/api/v0/jobs/{id}/logs")).expect("request failed").json();
-    let lines = answer.as_array().expect("no lines").iter();
+    let response =
+        cluster.get(i, &format!("/api/v0/jobs/{id}/logs")).expect("request failed").json();
+    let lines = response.as_array().expect("no lines").iter();
     lines.map(|line| line["data"].as_str().expect("not a string").to_owned()).collect()
 }
 
 /// Asserts that every accepted job exists and has finished, and that no other job exists.
-pub(crate) fn are_kept(calls: Vec<Call>, finals: Vec<FinalJob>, may_fail: bool) {
+pub(crate) fn assert_jobs_kept(calls: Vec<Call>, finals: Vec<FinalJob>, may_fail: bool) {
     let members = finals.iter().map(|end| end.host.clone()).collect();
     let healed_at_index = Some(0);
     let seen = History { calls, finals, members, may_fail, healed_at_index, ..History::default() };
-    let wrong = judge(&seen, &[KEPT]);
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    let errors = judge(&seen, &[KEPT]);
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 
-fn at(time: Option<&Told>) -> Timestamp {
+fn at(time: Option<&ApiTimestamp>) -> Timestamp {
     let ms = time.map_or(0, |at| at.seconds * 1_000 + i64::from(at.nanos) / 1_000_000);
     Timestamp::from_ms(u64::try_from(ms).expect("time out of range"))
 }
 
 /// Converts a cron tick from the API.
-pub(crate) fn tick(told: &v0::CronTick) -> TickRecord {
-    let job = (!told.job_id.is_empty()).then(|| id(&told.job_id));
-    let reason = SkipReason::ALL.into_iter().find(|reason| reason.name() == told.skip_reason);
+pub(crate) fn tick(received: &v0::CronTick) -> TickRecord {
+    let job = (!received.job_id.is_empty()).then(|| id(&received.job_id));
+    let reason = SkipReason::ALL.into_iter().find(|reason| reason.name() == received.skip_reason);
     let fate = match (reason, job) {
         (Some(reason), job) => TickOutcome::Skipped(Skip { reason, job }),
-        (None, Some(job)) if told.skip_reason.is_empty() => TickOutcome::Fired(job),
-        (None, _) => panic!("the tick has no outcome: {told:?}"),
+        (None, Some(job)) if received.skip_reason.is_empty() => TickOutcome::Fired(job),
+        (None, _) => panic!("the tick has no outcome: {received:?}"),
     };
-    let (first, last) = (at(told.first.as_ref()), at(told.last.as_ref()));
-    let worker = (!told.worker_id.is_empty()).then(|| id(&told.worker_id));
-    TickRecord { first, last, count: told.count, at: at(told.decided_at.as_ref()), fate, worker }
+    let (first, last) = (at(received.first.as_ref()), at(received.last.as_ref()));
+    let worker = (!received.worker_id.is_empty()).then(|| id(&received.worker_id));
+    TickRecord {
+        first,
+        last,
+        count: received.count,
+        at: at(received.decided_at.as_ref()),
+        fate,
+        worker,
+    }
 }
 
 /// Converts a job from a watch event. Fields that the API does not expose get their defaults.
-fn job(told: &v0::Job) -> Arc<Job> {
-    let status = Status::ALL.into_iter().find(|status| status.name() == told.status);
-    let status = status.unwrap_or_else(|| panic!("unknown status: {told:?}"));
+fn job(received: &v0::Job) -> Arc<Job> {
+    let status = Status::ALL.into_iter().find(|status| status.name() == received.status);
+    let status = status.unwrap_or_else(|| panic!("unknown status: {received:?}"));
     let attempt = |attempt: &v0::Attempt| Attempt {
         number: attempt.number,
         worker: id(&attempt.worker_id),
@@ -131,20 +139,20 @@ fn job(told: &v0::Job) -> Arc<Job> {
         end: (!attempt.end.is_empty())
             .then(|| (at(attempt.ended_at.as_ref()), AttemptEnd::WorkerShutdown)),
     };
-    let capacity = told.capacity_map.iter().flat_map(|map| &map.entries);
+    let capacity = received.capacity_map.iter().flat_map(|map| &map.entries);
     let capacity = capacity.map(|(name, has)| (name.clone(), u64::try_from(*has).unwrap_or(0)));
-    let parameters = told.parameters.clone().map(|map| map.entries.into_iter().collect());
+    let parameters = received.parameters.clone().map(|map| map.entries.into_iter().collect());
     let more = JobExtra {
         delete_requested: status == Status::Deleted,
-        attempt_count: told.attempt,
-        attempts: told.attempts.iter().map(attempt).collect(),
+        attempt_count: received.attempt,
+        attempts: received.attempts.iter().map(attempt).collect(),
         ..JobExtra::default()
     };
     Arc::new(Job {
-        id: id(&told.id),
-        retry_from: id(&told.retry_from_id),
+        id: id(&received.id),
+        retry_from: id(&received.retry_from_id),
         spec: JobSpec {
-            action: told.action.clone(),
+            action: received.action.clone(),
             parameters,
             capacity_map: Some(capacity.collect()),
             deadline: None,
@@ -154,10 +162,10 @@ fn job(told: &v0::Job) -> Arc<Job> {
         status,
         sequence: 0,
         created_at: Timestamp::default(),
-        scheduled_at: at(told.scheduled_at.as_ref()),
-        last_updated: at(told.last_updated.as_ref()),
-        retries_left: told.retries_left,
-        retries_total: told.retries_total,
+        scheduled_at: at(received.scheduled_at.as_ref()),
+        last_updated: at(received.last_updated.as_ref()),
+        retries_left: received.retries_left,
+        retries_total: received.retries_total,
         from_config: Names::default(),
         defaulted: DefaultedFields::default(),
         more: more.into(),
@@ -165,9 +173,11 @@ fn job(told: &v0::Job) -> Arc<Job> {
 }
 
 /// Converts a watch message, or returns `None` if it is not about a job.
-fn event(told: &v0::WatchResponse) -> Option<Event> {
-    let job = || job(told.job.as_ref().unwrap_or_else(|| panic!("the event has no job: {told:?}")));
-    Some(match told.kind.as_str() {
+fn event(received: &v0::WatchResponse) -> Option<Event> {
+    let job = || {
+        job(received.job.as_ref().unwrap_or_else(|| panic!("the event has no job: {received:?}")))
+    };
+    Some(match received.kind.as_str() {
         "job_submitted" => Event::Submitted(job()),
         "job_due" => Event::Due(job()),
         "job_claimed" => Event::Claimed(job()),
@@ -176,10 +186,10 @@ fn event(told: &v0::WatchResponse) -> Option<Event> {
         "job_worker_returned" => Event::WorkerReturned(job()),
         "job_resurrected" => Event::Resurrected(job()),
         "job_awaits_children" => Event::AwaitsChildren(job()),
-        "job_deleted" if told.job.is_none() => Event::Deleted(id(&told.name)),
+        "job_deleted" if received.job.is_none() => Event::Deleted(id(&received.name)),
         "job_ended" | "job_expired" | "job_deleted" => Event::Ended(job()),
         kind => {
-            assert!(!kind.starts_with("job_"), "unknown job event: {told:?}");
+            assert!(!kind.starts_with("job_"), "unknown job event: {received:?}");
             return None;
         }
     })
@@ -187,11 +197,14 @@ fn event(told: &v0::WatchResponse) -> Option<Event> {
 
 /// Groups the job events of a watch by log index, with their arrival times. `None` marks a gap in the watch.
 /// All workers are assumed to have `capacity`.
-pub(crate) fn entries(told: &[watcher::Told], capacity: &CapacityMap) -> BTreeMap<u64, Entry> {
+pub(crate) fn entries(
+    received: &[watcher::WatchRecord],
+    capacity: &CapacityMap,
+) -> BTreeMap<u64, Entry> {
     let mut entries: BTreeMap<u64, Entry> = BTreeMap::new();
     let mut held: BTreeMap<JobId, Arc<Job>> = BTreeMap::new();
     let mut follows_gap = false;
-    for (came_at, message) in told {
+    for (received_at, message) in received {
         let Some(message) = message else {
             follows_gap = true;
             held.clear();
@@ -203,7 +216,7 @@ pub(crate) fn entries(told: &[watcher::Told], capacity: &CapacityMap) -> BTreeMa
             held.retain(|_, job| job.status.is_running());
         }
         let entry = entries.entry(message.index).or_insert_with(|| Entry {
-            at: *came_at,
+            at: *received_at,
             follows_gap: std::mem::take(&mut follows_gap),
             time: at(message.at.as_ref()),
             ..Entry::default()

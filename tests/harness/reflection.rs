@@ -20,15 +20,15 @@ use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1::{ServerReflectionRequest, ServerReflectionResponse};
 
 /// Longer than any call in a test takes.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A channel that sends the caller's token.
-type Authorized = InterceptedService<Channel, Bearer>;
+type AuthorizedChannel = InterceptedService<Channel, Bearer>;
 
 /// A dynamic client for all API methods of one server.
 pub(crate) struct Methods {
     runtime: tokio::runtime::Runtime,
-    line: Authorized,
+    connection: AuthorizedChannel,
     /// The methods by name. Names are unique across services.
     pub(crate) by_name: BTreeMap<String, MethodDescriptor>,
 }
@@ -54,8 +54,8 @@ impl Methods {
         let value = token.map(|token| format!("Bearer {token}").parse().expect("invalid header"));
         let endpoint = Endpoint::new(format!("http://{address}")).expect("invalid endpoint");
         let channel = runtime.block_on(endpoint.connect()).expect("connection failed");
-        let line = InterceptedService::new(channel, Bearer(value));
-        let files = runtime.block_on(files(line.clone()));
+        let connection = InterceptedService::new(channel, Bearer(value));
+        let files = runtime.block_on(files(connection.clone()));
         let mut pool = DescriptorPool::new();
         pool.add_file_descriptor_protos(files).expect("invalid descriptors");
         let services: Vec<_> = pool.services().collect();
@@ -63,10 +63,10 @@ impl Methods {
         let methods = methods.flat_map(|service| service.methods().collect::<Vec<_>>());
         let mut by_name = BTreeMap::new();
         for method in methods {
-            let former = by_name.insert(method.name().to_owned(), method);
-            assert!(former.is_none(), "duplicate method name: {former:?}");
+            let previous = by_name.insert(method.name().to_owned(), method);
+            assert!(previous.is_none(), "duplicate method name: {previous:?}");
         }
-        Self { runtime, line, by_name }
+        Self { runtime, connection, by_name }
     }
 
     /// Returns the paths of all methods.
@@ -84,28 +84,28 @@ impl Methods {
         &self,
         method: &MethodDescriptor,
         request: DynamicMessage,
-        answers_max: usize,
+        responses_max: usize,
     ) -> Result<Vec<DynamicMessage>, Status> {
         let path = PathAndQuery::try_from(path(method)).expect("invalid path");
-        let mut client = tonic::client::Grpc::new(self.line.clone());
+        let mut client = tonic::client::Grpc::new(self.connection.clone());
         let calling = async {
             client.ready().await.expect("connection failed");
             // A unary response can be read as a stream of one message.
-            let codec = Dynamic(method.output());
+            let codec = DynamicCodec(method.output());
             let mut stream =
                 client.server_streaming(Request::new(request), path, codec).await?.into_inner();
-            let mut answers = Vec::new();
-            while answers.len() < answers_max {
+            let mut responses = Vec::new();
+            while responses.len() < responses_max {
                 match stream.message().await? {
-                    Some(answer) => answers.push(answer),
+                    Some(response) => responses.push(response),
                     None => break,
                 }
             }
-            Ok(answers)
+            Ok(responses)
         };
-        let answers =
-            self.runtime.block_on(async { tokio::time::timeout(PATIENCE, calling).await });
-        answers.unwrap_or_else(|_| panic!("{}: no response", method.full_name()))
+        let responses =
+            self.runtime.block_on(async { tokio::time::timeout(TIMEOUT, calling).await });
+        responses.unwrap_or_else(|_| panic!("{}: no response", method.full_name()))
     }
 }
 
@@ -115,19 +115,18 @@ fn path(method: &MethodDescriptor) -> String {
 }
 
 /// Fetches all file descriptors that the stint services need.
-async fn files(line: Authorized) -> Vec<FileDescriptorProto> {
-    let mut client = ServerReflectionClient::new(line);
-    let answer = ask(&mut client, MessageRequest::ListServices(String::new())).await;
-    let MessageResponse::ListServicesResponse(services) = answer else {
-        panic!("expected a service list: {answer:?}");
+async fn files(connection: AuthorizedChannel) -> Vec<FileDescriptorProto> {
+    let mut client = ServerReflectionClient::new(connection);
+    let response = send(&mut client, MessageRequest::ListServices(String::new())).await;
+    let MessageResponse::ListServicesResponse(services) = response else {
+        panic!("expected a service list: {response:?}");
     };
     let ours = services.service.into_iter().filter(|one| one.name.starts_with("stint."));
     let mut wanted: Vec<_> =
         ours.map(|one| MessageRequest::FileContainingSymbol(one.name)).collect();
     let mut found: BTreeMap<String, FileDescriptorProto> = BTreeMap::new();
-    while let Some(question) = wanted.pop() {
-        let MessageResponse::FileDescriptorResponse(files) = ask(&mut client, question).await
-        else {
+    while let Some(query) = wanted.pop() {
+        let MessageResponse::FileDescriptorResponse(files) = send(&mut client, query).await else {
             panic!("expected a file descriptor");
         };
         for file in files.file_descriptor_proto {
@@ -140,39 +139,40 @@ async fn files(line: Authorized) -> Vec<FileDescriptorProto> {
     found.into_values().collect()
 }
 
-async fn ask(
-    client: &mut ServerReflectionClient<Authorized>,
-    question: MessageRequest,
+async fn send(
+    client: &mut ServerReflectionClient<AuthorizedChannel>,
+    query: MessageRequest,
 ) -> MessageResponse {
-    let request = ServerReflectionRequest { host: String::new(), message_request: Some(question) };
-    let answers = client.server_reflection_info(tokio_stream::once(request)).await;
-    let answer =
-        answers.expect("request failed").into_inner().message().await.expect("request failed");
-    let answer = answer.and_then(|answer: ServerReflectionResponse| answer.message_response);
-    answer.expect("request failed")
+    let request = ServerReflectionRequest { host: String::new(), message_request: Some(query) };
+    let responses = client.server_reflection_info(tokio_stream::once(request)).await;
+    let response =
+        responses.expect("request failed").into_inner().message().await.expect("request failed");
+    let response =
+        response.and_then(|response: ServerReflectionResponse| response.message_response);
+    response.expect("request failed")
 }
 
 /// A codec for messages that are known only by their descriptors.
-struct Dynamic(MessageDescriptor);
+struct DynamicCodec(MessageDescriptor);
 
-impl Codec for Dynamic {
+impl Codec for DynamicCodec {
     type Encode = DynamicMessage;
     type Decode = DynamicMessage;
-    type Encoder = Writes;
-    type Decoder = Reads;
+    type Encoder = DynamicEncoder;
+    type Decoder = DynamicDecoder;
 
-    fn encoder(&mut self) -> Writes {
-        Writes
+    fn encoder(&mut self) -> DynamicEncoder {
+        DynamicEncoder
     }
 
-    fn decoder(&mut self) -> Reads {
-        Reads(self.0.clone())
+    fn decoder(&mut self) -> DynamicDecoder {
+        DynamicDecoder(self.0.clone())
     }
 }
 
-struct Writes;
+struct DynamicEncoder;
 
-impl Encoder for Writes {
+impl Encoder for DynamicEncoder {
     type Item = DynamicMessage;
     type Error = Status;
 
@@ -181,9 +181,9 @@ impl Encoder for Writes {
     }
 }
 
-struct Reads(MessageDescriptor);
+struct DynamicDecoder(MessageDescriptor);
 
-impl Decoder for Reads {
+impl Decoder for DynamicDecoder {
     type Item = DynamicMessage;
     type Error = Status;
 

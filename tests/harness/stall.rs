@@ -93,8 +93,8 @@ impl Stall {
         let device = &self.device;
         match self.version {
             Version::One => {
-                for way in ["read", "write"] {
-                    let file = format!("blkio.throttle.{way}_bps_device");
+                for direction in ["read", "write"] {
+                    let file = format!("blkio.throttle.{direction}_bps_device");
                     write(&file, format!("{device} {bytes}"));
                 }
             }

@@ -11,13 +11,13 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use super::http::Answer;
+use super::http::Response;
 
 /// A client connection.
 pub(crate) type Client = StreamOwned<ClientConnection, TcpStream>;
 
 /// Read timeout.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Connects to a server and verifies its `name` against `ca`. If `own` is set, presents the client
 /// certificate `own.pem` with the key `own.key`.
@@ -28,13 +28,13 @@ pub(crate) fn connect(
     own: Option<&Path>,
 ) -> Result<Client, String> {
     let stream = TcpStream::connect(address).map_err(|error| error.to_string())?;
-    stream.set_read_timeout(Some(PATIENCE)).expect("setsockopt failed");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("setsockopt failed");
     stream.set_nodelay(true).expect("setsockopt failed");
-    speak(stream, name, ca, own)
+    handshake(stream, name, ca, own)
 }
 
 /// Performs the handshake on an existing connection.
-fn speak(
+fn handshake(
     mut stream: TcpStream,
     name: &str,
     ca: &Path,
@@ -80,42 +80,43 @@ pub(crate) fn shown(address: &str, ca: &Path) -> Result<CertificateDer<'static>,
 }
 
 /// Sends an HTTPS request with an optional `Authorization` header.
-pub(crate) fn ask(
+pub(crate) fn request(
     address: &str,
     ca: &Path,
     (method, path): (&str, &str),
     authorization: Option<&str>,
     body: Option<&str>,
-) -> Result<Answer, String> {
+) -> Result<Response, String> {
     let authorization =
         authorization.map(|value| format!("Authorization: {value}\r\n")).unwrap_or_default();
     let client = connect(address, host(address), ca, None)?;
-    answer(client, address, (method, path), &authorization, body.unwrap_or_default())
+    exchange(client, address, (method, path), &authorization, body.unwrap_or_default())
 }
 
 /// Sends an HTTPS request with a custom timeout and extra header lines.
-pub(crate) fn ask_within(
-    patience: Duration,
+pub(crate) fn request_with_timeout(
+    timeout: Duration,
     address: &str,
     ca: &Path,
     what: (&str, &str),
     header: &str,
     body: &str,
-) -> Result<Answer, String> {
-    let place = address.parse().expect("no address");
-    let stream = TcpStream::connect_timeout(&place, patience).map_err(|error| error.to_string())?;
-    stream.set_read_timeout(Some(patience)).expect("setsockopt failed");
-    stream.set_write_timeout(Some(patience)).expect("setsockopt failed");
-    answer(speak(stream, host(address), ca, None)?, address, what, header, body)
+) -> Result<Response, String> {
+    let socket_address = address.parse().expect("no address");
+    let stream =
+        TcpStream::connect_timeout(&socket_address, timeout).map_err(|error| error.to_string())?;
+    stream.set_read_timeout(Some(timeout)).expect("setsockopt failed");
+    stream.set_write_timeout(Some(timeout)).expect("setsockopt failed");
+    exchange(handshake(stream, host(address), ca, None)?, address, what, header, body)
 }
 
-fn answer(
+fn exchange(
     mut client: Client,
     address: &str,
     (method, path): (&str, &str),
     header: &str,
     body: &str,
-) -> Result<Answer, String> {
+) -> Result<Response, String> {
     let length = body.len();
     let request = format!(
         "{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n{header}\
@@ -124,7 +125,7 @@ fn answer(
     client.write_all(request.as_bytes()).map_err(|error| error.to_string())?;
     let mut text = String::new();
     client.read_to_string(&mut text).map_err(|error| format!("{error}, after {text:?}"))?;
-    Answer::parse(&text).ok_or(text)
+    Response::parse(&text).ok_or(text)
 }
 
 fn host(address: &str) -> &str {

@@ -9,10 +9,10 @@ use stint_client::{Client, Code, Error, WatchRange};
 use tokio::sync::watch;
 
 /// An event and its arrival time. `None` marks a gap where restarts may have lost events.
-pub(crate) type Told = (Duration, Option<WatchResponse>);
+pub(crate) type WatchRecord = (Duration, Option<WatchResponse>);
 
 pub(crate) struct Watcher {
-    told: Arc<Mutex<Vec<Told>>>,
+    events: Arc<Mutex<Vec<WatchRecord>>>,
     stop: watch::Sender<bool>,
     thread: JoinHandle<()>,
 }
@@ -26,22 +26,22 @@ pub(crate) fn now() -> Duration {
 impl Watcher {
     /// Starts watching these event kinds, or all kinds if the list is empty.
     pub(crate) fn start(client: Client, kinds: &[&str]) -> Self {
-        let told = Arc::new(Mutex::new(Vec::new()));
+        let events = Arc::new(Mutex::new(Vec::new()));
         let (stop, stopping) = watch::channel(false);
         let kinds: Vec<_> = kinds.iter().map(|kind| (*kind).to_owned()).collect();
         let thread = std::thread::spawn({
-            let told = Arc::clone(&told);
+            let events = Arc::clone(&events);
             move || {
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-                runtime.expect("no runtime").block_on(follow(&client, &kinds, &told, stopping));
+                runtime.expect("no runtime").block_on(follow(&client, &kinds, &events, stopping));
             }
         });
-        Self { told, stop, thread }
+        Self { events, stop, thread }
     }
 
     /// Returns the events received so far.
-    pub(crate) fn told(&self) -> MutexGuard<'_, Vec<Told>> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn events(&self) -> MutexGuard<'_, Vec<WatchRecord>> {
+        self.events.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn end(self) {
@@ -53,10 +53,10 @@ impl Watcher {
 async fn follow(
     client: &Client,
     kinds: &[String],
-    told: &Mutex<Vec<Told>>,
+    events: &Mutex<Vec<WatchRecord>>,
     mut stopping: watch::Receiver<bool>,
 ) {
-    let note = |event| told.lock().unwrap_or_else(PoisonError::into_inner).push((now(), event));
+    let record = |event| events.lock().unwrap_or_else(PoisonError::into_inner).push((now(), event));
     let mut from = Some(0);
     loop {
         let mut watch = client.watch(WatchRange { from, kinds: kinds.to_vec() });
@@ -67,14 +67,14 @@ async fn follow(
             };
             match event {
                 Ok(event) if event.kind == "bookmark" => {}
-                Ok(event) => note(Some(event)),
+                Ok(event) => record(Some(event)),
                 Err(error) => break error,
             }
         };
         // Replicas keep recent events in memory, and after a restart only those since their last checkpoint.
         // If all replicas restarted, some events may be gone.
         if matches!(error, Error::Refused { code: Code::Compacted, .. }) {
-            note(None);
+            record(None);
             from = None;
         } else {
             assert!(matches!(error, Error::Unreachable { .. }), "the watch failed: {error}");

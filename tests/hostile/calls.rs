@@ -8,7 +8,7 @@ use http::{HeaderMap, Method, Request};
 use prost::bytes::{BufMut as _, Bytes, BytesMut};
 
 /// Longer than any of these calls takes.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A replica takes a second to reject an oversized message, so calls run on several connections at once.
 const CONNECTIONS: usize = 6;
@@ -58,12 +58,12 @@ pub(crate) fn all(methods: &[String]) -> Vec<Call> {
         call("invalid gzip data", path, framed(1, 4, b"nope"), &gzip, INVALID);
         let snappy = [("grpc-encoding", "snappy")];
         call("snappy", path, framed(1, 1, b"x"), &snappy, UNIMPLEMENTED);
-        let is_of_files = path.starts_with("/stint.v0.Declarations/");
-        let large = vec![0; if is_of_files { 17 << 20 } else { 5 << 20 }];
+        let is_declarations = path.starts_with("/stint.v0.Declarations/");
+        let large = vec![0; if is_declarations { 17 << 20 } else { 5 << 20 }];
         call("an oversized message", path, framed(0, large.len(), &large), &[], &["8", "11"]);
         call("an announced 4 GiB", path, framed(0, 0xffff_ffff, b"x"), &[], &["8", "11"]);
-        let past = [("grpc-timeout", "nonsense")];
-        call("an invalid timeout", path, framed(0, 1, b"\xff"), &past, INVALID);
+        let bad_timeout = [("grpc-timeout", "nonsense")];
+        call("an invalid timeout", path, framed(0, 1, b"\xff"), &bad_timeout, INVALID);
         call("an unknown method", &format!("{path}X"), framed(0, 0, b""), &[], UNIMPLEMENTED);
     }
     calls
@@ -73,30 +73,31 @@ pub(crate) fn all(methods: &[String]) -> Vec<Call> {
 pub(crate) fn check(address: &str, calls: &[Call]) -> Vec<String> {
     thread::scope(|scope| {
         let parts = calls.chunks(calls.len().div_ceil(CONNECTIONS));
-        let checks: Vec<_> = parts.map(|part| scope.spawn(|| in_turn(address, part))).collect();
+        let checks: Vec<_> =
+            parts.map(|part| scope.spawn(|| check_sequentially(address, part))).collect();
         checks.into_iter().flat_map(|check| check.join().expect("wait failed")).collect()
     })
 }
 
 /// Makes the calls one after another on a single connection.
-fn in_turn(address: &str, calls: &[Call]) -> Vec<String> {
+fn check_sequentially(address: &str, calls: &[Call]) -> Vec<String> {
     runtime().block_on(async {
         let mut client = connect(address).await;
-        let mut wrong = Vec::new();
+        let mut errors = Vec::new();
         for call in calls {
-            match tokio::time::timeout(PATIENCE, make(&mut client, call)).await {
+            match tokio::time::timeout(TIMEOUT, send_call(&mut client, call)).await {
                 Ok(Ok(code)) if call.allowed.contains(&code.as_str()) => {}
                 Ok(Ok(code)) => {
-                    wrong.push(format!("{}: {code}, not {:?}", call.name, call.allowed));
+                    errors.push(format!("{}: {code}, not {:?}", call.name, call.allowed));
                 }
                 Ok(Err(error)) => {
-                    wrong.push(format!("{}: {error}", call.name));
+                    errors.push(format!("{}: {error}", call.name));
                     client = connect(address).await;
                 }
-                Err(_) => wrong.push(format!("{}: no response", call.name)),
+                Err(_) => errors.push(format!("{}: no response", call.name)),
             }
         }
-        wrong
+        errors
     })
 }
 
@@ -122,26 +123,26 @@ pub(crate) fn request(path: &str, headers: &[(&'static str, &'static str)]) -> R
 }
 
 /// Makes one call and returns its `grpc-status`.
-async fn make(client: &mut SendRequest<Bytes>, call: &Call) -> Result<String, h2::Error> {
-    let (answer, mut body) = client.send_request(request(&call.path, &call.headers), false)?;
+async fn send_call(client: &mut SendRequest<Bytes>, call: &Call) -> Result<String, h2::Error> {
+    let (response, mut body) = client.send_request(request(&call.path, &call.headers), false)?;
     let mut rest = call.frame.clone();
     while !rest.is_empty() {
         body.reserve_capacity(rest.len());
-        let room = std::future::poll_fn(|context| body.poll_capacity(context)).await;
+        let capacity = std::future::poll_fn(|context| body.poll_capacity(context)).await;
         // A server that rejects the call early closes the stream. Only the response matters.
-        let Some(Ok(room)) = room else { break };
-        let piece = rest.split_to(room.min(rest.len()));
+        let Some(Ok(capacity)) = capacity else { break };
+        let piece = rest.split_to(capacity.min(rest.len()));
         if body.send_data(piece, false).is_err() {
             break;
         }
     }
     // The stream may already be closed here too.
     let _closed = body.send_data(Bytes::new(), true).is_err();
-    let answer = answer.await?;
-    if let Some(code) = status(answer.headers()) {
+    let response = response.await?;
+    if let Some(code) = status(response.headers()) {
         return Ok(code);
     }
-    let mut body = answer.into_body();
+    let mut body = response.into_body();
     while let Some(piece) = body.data().await {
         body.flow_control().release_capacity(piece?.len())?;
     }

@@ -8,7 +8,7 @@ use http::HeaderValue;
 
 use super::calls::{connect, framed, request, runtime, status};
 use super::wire;
-use crate::harness::document::Described;
+use crate::harness::document::ApiOperation;
 use crate::harness::{Cluster, wait_for};
 
 /// The roles, from least to most privileged.
@@ -16,7 +16,7 @@ const ROLES: [&str; 3] = ["viewer", "operator", "admin"];
 
 /// A caller's `authorization` header values, and the role that they should grant.
 #[derive(Debug)]
-pub(crate) struct Somebody {
+pub(crate) struct Caller {
     name: String,
     values: Vec<HeaderValue>,
     /// An index into [`ROLES`], or `None` if the caller should not be authenticated.
@@ -24,20 +24,20 @@ pub(crate) struct Somebody {
 }
 
 /// Returns all callers to try.
-pub(crate) fn all(cluster: &Cluster) -> Vec<Somebody> {
+pub(crate) fn all(cluster: &Cluster) -> Vec<Caller> {
     let mut all = Vec::new();
-    let mut somebody = |name: &str, role, values: &[&str]| {
+    let mut caller = |name: &str, role, values: &[&str]| {
         let value = |value: &&str| HeaderValue::from_str(value).expect("invalid header");
         let values = values.iter().map(value).collect();
-        all.push(Somebody { name: name.to_owned(), values, role });
+        all.push(Caller { name: name.to_owned(), values, role });
     };
     let tokens: BTreeMap<_, _> =
         ROLES.iter().map(|role| (*role, create(cluster, role, role, "").1)).collect();
-    for (place, role) in ROLES.into_iter().enumerate() {
+    for (rank, role) in ROLES.into_iter().enumerate() {
         let token = &tokens[role];
-        somebody(&format!("{role} by Bearer"), Some(place), &[&format!("Bearer {token}")]);
-        somebody(&format!("{role} by Basic"), Some(place), &[&basic(role, token)]);
-        somebody(&format!("{role} as another user"), None, &[&basic("nobody", token)]);
+        caller(&format!("{role} by Bearer"), Some(rank), &[&format!("Bearer {token}")]);
+        caller(&format!("{role} by Basic"), Some(rank), &[&basic(role, token)]);
+        caller(&format!("{role} as another user"), None, &[&basic("nobody", token)]);
     }
     let admin = format!("Bearer {}", tokens["admin"]);
     let (id, revoked) = create(cluster, "bob", "admin", "");
@@ -46,28 +46,28 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Somebody> {
     let expired = create(cluster, "eve", "admin", "300ms").1;
     wait_for("a token to expire", || {
         let head = "GET /api/v0/jobs HTTP/1.1\r\nHost: x\r\nConnection: close\r\n";
-        let asked = format!("{head}Authorization: Bearer {expired}\r\n\r\n");
-        match wire::exchange(&cluster.replicas[0].address, asked.as_bytes())?.status {
+        let sent = format!("{head}Authorization: Bearer {expired}\r\n\r\n");
+        match wire::exchange(&cluster.replicas[0].address, sent.as_bytes())?.status {
             401 => Ok(()),
             other => Err(format!("{other}")),
         }
     });
     let unknown = format!("stint_{}A", "B".repeat(42));
-    somebody("no credentials", None, &[]);
-    somebody("an unknown token", None, &[&format!("Bearer {unknown}")]);
-    somebody("an unknown token by Basic", None, &[&basic("admin", &unknown)]);
-    somebody("a revoked token", None, &[&format!("Bearer {revoked}")]);
-    somebody("an expired token", None, &[&format!("Bearer {expired}")]);
-    somebody("half a token", None, &[&admin[..30]]);
-    somebody("an uppercase token", None, &[&admin.to_uppercase()]);
-    somebody("a token without a scheme", None, &[&tokens["admin"]]);
-    somebody("an unsupported scheme", None, &[&admin.replace("Bearer", "Digest")]);
-    somebody("Basic with invalid base64", None, &["Basic !!!!"]);
-    somebody("Basic without a colon", None, &["Basic YWRtaW4="]);
-    somebody("an admin twice", None, &[&admin, &admin]);
-    somebody("a valid and an invalid header", None, &[&admin, "Basic YWRtaW4="]);
+    caller("no credentials", None, &[]);
+    caller("an unknown token", None, &[&format!("Bearer {unknown}")]);
+    caller("an unknown token by Basic", None, &[&basic("admin", &unknown)]);
+    caller("a revoked token", None, &[&format!("Bearer {revoked}")]);
+    caller("an expired token", None, &[&format!("Bearer {expired}")]);
+    caller("half a token", None, &[&admin[..30]]);
+    caller("an uppercase token", None, &[&admin.to_uppercase()]);
+    caller("a token without a scheme", None, &[&tokens["admin"]]);
+    caller("an unsupported scheme", None, &[&admin.replace("Bearer", "Digest")]);
+    caller("Basic with invalid base64", None, &["Basic !!!!"]);
+    caller("Basic without a colon", None, &["Basic YWRtaW4="]);
+    caller("an admin twice", None, &[&admin, &admin]);
+    caller("a valid and an invalid header", None, &[&admin, "Basic YWRtaW4="]);
     let garbage = HeaderValue::from_bytes(b"Bearer \xff\xfe").expect("invalid header");
-    all.push(Somebody { name: "non-ASCII bytes".to_owned(), values: vec![garbage], role: None });
+    all.push(Caller { name: "non-ASCII bytes".to_owned(), values: vec![garbage], role: None });
     all
 }
 
@@ -92,22 +92,22 @@ fn basic(user: &str, token: &str) -> String {
     format!("Basic {}", BASE64_STANDARD.encode(format!("{user}:{token}")))
 }
 
-impl Somebody {
+impl Caller {
     /// Returns whether the log contains one of the caller's secrets.
-    pub(crate) fn is_named_in(&self, log: &str) -> bool {
+    pub(crate) fn is_leaked_in(&self, log: &str) -> bool {
         let values = self.values.iter().filter_map(|value| value.to_str().ok());
         let secrets = values.filter_map(|value| value.split(' ').next_back());
         secrets.filter(|secret| secret.len() > 20).any(|secret| log.contains(secret))
     }
 
     /// Returns the expected outcome when this caller calls `operation`.
-    fn expected(&self, operation: &Described) -> Admission {
+    fn expected(&self, operation: &ApiOperation) -> Admission {
         let needed = ROLES.iter().position(|role| *role == operation.role);
         let needed = needed.unwrap_or_else(|| panic!("{operation:?}: no role"));
         match self.role {
-            None => Admission::Stranger,
-            Some(role) if role < needed => Admission::Weak,
-            Some(_) => Admission::In,
+            None => Admission::Unauthenticated,
+            Some(role) if role < needed => Admission::Forbidden,
+            Some(_) => Admission::Allowed,
         }
     }
 }
@@ -115,11 +115,11 @@ impl Somebody {
 /// Returns the role that an operation should require, independently of the server's own table. Tokens, the
 /// audit log, cluster management and declarations need an admin. Everything else needs a viewer to read and
 /// an operator to change.
-fn rightful(operation: &Described) -> &'static str {
+fn required_role(operation: &ApiOperation) -> &'static str {
     let path = operation.path.as_str();
-    let is_look = operation.method == "GET";
-    let is_for_all = ["/meta/settings", "/meta/cluster_status"].contains(&path) && is_look;
-    let inner = [
+    let is_read = operation.method == "GET";
+    let is_public = ["/meta/settings", "/meta/cluster_status"].contains(&path) && is_read;
+    let admin_path = [
         "/tokens",
         "/audit",
         "/meta",
@@ -129,8 +129,8 @@ fn rightful(operation: &Described) -> &'static str {
         "/workers/{id}/revoke",
         "/workers/{id}/confirm-off",
     ];
-    let is_inner = inner.iter().any(|inner| path.starts_with(inner));
-    match (is_inner && !is_for_all, is_look) {
+    let is_admin_path = admin_path.iter().any(|admin_path| path.starts_with(admin_path));
+    match (is_admin_path && !is_public, is_read) {
         (true, _) => "admin",
         (false, true) => "viewer",
         (false, false) => "operator",
@@ -140,41 +140,41 @@ fn rightful(operation: &Described) -> &'static str {
 /// The outcome of the access check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Admission {
-    Stranger,
-    Weak,
-    In,
+    Unauthenticated,
+    Forbidden,
+    Allowed,
 }
 
 /// Calls every operation as every caller over both protocols, and describes each unexpected response. The
 /// calls have no effect, because the IDs do not exist and the bodies are empty.
 pub(crate) fn check(
     address: &str,
-    operations: &[Described],
+    operations: &[ApiOperation],
     paths: &BTreeMap<String, String>,
-    all: &[Somebody],
+    all: &[Caller],
 ) -> Vec<String> {
-    let mut wrong = Vec::new();
+    let mut errors = Vec::new();
     for operation in operations {
-        let (role, rightful) = (operation.role.as_str(), rightful(operation));
-        if role != rightful {
-            wrong.push(format!("{} requires {role}, expected {rightful}", operation.name));
+        let (role, required_role) = (operation.role.as_str(), required_role(operation));
+        if role != required_role {
+            errors.push(format!("{} requires {role}, expected {required_role}", operation.name));
         }
         let by_grpc = runtime().block_on(by_grpc(address, &paths[&operation.name], all));
-        for (somebody, by_grpc) in all.iter().zip(by_grpc) {
-            let by_http = by_http(address, operation, somebody);
-            let expected = Ok(somebody.expected(operation));
+        for (caller, by_grpc) in all.iter().zip(by_grpc) {
+            let by_http = by_http(address, operation, caller);
+            let expected = Ok(caller.expected(operation));
             if by_http != expected || by_grpc != expected {
-                let (name, who) = (&operation.name, &somebody.name);
-                wrong.push(format!(
+                let (name, who) = (&operation.name, &caller.name);
+                errors.push(format!(
                     "{name} by {who}: {by_http:?} and {by_grpc:?}, not {expected:?}"
                 ));
             }
         }
     }
-    wrong
+    errors
 }
 
-fn by_http(address: &str, operation: &Described, who: &Somebody) -> Result<Admission, String> {
+fn by_http(address: &str, operation: &ApiOperation, who: &Caller) -> Result<Admission, String> {
     let (method, path) = (&operation.method, operation.path_of("x"));
     let mut bytes = format!("{method} {path} HTTP/1.1\r\nHost: x\r\n").into_bytes();
     for value in &who.values {
@@ -184,31 +184,31 @@ fn by_http(address: &str, operation: &Described, who: &Somebody) -> Result<Admis
     let head = wire::head(address, &bytes)?;
     let asks_for_credentials = head.to_ascii_lowercase().contains("\r\nwww-authenticate: basic");
     match head.split(' ').nth(1) {
-        Some("401") if asks_for_credentials => Ok(Admission::Stranger),
-        Some("403") => Ok(Admission::Weak),
+        Some("401") if asks_for_credentials => Ok(Admission::Unauthenticated),
+        Some("403") => Ok(Admission::Forbidden),
         Some("401" | "500") | None => Err(head),
-        Some(_) => Ok(Admission::In),
+        Some(_) => Ok(Admission::Allowed),
     }
 }
 
-async fn by_grpc(address: &str, path: &str, all: &[Somebody]) -> Vec<Result<Admission, String>> {
+async fn by_grpc(address: &str, path: &str, all: &[Caller]) -> Vec<Result<Admission, String>> {
     let mut client = connect(address).await;
     let mut admissions = Vec::new();
-    for somebody in all {
-        let mut asked = request(path, &[]);
-        for value in &somebody.values {
-            asked.headers_mut().append("authorization", value.clone());
+    for caller in all {
+        let mut sent = request(path, &[]);
+        for value in &caller.values {
+            sent.headers_mut().append("authorization", value.clone());
         }
-        let (answer, mut body) = client.send_request(asked, false).expect("no stream");
+        let (response, mut body) = client.send_request(sent, false).expect("no stream");
         body.send_data(framed(0, 0, b""), true).expect("I/O error");
         // An authorized call may stream forever, so do not read the body.
-        let admission = match answer.await {
+        let admission = match response.await {
             Err(error) => Err(error.to_string()),
-            Ok(answer) => match status(answer.headers()).as_deref() {
-                Some("16") => Ok(Admission::Stranger),
-                Some("7") => Ok(Admission::Weak),
-                Some("13" | "2") => Err(format!("{answer:?}")),
-                Some(_) | None => Ok(Admission::In),
+            Ok(response) => match status(response.headers()).as_deref() {
+                Some("16") => Ok(Admission::Unauthenticated),
+                Some("7") => Ok(Admission::Forbidden),
+                Some("13" | "2") => Err(format!("{response:?}")),
+                Some(_) | None => Ok(Admission::Allowed),
             },
         };
         admissions.push(admission);

@@ -9,11 +9,11 @@ use super::calls::{connect, request, runtime};
 use super::wire;
 
 /// Number of connections that the slow client holds open.
-const SLOW: usize = 200;
+const SLOW_CONNECTIONS: usize = 200;
 
 /// Number of streams that are opened and immediately reset on each connection.
 const RESETS: usize = 2_000;
-const RESETTING: usize = 4;
+const RESET_CONNECTIONS: usize = 4;
 
 const SUBMIT: &str = "/stint.v0.Jobs/SubmitJob";
 
@@ -25,7 +25,7 @@ pub(crate) fn slow_senders(address: &str) -> Vec<TcpStream> {
         "POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{\"act",
         "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
     ];
-    (0..SLOW)
+    (0..SLOW_CONNECTIONS)
         .zip(parts.iter().cycle())
         .map(|(_, part)| {
             let mut stream = wire::connect(address);
@@ -47,29 +47,29 @@ pub(crate) fn half_closed(address: &str) {
     }
     runtime().block_on(async {
         let mut client = connect(address).await;
-        let (answer, mut body) =
+        let (response, mut body) =
             client.send_request(request(SUBMIT, &[]), false).expect("no stream");
         body.send_data(Bytes::from_static(&[0, 0, 0]), true).expect("I/O error");
-        let answer = answer.await.expect("request failed");
-        assert!(answer.headers().contains_key("grpc-status"), "{answer:?}");
+        let response = response.await.expect("request failed");
+        assert!(response.headers().contains_key("grpc-status"), "{response:?}");
     });
 }
 
 /// CVE-2023-44487: opens and resets streams faster than the server can respond.
 pub(crate) fn rapid_resets(address: &str) {
     runtime().block_on(async {
-        for _ in 0..RESETTING {
+        for _ in 0..RESET_CONNECTIONS {
             let mut client = connect(address).await;
             for _ in 0..RESETS {
                 // The server may disconnect such a client.
                 let Ok(ready) = client.clone().ready().await else { break };
                 client = ready;
-                let Ok((answer, mut body)) = client.send_request(request(SUBMIT, &[]), false)
+                let Ok((response, mut body)) = client.send_request(request(SUBMIT, &[]), false)
                 else {
                     break;
                 };
                 body.send_reset(h2::Reason::CANCEL);
-                drop(answer);
+                drop(response);
             }
         }
     });
@@ -80,20 +80,20 @@ pub(crate) fn giant_messages(address: &str) {
     runtime().block_on(async {
         for _ in 0..8 {
             let mut client = connect(address).await;
-            let (answer, mut body) =
+            let (response, mut body) =
                 client.send_request(request(SUBMIT, &[]), false).expect("no stream");
             body.send_data(Bytes::from_static(&[0, 0xff, 0xff, 0xff, 0xff]), false)
                 .expect("I/O error");
             for _ in 0..1_024 {
                 body.reserve_capacity(64 << 10);
-                let room = std::future::poll_fn(|context| body.poll_capacity(context)).await;
-                let Some(Ok(room)) = room else { break };
-                if body.send_data(Bytes::from(vec![0; room]), false).is_err() {
+                let capacity = std::future::poll_fn(|context| body.poll_capacity(context)).await;
+                let Some(Ok(capacity)) = capacity else { break };
+                if body.send_data(Bytes::from(vec![0; capacity]), false).is_err() {
                     break;
                 }
             }
-            let answer = answer.await.expect("request failed");
-            assert!(answer.headers().contains_key("grpc-status"), "{answer:?}");
+            let response = response.await.expect("request failed");
+            assert!(response.headers().contains_key("grpc-status"), "{response:?}");
         }
     });
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::harness::document::{Described, Document};
+use crate::harness::document::{ApiOperation, Document};
 
 /// A bad request and its acceptable responses. The error code is checked only where stint, not the HTTP
 /// library, generates the response.
@@ -74,9 +74,9 @@ fn json(method: &str, path: &str, body: &[u8]) -> Vec<u8> {
 }
 
 fn wrong_methods(doc: &Document, path: &str, cases: &mut Vec<Case>) {
-    let there = doc.methods_of(path);
+    let supported = doc.methods_of(path);
     for method in ["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "PROPFIND", "get"] {
-        if there.contains(&method) {
+        if supported.contains(&method) {
             continue;
         }
         cases.push(Case {
@@ -87,8 +87,8 @@ fn wrong_methods(doc: &Document, path: &str, cases: &mut Vec<Case>) {
     }
 }
 
-fn wrong_accept(operation: &Described, cases: &mut Vec<Case>) {
-    let Described { method, path, .. } = operation;
+fn wrong_accept(operation: &ApiOperation, cases: &mut Vec<Case>) {
+    let ApiOperation { method, path, .. } = operation;
     cases.push(Case {
         name: format!("{method} {path} for text/html only"),
         bytes: request(method, &operation.path_of("x"), "Accept: text/html\r\n", b""),
@@ -96,8 +96,8 @@ fn wrong_accept(operation: &Described, cases: &mut Vec<Case>) {
     });
 }
 
-fn hostile_ids(operation: &Described, cases: &mut Vec<Case>) {
-    let Described { method, path, .. } = operation;
+fn hostile_ids(operation: &ApiOperation, cases: &mut Vec<Case>) {
+    let ApiOperation { method, path, .. } = operation;
     if !path.contains("{id}") {
         return;
     }
@@ -117,8 +117,8 @@ fn hostile_ids(operation: &Described, cases: &mut Vec<Case>) {
     });
 }
 
-fn wrong_queries(operation: &Described, cases: &mut Vec<Case>) {
-    let Described { method, path, queries, .. } = operation;
+fn wrong_queries(operation: &ApiOperation, cases: &mut Vec<Case>) {
+    let ApiOperation { method, path, queries, .. } = operation;
     for (query, kind) in queries {
         let values: &[&str] = match kind.as_str() {
             "integer" => &["-1", "x", "1.5", "99999999999999999999999", "0x10", "%zz", "1%00"],
@@ -144,8 +144,8 @@ fn wrong_queries(operation: &Described, cases: &mut Vec<Case>) {
     }
 }
 
-fn wrong_bodies(operation: &Described, cases: &mut Vec<Case>) {
-    let Described { method, path, .. } = operation;
+fn wrong_bodies(operation: &ApiOperation, cases: &mut Vec<Case>) {
+    let ApiOperation { method, path, .. } = operation;
     let deep = |open: &str, close: &str| {
         format!("{{\"action\":{}1{}}}", open.repeat(300), close.repeat(300)).into_bytes()
     };
@@ -188,8 +188,8 @@ fn wrong_bodies(operation: &Described, cases: &mut Vec<Case>) {
     }
 }
 
-fn wrong_fields(operation: &Described, fields: &BTreeMap<String, Value>, cases: &mut Vec<Case>) {
-    let Described { method, path, .. } = operation;
+fn wrong_fields(operation: &ApiOperation, fields: &BTreeMap<String, Value>, cases: &mut Vec<Case>) {
+    let ApiOperation { method, path, .. } = operation;
     for (name, schema) in fields {
         let values: &[&str] = match schema["type"].as_str() {
             Some("string") => &["7", "true", "[]", "{}"],

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{command_line, ends, worker};
+use super::{cli, ends, worker};
 use crate::harness::{Cluster, Options, wait_for};
 
 const SLEEPER: &str = "[actions.sleeper]\ncommand = [\"sleep\", \"{param:SECONDS}\"]\n";
@@ -19,7 +19,7 @@ fn lowering_capacity_blocks_only_new_jobs() {
     let cluster = Cluster::start(&options);
     let id = cluster.replicas[0].id.clone();
     let set = |amount: &str| {
-        let run = command_line(&cluster, &["worker", "capacity", &id, amount]);
+        let run = cli(&cluster, &["worker", "capacity", &id, amount]);
         assert_eq!(run.code, Some(0), "{run:?}");
     };
     let running: Vec<_> = ["3", "600", "600"].map(|s| cluster.submit(0, &sleeper(s))).into();

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{command_line, ends, lines, over, worker};
+use super::{cli, ends, lines, wait_for_finish, worker};
 use crate::harness::program::STINT;
 use crate::harness::{Cluster, Options, wait_for};
 
@@ -35,7 +35,7 @@ fn scan_with(layers: &str, seconds: &str, code: &str) -> String {
 
 /// Waits until the parent's process has exited while some children are unfinished, and returns the IDs of all
 /// children.
-fn until_it_only_waits(cluster: &Cluster, i: usize, parent: &str, count: usize) -> Vec<String> {
+fn wait_until_parent_waits(cluster: &Cluster, i: usize, parent: &str, count: usize) -> Vec<String> {
     wait_for("the parent to wait for its children", || {
         let job = cluster.job(i, parent);
         let waits = job["status"] == "running" && ends(&job) == ["exited"];
@@ -61,7 +61,7 @@ fn parent_waits_for_children_without_holding_capacity() {
     let cluster = Cluster::start(&options);
     let id = cluster.submit(0, &scan("a b c", "1"));
     // The only capacity slot passes from the parent to each child in turn.
-    let ids = until_it_only_waits(&cluster, 0, &id, 3);
+    let ids = wait_until_parent_waits(&cluster, 0, &id, 3);
     let listed = cluster.get(0, "/api/v0/jobs?running=true&limit=0").expect("request failed").body;
     assert!(listed.contains(&id), "v0 clients should see it as running: {listed}");
     let used = worker(&cluster, 0, "000000000001")["capacityInUse"]["scan"].clone();
@@ -116,10 +116,10 @@ fn canceling_a_parent_cancels_its_descendants_first() {
     let cluster = Cluster::start(&options);
     // At most three children run, and the others wait.
     let id = cluster.submit(0, &scan("a b c d e f", "600"));
-    let ids = until_it_only_waits(&cluster, 0, &id, 6);
-    let run = command_line(&cluster, &["job", "cancel", &id]);
+    let ids = wait_until_parent_waits(&cluster, 0, &id, 6);
+    let run = cli(&cluster, &["job", "cancel", &id]);
     assert_eq!(run.code, Some(0), "{run:?}");
-    let job = over(&cluster, 1, &id);
+    let job = wait_for_finish(&cluster, 1, &id);
     assert_eq!(job["status"], "cancel", "{job}");
     for child in children(&cluster, 2, &ids) {
         assert_eq!(child["status"], "cancel", "the child outlived its parent: {child}");
@@ -133,7 +133,7 @@ fn parent_and_children_survive_a_leader_kill() {
     let options = Options { capacity: "{ scan = 1 }", actions: actions(""), ..Options::default() };
     let mut cluster = Cluster::start(&options);
     let id = cluster.submit(0, &scan("a b c d e f", "1"));
-    let ids = until_it_only_waits(&cluster, 0, &id, 6);
+    let ids = wait_until_parent_waits(&cluster, 0, &id, 6);
     let leader = cluster.leader();
     cluster.kill(leader);
     let other = (leader + 1) % 3;

@@ -1,6 +1,6 @@
 //! Draining workers, on an operator's request or on a signal.
 
-use super::{command_line, ends, worker};
+use super::{cli, ends, worker};
 use crate::harness::{Cluster, Options, wait_for};
 
 const SLEEPER: &str = "[actions.sleeper]\ncommand = [\"sleep\", \"{param:SECONDS}\"]\n";
@@ -9,8 +9,8 @@ fn sleeper(seconds: &str) -> String {
     format!(r#"{{"action":"sleeper","parameters":{{"SECONDS":"{seconds}"}}}}"#)
 }
 
-fn succeed(cluster: &Cluster, args: &[&str]) {
-    let run = command_line(cluster, args);
+fn run_ok(cluster: &Cluster, args: &[&str]) {
+    let run = cli(cluster, args);
     assert_eq!(run.code, Some(0), "{args:?}: {run:?}");
 }
 
@@ -18,7 +18,7 @@ fn succeed(cluster: &Cluster, args: &[&str]) {
 fn drain_persists_across_a_worker_restart() {
     let mut cluster = Cluster::start(&Options { actions: SLEEPER, ..Options::default() });
     let ids: Vec<_> = cluster.replicas.iter().map(|replica| replica.id.clone()).collect();
-    succeed(&cluster, &["worker", "drain", &ids[0]]);
+    run_ok(&cluster, &["worker", "drain", &ids[0]]);
     for round in 0..2 {
         let jobs: Vec<_> = (0..20).map(|_| cluster.submit(0, r#"{"action":"noop"}"#)).collect();
         for job in &jobs {
@@ -30,26 +30,27 @@ fn drain_persists_across_a_worker_restart() {
         if round == 0 {
             cluster.kill(0);
             cluster.spawn(0);
-            cluster.wait_until_whole();
+            cluster.wait_until_healthy();
         }
     }
     // With all workers draining, a job waits and reports why.
-    succeed(&cluster, &["worker", "drain", &ids[1]]);
-    succeed(&cluster, &["worker", "drain", &ids[2]]);
+    run_ok(&cluster, &["worker", "drain", &ids[1]]);
+    run_ok(&cluster, &["worker", "drain", &ids[2]]);
     let job = cluster.submit(0, r#"{"action":"noop"}"#);
     let waiting = cluster.job(0, &job);
     assert_eq!(waiting["waitReason"], "the workers that could run it are draining", "{waiting}");
     let all: Vec<_> = ids.iter().map(String::as_str).collect();
     assert_eq!(waiting["waitDetail"]["kind"], "draining", "{waiting}");
     assert_eq!(waiting["waitDetail"]["workerIDs"], serde_json::json!(all), "{waiting}");
-    succeed(&cluster, &["worker", "resume", &ids[0]]);
+    run_ok(&cluster, &["worker", "resume", &ids[0]]);
     let job = cluster.wait_for_status(0, &job, "done");
     assert_eq!(job["workerID"], ids[0].as_str(), "{job}");
-    let answer = cluster.post(0, "/api/v0/workers/0000000000ff/drain", "").expect("request failed");
-    assert_eq!((answer.status, answer.error_code().as_str()), (404, "NO_SUCH_WORKER"));
-    let answer =
+    let response =
+        cluster.post(0, "/api/v0/workers/0000000000ff/drain", "").expect("request failed");
+    assert_eq!((response.status, response.error_code().as_str()), (404, "NO_SUCH_WORKER"));
+    let response =
         cluster.post(0, &format!("/api/v0/workers/{}/drain", ids[0]), r#"{"limit":"-1s"}"#);
-    assert_eq!(answer.expect("request failed").status, 400);
+    assert_eq!(response.expect("request failed").status, 400);
 }
 
 #[test]
@@ -58,7 +59,7 @@ fn drain_lets_jobs_finish_unless_it_has_a_limit() {
     let job = cluster.submit(0, &sleeper("2"));
     let running = cluster.wait_for_status(0, &job, "running");
     let id = running["workerID"].as_str().expect("no worker");
-    succeed(&cluster, &["worker", "drain", id, "--wait", "--timeout", "1m"]);
+    run_ok(&cluster, &["worker", "drain", id, "--wait", "--timeout", "1m"]);
     let done = cluster.job(0, &job);
     assert_eq!((&done["status"], ends(&done)), (&"done".into(), vec!["exited"]), "{done}");
 
@@ -66,7 +67,7 @@ fn drain_lets_jobs_finish_unless_it_has_a_limit() {
     let running = cluster.wait_for_status(0, &job, "running");
     let second = running["workerID"].as_str().expect("no worker");
     assert_ne!(second, id);
-    succeed(&cluster, &["worker", "drain", second, "--limit", "500ms"]);
+    run_ok(&cluster, &["worker", "drain", second, "--limit", "500ms"]);
     assert!(worker(&cluster, 0, second)["drainStopsAt"].is_string());
     let moved = wait_for("another worker to run the job", || {
         let job = cluster.job(0, &job);
@@ -88,7 +89,7 @@ fn sigterm_hands_over_jobs_and_leadership() {
     let leader = cluster.leader();
     let id = cluster.replicas[leader].id.clone();
     let other = (leader + 1) % 3;
-    let had = worker(&cluster, other, &id)["running"].clone();
+    let running_before = worker(&cluster, other, &id)["running"].clone();
     assert_eq!(cluster.stop(leader), Some(0));
     assert_eq!(worker(&cluster, other, &id)["status"], "shutdown");
     assert_ne!(cluster.leader(), leader);
@@ -96,10 +97,10 @@ fn sigterm_hands_over_jobs_and_leadership() {
     for job in &jobs {
         let job = wait_for("each job to run on another worker", || {
             let job = cluster.job(other, job);
-            let is_there = job["status"] == "running" && job["workerID"] != id.as_str();
-            if is_there { Ok(job) } else { Err(job) }
+            let has_moved = job["status"] == "running" && job["workerID"] != id.as_str();
+            if has_moved { Ok(job) } else { Err(job) }
         });
         lost += u64::from(ends(&job) == ["worker_shutdown", ""]);
     }
-    assert_eq!(had, lost, "only the stopped worker's jobs should move");
+    assert_eq!(running_before, lost, "only the stopped worker's jobs should move");
 }

@@ -24,7 +24,7 @@ done
 fn child_jobs_need_no_setup_with_tls_and_tokens() {
     let rest = format!("{STINT} job wait --children && {STINT} job get $STINT_JOB_ID > /dev/null");
     let options =
-        Options { tls: true, is_closed: true, actions: actions(&rest), ..Options::default() };
+        Options { tls: true, requires_token: true, actions: actions(&rest), ..Options::default() };
     let cluster = Cluster::start(&options);
     let submit = |codes: &str| {
         cluster.submit(0, &format!(r#"{{"action":"parent","parameters":{{"CODES":"{codes}"}}}}"#))

@@ -1,6 +1,6 @@
 //! The job record states the exact cause of every kind of end.
 
-use super::over;
+use super::wait_for_finish;
 use crate::harness::{Cluster, Options, wait_for};
 
 const ACTIONS: &str = r#"
@@ -24,8 +24,8 @@ fn submit(cluster: &Cluster, script: &str, more: &str) -> String {
 fn each_end_is_recorded_with_its_cause() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     let ignore = "trap '' TERM; while :; do sleep 0.1; done";
-    let nowhere = cluster.submit(0, r#"{"action":"nowhere"}"#);
-    let not_mine = cluster.submit(0, r#"{"action":"not_mine"}"#);
+    let missing = cluster.submit(0, r#"{"action":"nowhere"}"#);
+    let not_executable = cluster.submit(0, r#"{"action":"not_mine"}"#);
     let cases = [
         (submit(&cluster, "exit 0", ""), "done", "exited", "it exited with code 0"),
         (submit(&cluster, "exit 7", ""), "error", "exited", "it exited with code 7"),
@@ -43,11 +43,11 @@ fn each_end_is_recorded_with_its_cause() {
             "deadline",
             "it ran longer than its deadline",
         ),
-        (nowhere, "error", "could_not_start", "No such file or directory"),
-        (not_mine, "error", "could_not_start", "Permission denied"),
+        (missing, "error", "could_not_start", "No such file or directory"),
+        (not_executable, "error", "could_not_start", "Permission denied"),
     ];
     for (id, status, end, words) in cases {
-        let job = over(&cluster, 1, &id);
+        let job = wait_for_finish(&cluster, 1, &id);
         let attempt = &job["attempts"][0];
         assert_eq!((&job["status"], &attempt["end"]), (&status.into(), &end.into()), "{job}");
         assert!(attempt["reason"].as_str().is_some_and(|why| why.contains(words)), "{job}");
@@ -70,7 +70,7 @@ fn cancel_is_idempotent_in_every_job_state() {
         assert_eq!(first.status, 204, "{first:?}");
         let second = cluster.post(2, &path, "").expect("request failed");
         assert!([204, 409].contains(&second.status), "{second:?}");
-        let job = over(&cluster, 1, id);
+        let job = wait_for_finish(&cluster, 1, id);
         assert_eq!((&job["status"], super::ends(&job)), (&"cancel".into(), ends), "{job}");
         assert_eq!(cluster.post(2, &path, "").expect("request failed").status, 409);
     }
@@ -105,7 +105,7 @@ fn accepted_cancel_survives_a_leader_kill() {
     }
     cluster.kill(leader);
     for id in &ids {
-        let job = over(&cluster, (leader + 1) % 3, id);
+        let job = wait_for_finish(&cluster, (leader + 1) % 3, id);
         assert_eq!(job["status"], "cancel", "{job}");
     }
 }

@@ -24,8 +24,8 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// Fetches the job's numbered output lines from replica `i`, starting at `offset`.
 fn page(cluster: &Cluster, i: usize, id: &str, offset: usize) -> Vec<(u64, String)> {
     let path = format!("/api/v0/jobs/{id}/logs?offset={offset}");
-    let answer = cluster.get(i, &path).expect("request failed").json();
-    let lines = answer.as_array().unwrap_or_else(|| panic!("no lines: {answer}")).iter();
+    let response = cluster.get(i, &path).expect("request failed").json();
+    let lines = response.as_array().unwrap_or_else(|| panic!("no lines: {response}")).iter();
     lines
         .map(|line| {
             let number = line["lineNum"].as_u64().expect("invalid number");
@@ -37,20 +37,20 @@ fn page(cluster: &Cluster, i: usize, id: &str, offset: usize) -> Vec<(u64, Strin
 /// Checks one page of output starting at `offset`, and returns its length.
 fn check(cluster: &Cluster, i: usize, id: &str, offset: usize) -> usize {
     let lines = page(cluster, i, id, offset);
-    for (place, (number, text)) in (offset..).zip(&lines) {
-        assert_eq!(usize::try_from(*number), Ok(place), "a gap at replica {i}");
-        assert_eq!(*text, format!("line {place} of a job that writes as fast as it may"));
+    for (index, (number, text)) in (offset..).zip(&lines) {
+        assert_eq!(usize::try_from(*number), Ok(index), "a gap at replica {i}");
+        assert_eq!(*text, format!("line {index} of a job that writes as fast as it may"));
     }
     lines.len()
 }
 
 /// Submits jobs until the flag is set, and returns the latency of each.
-fn submissions(cluster: &Cluster, i: usize, is_over: &AtomicBool) -> Vec<Duration> {
+fn submissions(cluster: &Cluster, i: usize, should_stop: &AtomicBool) -> Vec<Duration> {
     let mut took = Vec::new();
-    while !is_over.load(Ordering::Relaxed) {
-        let asked = Instant::now();
+    while !should_stop.load(Ordering::Relaxed) {
+        let sent_at = Instant::now();
         cluster.submit(i, r#"{"action":"noop"}"#);
-        took.push(asked.elapsed());
+        took.push(sent_at.elapsed());
         thread::sleep(PAUSE);
     }
     took
@@ -62,13 +62,13 @@ fn submissions(cluster: &Cluster, i: usize, is_over: &AtomicBool) -> Vec<Duratio
 #[ignore = "generates load for a minute; see tests/README.md"]
 fn output_flood_has_no_gaps_and_submissions_stay_fast() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
-    let is_over = AtomicBool::new(false);
+    let should_stop = AtomicBool::new(false);
     let (job, id, mut took, read) = thread::scope(|scope| {
         let all: Vec<_> = (0..3)
             .map(|i| {
                 scope.spawn({
-                    let (cluster, is_over) = (&cluster, &is_over);
-                    move || submissions(cluster, i, is_over)
+                    let (cluster, should_stop) = (&cluster, &should_stop);
+                    move || submissions(cluster, i, should_stop)
                 })
             })
             .collect();
@@ -80,11 +80,11 @@ fn output_flood_has_no_gaps_and_submissions_stay_fast() {
                 *read += check(&cluster, i, &id, *read);
             }
             let job = cluster.job(0, &id);
-            if super::is_over(&job) {
+            if super::is_finished(&job) {
                 break job;
             }
         };
-        is_over.store(true, Ordering::Relaxed);
+        should_stop.store(true, Ordering::Relaxed);
         let took: Vec<_> =
             all.into_iter().flat_map(|one| one.join().expect("thread panicked")).collect();
         (job, id, took, read)

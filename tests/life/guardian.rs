@@ -11,9 +11,9 @@ command = ["sh", "-c", "readlink /proc/$PPID/exe; grep -E 'VmHWM|RssAnon' /proc/
 
 /// Limit in KiB on a guardian's peak resident memory. It includes the mapped files that guardians lock in
 /// memory and share, which are largest in debug builds.
-const MOST: u64 = 5 * 1024;
+const PEAK_KIB_MAX: u64 = 5 * 1024;
 /// Limit in KiB on a guardian's anonymous memory.
-const OWN: u64 = 512;
+const ANONYMOUS_KIB_MAX: u64 = 512;
 
 #[test]
 fn guardian_uses_under_half_a_mebibyte_of_private_memory() {
@@ -21,13 +21,15 @@ fn guardian_uses_under_half_a_mebibyte_of_private_memory() {
     for _ in 0..5 {
         let id = cluster.submit(0, r#"{"action":"look"}"#);
         cluster.wait_for_status(0, &id, "done");
-        let said = lines(&cluster, 0, &id);
-        assert_eq!(said[0], format!("{}-guardian", under_test().display()));
-        for (line, name, most) in [(&said[1], "VmHWM:", MOST), (&said[2], "RssAnon:", OWN)] {
+        let output = lines(&cluster, 0, &id);
+        assert_eq!(output[0], format!("{}-guardian", under_test().display()));
+        for (line, name, limit) in
+            [(&output[1], "VmHWM:", PEAK_KIB_MAX), (&output[2], "RssAnon:", ANONYMOUS_KIB_MAX)]
+        {
             let mut words = line.split_ascii_whitespace();
-            assert_eq!(words.next(), Some(name), "{said:?}");
+            assert_eq!(words.next(), Some(name), "{output:?}");
             let size = words.next().and_then(|size| size.parse().ok());
-            assert!(size.is_some_and(|size: u64| size < most), "{said:?}");
+            assert!(size.is_some_and(|size: u64| size < limit), "{output:?}");
         }
     }
     for i in 0..cluster.replicas.len() {

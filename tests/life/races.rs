@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{ends, over};
+use super::{ends, wait_for_finish};
 use crate::harness::{Cluster, Options, wait_for};
 
 const ACTIONS: &str = "[actions.short]\ncommand = [\"sleep\", \"{param:SECONDS}\"]\n";
@@ -14,9 +14,9 @@ const ACTIONS: &str = "[actions.short]\ncommand = [\"sleep\", \"{param:SECONDS}\
 const ROUNDS: u32 = 40;
 
 /// Checks a job's record against the HTTP status that its cancel request got.
-fn check_canceled(job: &Value, answer: u16) {
+fn check_canceled(job: &Value, response: u16) {
     let end = ends(job);
-    let is_possible = match (job["status"].as_str(), answer) {
+    let is_possible = match (job["status"].as_str(), response) {
         // The job had already ended with its own result, and the cancel was rejected.
         (Some("done"), 409) => end == ["exited"],
         // The process exited by itself, although the cancel was committed before that exit was.
@@ -25,7 +25,7 @@ fn check_canceled(job: &Value, answer: u16) {
         (Some("cancel"), 204) => end.is_empty() || end == ["canceled"],
         _ => false,
     };
-    assert!(is_possible, "the cancel returned {answer}, but the job is {job}");
+    assert!(is_possible, "the cancel returned {response}, but the job is {job}");
     check_record(job);
 }
 
@@ -49,19 +49,19 @@ fn cancel_racing_with_exit_leaves_a_consistent_record() {
         // The delays range from before the claim to after the end.
         thread::sleep(Duration::from_millis(u64::from(round) * 5));
         let path = format!("/api/v0/jobs/{id}/cancel");
-        let answers: Vec<_> = thread::scope(|scope| {
-            let ask = |i| {
+        let responses: Vec<_> = thread::scope(|scope| {
+            let send = |i| {
                 scope.spawn({
                     let (cluster, path) = (&cluster, &path);
                     move || cluster.post(i, path, "").expect("request failed").status
                 })
             };
-            let asked: Vec<_> = (0..2).map(ask).collect();
-            asked.into_iter().map(|asked| asked.join().expect("request failed")).collect()
+            let request: Vec<_> = (0..2).map(send).collect();
+            request.into_iter().map(|request| request.join().expect("request failed")).collect()
         });
-        let answer = *answers.iter().min().expect("no responses");
-        let job = over(&cluster, 2, &id);
-        check_canceled(&job, answer);
+        let response = *responses.iter().min().expect("no responses");
+        let job = wait_for_finish(&cluster, 2, &id);
+        check_canceled(&job, response);
         seen.insert(job["status"].as_str().expect("no status").to_owned());
         // A finished record never changes.
         assert_eq!(cluster.job(1, &id), job);

@@ -26,27 +26,28 @@ fn bulk_operations_apply_once_across_a_leader_kill() {
     cluster.submit_many(JOBS, &json!({"action": "noop", "parameters": {"WHY": "the bulk"}}));
     let kept = cluster.submit(0, r#"{"action":"noop","parameters":{"WHY":"another thing"}}"#);
     let addresses = cluster.addresses();
-    let of = |args: &[&str]| {
+    let job_command = |args: &[&str]| {
         let run = stint(&[&["--address", &addresses, "--output", "json", "job"], args].concat());
         assert_eq!(run.code, Some(0), "{run:?}");
         serde_json::from_str::<Value>(&run.out).expect("invalid JSON")
     };
     let filter = ["--action", "noop", "--text", "the bulk"];
-    let counted = of(&[&["cancel", "--dry-run"], &filter[..]].concat());
+    let counted = job_command(&[&["cancel", "--dry-run"], &filter[..]].concat());
     assert_eq!((&counted["matched"], &counted["changed"]), (&JOBS.into(), &0.into()), "{counted}");
     assert_eq!(all(&cluster, 0, "status=waiting").len(), JOBS + 1, "a dry run changes nothing");
 
-    let done = of(&[&["cancel"], &filter[..]].concat());
+    let done = job_command(&[&["cancel"], &filter[..]].concat());
     assert_eq!((&done["matched"], &done["changed"]), (&JOBS.into(), &JOBS.into()), "{done}");
     let canceled = all(&cluster, 1, "status=cancel");
     assert_eq!(ids_of(&canceled, "id").len(), JOBS);
 
     let leader = cluster.leader();
-    let witness = (leader + 1) % 3;
+    let survivor = (leader + 1) % 3;
     let retry = thread::scope(|scope| {
-        let retry = scope.spawn(|| of(&["retry", "--status", "cancel", "--action", "noop"]));
+        let retry =
+            scope.spawn(|| job_command(&["retry", "--status", "cancel", "--action", "noop"]));
         wait_for("some jobs to be retried", || {
-            let queues = cluster.get(witness, "/api/v0/queues")?.json();
+            let queues = cluster.get(survivor, "/api/v0/queues")?.json();
             let queues = queues["queues"].as_array().cloned().unwrap_or_default();
             let due = queues.iter().find(|queue| queue["action"] == "noop").map(|q| &q["due"]);
             let due = due.and_then(Value::as_u64).unwrap_or_default();
@@ -59,7 +60,7 @@ fn bulk_operations_apply_once_across_a_leader_kill() {
     });
     cluster.kill(leader);
     assert_eq!(retry["refused"], 0, "{retry}");
-    let waiting = all(&cluster, witness, "status=waiting");
+    let waiting = all(&cluster, survivor, "status=waiting");
     let retries: Vec<_> = waiting.into_iter().filter(|job| job["id"] != kept.as_str()).collect();
     assert_eq!(retries.len(), JOBS, "{retry}");
     assert_eq!(
@@ -67,15 +68,15 @@ fn bulk_operations_apply_once_across_a_leader_kill() {
         ids_of(&canceled, "id"),
         "each job should be retried once"
     );
-    let over = all(&cluster, witness, "status=cancel");
-    assert_eq!(ids_of(&over, "retriedByID"), ids_of(&retries, "id"));
+    let originals = all(&cluster, survivor, "status=cancel");
+    assert_eq!(ids_of(&originals, "retriedByID"), ids_of(&retries, "id"));
 }
 
 #[test]
 fn permanently_failed_jobs_can_be_retried_in_bulk() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     let addresses = cluster.addresses();
-    let of = |args: &[&str]| {
+    let job_command = |args: &[&str]| {
         let run = stint(&[&["--address", &addresses, "--output", "json", "job"], args].concat());
         assert_eq!(run.code, Some(0), "{run:?}");
         serde_json::from_str::<Value>(&run.out).expect("invalid JSON")
@@ -84,7 +85,8 @@ fn permanently_failed_jobs_can_be_retried_in_bulk() {
     let first: BTreeSet<_> = (0..3).map(|_| cluster.submit(0, body)).collect();
     let done = cluster.submit(0, r#"{"action":"noop"}"#);
     cluster.wait_for_status(0, &done, "done");
-    let failed = || of(&["list", "--failed"])["jobs"].as_array().cloned().expect("no jobs");
+    let failed =
+        || job_command(&["list", "--failed"])["jobs"].as_array().cloned().expect("no jobs");
     wait_for("the retries to fail", || if failed().len() == 3 { Ok(()) } else { Err(failed()) });
     let last = failed();
     assert!(
@@ -92,15 +94,18 @@ fn permanently_failed_jobs_can_be_retried_in_bulk() {
         "a job that was retried has not failed permanently"
     );
     assert_eq!(ids_of(&last, "retryFromID"), first);
-    assert_eq!(of(&["list", "--status", "error"])["jobs"].as_array().map(Vec::len), Some(6));
+    assert_eq!(
+        job_command(&["list", "--status", "error"])["jobs"].as_array().map(Vec::len),
+        Some(6)
+    );
 
-    let dry = of(&["retry", "--failed", "--dry-run"]);
+    let dry = job_command(&["retry", "--failed", "--dry-run"]);
     assert_eq!((&dry["matched"], &dry["changed"]), (&3.into(), &0.into()), "{dry}");
     let shown = dry["ids"].as_array().expect("no IDs").iter().map(|id| id.as_str().expect("no ID"));
     assert_eq!(shown.map(str::to_owned).collect::<BTreeSet<_>>(), ids_of(&last, "id"));
-    let none = of(&["retry", "--failed", "--action", "noop"]);
+    let none = job_command(&["retry", "--failed", "--action", "noop"]);
     assert_eq!(none["matched"], 0, "{none}");
-    let retried = of(&["retry", "--failed", "--action", "false"]);
+    let retried = job_command(&["retry", "--failed", "--action", "false"]);
     assert_eq!((&retried["matched"], &retried["changed"]), (&3.into(), &3.into()), "{retried}");
     wait_for("the new retries to fail", || {
         let again: Vec<_> = failed();
@@ -108,9 +113,12 @@ fn permanently_failed_jobs_can_be_retried_in_bulk() {
         if again.len() == 3 && is_new { Ok(()) } else { Err(again) }
     });
 
-    let one = of(&["retry", &done]);
+    let one = job_command(&["retry", &done]);
     assert_eq!(one["retryFromID"], done.as_str(), "{one}");
     let gone = stint(&["--address", &addresses, "job", "delete", "--status", "error"]);
     assert!(gone.code == Some(0) && gone.out.starts_with("delete: 12 of 12 jobs"), "{gone:?}");
-    assert_eq!(of(&["list", "--action", "false"])["jobs"].as_array().map(Vec::len), Some(0));
+    assert_eq!(
+        job_command(&["list", "--action", "false"])["jobs"].as_array().map(Vec::len),
+        Some(0)
+    );
 }

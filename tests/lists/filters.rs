@@ -4,55 +4,55 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::harness::dice::Dice;
 use crate::harness::program::stint;
+use crate::harness::rng::Rng;
 use crate::harness::{Cluster, Options, wait_for};
 
 const SEED: u64 = 20_261_126;
 
 const FILTERS: usize = 30;
 
-fn of<'a, T>(dice: &mut Dice, all: &'a [T]) -> &'a T {
-    &all[dice.index(all.len())]
+fn pick<'a, T>(rng: &mut Rng, all: &'a [T]) -> &'a T {
+    &all[rng.index(all.len())]
 }
 
-fn job(dice: &mut Dice, number: usize) -> Value {
-    let action = *of(dice, &["noop", "noop", "false", "rest", "say"]);
-    let mut job = json!({"action": action, "priority": of(dice, &[0, 50, 50, 90])});
-    if dice.index(3) == 0 {
+fn job(rng: &mut Rng, number: usize) -> Value {
+    let action = *pick(rng, &["noop", "noop", "false", "rest", "say"]);
+    let mut job = json!({"action": action, "priority": pick(rng, &[0, 50, 50, 90])});
+    if rng.index(3) == 0 {
         job["parameters"] = json!({"FILE": format!("photo{}.jpg", number % 7), "SIZE": "3600"});
     }
-    if dice.index(4) == 0 {
-        let day = 1 + dice.index(9);
+    if rng.index(4) == 0 {
+        let day = 1 + rng.index(9);
         job["scheduledAt"] = json!(format!("2199-01-0{day}T00:00:00Z"));
     }
-    if dice.index(4) == 0 {
+    if rng.index(4) == 0 {
         job["retries"] = json!(1);
     }
-    if dice.index(9) == 0 {
+    if rng.index(9) == 0 {
         job["uniqueKey"] = json!(format!("key {number}"));
     }
     job
 }
 
 /// Generates a random filter as query pairs, with values taken from one of the jobs.
-fn filter(dice: &mut Dice, jobs: &[Value]) -> Vec<(&'static str, String)> {
-    let some = of(dice, jobs).clone();
-    let text = |name: &str| some[name].as_str().unwrap_or_default().to_owned();
+fn filter(rng: &mut Rng, jobs: &[Value]) -> Vec<(&'static str, String)> {
+    let sample = pick(rng, jobs).clone();
+    let text = |name: &str| sample[name].as_str().unwrap_or_default().to_owned();
     let mut pairs = Vec::new();
-    for _ in 0..=dice.index(3) {
-        let pair = match dice.index(13) {
+    for _ in 0..=rng.index(3) {
+        let pair = match rng.index(13) {
             0 => ("action", text("action")),
             1 => ("status", text("status")),
             2 => ("status", "error,cancel,running".to_owned()),
             3 => ("worker", text("workerID")),
-            4 => ("running", (*of(dice, &["true", "false"])).to_owned()),
+            4 => ("running", (*pick(rng, &["true", "false"])).to_owned()),
             5 => ("since", text("scheduledAt")),
             6 => ("until", text("scheduledAt")),
-            7 => ("text", (*of(dice, &["photo3", "FILE", "3600", "nothing"])).to_owned()),
-            8 => ("priority", some["priority"].to_string()),
+            7 => ("text", (*pick(rng, &["photo3", "FILE", "3600", "nothing"])).to_owned()),
+            8 => ("priority", sample["priority"].to_string()),
             9 => ("failed", "true".to_owned()),
-            10 => ("startedSince", started(&some).unwrap_or_default()),
+            10 => ("startedSince", started(&sample).unwrap_or_default()),
             11 => ("endedUntil", text("lastUpdated")),
             _ => ("cron", text("cronID")),
         };
@@ -78,7 +78,7 @@ fn instant(text: &str) -> String {
 fn matches(job: &Value, (name, value): &(&'static str, String)) -> bool {
     let text = |name: &str| job[name].as_str().unwrap_or_default();
     let status = text("status");
-    let is_over = ["done", "error", "cancel"].contains(&status);
+    let is_finished = ["done", "error", "cancel"].contains(&status);
     match *name {
         "action" => text("action") == value,
         "status" => value.split(',').any(|one| one == status),
@@ -94,7 +94,7 @@ fn matches(job: &Value, (name, value): &(&'static str, String)) -> bool {
         "priority" => job["priority"].as_u64() == value.parse().ok(),
         "failed" => status == "error" && job["retriedByID"].is_null(),
         "startedSince" => started(job).is_some_and(|at| instant(&at) >= instant(value)),
-        "endedUntil" => is_over && instant(text("lastUpdated")) <= instant(value),
+        "endedUntil" => is_finished && instant(text("lastUpdated")) <= instant(value),
         "cron" => text("cronID") == value,
         other => panic!("unknown filter {other}"),
     }
@@ -141,12 +141,12 @@ fn by_grpc(cluster: &Cluster, pairs: &[(&str, String)], start: usize, limit: usi
 
 /// Creates random jobs and waits until they stop changing: each is finished, running for an hour or scheduled
 /// for 2199.
-fn settled(cluster: &Cluster, dice: &mut Dice) -> Vec<Value> {
+fn settled_jobs(cluster: &Cluster, rng: &mut Rng) -> Vec<Value> {
     let cron = r#"{"action":"noop","schedule":"@yearly"}"#;
     cluster.post(0, "/api/v0/crons", cron).expect("request failed");
     for number in 0..150 {
-        let id = cluster.submit(number % 3, &job(dice, number).to_string());
-        match dice.index(12) {
+        let id = cluster.submit(number % 3, &job(rng, number).to_string());
+        match rng.index(12) {
             0 => drop(cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "")),
             1 => drop(cluster.delete(0, &format!("/api/v0/jobs/{id}"))),
             2 => drop(cluster.post(1, "/api/v0/crons/noop/run", "")),
@@ -156,14 +156,14 @@ fn settled(cluster: &Cluster, dice: &mut Dice) -> Vec<Value> {
     wait_for("all jobs to be settled", || {
         let all = cluster.get(0, "/api/v0/jobs?limit=0").expect("request failed").json();
         let jobs = all["jobs"].as_array().cloned().unwrap_or_default();
-        let is_on_its_way = |job: &&Value| {
+        let is_changing = |job: &&Value| {
             let is_due = !job["scheduledAt"].as_str().unwrap_or_default().starts_with("2199");
             let (status, action) = (&job["status"], &job["action"]);
             status == "cancel_request"
                 || is_due && status == "waiting"
                 || status == "running" && action != "rest"
         };
-        let rest: Vec<_> = jobs.iter().filter(is_on_its_way).cloned().collect();
+        let rest: Vec<_> = jobs.iter().filter(is_changing).cloned().collect();
         if rest.is_empty() { Ok(jobs) } else { Err(rest) }
     })
 }
@@ -175,14 +175,14 @@ fn filtered_lists_match_a_naive_scan() {
     // Use a long lease, because a run that moves to another worker would change the results.
     let options = Options { actions, lease_ttl: "10m", ..Options::default() };
     let mut cluster = Cluster::start(&options);
-    let mut dice = Dice::new(SEED);
-    let jobs = settled(&cluster, &mut dice);
+    let mut rng = Rng::new(SEED);
+    let jobs = settled_jobs(&cluster, &mut rng);
     for i in 0..3 {
-        are_counted(&cluster, i);
+        wait_for_matching_counts(&cluster, i);
     }
     let mut found = 0;
     for number in 0..FILTERS {
-        let mut pairs = filter(&mut dice, &jobs);
+        let mut pairs = filter(&mut rng, &jobs);
         let all: Vec<_> = jobs
             .iter()
             .filter(|job| pairs.iter().all(|pair| matches(job, pair)))
@@ -196,10 +196,10 @@ fn filtered_lists_match_a_naive_scan() {
             pairs.push(("order", "newest".to_owned()));
         }
         found += usize::from(!expected.is_empty());
-        let limit = 1 + dice.index(40);
+        let limit = 1 + rng.index(40);
         let seen = by_http(&cluster, number % 3, &pairs, limit);
         assert_eq!(seen, expected, "seed {SEED}: {pairs:?} in pages of {limit}");
-        let (start, limit) = (dice.index(5), 1 + dice.index(40));
+        let (start, limit) = (rng.index(5), 1 + rng.index(40));
         let expected: Vec<_> = expected.into_iter().skip(start).take(limit).collect();
         let seen = by_grpc(&cluster, &pairs, start, limit);
         assert_eq!(seen, expected, "seed {SEED}: {pairs:?} from {start}, {limit} of them");
@@ -213,13 +213,13 @@ fn filtered_lists_match_a_naive_scan() {
         cluster.spawn(i);
     }
     for i in 0..3 {
-        are_counted(&cluster, i);
+        wait_for_matching_counts(&cluster, i);
     }
 }
 
 /// Waits until the counts by status match a scan of all jobs. They can differ briefly while workers
 /// reconnect.
-fn are_counted(cluster: &Cluster, i: usize) {
+fn wait_for_matching_counts(cluster: &Cluster, i: usize) {
     wait_for("the counts to match", || {
         let mut expected = BTreeMap::<String, u64>::new();
         let list = cluster.get(i, "/api/v0/jobs?limit=0")?.json();
@@ -227,8 +227,8 @@ fn are_counted(cluster: &Cluster, i: usize) {
             *expected.entry(job["status"].as_str().expect("no status").to_owned()).or_default() +=
                 1;
         }
-        let answer = cluster.get(i, "/api/v0/statistics")?.json();
-        let counts = answer["jobs"].as_object().ok_or_else(|| answer.to_string())?;
+        let response = cluster.get(i, "/api/v0/statistics")?.json();
+        let counts = response["jobs"].as_object().ok_or_else(|| response.to_string())?;
         let counts: BTreeMap<_, _> = counts
             .iter()
             .filter_map(|(status, count)| {

@@ -5,10 +5,10 @@ use crate::harness::{Cluster, Options, wait_for};
 
 #[test]
 fn queue_stays_paused_across_failover_until_resumed() {
-    let mut cluster = Cluster::start(&Options { is_closed: true, ..Options::default() });
+    let mut cluster = Cluster::start(&Options { requires_token: true, ..Options::default() });
     let pause = r#"{"reason":"the disk is full"}"#;
-    let answer = cluster.post(1, "/api/v0/queues/noop/pause", pause).expect("request failed");
-    assert_eq!(answer.status, 200, "{answer:?}");
+    let response = cluster.post(1, "/api/v0/queues/noop/pause", pause).expect("request failed");
+    assert_eq!(response.status, 200, "{response:?}");
     let id = cluster.submit(2, r#"{"action":"noop"}"#);
     let other = cluster.submit(0, r#"{"action":"false"}"#);
     cluster.wait_for_status(0, &other, "error");
@@ -21,8 +21,8 @@ fn queue_stays_paused_across_failover_until_resumed() {
         let all = queues["queues"].as_array().cloned().unwrap_or_default();
         let queue = all.iter().find(|queue| queue["action"] == "noop").cloned();
         let queue = queue.ok_or_else(|| queues.to_string())?;
-        let said = (&queue["pausedBy"], &queue["pauseReason"], &queue["due"]);
-        if said == (&"admin".into(), &"the disk is full".into(), &1.into()) {
+        let output = (&queue["pausedBy"], &queue["pauseReason"], &queue["due"]);
+        if output == (&"admin".into(), &"the disk is full".into(), &1.into()) {
             Ok(())
         } else {
             Err(queue.to_string())
@@ -35,12 +35,13 @@ fn queue_stays_paused_across_failover_until_resumed() {
 
     let addresses = cluster.addresses();
     let token = cluster.admin.clone().expect("no token");
-    let of = |args: &[&str]| stint(&[&["--address", &addresses, "--token", &token], args].concat());
-    let shown = of(&["queue", "list"]);
+    let cli =
+        |args: &[&str]| stint(&[&["--address", &addresses, "--token", &token], args].concat());
+    let shown = cli(&["queue", "list"]);
     assert!(shown.out.contains("admin") && shown.out.contains("the disk is full"), "{shown:?}");
-    let resumed = of(&["queue", "resume", "noop"]);
+    let resumed = cli(&["queue", "resume", "noop"]);
     assert_eq!(resumed.code, Some(0), "{resumed:?}");
     cluster.wait_for_status(alive, &id, "done");
-    let unknown = of(&["queue", "pause", "nobodys"]);
+    let unknown = cli(&["queue", "pause", "nobodys"]);
     assert_eq!(unknown.code, Some(7), "{unknown:?}");
 }

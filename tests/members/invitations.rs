@@ -9,7 +9,7 @@ use crate::harness::{Cluster, Options, wait_for};
 fn used_expired_or_foreign_invitations_are_rejected() {
     let options = Options { replicas: 1, ..Options::default() };
     let mut cluster = Cluster::start(&options);
-    let [first, second, third] = [2, 3, 4].map(|number| cluster.newcomer(number, &options));
+    let [first, second, third] = [2, 3, 4].map(|number| cluster.new_replica(number, &options));
     let invitation = cluster.invite(0, "1h");
     assert_eq!(cluster.join(first, &invitation).code, Some(0));
     let again = cluster.join(first, &invitation);
@@ -27,8 +27,8 @@ fn used_expired_or_foreign_invitations_are_rejected() {
     let unknown = short.replacen("stint_", "stint_AAAA", 1);
     let (secret, rest) = unknown.split_once('/').expect("malformed invitation");
     let unknown = format!("{}/{rest}", &secret[..49]);
-    let strange = cluster.join(second, &unknown);
-    assert!(strange.code != Some(0), "{strange:?}");
+    let rejected = cluster.join(second, &unknown);
+    assert!(rejected.code != Some(0), "{rejected:?}");
 
     let other =
         cluster.invite(0, "1h").replace("000102030405060708090a0b0c0d0e0f", &"ab".repeat(16));
@@ -40,34 +40,34 @@ fn used_expired_or_foreign_invitations_are_rejected() {
 /// Returns an invitation that has expired by cluster time, which never goes back.
 fn expired(cluster: &Cluster) -> String {
     // The request is rejected if the invitation expires before it is committed.
-    let answer = wait_for("a short-lived invitation", || {
-        let answer = cluster.post(0, "/api/v0/meta/invitations", r#"{"expiresIn":"300ms"}"#)?;
-        if answer.status == 201 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
+    let response = wait_for("a short-lived invitation", || {
+        let response = cluster.post(0, "/api/v0/meta/invitations", r#"{"expiresIn":"300ms"}"#)?;
+        if response.status == 201 { Ok(response.json()) } else { Err(format!("{response:?}")) }
     });
-    let expires_at = time(&answer["expiresAt"]).expect("invalid time");
+    let expires_at = time(&response["expiresAt"]).expect("invalid time");
     wait_for("the invitation to expire", || {
         let id = cluster.submit(0, r#"{"action":"noop"}"#);
         let now = time(&cluster.job(0, &id)["scheduledAt"]).expect("invalid time");
         if now > expires_at { Ok(()) } else { Err(now) }
     });
-    answer["invitation"].as_str().expect("no invitation").to_owned()
+    response["invitation"].as_str().expect("no invitation").to_owned()
 }
 
 #[test]
 fn replica_joins_a_cluster_with_tls_and_tokens() {
-    let options = Options { tls: true, is_closed: true, ..Options::default() };
+    let options = Options { tls: true, requires_token: true, ..Options::default() };
     let mut cluster = Cluster::start(&options);
-    let new = cluster.grow(0, 4, &options);
+    let new = cluster.add_replica(0, 4, &options);
     let members = cluster.members(new).expect("request failed");
     assert_eq!(members.len(), 4, "{members:?}");
     let job = cluster.submit(new, r#"{"action":"noop"}"#);
     cluster.wait_for_status(1, &job, "done");
     let removed = wait_for("the new replica to be removed", || {
-        let answer = cluster.remove(1, new);
-        if answer.status == 204 { Ok(answer) } else { Err(answer) }
+        let response = cluster.remove(1, new);
+        if response.status == 204 { Ok(response) } else { Err(response) }
     });
     assert_eq!(removed.status, 204);
-    assert_ne!(cluster.wait_until_ended(new), Some(0));
+    assert_ne!(cluster.wait_for_exit(new), Some(0));
     let log = cluster.log(new);
     assert!(log.contains("was removed from the cluster"), "{log}");
 }

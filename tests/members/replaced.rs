@@ -14,9 +14,13 @@ fn removed_replica_is_replaced_and_cannot_return() {
     cluster.kill(dead);
     // Removing a live replica would leave two members, one of them dead, and so no quorum.
     wait_for("the dead replica to be noticed", || {
-        let answer = cluster.remove(by, other);
-        assert_eq!((answer.status, answer.error_code().as_str()), (409, "CONFLICT"), "{answer:?}");
-        let why = answer.body.clone();
+        let response = cluster.remove(by, other);
+        assert_eq!(
+            (response.status, response.error_code().as_str()),
+            (409, "CONFLICT"),
+            "{response:?}"
+        );
+        let why = response.body.clone();
         if why.contains("would lose the quorum") { Ok(()) } else { Err(why) }
     });
     let id = cluster.replicas[dead].id.clone();
@@ -30,14 +34,14 @@ fn removed_replica_is_replaced_and_cannot_return() {
     let again = cluster.remove(by, dead);
     assert_eq!(again.status, 204, "removal should be idempotent: {again:?}");
 
-    let new = cluster.grow(by, 4, &options);
+    let new = cluster.add_replica(by, 4, &options);
     let members = cluster.members(new).expect("request failed");
     assert_eq!(members.len(), 3, "{members:?}");
     let job = cluster.submit(new, r#"{"action":"noop"}"#);
     cluster.wait_for_status(other, &job, "done");
 
     cluster.spawn(dead);
-    assert_ne!(cluster.wait_until_ended(dead), Some(0));
+    assert_ne!(cluster.wait_for_exit(dead), Some(0));
     let log = cluster.log(dead);
     assert!(log.contains(&format!("replica {id} was removed from the cluster")), "{log}");
     let audit = cluster.get(by, "/api/v0/audit");
@@ -71,7 +75,7 @@ fn wiped_replica_stops_with_instructions() {
     for i in others.into_iter().chain([wiped]) {
         cluster.spawn(i);
     }
-    assert_ne!(cluster.wait_until_ended(wiped), Some(0));
+    assert_ne!(cluster.wait_for_exit(wiped), Some(0));
     let log = cluster.log(wiped);
     assert!(log.contains("with another disk") && log.contains("stint cluster remove"), "{log}");
     let by = (wiped + 1) % 3;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::harness::memory::own_kib;
+use crate::harness::memory::anonymous_kib;
 use crate::harness::{Cluster, Options, http, number};
 
 /// Memory that each side may use above an idle replica's.
@@ -15,7 +15,7 @@ const ABOVE_IDLE_MIB: u64 = 150;
 const JOB_KIB: usize = 32;
 
 /// Timeout per 100 MiB for the new replica to catch up, sized for a slow machine.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 #[test]
 #[ignore = "takes minutes and needs gigabytes of disk; see tests/README.md"]
@@ -25,28 +25,28 @@ fn snapshot_transfer_uses_bounded_memory() {
     let job_kib = number("STINT_SNAPSHOT_JOB_KIB", JOB_KIB);
     let options = Options { replicas: 1, ..Options::default() };
     let mut cluster = Cluster::start(&options);
-    let own = |pid| own_kib(pid).expect("not running") / 1024;
-    let idle = own(cluster.pid(0));
+    let memory_mib = |pid| anonymous_kib(pid).expect("not running") / 1024;
+    let idle = memory_mib(cluster.pid(0));
     let began = Instant::now();
     let ids = fill(&cluster, size_mib * 1024 / job_kib, job_kib);
     eprintln!("{size_mib} MiB were written in {:?}; idle is {idle} MiB", began.elapsed());
 
-    let new = cluster.newcomer(2, &options);
-    let before = own(cluster.pid(0));
+    let new = cluster.new_replica(2, &options);
+    let before = memory_mib(cluster.pid(0));
     assert_eq!(cluster.join(new, &cluster.invite(0, "5m")).code, Some(0));
     cluster.spawn(new);
     let began = Instant::now();
-    let mut snapshot = Most::default();
-    let mut rest = Most::default();
-    let deadline = PATIENCE * u32::try_from(1 + size_mib / 100).expect("out of range");
+    let mut snapshot = PeakMemory::default();
+    let mut rest = PeakMemory::default();
+    let deadline = TIMEOUT * u32::try_from(1 + size_mib / 100).expect("out of range");
     loop {
         // After the snapshot comes the tail of the log, as for any replica that was down.
         let has_snapshot = cluster.get(new, "/api/v0/meta/cluster_status").is_ok_and(|status| {
             status.json()["appliedIndex"].as_u64().is_some_and(|index| index > 0)
         });
-        let most = if has_snapshot { &mut rest } else { &mut snapshot };
-        most.here = most.here.max(own(cluster.pid(0)));
-        most.there = most.there.max(own(cluster.pid(new)));
+        let peak = if has_snapshot { &mut rest } else { &mut snapshot };
+        peak.sender = peak.sender.max(memory_mib(cluster.pid(0)));
+        peak.receiver = peak.receiver.max(memory_mib(cluster.pid(new)));
         let members = cluster.members(new).unwrap_or_default();
         if members.iter().filter(|member| member["isVoter"] == true).count() == 2 {
             break;
@@ -64,10 +64,10 @@ fn snapshot_transfer_uses_bounded_memory() {
          the snapshot: {snapshot:?}, and after it: {rest:?}"
     );
     let bound = idle + ABOVE_IDLE_MIB;
-    let most = |of: fn(&Most) -> u64| of(&snapshot).max(of(&rest));
-    assert!(most(|most| most.there) < bound, "the receiver had {snapshot:?}, {rest:?} MiB");
+    let peak = |of: fn(&PeakMemory) -> u64| of(&snapshot).max(of(&rest));
+    assert!(peak(|peak| peak.receiver) < bound, "the receiver had {snapshot:?}, {rest:?} MiB");
     assert!(
-        most(|most| most.here) < bound.max(before + ABOVE_IDLE_MIB),
+        peak(|peak| peak.sender) < bound.max(before + ABOVE_IDLE_MIB),
         "the sender had {snapshot:?}, {rest:?} MiB"
     );
     for id in ids.iter().step_by(97) {
@@ -78,9 +78,9 @@ fn snapshot_transfer_uses_bounded_memory() {
 
 /// The peak memory of both sides in MiB.
 #[derive(Debug, Default)]
-struct Most {
-    here: u64,
-    there: u64,
+struct PeakMemory {
+    sender: u64,
+    receiver: u64,
 }
 
 /// Submits `jobs` no-op jobs of the given size, and returns their IDs.
@@ -95,13 +95,13 @@ pub(crate) fn fill(cluster: &Cluster, jobs: usize, job_kib: usize) -> Vec<String
         for _ in 0..4 {
             scope.spawn(|| {
                 while next.fetch_add(1, Ordering::Relaxed) < jobs {
-                    let end = Instant::now() + crate::harness::PATIENCE;
+                    let end = Instant::now() + crate::harness::TIMEOUT;
                     loop {
-                        let answer =
+                        let response =
                             http::post(&cluster.replicas[0].address, "/api/v0/jobs", &body);
-                        match answer {
-                            Ok(answer) if answer.status == 202 => {
-                                let id = answer.json()["id"].as_str().expect("no ID").to_owned();
+                        match response {
+                            Ok(response) if response.status == 202 => {
+                                let id = response.json()["id"].as_str().expect("no ID").to_owned();
                                 ids.lock().expect("lock poisoned").push(id);
                                 break;
                             }

@@ -8,23 +8,23 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use stint_promises::{Answer, Ask, Call};
 
-use crate::crons::counted::{has_each_tick_once, put_every_second};
+use crate::crons::counted::{assert_each_tick_once, put_every_second};
 use crate::fencing::beats::Beats;
-use crate::harness::dice::Dice;
 use crate::harness::program::STINT;
-use crate::harness::records::{id, is_over};
+use crate::harness::records::{id, is_finished};
+use crate::harness::rng::Rng;
 use crate::harness::wait_for;
 use crate::harness::watcher::{Watcher, now};
 
-use super::inflict::Inflicted;
+use super::call_log::{CallLog, Outcome, summary};
+use super::deployment::Deployment;
+use super::injection::InjectedFault;
 use super::load::{Caller, Load};
 use super::matrix::{Cell, Target, name_of};
-use super::notes::{Notes, Outcome, summary};
-use super::site::Site;
-use super::verdict::Found;
+use super::verdict::Observations;
 
 /// How long a fault lasts. It exceeds lease and election timeouts.
-const HOLD: Duration = Duration::from_secs(4);
+const FAULT_DURATION: Duration = Duration::from_secs(4);
 
 /// The heartbeat jobs that run during a fault, with their worker selectors. The `disconnect_timeout` of
 /// `brief` expires during a fault, and that of `lasting` does not.
@@ -38,8 +38,8 @@ const BEATS: [(&str, &str); 6] = [
 ];
 
 /// A cluster that runs cells one after another.
-pub(super) struct Stage {
-    site: Site,
+pub(super) struct CellRunner {
+    deployment: Deployment,
     beats: Beats,
     commits: Watcher,
     crons: Vec<Value>,
@@ -53,61 +53,61 @@ enum Change {
     Leave,
 }
 
-impl Stage {
+impl CellRunner {
     pub(super) fn new() -> Self {
         let dir = tempfile::tempdir().expect("no temp dir");
         let beats = Beats::new(dir.path());
-        let site = Site::found(&beats);
-        let commits = Watcher::start(Caller::of(&site).client(), &[]);
-        let put = |(action, missed)| put_every_second(&site.cluster, action, missed);
+        let deployment = Deployment::start(&beats);
+        let commits = Watcher::start(Caller::of(&deployment).client(), &[]);
+        let put = |(action, missed)| put_every_second(&deployment.cluster, action, missed);
         let crons = [("tick", "all"), ("tock", "one")].map(put).into();
-        Self { site, beats, commits, crons, _dir: dir }
+        Self { deployment, beats, commits, crons, _dir: dir }
     }
 
     /// Runs a cell and returns a summary.
-    pub(super) fn play(&mut self, cell: Cell, seed: u64) -> String {
-        let mut dice = Dice::new(seed);
-        let caller = Caller::of(&self.site);
+    pub(super) fn run_cell(&mut self, cell: Cell, seed: u64) -> String {
+        let mut rng = Rng::new(seed);
+        let caller = Caller::of(&self.deployment);
         let name = format!("{}.{seed}", name_of(cell));
         let beating = self.start_beats(&caller, &name);
         let mut load = Load::start(&caller, &name, seed);
-        wait_for("the clients to be served", || match load.notes.known().len() {
+        wait_for("the clients to be served", || match load.call_log.known().len() {
             0..5 => Err("not yet"),
             _ => Ok(()),
         });
 
-        let inflicted = Inflicted::new(&mut self.site, cell, &mut dice);
-        let until = Instant::now() + HOLD;
-        let victims = inflicted.victims.clone();
+        let injected = InjectedFault::new(&mut self.deployment, cell, &mut rng);
+        let until = Instant::now() + FAULT_DURATION;
+        let victims = injected.victims.clone();
         let change = self.change_members(&caller, until);
         thread::sleep(until.saturating_duration_since(Instant::now()));
-        inflicted.heal(&mut self.site);
+        injected.heal(&mut self.deployment);
         let healed = Instant::now();
-        writes_again(&caller);
+        wait_for_writes(&caller);
         let silence = healed.elapsed();
 
         self.settle_members(&caller, &change);
-        self.site.cluster.wait_until_whole();
-        for machine in &self.site.machines {
-            machine.wait_until(&self.site.cluster, "running");
+        self.deployment.cluster.wait_until_healthy();
+        for remote in &self.deployment.remotes {
+            remote.wait_until(&self.deployment.cluster, "running");
         }
         load.end();
-        self.end_beats(&beating, &load.notes);
-        self.wait_for_rest(&caller, &name);
-        let told = self.commits.told().clone();
-        let found = Found {
-            cluster: &self.site.cluster,
-            told: &told,
-            notes: &load.notes,
+        self.end_beats(&beating, &load.call_log);
+        self.wait_until_idle(&caller, &name);
+        let recorded = self.commits.events().clone();
+        let found = Observations {
+            cluster: &self.deployment.cluster,
+            recorded: &recorded,
+            call_log: &load.call_log,
             name: &name,
             // Jobs fail when their guardians are killed.
             may_fail: cell.1 == Target::Worker,
         };
-        let wrong = found.judge();
-        let shown: Vec<_> = wrong.iter().take(20).map(String::as_str).collect();
-        assert!(wrong.is_empty(), "{} violations:\n{}", wrong.len(), shown.join("\n"));
+        let errors = found.judge();
+        let shown: Vec<_> = errors.iter().take(20).map(String::as_str).collect();
+        assert!(errors.is_empty(), "{} violations:\n{}", errors.len(), shown.join("\n"));
         for id in &beating {
-            self.beats.never_overlap(id);
+            self.beats.assert_no_overlap(id);
             assert_eq!(
                 self.beats.alive(id),
                 Vec::<String>::new(),
@@ -115,7 +115,7 @@ impl Stage {
             );
         }
         for cron in &self.crons {
-            has_each_tick_once(&self.site.cluster, cron);
+            assert_each_tick_once(&self.deployment.cluster, cron);
         }
         let change = match change {
             Change::Join(_) => "one joined",
@@ -123,10 +123,10 @@ impl Stage {
         };
         format!(
             "victims {victims:?}, {change}, {}, writes after {:.1} s, {} events with {} gaps",
-            summary(&load.notes.calls()),
+            summary(&load.call_log.calls()),
             silence.as_secs_f32(),
-            told.len(),
-            told.iter().filter(|(_, event)| event.is_none()).count(),
+            recorded.len(),
+            recorded.iter().filter(|(_, event)| event.is_none()).count(),
         )
     }
 
@@ -136,12 +136,12 @@ impl Stage {
 
     /// Tries to add a fourth replica during the fault, or to remove it if there is one.
     fn change_members(&mut self, caller: &Caller, until: Instant) -> Change {
-        if self.site.count() == 4 {
-            let path = format!("/api/v0/meta/members/{}", self.site.cluster.replicas[3].id);
+        if self.deployment.count() == 4 {
+            let path = format!("/api/v0/meta/members/{}", self.deployment.cluster.replicas[3].id);
             caller.until(until, ("DELETE", &path), "");
             return Change::Leave;
         }
-        self.site.add_outsider();
+        self.deployment.prepare_fourth();
         let invitation = invite(caller, until).ok();
         if let Some(invitation) = &invitation {
             let mut join = self.join(invitation);
@@ -157,22 +157,22 @@ impl Stage {
     fn join(&self, invitation: &str) -> Child {
         let mut join = Command::new(STINT);
         join.args(["cluster", "join", "--invitation", invitation, "--config"]);
-        join.arg(&self.site.cluster.replicas[3].config);
+        join.arg(&self.deployment.cluster.replicas[3].config);
         join.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("spawn failed")
     }
 
     /// Completes the membership change.
     fn settle_members(&mut self, caller: &Caller, change: &Change) {
         match change {
-            Change::Leave => self.site.remove_fourth(),
+            Change::Leave => self.deployment.remove_fourth(),
             Change::Join(invitation) => {
                 let again = || wait_for("an invitation", || invite(caller, Instant::now()));
                 let invitation = invitation.clone().unwrap_or_else(again);
                 wait_for("the fourth replica to join", || {
-                    let joined = self.site.cluster.join(3, &invitation);
+                    let joined = self.deployment.cluster.join(3, &invitation);
                     if joined.code == Some(0) { Ok(()) } else { Err(joined) }
                 });
-                self.site.cluster.starts_voting(0, 3);
+                self.deployment.cluster.start_as_voter(0, 3);
             }
         }
     }
@@ -190,41 +190,41 @@ impl Stage {
     }
 
     /// Cancels the heartbeat jobs and waits until they have finished.
-    fn end_beats(&self, beating: &[String], notes: &Notes) {
+    fn end_beats(&self, beating: &[String], call_log: &CallLog) {
         for job in beating {
             let (by, ask, answer) = (String::new(), Ask::Cancel, Answer::Unknown);
-            notes.add(Call { by, began: now(), ended: now(), job: Some(id(job)), ask, answer });
+            call_log.add(Call { by, began: now(), ended: now(), job: Some(id(job)), ask, answer });
             wait_for("a heartbeat job to finish", || {
-                let now = self.site.cluster.job(0, job);
-                if is_over(&now) {
+                let now = self.deployment.cluster.job(0, job);
+                if is_finished(&now) {
                     return Ok(());
                 }
                 let path = format!("/api/v0/jobs/{job}/cancel");
-                self.site.cluster.post(0, &path, "").map_err(Value::from)?;
+                self.deployment.cluster.post(0, &path, "").map_err(Value::from)?;
                 Err(now)
             });
         }
     }
 
     /// Waits until all jobs of this cell have finished and the watch has caught up.
-    fn wait_for_rest(&self, caller: &Caller, name: &str) {
+    fn wait_until_idle(&self, caller: &Caller, name: &str) {
         wait_for("all jobs of the cell to finish", || {
-            let jobs = self.site.cluster.list(0, &format!("text={name}"))?;
-            let live: Vec<_> = jobs.iter().filter(|job| !is_over(job)).collect();
+            let jobs = self.deployment.cluster.list(0, &format!("text={name}"))?;
+            let live: Vec<_> = jobs.iter().filter(|job| !is_finished(job)).collect();
             if live.is_empty() { Ok(()) } else { Err(format!("{live:?}")) }
         });
         let marker = caller.submit(&format!("marker-{name}"), r#"{"action":"noop"}"#);
         wait_for("the watch to catch up", || {
-            let told = self.commits.told();
-            let mut events = told.iter().rev().filter_map(|(_, event)| event.as_ref());
+            let recorded = self.commits.events();
+            let mut events = recorded.iter().rev().filter_map(|(_, event)| event.as_ref());
             let has_ended = events.any(|event| event.name == marker && event.kind == "job_ended");
-            if has_ended { Ok(()) } else { Err(told.len()) }
+            if has_ended { Ok(()) } else { Err(recorded.len()) }
         });
     }
 }
 
 /// Waits until some replica accepts a job.
-fn writes_again(caller: &Caller) {
+fn wait_for_writes(caller: &Caller) {
     wait_for("writes to resume", || {
         match caller.until(Instant::now(), ("POST", "/api/v0/jobs"), r#"{"action":"noop"}"#) {
             Outcome::Done(_) => Ok(()),
@@ -235,10 +235,10 @@ fn writes_again(caller: &Caller) {
 
 /// Asks the replicas in turn for an invitation, until the deadline.
 fn invite(caller: &Caller, until: Instant) -> Result<String, Outcome> {
-    let asked = ("POST", "/api/v0/meta/invitations");
-    match caller.until(until, asked, r#"{"expiresIn":"10m"}"#) {
-        Outcome::Done(answer) => {
-            Ok(answer["invitation"].as_str().expect("no invitation").to_owned())
+    let request = ("POST", "/api/v0/meta/invitations");
+    match caller.until(until, request, r#"{"expiresIn":"10m"}"#) {
+        Outcome::Done(response) => {
+            Ok(response["invitation"].as_str().expect("no invitation").to_owned())
         }
         other @ (Outcome::Refused(..) | Outcome::Unknown(_)) => Err(other),
     }

@@ -10,14 +10,14 @@ use stint_client::{Client, LogRange};
 use stint_core::JobId;
 use stint_promises::{Ask, Call, KEY};
 
-use crate::harness::dice::Dice;
-use crate::harness::http::Answer;
+use crate::harness::http::Response;
 use crate::harness::records::id_of;
+use crate::harness::rng::Rng;
 use crate::harness::watcher::now;
-use crate::harness::{PATIENCE, number, tls, wait_for};
+use crate::harness::{TIMEOUT, number, tls, wait_for};
 
-use super::notes::{Notes, Outcome};
-use super::site::Site;
+use super::call_log::{CallLog, Outcome};
+use super::deployment::Deployment;
 
 /// Number of clients that submit, read, cancel and delete. One more client follows job output.
 const CLIENTS: u64 = 4;
@@ -29,7 +29,7 @@ const PACE: Duration = Duration::from_millis(30);
 const PAUSE_MS: u64 = 120;
 
 /// Request timeout. It is shorter than a fault.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The addresses and credentials that clients use.
 #[derive(Debug, Clone)]
@@ -42,17 +42,17 @@ pub(super) struct Caller {
 
 /// The clients of one cell.
 pub(super) struct Load {
-    pub(super) notes: Arc<Notes>,
-    is_over: Arc<AtomicBool>,
+    pub(super) call_log: Arc<CallLog>,
+    should_stop: Arc<AtomicBool>,
     clients: Vec<JoinHandle<()>>,
 }
 
 impl Caller {
-    pub(super) fn of(site: &Site) -> Self {
-        let token = site.cluster.admin.clone().expect("no token");
+    pub(super) fn of(deployment: &Deployment) -> Self {
+        let token = deployment.cluster.admin.clone().expect("no token");
         Self {
-            addresses: site.cluster.addresses().split(',').map(str::to_owned).collect(),
-            ca: site.ca().to_owned(),
+            addresses: deployment.cluster.addresses().split(',').map(str::to_owned).collect(),
+            ca: deployment.ca().to_owned(),
             header: format!("Authorization: Bearer {token}\r\n"),
             token,
         }
@@ -60,19 +60,19 @@ impl Caller {
 
     pub(super) fn client(&self) -> Client {
         let builder = Client::builder().endpoints(self.addresses.clone()).token(self.token.clone());
-        builder.ca_certificate(&self.ca).deadline(2 * PATIENCE).build().expect("client failed")
+        builder.ca_certificate(&self.ca).deadline(2 * TIMEOUT).build().expect("client failed")
     }
 
-    fn ask(
+    fn request(
         &self,
         address: &str,
         what: (&str, &str),
         key: Option<&str>,
         body: &str,
-    ) -> Result<Answer, String> {
+    ) -> Result<Response, String> {
         let key = key.map(|key| format!("Idempotency-Key: {key}\r\n")).unwrap_or_default();
         let header = format!("{}{key}", self.header);
-        tls::ask_within(ANSWER_MAX, address, &self.ca, what, &header, body)
+        tls::request_with_timeout(REQUEST_TIMEOUT, address, &self.ca, what, &header, body)
     }
 }
 
@@ -83,7 +83,8 @@ impl Caller {
         wait_for("a job to be accepted", || {
             let address = &self.addresses[at % self.addresses.len()];
             at += 1;
-            let outcome = Outcome::of(self.ask(address, ("POST", "/api/v0/jobs"), Some(key), body));
+            let outcome =
+                Outcome::of(self.request(address, ("POST", "/api/v0/jobs"), Some(key), body));
             match &outcome {
                 Outcome::Done(job) => Ok(job["id"].as_str().expect("no ID").to_owned()),
                 Outcome::Refused(..) | Outcome::Unknown(_) => Err(outcome),
@@ -96,7 +97,7 @@ impl Caller {
         let mut last = Outcome::Unknown("no request was sent".to_owned());
         loop {
             for address in &self.addresses {
-                last = Outcome::of(self.ask(address, what, None, body));
+                last = Outcome::of(self.request(address, what, None, body));
                 if matches!(last, Outcome::Done(_)) {
                     return last;
                 }
@@ -112,24 +113,31 @@ impl Caller {
 impl Load {
     /// Starts the clients. Their jobs have the parameter `CELL` set to `cell`.
     pub(super) fn start(caller: &Caller, cell: &str, seed: u64) -> Self {
-        let (notes, is_over) = (Arc::new(Notes::default()), Arc::new(AtomicBool::new(false)));
+        let (call_log, should_stop) =
+            (Arc::new(CallLog::default()), Arc::new(AtomicBool::new(false)));
         let clients = (0..=CLIENTS).map(|number| {
-            let mut person = Person {
+            let mut load_client = LoadClient {
                 caller: caller.clone(),
-                notes: Arc::clone(&notes),
-                is_over: Arc::clone(&is_over),
-                dice: Dice::new(seed * 100 + number),
+                call_log: Arc::clone(&call_log),
+                should_stop: Arc::clone(&should_stop),
+                rng: Rng::new(seed * 100 + number),
                 cell: cell.to_owned(),
                 number,
             };
-            thread::spawn(move || if number < CLIENTS { person.asks() } else { person.follows() })
+            thread::spawn(move || {
+                if number < CLIENTS {
+                    load_client.send_requests();
+                } else {
+                    load_client.follow_logs();
+                }
+            })
         });
         let clients = clients.collect();
-        Self { notes, is_over, clients }
+        Self { call_log, should_stop, clients }
     }
 
     pub(super) fn end(&mut self) {
-        self.is_over.store(true, Ordering::Relaxed);
+        self.should_stop.store(true, Ordering::Relaxed);
         for client in self.clients.drain(..) {
             client.join().expect("client failed");
         }
@@ -138,34 +146,34 @@ impl Load {
 
 impl Drop for Load {
     fn drop(&mut self) {
-        self.is_over.store(true, Ordering::Relaxed);
+        self.should_stop.store(true, Ordering::Relaxed);
     }
 }
 
-struct Person {
+struct LoadClient {
     caller: Caller,
-    notes: Arc<Notes>,
-    is_over: Arc<AtomicBool>,
-    dice: Dice,
+    call_log: Arc<CallLog>,
+    should_stop: Arc<AtomicBool>,
+    rng: Rng,
     cell: String,
     number: u64,
 }
 
-impl Person {
-    fn is_over(&self) -> bool {
-        self.is_over.load(Ordering::Relaxed)
+impl LoadClient {
+    fn should_stop(&self) -> bool {
+        self.should_stop.load(Ordering::Relaxed)
     }
 
-    fn asks(&mut self) {
+    fn send_requests(&mut self) {
         for turn in 0_u64.. {
-            if self.is_over() {
+            if self.should_stop() {
                 return;
             }
-            let known = self.notes.known();
-            let some = (!known.is_empty()).then(|| known[self.dice.index(known.len())]);
-            match (self.dice.below(20), some) {
-                (0..=4, _) | (_, None) => self.submits(turn, false),
-                (5..=7, _) => self.submits(turn, true),
+            let known = self.call_log.known();
+            let some = (!known.is_empty()).then(|| known[self.rng.index(known.len())]);
+            match (self.rng.below(20), some) {
+                (0..=4, _) | (_, None) => self.submit_job(turn, false),
+                (5..=7, _) => self.submit_job(turn, true),
                 (8, Some(job)) => drop(self.one(Ask::Cancel, Some(job), false)),
                 (9, Some(job)) => drop(self.one(Ask::Delete, Some(job), false)),
                 (_, Some(job)) => drop(self.one(Ask::Read, Some(job), false)),
@@ -175,11 +183,11 @@ impl Person {
     }
 
     /// Submits a job. With an idempotency key, retries until it is accepted.
-    fn submits(&mut self, turn: u64, has_key: bool) {
+    fn submit_job(&mut self, turn: u64, has_key: bool) {
         let number = format!("{}.{}.{turn}", self.cell, self.number);
         loop {
             let outcome = self.one(Ask::Submit(number.clone()), None, has_key);
-            if !has_key || matches!(outcome, Outcome::Done(_)) || self.is_over() {
+            if !has_key || matches!(outcome, Outcome::Done(_)) || self.should_stop() {
                 return;
             }
             thread::sleep(PACE);
@@ -188,7 +196,7 @@ impl Person {
 
     /// Sends one request to a random replica and records the outcome.
     fn one(&mut self, ask: Ask, job: Option<JobId>, has_key: bool) -> Outcome {
-        let by = self.caller.addresses[self.dice.index(self.caller.addresses.len())].clone();
+        let by = self.caller.addresses[self.rng.index(self.caller.addresses.len())].clone();
         let path = job.map_or_else(String::new, |job| format!("/{job}"));
         let (method, path, key, body) = match &ask {
             Ask::Submit(number) => {
@@ -199,13 +207,14 @@ impl Person {
             Ask::Read | Ask::TooMuch | Ask::Page(_) => ("GET", path, None, String::new()),
         };
         let began = now();
-        let answer = self.caller.ask(&by, (method, &format!("/api/v0/jobs{path}")), key, &body);
-        let (ended, outcome) = (now(), Outcome::of(answer));
+        let response =
+            self.caller.request(&by, (method, &format!("/api/v0/jobs{path}")), key, &body);
+        let (ended, outcome) = (now(), Outcome::of(response));
         let job = match &outcome {
             Outcome::Done(new) if job.is_none() => Some(id_of(new)),
             Outcome::Done(_) | Outcome::Refused(..) | Outcome::Unknown(_) => job,
         };
-        self.notes.add(Call { by, began, ended, job, ask, answer: outcome.brief() });
+        self.call_log.add(Call { by, began, ended, job, ask, answer: outcome.to_answer() });
         outcome
     }
 
@@ -220,18 +229,18 @@ impl Person {
     }
 
     /// Submits jobs one at a time and follows the output of each to its end.
-    fn follows(&mut self) {
+    fn follow_logs(&mut self) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.expect("no runtime");
         let client = self.caller.client();
         let mut turn = 0;
-        while !self.is_over() {
+        while !self.should_stop() {
             let number = format!("{}.follower.{}", self.cell, 3 * turn);
             turn += 1;
             if let Outcome::Done(job) = self.one(Ask::Submit(number), None, false) {
                 let lines = runtime.block_on(lines(&client, &id_of(&job).to_string()));
                 if let Some(lines) = lines {
-                    self.notes.followed(id_of(&job), lines);
+                    self.call_log.followed(id_of(&job), lines);
                 }
             }
             thread::sleep(pause());

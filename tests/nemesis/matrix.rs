@@ -109,7 +109,7 @@ pub(super) const SUBSET: [Cell; 17] = [
 ];
 
 /// Returns why a cell does not apply, or `None` if it does.
-pub(super) fn senseless(cell: Cell) -> Option<&'static str> {
+pub(super) fn skip_reason(cell: Cell) -> Option<&'static str> {
     match cell {
         (Fault::Wipe | Fault::Back, Target::Majority | Target::All) => {
             Some("no guarantee covers losing the data of a majority")

@@ -9,50 +9,50 @@ use stint_promises::{
 };
 
 use crate::harness::records::{end, entries, id_of};
-use crate::harness::watcher::Told;
+use crate::harness::watcher::WatchRecord;
 use crate::harness::{Cluster, wait_for};
 
-use super::notes::Notes;
-use super::site::SLOTS;
+use super::call_log::CallLog;
+use super::deployment::SLOTS;
 
 /// Number of jobs whose output is compared across all replicas.
 const OUTPUTS: usize = 8;
 
 /// The observations of a finished cell.
-pub(super) struct Found<'a> {
+pub(super) struct Observations<'a> {
     pub(super) cluster: &'a Cluster,
     /// All events since the cluster was created.
-    pub(super) told: &'a [Told],
-    pub(super) notes: &'a Notes,
+    pub(super) recorded: &'a [WatchRecord],
+    pub(super) call_log: &'a CallLog,
     /// The value of its jobs' `CELL` parameter.
     pub(super) name: &'a str,
     /// Whether jobs may end as `error`.
     pub(super) may_fail: bool,
 }
 
-impl Found<'_> {
+impl Observations<'_> {
     /// Returns all violations in the whole log and in the responses to this cell's clients.
     pub(super) fn judge(&self) -> Vec<String> {
-        let events = self.told.iter().filter_map(|(_, event)| event.as_ref());
-        let mut wrong = check_order(events.map(|event| (event.index, event.number)));
+        let events = self.recorded.iter().filter_map(|(_, event)| event.as_ref());
+        let mut errors = check_order(events.map(|event| (event.index, event.number)));
         let slots = [("slots".to_owned(), SLOTS)].into_iter().collect();
         let log = History {
-            entries: entries(self.told, &slots),
+            entries: entries(self.recorded, &slots),
             is_from_watch: true,
             ..History::default()
         };
-        wrong.extend(judge(&log, &[LEASE, TABLE, CAPACITY]));
+        errors.extend(judge(&log, &[LEASE, TABLE, CAPACITY]));
         let seen = History {
-            entries: of_cell(&log.entries, self.name),
-            calls: self.notes.calls(),
+            entries: cell_entries(&log.entries, self.name),
+            calls: self.call_log.calls(),
             finals: self.finals(),
             members: self.hosts().collect(),
             healed_at_index: Some(0),
             may_fail: self.may_fail,
             ..log
         };
-        wrong.extend(judge(&seen, &[KEPT, READS, LINES]));
-        wrong
+        errors.extend(judge(&seen, &[KEPT, READS, LINES]));
+        errors
     }
 
     fn hosts(&self) -> impl Iterator<Item = String> {
@@ -68,7 +68,7 @@ impl Found<'_> {
             if all.iter().all(|one| one == &all[0]) { Ok(all) } else { Err(differences(&all)) }
         });
         let in_list: BTreeSet<_> = listed[0].iter().map(id_of).collect();
-        let followed = self.notes.lines();
+        let followed = self.call_log.lines();
         let say = listed[0].iter().filter(|job| job["action"] == "say").map(id_of);
         let with_output: BTreeSet<_> = say.take(OUTPUTS).chain(followed.keys().copied()).collect();
         let mut finals = Vec::new();
@@ -77,8 +77,8 @@ impl Found<'_> {
                 let lines = with_output.contains(&id_of(job)).then(|| self.lines(i, id_of(job)));
                 finals.push(FinalJob { lines, ..end(&host, job) });
             }
-            let unlisted = self.notes.known().into_iter().filter(|id| !in_list.contains(id));
-            finals.extend(unlisted.map(|id| end(&host, &self.look(i, id))));
+            let unlisted = self.call_log.known().into_iter().filter(|id| !in_list.contains(id));
+            finals.extend(unlisted.map(|id| end(&host, &self.fetch_job(i, id))));
         }
         let followed = followed.into_iter().filter(|(id, _)| in_list.contains(id));
         finals.extend(followed.map(|(job, lines)| {
@@ -89,13 +89,13 @@ impl Found<'_> {
     }
 
     /// Fetches a job from replica `i`. A missing job is returned as just its ID.
-    fn look(&self, i: usize, id: JobId) -> Value {
+    fn fetch_job(&self, i: usize, id: JobId) -> Value {
         wait_for("a job", || {
-            let answer = self.cluster.get(i, &format!("/api/v0/jobs/{id}"))?;
-            match answer.status {
-                200 => Ok(answer.json()),
+            let response = self.cluster.get(i, &format!("/api/v0/jobs/{id}"))?;
+            match response.status {
+                200 => Ok(response.json()),
                 404 => Ok(json!({"id": id.to_string()})),
-                _ => Err(format!("{answer:?}")),
+                _ => Err(format!("{response:?}")),
             }
         })
     }
@@ -103,8 +103,8 @@ impl Found<'_> {
     /// Fetches a job's output from replica `i`.
     fn lines(&self, i: usize, id: JobId) -> Vec<(u64, String)> {
         let lines = wait_for("output", || {
-            let answer = self.cluster.get(i, &format!("/api/v0/jobs/{id}/logs"))?;
-            if answer.status == 200 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
+            let response = self.cluster.get(i, &format!("/api/v0/jobs/{id}/logs"))?;
+            if response.status == 200 { Ok(response.json()) } else { Err(format!("{response:?}")) }
         });
         let line = |line: &Value| {
             let data = line["data"].as_str().unwrap_or_default().to_owned();
@@ -115,7 +115,7 @@ impl Found<'_> {
 }
 
 /// Filters the log down to the events of this cell's jobs.
-fn of_cell(entries: &BTreeMap<u64, Entry>, name: &str) -> BTreeMap<u64, Entry> {
+fn cell_entries(entries: &BTreeMap<u64, Entry>, name: &str) -> BTreeMap<u64, Entry> {
     let (mut own, mut found) = (BTreeSet::new(), BTreeMap::new());
     for (index, entry) in entries {
         let is_own = |event: &&Event| {

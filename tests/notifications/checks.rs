@@ -29,12 +29,15 @@ fn everywhere_misses_a_worker_that_is_gone() {
     );
     apply(&cluster, &file);
     cluster.stop(2);
-    assert_eq!(ops.titled(&["rotate has not succeeded in time on", "web3"])["event"], "missing");
+    assert_eq!(
+        ops.wait_for_title(&["rotate has not succeeded in time on", "web3"])["event"],
+        "missing"
+    );
     super::submit(&cluster, "pinned");
-    assert_eq!(ops.titled(&["pinned failed with exit code 3 on web1"])["host"], "web1");
+    assert_eq!(ops.wait_for_title(&["pinned failed with exit code 3 on web1"])["host"], "web1");
     assert!(!ops.titles().concat().contains("has recovered"), "{:?}", ops.titles());
     cluster.spawn(2);
-    ops.titled(&["rotate has recovered"]);
+    ops.wait_for_title(&["rotate has recovered"]);
 }
 
 #[test]
@@ -52,7 +55,7 @@ fn a_short_run_does_not_hide_a_hanging_one() {
         .expect("process error");
     wait_for("the check to start", || Some(status(&cluster)).filter(|it| it != "new").ok_or("new"));
     assert_eq!(run(&cluster, &["check", "feed", "--", "/bin/true"]).code, Some(0));
-    ops.titled(&["feed is slow"]);
+    ops.wait_for_title(&["feed is slow"]);
     fs::write(end, "").expect("I/O error");
     assert!(hanging.wait().expect("wait failed").success());
     assert_eq!(status(&cluster), "ok");
@@ -71,7 +74,10 @@ fn a_check_accepts_head_log_and_run_ids() {
         http::post(address, &format!("{url}{end}"), "half way").expect("request failed").status
     };
     assert_eq!((post("/log"), &*status(&cluster)), (200, "new"));
-    assert_eq!(http::ask(address, "HEAD", &url, None, None).expect("request failed").status, 200);
+    assert_eq!(
+        http::request(address, "HEAD", &url, None, None).expect("request failed").status,
+        200
+    );
     assert_eq!(status(&cluster), "ok");
     for (end, expected) in [
         ("/start?rid=a", "running"),

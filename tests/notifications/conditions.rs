@@ -6,7 +6,7 @@ use super::servers::Receiver;
 use super::{apply, cluster, run};
 use crate::actions::wait_for_newest_level;
 use crate::harness::certificates::peer_name;
-use crate::harness::machine::Machine;
+use crate::harness::remote::RemoteWorker;
 use crate::harness::{Cluster, Options};
 
 fn file(ops: &Receiver, more: &str) -> String {
@@ -19,15 +19,18 @@ fn file(ops: &Receiver, more: &str) -> String {
 #[test]
 fn a_lost_replica_and_a_lost_majority_are_reported() {
     let mut cluster = cluster(&["declared_actions = true"; 3]);
-    let (ops, heart) = (Receiver::start(0), Receiver::start(0));
-    apply(&cluster, &file(&ops, &format!("heartbeat = '{}'\nheartbeat_every = '1s'", heart.url)));
-    heart.requests(1);
+    let (ops, heartbeat) = (Receiver::start(0), Receiver::start(0));
+    apply(
+        &cluster,
+        &file(&ops, &format!("heartbeat = '{}'\nheartbeat_every = '1s'", heartbeat.url)),
+    );
+    heartbeat.requests(1);
 
     let leader = cluster.leader();
     let [first, survivor] = [1, 2].map(|step| (leader + step) % 3);
     let down = format!("replica {} is unreachable", cluster.replicas[first].id);
     cluster.kill(first);
-    assert_eq!(ops.titled(&["Cluster alert", &down])["event"], "failure");
+    assert_eq!(ops.wait_for_title(&["Cluster alert", &down])["event"], "failure");
     // The message must be recorded as sent, or another worker would rightly repeat it.
     crate::harness::wait_for("the message to be recorded", || {
         let done = cluster.list(survivor, "action=notify%20ops&status=done")?;
@@ -35,24 +38,24 @@ fn a_lost_replica_and_a_lost_majority_are_reported() {
     });
 
     cluster.kill(leader);
-    ops.titled(&["Cluster alert", "no working majority"]);
-    let beats = heart.requests(0).len();
+    ops.wait_for_title(&["Cluster alert", "no working majority"]);
+    let beats = heartbeat.requests(0).len();
     // The survivor must still report the end of the outage after a restart.
     crate::harness::wait_for("the alert to be remembered", || {
         std::fs::metadata(cluster.replicas[survivor].data_dir.join("outage-reported"))
     });
     cluster.kill(survivor);
-    assert_eq!(heart.requests(0).len(), beats, "a heartbeat without a majority");
+    assert_eq!(heartbeat.requests(0).len(), beats, "a heartbeat without a majority");
 
     for i in [survivor, leader] {
         cluster.spawn(i);
     }
-    ops.titled(&["Resolved", "no working majority"]);
-    heart.requests(beats + 1);
+    ops.wait_for_title(&["Resolved", "no working majority"]);
+    heartbeat.requests(beats + 1);
     cluster.spawn(first);
-    assert_eq!(ops.titled(&["Resolved", &down])["failing"], false);
-    let about_it = ops.titles().into_iter().filter(|title| title.contains(&down));
-    assert_eq!(about_it.count(), 2, "{:?}", ops.titles());
+    assert_eq!(ops.wait_for_title(&["Resolved", &down])["failing"], false);
+    let matching = ops.titles().into_iter().filter(|title| title.contains(&down));
+    assert_eq!(matching.count(), 2, "{:?}", ops.titles());
 }
 
 #[test]
@@ -61,7 +64,7 @@ fn a_dead_worker_and_an_expiring_certificate_are_reported() {
     let options = Options {
         replicas: 1,
         tls: true,
-        is_closed: true,
+        requires_token: true,
         lease_ttl: "3s",
         worker,
         ..Options::default()
@@ -70,14 +73,14 @@ fn a_dead_worker_and_an_expiring_certificate_are_reported() {
     wait_for_newest_level(&cluster);
     let ops = Receiver::start(0);
     cluster.apply(&file(&ops, ""));
-    let mut machine =
-        Machine::new(&cluster, "[worker]\nlease_ttl = '3s'\nlabels = { host = 'web1' }\n")
+    let mut remote =
+        RemoteWorker::new(&cluster, "[worker]\nlease_ttl = '3s'\nlabels = { host = 'web1' }\n")
             .start(&cluster);
-    machine.kill();
-    let dead = format!("worker {} (web1) is dead", machine.id());
-    ops.titled(&["Cluster alert", &dead]);
-    cluster.tell(&["worker", "revoke", &machine.id()]);
-    ops.titled(&["Resolved", &dead]);
+    remote.kill();
+    let dead = format!("worker {} (web1) is dead", remote.id());
+    ops.wait_for_title(&["Cluster alert", &dead]);
+    cluster.cli_ok(&["worker", "revoke", &remote.id()]);
+    ops.wait_for_title(&["Resolved", &dead]);
 
     let id = &cluster.replicas[0].id;
     for (days, start) in [(3, "Cluster alert"), (300, "Resolved")] {
@@ -87,8 +90,8 @@ fn a_dead_worker_and_an_expiring_certificate_are_reported() {
             &cluster.dir().join("1-peer"),
             Duration::from_hours(24 * days),
         );
-        cluster.hang_up(0);
-        ops.titled(&[start, id, "has an expiring certificate"]);
+        cluster.send_sighup(0);
+        ops.wait_for_title(&[start, id, "has an expiring certificate"]);
     }
 }
 

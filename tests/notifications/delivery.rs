@@ -5,21 +5,21 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 
 use super::servers::Receiver;
-use super::{apply, cluster, give_secret, output, sent_by, submit, text};
+use super::{apply, cluster, notifier_jobs, output, submit, text, write_secret};
 
 /// Starts a mail server that rejects every login and echoes it in the reply. Returns its address.
-fn without_basic_auth() -> String {
+fn login_rejecting_server() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("no port");
     let address = listener.local_addr().expect("no address").to_string();
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            let say = |reply: &str| (&stream).write_all(format!("{reply}\r\n").as_bytes()).ok();
-            say("220 ready");
+            let respond = |reply: &str| (&stream).write_all(format!("{reply}\r\n").as_bytes()).ok();
+            respond("220 ready");
             for line in BufReader::new(&stream).lines().map_while(Result::ok) {
                 match line.split(' ').next() {
-                    Some("EHLO") => say("250-hello\r\n250 AUTH PLAIN"),
-                    Some("AUTH") => say(&format!("550 5.7.30 switched off: {line}")),
-                    _ => say("221 bye"),
+                    Some("EHLO") => respond("250-hello\r\n250 AUTH PLAIN"),
+                    Some("AUTH") => respond(&format!("550 5.7.30 switched off: {line}")),
+                    _ => respond("221 bye"),
                 };
             }
         }
@@ -30,7 +30,7 @@ fn without_basic_auth() -> String {
 #[test]
 fn permanent_refusals_fail_at_once_with_the_reply() {
     let cluster = cluster(&["declared_actions = true"]);
-    give_secret(&cluster, "smtp", "correct horse");
+    write_secret(&cluster, "smtp", "correct horse");
     let teams = |status| format!("Microsoft Teams endpoint returned HTTP error {status}");
     let webhooks = [
         ("gone", "410 Gone", "channel_is_archived".to_owned(), 1),
@@ -42,7 +42,7 @@ fn permanent_refusals_fail_at_once_with_the_reply() {
         "defaults.notify.failure = ['gone', 'limit', 'throttled', 'too-large', 'login']\n\
          notifiers.login.mail = {{ to = 'a@example.org', from = 'b@example.org', server = '{}', \
          tls = 'none', password = '{{secret:smtp}}' }}\n",
-        without_basic_auth()
+        login_rejecting_server()
     );
     for (name, status, body, _) in webhooks.clone() {
         let url = Receiver::answering(move |_, _| (status, body.clone())).url;
@@ -55,7 +55,7 @@ fn permanent_refusals_fail_at_once_with_the_reply() {
     submit(&cluster, "false");
     let login = ("login", "", "550 5.7.30 switched off: AUTH PLAIN ***".to_owned(), 1);
     for (name, _, reply, count) in webhooks.into_iter().chain([login]) {
-        let shown = output(&cluster, &sent_by(&cluster, name, "error", count)[0]);
+        let shown = output(&cluster, &notifier_jobs(&cluster, name, "error", count)[0]);
         assert!(shown.contains(&reply), "{name}: {shown}");
         // A retry is created by the entry in which its predecessor fails.
         let all = cluster.list(0, &format!("action=notify%20{name}")).expect("no list");
@@ -84,7 +84,7 @@ fn retries_take_turns_among_the_workers_of_where() {
         }
     });
     submit(&cluster, "false");
-    let mut failed = sent_by(&cluster, "ops", "error", 6);
+    let mut failed = notifier_jobs(&cluster, "ops", "error", 6);
     failed.sort_by_key(|job| text(&job["id"]).to_owned());
     let workers: Vec<_> = failed.iter().map(|job| text(&job["workerID"])).collect();
     assert!(workers.windows(2).all(|pair| pair[0] != pair[1]), "{workers:?}");

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::servers::{MailServer, PASSWORD, Receiver};
-use super::{apply, cluster, give_secret, limits, run, sent_by, text};
+use super::{apply, cluster, limits, notifier_jobs, run, text, write_secret};
 use crate::harness::cluster::path;
 use crate::harness::{Cluster, wait_for};
 
@@ -20,18 +20,18 @@ const FAILURES_PER_KILL: usize = 20;
 #[ignore = "takes a minute; needs python3-aiosmtpd"]
 #[expect(clippy::print_stdout, reason = "docs/reference/proof.md quotes these counts")]
 fn leader_kills_keep_limits_and_notify_exactly_once() {
-    let do_all_send = std::env::var("STINT_SENDERS").is_ok_and(|which| which == "all");
-    let other = format!("declared_actions = true\nnotifiers = {do_all_send}");
+    let all_send = std::env::var("STINT_SENDERS").is_ok_and(|which| which == "all");
+    let other = format!("declared_actions = true\nnotifiers = {all_send}");
     let mut cluster = cluster(&["declared_actions = true", &other, &other]);
     let (server, receiver) =
         (MailServer::new(&cluster, 2587, "starttls").start(), Receiver::start(0));
     let beats = cluster.dir().join("beats");
-    give_secret(&cluster, "smtp", PASSWORD);
+    write_secret(&cluster, "smtp", PASSWORD);
     apply(&cluster, &(notifiers(&server, &receiver) + &limits::declarations(&beats)));
 
     let mut ids = Vec::new();
     for round in 0..KILLS {
-        victim(&cluster, do_all_send);
+        victim(&cluster, all_send);
         let before = ids.len();
         for (i, (action, _)) in limits::ACTIONS.iter().cycle().take(FAILURES_PER_KILL).enumerate() {
             let job = json!({"action": action, "parameters": {"key": (i % 2).to_string()}});
@@ -39,25 +39,26 @@ fn leader_kills_keep_limits_and_notify_exactly_once() {
         }
         // Kill the leader while jobs wait, run and notify, at a different point in each round.
         receiver.requests(before + 1 + round);
-        let leader = victim(&cluster, do_all_send);
+        let leader = victim(&cluster, all_send);
         cluster.kill(leader);
         cluster.leader();
         cluster.spawn(leader);
-        cluster.wait_until_whole();
+        cluster.wait_until_healthy();
     }
 
     let jobs: Vec<_> = ids.iter().map(|id| cluster.wait_for_status(0, id, "error")).collect();
     let [by_mail, by_hook] = ["mail", "hook"].map(|name| {
-        sent_by(&cluster, name, "done", ids.len());
+        notifier_jobs(&cluster, name, "done", ids.len());
         wait_for("the notifier's jobs", || cluster.list(0, &format!("action=notify%20{name}")))
     });
     let (mails, requests) = (server.mails(), receiver.requests(0));
     let mails = mails.iter().map(|mail| (&text(&mail["message-id"])[1..37], text(&mail["text"])));
     let hooks =
         requests.iter().map(|one| (&*one.headers["idempotency-key"], text(&one.body["output"])));
-    let repeated = [repetitions(&ids, &by_mail, mails), repetitions(&ids, &by_hook, hooks)];
+    let repeated =
+        [count_duplicates(&ids, &by_mail, mails), count_duplicates(&ids, &by_hook, hooks)];
     let lost = [&jobs, &by_mail, &by_hook].map(|jobs| jobs.iter().map(lost).sum::<usize>());
-    let at_once = limits::have_held(&jobs, &beats);
+    let at_once = limits::assert_held(&jobs, &beats);
     println!(
         "repeated mails, requests: {repeated:?}; lost runs of jobs, mails, requests: {lost:?}"
     );
@@ -75,9 +76,9 @@ fn notifiers(server: &MailServer, receiver: &Receiver) -> String {
 }
 
 /// Returns the leader, first moving leadership off the sender if it must be spared.
-fn victim(cluster: &Cluster, do_all_send: bool) -> usize {
+fn victim(cluster: &Cluster, all_send: bool) -> usize {
     wait_for("a leader that does not send", || match cluster.leader() {
-        0 if !do_all_send => {
+        0 if !all_send => {
             Err(run(cluster, &["cluster", "transfer-leader", &cluster.replicas[1].id]))
         }
         leader => Ok(leader),
@@ -86,25 +87,27 @@ fn victim(cluster: &Cluster, do_all_send: bool) -> usize {
 
 /// Asserts that each failure has one notification job and one message, given as an ID and a text. Duplicates
 /// must have the same ID and stem from an attempt that lost its worker. Returns the number of duplicates.
-fn repetitions<'a>(
+fn count_duplicates<'a>(
     failed: &[String],
-    telling: &[Value],
+    notifications: &[Value],
     messages: impl Iterator<Item = (&'a str, &'a str)>,
 ) -> usize {
     let mut by_id: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (id, said) in messages {
-        by_id.entry(id).or_default().push(said);
+    for (id, output) in messages {
+        by_id.entry(id).or_default().push(output);
     }
-    assert_eq!((telling.len(), by_id.len()), (failed.len(), failed.len()));
-    let more = failed.iter().map(|id| {
-        let job =
-            telling.iter().find(|job| job["parameters"]["job"] == **id).expect("no notification");
+    assert_eq!((notifications.len(), by_id.len()), (failed.len(), failed.len()));
+    let duplicates = failed.iter().map(|id| {
+        let job = notifications
+            .iter()
+            .find(|job| job["parameters"]["job"] == **id)
+            .expect("no notification");
         let got = &by_id[text(&job["id"])];
-        assert!(got.iter().all(|said| said.contains(&format!("I am {id}"))), "{id}: {got:?}");
+        assert!(got.iter().all(|output| output.contains(&format!("I am {id}"))), "{id}: {got:?}");
         assert!(got.len() <= 1 + lost(job), "{} messages of {job}", got.len());
         got.len() - 1
     });
-    more.sum()
+    duplicates.sum()
 }
 
 fn lost(job: &Value) -> usize {

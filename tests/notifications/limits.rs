@@ -29,7 +29,7 @@ struct Run<'a> {
     from: u64,
     to: u64,
     /// Bounds on the time at which the rate limit admitted the attempt.
-    turn_ms: (u64, u64),
+    admitted_ms: (u64, u64),
 }
 
 /// Returns the declarations of the actions, whose processes write to `file`.
@@ -45,12 +45,12 @@ pub(super) fn declarations(file: &Path) -> String {
 }
 
 /// Asserts that no limit was exceeded, and returns the peak concurrency under each limit from both sources.
-pub(super) fn have_held(jobs: &[Value], file: &Path) -> [BTreeMap<String, usize>; 2] {
+pub(super) fn assert_held(jobs: &[Value], file: &Path) -> [BTreeMap<String, usize>; 2] {
     let mut recorded = BTreeMap::new();
     for job in jobs {
         for attempt in job["attempts"].as_array().expect("no attempts") {
             let [from, to] = ["startedAt", "endedAt"].map(|key| ms_of(text(&attempt[key])));
-            let run = Run { job, from, to, turn_ms: (from, from) };
+            let run = Run { job, from, to, admitted_ms: (from, from) };
             recorded.insert(attempt["lease"].to_string(), run);
         }
     }
@@ -60,41 +60,41 @@ pub(super) fn have_held(jobs: &[Value], file: &Path) -> [BTreeMap<String, usize>
         let record = recorded.get(lease).expect("process without a record");
         // A busy machine starts processes late and in bunches, but none before its job is due.
         let (job, due) = (record.job, ms_of(text(&record.job["scheduledAt"])).min(record.from));
-        let turn_ms = (due, at.parse().unwrap_or(u64::MAX));
-        written.entry(lease.to_owned()).or_insert(Run { job, from, to: from, turn_ms }).to =
+        let admitted_ms = (due, at.parse().unwrap_or(u64::MAX));
+        written.entry(lease.to_owned()).or_insert(Run { job, from, to: from, admitted_ms }).to =
             from + 1;
     }
     assert!(written.len() >= jobs.len(), "only {} processes have written", written.len());
     [recorded, written].map(|runs| {
         let runs = runs.into_values();
         let (paced, others): (Vec<_>, Vec<_>) = runs.partition(|run| run.job["action"] == "paced");
-        keep_the_pace(&paced);
-        at_once(&others)
+        assert_rate(&paced);
+        peak_concurrency(&others)
     })
 }
 
-fn at_once(runs: &[Run<'_>]) -> BTreeMap<String, usize> {
+fn peak_concurrency(runs: &[Run<'_>]) -> BTreeMap<String, usize> {
     let limit = |run: &Run<'_>| match text(&run.job["action"]) {
         "reads" | "writes" => ("database".to_owned(), POOL),
         "keyed" => (format!("key {}", text(&run.job["parameters"]["key"])), 1),
         action => (action.to_owned(), 1),
     };
-    let mut most = BTreeMap::new();
+    let mut peak = BTreeMap::new();
     for run in runs {
         let (name, max_running) = limit(run);
-        let beside = runs.iter().filter(|other| (other.from..other.to).contains(&run.from));
-        let beside: Vec<_> = beside.filter(|other| limit(other).0 == name).collect();
-        assert!(beside.len() <= max_running, "{name}: {beside:?}");
-        let most = most.entry(name).or_default();
-        *most = beside.len().max(*most);
+        let concurrent = runs.iter().filter(|other| (other.from..other.to).contains(&run.from));
+        let concurrent: Vec<_> = concurrent.filter(|other| limit(other).0 == name).collect();
+        assert!(concurrent.len() <= max_running, "{name}: {concurrent:?}");
+        let peak = peak.entry(name).or_default();
+        *peak = concurrent.len().max(*peak);
     }
-    most
+    peak
 }
 
-fn keep_the_pace(runs: &[Run<'_>]) {
-    for from in runs.iter().map(|run| run.turn_ms.0) {
-        let later = runs.iter().filter(|run| run.turn_ms.0 >= from);
-        let mut turns: Vec<_> = later.map(|run| run.turn_ms.1.saturating_sub(from)).collect();
+fn assert_rate(runs: &[Run<'_>]) {
+    for from in runs.iter().map(|run| run.admitted_ms.0) {
+        let later = runs.iter().filter(|run| run.admitted_ms.0 >= from);
+        let mut turns: Vec<_> = later.map(|run| run.admitted_ms.1.saturating_sub(from)).collect();
         turns.sort_unstable();
         for (count, ms) in (1..).zip(turns) {
             assert!(count <= BURST + ms / PACE_MS, "{count} started within {ms} ms after {from}");

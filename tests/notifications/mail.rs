@@ -4,7 +4,7 @@
 use serde_json::json;
 
 use super::servers::{MailServer, PASSWORD};
-use super::{apply, cluster, give_secret, output, sent_by, submit, text};
+use super::{apply, cluster, notifier_jobs, output, submit, text, write_secret};
 use crate::harness::cluster::path;
 
 const TO: &str = "to = 'ops@example.org'";
@@ -15,8 +15,8 @@ fn mail_is_sent_as_configured_or_fails_with_a_reason() {
     let cluster = cluster(&["declared_actions = true"]);
     let [strict, implicit, plain] = [(2587, "starttls"), (2465, "implicit"), (2025, "none")]
         .map(|(port, tls)| MailServer::new(&cluster, port, tls).start());
-    give_secret(&cluster, "right", PASSWORD);
-    give_secret(&cluster, "wrong", "battery staple");
+    write_secret(&cluster, "right", PASSWORD);
+    write_secret(&cluster, "wrong", "battery staple");
     let ca = |server: &MailServer| format!("{TO}, ca = '{}'", path(&server.ca));
     let some = "to = ['gone@example.org', 'a@example.org', 'full@example.org', 'b@example.org']";
     let cases = [
@@ -37,8 +37,8 @@ fn mail_is_sent_as_configured_or_fails_with_a_reason() {
     apply(&cluster, &file);
     submit(&cluster, "prüfen");
     for (name, _, _, status, words) in cases {
-        let said = output(&cluster, &sent_by(&cluster, name, status, 1)[0]);
-        assert!(said.contains(words), "{name}: {said}");
+        let message = output(&cluster, &notifier_jobs(&cluster, name, status, 1)[0]);
+        assert!(message.contains(words), "{name}: {message}");
     }
     for server in [&strict, &implicit, &plain] {
         let [mail] = server.mails().try_into().expect("expected one mail");
@@ -59,12 +59,12 @@ fn mail_is_retried_until_its_retries_run_out() {
     let defaults = "defaults.notify.failure = ['patient', 'hasty']";
     apply(&cluster, &format!("{defaults}\n{patient}{hasty}retries = 1\nbackoff = '10ms'"));
     submit(&cluster, "false");
-    let why = output(&cluster, &sent_by(&cluster, "hasty", "error", 2)[0]);
+    let why = output(&cluster, &notifier_jobs(&cluster, "hasty", "error", 2)[0]);
     assert!(why.contains("Connection refused"), "{why}");
-    let tried = sent_by(&cluster, "patient", "error", 1);
+    let tried = notifier_jobs(&cluster, "patient", "error", 1);
 
     let server = server.start();
-    sent_by(&cluster, "patient", "done", 1);
+    notifier_jobs(&cluster, "patient", "done", 1);
     let [mail] = server.mails().try_into().expect("expected one mail");
     let first = tried.iter().map(|job| text(&job["id"])).min().expect("no job");
     assert_eq!(mail["message-id"], format!("<{first}@example.org>"));

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::servers::Receiver;
-use super::{apply, cluster, give_secret, run, submit, text};
+use super::{apply, cluster, run, submit, text, write_secret};
 use crate::harness::cluster::path;
 use crate::harness::{Cluster, Options, wait_for};
 
@@ -18,7 +18,7 @@ fn script(cluster: &Cluster) -> String {
 }
 
 /// Waits for this many runs of [`script`], and returns the most that ran at once.
-fn most_at_once(cluster: &Cluster, count: usize) -> usize {
+fn peak_concurrency(cluster: &Cluster, count: usize) -> usize {
     let marks = wait_for(&format!("{count} runs"), || {
         let marks = fs::read_to_string(cluster.dir().join("runs")).unwrap_or_default();
         if marks.len() == 2 * count { Ok(marks) } else { Err(marks) }
@@ -46,12 +46,12 @@ fn hold(cluster: &Cluster, action: &str, count: usize) -> Vec<String> {
 fn prune_and_restart(cluster: &mut Cluster, text: &str) -> Vec<Value> {
     let file = cluster.dir().join("jobs.toml");
     fs::write(&file, text).expect("I/O error");
-    let answer = call(cluster, &["apply", path(&file), "--prune", "--output", "json"]);
+    let response = call(cluster, &["apply", path(&file), "--prune", "--output", "json"]);
     assert_eq!(cluster.stop(0), Some(0));
     cluster.spawn(0);
-    cluster.wait_until_whole();
-    let answer: Value = serde_json::from_str(&answer).expect("invalid JSON");
-    answer["differences"].as_array().expect("differences").clone()
+    cluster.wait_until_healthy();
+    let response: Value = serde_json::from_str(&response).expect("invalid JSON");
+    response["differences"].as_array().expect("differences").clone()
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn a_renamed_action_keeps_max_running() {
         Options { replicas: 1, worker: WORKER, backup: Some(backup), ..Options::default() };
     let restored = Cluster::start(&options);
     call(&restored, &["queue", "resume", "old"]);
-    assert_eq!(most_at_once(&cluster, 6), 1);
+    assert_eq!(peak_concurrency(&cluster, 6), 1);
 
     let [new, old] = differences.as_slice() else { panic!("{differences:?}") };
     assert_eq!((&new["unfinishedJobs"], &old["unfinishedJobs"]), (&json!(0), &json!(6)));
@@ -91,15 +91,15 @@ fn a_renamed_action_still_counts_for_a_shared_limit() {
     for action in ["old", "new"] {
         call(&cluster, &["queue", "resume", action]);
     }
-    let most = most_at_once(&cluster, 24);
-    assert!(most <= 4, "{most} ran at once");
+    let peak = peak_concurrency(&cluster, 24);
+    assert!(peak <= 4, "{peak} ran at once");
 }
 
 #[test]
 fn failures_of_a_pruned_set_are_reported() {
     let mut cluster = cluster(&[WORKER]);
     let receiver = Receiver::start(1);
-    give_secret(&cluster, "url", &receiver.url);
+    write_secret(&cluster, "url", &receiver.url);
     let file = "set = 'shop'\ndefaults.notify.failure = 'ops'\n\
                 [notifiers.ops]\nwebhook.url = '{secret:url}'\nbackoff = '10ms'\n\
                 [actions.sync]\nshell = 'exit 3'\nretries = 1\nbackoff = '10ms'\nmax_running = 1";

@@ -40,7 +40,7 @@ impl Receiver {
     /// Starts a receiver whose status and body depend on the number of earlier requests and on the request
     /// headers.
     pub(super) fn answering(
-        answer: impl Fn(usize, String) -> (&'static str, String) + Send + 'static,
+        response: impl Fn(usize, String) -> (&'static str, String) + Send + 'static,
     ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("no port");
         let url = format!("http://{}", listener.local_addr().expect("no address"));
@@ -50,18 +50,19 @@ impl Receiver {
             for mut stream in listener.incoming().flatten() {
                 let Some((head, request)) = read(&stream) else { continue };
                 let mut kept = kept.lock().expect("lock poisoned");
-                let (status, head) = answer(kept.len(), head);
+                let (status, head) = response(kept.len(), head);
                 kept.push(request);
                 let length = head.len();
-                let answer = format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\n\r\n{head}");
-                stream.write_all(answer.as_bytes()).ok();
+                let response =
+                    format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\n\r\n{head}");
+                stream.write_all(response.as_bytes()).ok();
             }
         });
         Self { url, requests }
     }
 
     /// Waits for a JSON message whose title contains all these parts, and returns it.
-    pub(super) fn titled(&self, parts: &[&str]) -> Value {
+    pub(super) fn wait_for_title(&self, parts: &[&str]) -> Value {
         wait_for(&format!("a title with {parts:?}"), || {
             let mut all = self.requests(0).into_iter().map(|request| request.body);
             let has =

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use super::servers::Receiver;
-use super::{apply, cluster, give_secret, run, text};
+use super::{apply, cluster, run, text, write_secret};
 use crate::harness::cluster::path;
 use crate::harness::wait_for;
 
@@ -26,7 +26,7 @@ fn open_incidents(pager: &Receiver, before: &str) -> BTreeSet<String> {
 fn every_schedule_in_a_storm_opens_and_resolves_its_incident() {
     let cluster = cluster(&["declared_actions = true"]);
     let (pager, broken) = (Receiver::start(0), cluster.dir().join("broken"));
-    give_secret(&cluster, "pd", &"k".repeat(32));
+    write_secret(&cluster, "pd", &"k".repeat(32));
     let names = ["a", "b", "c", "d"];
     let schedules = names.map(|name| format!("{{ name = '{name}', schedule = '0 0 29 2 *' }}"));
     let file = format!(

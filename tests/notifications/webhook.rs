@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 
 use super::servers::Receiver;
-use super::{apply, cluster, give_secret, output, run, sent_by, submit, text};
+use super::{apply, cluster, notifier_jobs, output, run, submit, text, write_secret};
 use crate::harness::cluster::path;
 use crate::harness::wait_for;
 
@@ -32,19 +32,19 @@ notify = { slow = "chat" }
 fn failure_notifies_once_with_details_and_no_secrets() {
     let cluster = cluster(&["declared_actions = true\nruns_max = 1"]);
     let receiver = Receiver::start(1);
-    give_secret(&cluster, "token", "t0ken");
+    write_secret(&cluster, "token", "t0ken");
     apply(&cluster, &FILE.replace("DIR", path(cluster.dir())));
     let first = submit(&cluster, "backup");
 
     // The message waits for its secret, and is retried with the same ID when the receiver rejects it.
-    sent_by(&cluster, "chat", "waiting", 1);
+    notifier_jobs(&cluster, "chat", "waiting", 1);
     wait_for("the notifier to report its missing secret", || {
         let all = cluster.get(0, "/api/v0/notifiers")?.body;
         if all.contains(r#"the secret \"url\" cannot be read"#) { Ok(()) } else { Err(all) }
     });
-    give_secret(&cluster, "url", &format!("{}/hidd3n", receiver.url));
-    let done = &sent_by(&cluster, "chat", "done", 1)[0];
-    let refused = &sent_by(&cluster, "chat", "error", 1)[0];
+    write_secret(&cluster, "url", &format!("{}/hidd3n", receiver.url));
+    let done = &notifier_jobs(&cluster, "chat", "done", 1)[0];
+    let refused = &notifier_jobs(&cluster, "chat", "error", 1)[0];
     let requests = receiver.requests(2);
     for request in &requests {
         assert_eq!(request.headers["idempotency-key"], text(&refused["id"]));
@@ -55,8 +55,8 @@ fn failure_notifies_once_with_details_and_no_secrets() {
     assert!(shown.starts_with("POST {secret:url}: 503"), "{shown}");
     assert!(!shown.contains("hidd3n") && !shown.contains("t0ken"), "{shown}");
 
-    let told = &requests[1].body;
-    let failed = text(&told["job"]);
+    let message = &requests[1].body;
+    let failed = text(&message["job"]);
     assert_ne!(failed, first, "the notification should be about the final retry");
     let lines = (11..=60).map(|n| n.to_string()).collect::<Vec<_>>().join("\n");
     let link = format!("http://{}/jobs/{failed}", cluster.replicas[0].address);
@@ -64,15 +64,15 @@ fn failure_notifies_once_with_details_and_no_secrets() {
     // The API omits trailing zeros in timestamps, but messages do not.
     let instant = |time| chrono::DateTime::parse_from_rfc3339(text(time)).expect("invalid time");
     let job = cluster.job(0, failed);
-    assert_eq!(instant(&told["at"]), instant(&job["attempts"][0]["endedAt"]));
+    assert_eq!(instant(&message["at"]), instant(&job["attempts"][0]["endedAt"]));
     let expected = json!({
         "id": refused["id"], "notifier": "chat", "event": "failure", "failing": true, "folded": 0,
         "title": "backup failed with exit code 3", "exit_code": 3, "detail": "exit code 3",
         "action": "backup", "schedule": null, "check": null, "host": null, "job": failed,
-        "at": told["at"],
+        "at": message["at"],
         "output": lines, "link": link, "retry": retry,
     });
-    assert_eq!((&requests[0].body, told), (&expected, &expected));
+    assert_eq!((&requests[0].body, message), (&expected, &expected));
     let script = wait_for("the action notifier to run", || {
         cluster.list(0, "action=page-me&status=done")?.pop().ok_or_else(String::new)
     });
@@ -91,9 +91,10 @@ fn failure_notifies_once_with_details_and_no_secrets() {
 #[test]
 fn restricted_worker_sends_only_to_allowed_hosts() {
     let (allowed, other) = (Receiver::start(0), Receiver::start(0));
-    let place = allowed.url.trim_start_matches("http://");
+    let allowed_address = allowed.url.trim_start_matches("http://");
     let page = "page_url = 'https://stint.example.org/'";
-    let cluster = cluster(&[&format!("notifiers = true\n{page}\n[webhook]\nallow = ['{place}']")]);
+    let cluster =
+        cluster(&[&format!("notifiers = true\n{page}\n[webhook]\nallow = ['{allowed_address}']")]);
     let file = format!(
         "defaults.notify.failure = ['allowed', 'other', 'mail']\n\
          notifiers.allowed.webhook.url = '{}'\nnotifiers.other.webhook.url = '{}'\n\
@@ -109,7 +110,7 @@ fn restricted_worker_sends_only_to_allowed_hosts() {
         format!("https://stint.example.org/jobs/{job}")
     );
     for notifier in ["other", "mail"] {
-        let why = output(&cluster, &sent_by(&cluster, notifier, "error", 1)[0]);
+        let why = output(&cluster, &notifier_jobs(&cluster, notifier, "error", 1)[0]);
         assert!(why.contains("add it to `allow` in the worker's [webhook]"), "{why}");
     }
     assert!(other.requests(0).is_empty());

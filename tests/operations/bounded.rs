@@ -1,7 +1,7 @@
 //! Memory and the log stay bounded while large entries keep coming.
 
 use crate::harness::disk::Disk;
-use crate::harness::memory::own_kib;
+use crate::harness::memory::anonymous_kib;
 use crate::harness::{Cluster, Options, wait_for};
 
 const CONFIG_BYTES: usize = 200_000;
@@ -12,9 +12,9 @@ fn overwrite_config(cluster: &Cluster, i: usize, count: usize) {
     for n in 0..count {
         let body = format!(r#"{{"action":"noop","parameters":{{"text":"{n}{text}"}}}}"#);
         wait_for("an action config to be accepted", || {
-            let answer = cluster.post(i, "/api/v0/action_configs", &body)?;
-            assert!([202, 503].contains(&answer.status), "{}", answer.status);
-            (answer.status == 202).then_some(()).ok_or(answer.body)
+            let response = cluster.post(i, "/api/v0/action_configs", &body)?;
+            assert!([202, 503].contains(&response.status), "{}", response.status);
+            (response.status == 202).then_some(()).ok_or(response.body)
         });
     }
 }
@@ -24,10 +24,10 @@ fn overwritten_action_configs_do_not_stay_in_memory() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     // This fills the event buffer and the caches of the log.
     overwrite_config(&cluster, 0, 150);
-    let before = own_kib(cluster.pid(0)).expect("not running");
+    let before = anonymous_kib(cluster.pid(0)).expect("not running");
     let count = 400;
     overwrite_config(&cluster, 0, count);
-    let grown = own_kib(cluster.pid(0)).expect("not running").saturating_sub(before);
+    let grown = anonymous_kib(cluster.pid(0)).expect("not running").saturating_sub(before);
     let written = u64::try_from(count * CONFIG_BYTES / 1024).expect("out of range");
     assert!(grown < written / 2, "memory grew by {grown} KiB for {written} KiB of configs");
 }
@@ -51,8 +51,8 @@ fn a_hung_follower_does_not_block_log_purging() {
     let cluster = Cluster::start(&options);
     let lead = format!("/api/v0/meta/members/{}/lead", cluster.replicas[1].id);
     wait_for("the second replica to lead", || {
-        let answer = cluster.post(1, &lead, "")?;
-        (answer.status == 204).then_some(()).ok_or(answer.body)
+        let response = cluster.post(1, &lead, "")?;
+        (response.status == 204).then_some(()).ok_or(response.body)
     });
 
     disk.freeze();

@@ -32,7 +32,7 @@ fn options() -> Options {
         actions: "[actions.say]\ncommand = [\"echo\", \"tango-command\"]\n\
                   environment = { PASSWORD = \"tango-environment\" }\n",
         tls: true,
-        is_closed: true,
+        requires_token: true,
         ..Options::default()
     }
 }
@@ -49,13 +49,13 @@ fn keys(dir: &Path) -> Vec<String> {
     .collect()
 }
 
-fn has(files: &BTreeMap<String, String>, name: &str, words: &str) {
+fn assert_file_contains(files: &BTreeMap<String, String>, name: &str, words: &str) {
     let names = files.keys();
     let text = files.get(name).unwrap_or_else(|| panic!("{name}: {names:?}"));
     assert!(text.contains(words), "{name}: {text}");
 }
 
-fn has_all_of_a_replica(files: &BTreeMap<String, String>, id: &str) {
+fn assert_replica_files(files: &BTreeMap<String, String>, id: &str) {
     for (name, words) in [
         ("log.txt", "serving clients"),
         ("metrics.txt", "stint_raft_is_leader"),
@@ -68,11 +68,11 @@ fn has_all_of_a_replica(files: &BTreeMap<String, String>, id: &str) {
         ("machine/threads.txt", "log-writer"),
         ("machine/runtime.txt", "live tasks"),
     ] {
-        has(files, &format!("replicas/{id}/{name}"), words);
+        assert_file_contains(files, &format!("replicas/{id}/{name}"), words);
     }
 }
 
-fn has_all_of_a_cluster(files: &BTreeMap<String, String>) {
+fn assert_cluster_files(files: &BTreeMap<String, String>) {
     for (name, words) in [
         ("cluster.txt", "one more loss stops all writes"),
         ("cluster.json", "clusterWarnings"),
@@ -81,7 +81,7 @@ fn has_all_of_a_cluster(files: &BTreeMap<String, String>) {
         ("crons.json", "@yearly"),
         ("settings.json", "jobHistoryToKeep"),
     ] {
-        has(files, name, words);
+        assert_file_contains(files, name, words);
     }
 }
 
@@ -105,16 +105,16 @@ fn bundle_covers_all_replicas_and_has_no_secrets() {
     let leader = cluster.leader();
     wait_for("the leader to notice the dead replica", || {
         let status = cluster.get(leader, "/api/v0/meta/cluster_status")?.json();
-        let is_missed = status["clusterWarnings"].to_string().contains("one more loss");
-        if is_missed { Ok(()) } else { Err(status.to_string()) }
+        let is_noticed = status["clusterWarnings"].to_string().contains("one more loss");
+        if is_noticed { Ok(()) } else { Err(status.to_string()) }
     });
     let path = cluster.dir().join("bundle.tar.gz");
     let (addresses, ca) = (cluster.addresses(), cluster.ca().expect("no CA").to_owned());
     let call = |token: &str, path: &Path| {
         let (ca, path) =
             (ca.to_str().expect("invalid UTF-8"), path.to_str().expect("invalid UTF-8"));
-        let of_call = ["--address", &addresses, "--ca", ca, "--token", token];
-        stint(&[&["debug", "bundle", "-o", path], &of_call[..]].concat())
+        let connection_args = ["--address", &addresses, "--ca", ca, "--token", token];
+        stint(&[&["debug", "bundle", "-o", path], &connection_args[..]].concat())
     };
     let run = call(&admin, &path);
     assert_eq!(run.code, Some(0), "{run:?}");
@@ -125,14 +125,14 @@ fn bundle_covers_all_replicas_and_has_no_secrets() {
         if i == dead {
             let name = format!("replicas/{}/log.txt", replica.id);
             assert!(!files.contains_key(&name), "{names:?}");
-            let told = format!("  replicas/{}: {}", replica.id, replica.address);
-            assert!(summary.contains(&told), "{summary}");
+            let failure_line = format!("  replicas/{}: {}", replica.id, replica.address);
+            assert!(summary.contains(&failure_line), "{summary}");
             assert!(run.err.contains(&replica.id), "{run:?}");
         } else {
-            has_all_of_a_replica(&files, &replica.id);
+            assert_replica_files(&files, &replica.id);
         }
     }
-    has_all_of_a_cluster(&files);
+    assert_cluster_files(&files);
 
     let mut secrets = keys(cluster.dir());
     assert!(secrets.len() >= 6, "expected two keys per replica");

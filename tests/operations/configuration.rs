@@ -2,8 +2,8 @@
 
 use std::process::{Command, Stdio};
 
-use crate::harness::machine::Machine;
 use crate::harness::program::STINT;
+use crate::harness::remote::RemoteWorker;
 use crate::harness::{Cluster, Options, wait_for};
 
 /// Runs `stint ARGS` with these environment variables, and returns the exit code, stdout and stderr.
@@ -116,12 +116,13 @@ fn check_detects_what_would_fail_at_startup() {
 
 #[test]
 fn a_job_of_an_own_action_waits_until_the_worker_can_run_it() {
-    let cluster = Cluster::for_machines(Options { replicas: 1, ..Options::default() }).started();
+    let cluster =
+        Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started();
     let config = "[worker]\nsecrets_dir = '.'\n\
                   [actions.dump]\ncommand = ['true']\nenvironment.A = '{secret:db}'\n\
                   [actions.stranger]\ncommand = ['true']\nuser = 'no-such'\n\
                   [actions.plain]\ncommand = ['true']";
-    let machine = Machine::new(&cluster, config).start(&cluster);
+    let machine = RemoteWorker::new(&cluster, config).start(&cluster);
     let submit = |action: &str| cluster.submit(0, &format!(r#"{{"action": "{action}"}}"#));
     let (dump, stranger) = (submit("dump"), submit("stranger"));
     // The worker has passed over both jobs once it has run a later one.
@@ -131,7 +132,7 @@ fn a_job_of_an_own_action_waits_until_the_worker_can_run_it() {
         (&stranger, "there is no user \"no-such\""),
     ] {
         assert_eq!(cluster.job(0, id)["status"], "waiting");
-        let shown = cluster.tell(&["job", "get", id]);
+        let shown = cluster.cli_ok(&["job", "get", id]);
         assert!(shown.contains(reason), "{shown}");
     }
     let status = cluster.stint(&["status"]);

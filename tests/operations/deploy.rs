@@ -43,8 +43,8 @@ fn check(text: &str, variables: &[(String, String)], id: &str) {
         .stdin(Stdio::null())
         .output()
         .expect("spawn failed");
-    let said = String::from_utf8_lossy(&run.stdout).into_owned();
-    assert!(said.contains(&format!("replica {id} can start")), "{id}: {run:?}");
+    let message = String::from_utf8_lossy(&run.stdout).into_owned();
+    assert!(message.contains(&format!("replica {id} can start")), "{id}: {run:?}");
 }
 
 #[test]
@@ -117,9 +117,10 @@ fn kubernetes_runs_jobs_only_in_guaranteed_worker_pods() {
     assert_eq!(config["worker"]["enabled"].as_bool(), Some(false));
     for kind in ["workers", "nodes"] {
         let manifest = read(&format!("deploy/kubernetes/{kind}/workers.yaml"));
-        let of = |key| manifest.lines().find_map(|line| line.trim().strip_prefix(key)).expect(key);
-        let limits = of("limits: ");
-        assert_eq!(of("requests: "), limits, "{kind}");
+        let value_of =
+            |key| manifest.lines().find_map(|line| line.trim().strip_prefix(key)).expect(key);
+        let limits = value_of("limits: ");
+        assert_eq!(value_of("requests: "), limits, "{kind}");
         assert!(limits.contains("cpu") && limits.contains("memory"), "{kind}: {limits}");
     }
 }

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::harness::memory::own_kib;
-use crate::harness::{Cluster, Options, http::Answer, wait_for};
+use crate::harness::memory::anonymous_kib;
+use crate::harness::{Cluster, Options, http::Response, wait_for};
 
 /// Maximum number of jobs to try. Their parameters alone exceed the replica's memory limit.
 const JOBS_MAX: usize = 1_000;
@@ -20,12 +20,12 @@ fn large() -> String {
 }
 
 /// Returns whether a submission was rejected because replica `id` is low on memory. A 503 is inconclusive.
-fn is_refused(answer: &Answer, id: &str) -> bool {
-    if [202, 503].contains(&answer.status) {
+fn is_refused(response: &Response, id: &str) -> bool {
+    if [202, 503].contains(&response.status) {
         return false;
     }
-    assert_eq!((answer.status, answer.error_code().as_str()), (429, "TOO_MANY_REQUESTS"));
-    assert!(answer.body.contains("memory") && answer.body.contains(id), "{answer:?}");
+    assert_eq!((response.status, response.error_code().as_str()), (429, "TOO_MANY_REQUESTS"));
+    assert!(response.body.contains("memory") && response.body.contains(id), "{response:?}");
     true
 }
 
@@ -33,16 +33,16 @@ fn is_refused(answer: &Answer, id: &str) -> bool {
 #[test]
 fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
     let mut cluster = Cluster::prepare(&Options::default());
-    let short = 2;
-    let config = &cluster.replicas[short].config;
+    let limited = 2;
+    let config = &cluster.replicas[limited].config;
     let text = fs::read_to_string(config).expect("config I/O failed");
-    let told = format!("[replica]\nmemory = \"{MEMORY_MIB}MiB\"\n");
-    fs::write(config, text.replace("[replica]\n", &told)).expect("I/O error");
+    let memory_setting = format!("[replica]\nmemory = \"{MEMORY_MIB}MiB\"\n");
+    fs::write(config, text.replace("[replica]\n", &memory_setting)).expect("I/O error");
     for i in 0..3 {
         cluster.spawn(i);
     }
-    cluster.wait_until_whole();
-    let id = cluster.replicas[short].id.clone();
+    cluster.wait_until_healthy();
+    let id = cluster.replicas[limited].id.clone();
     let small = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
     let first = cluster.submit(0, small);
 
@@ -50,18 +50,18 @@ fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
     let submit = |i: usize| cluster.post(i, "/api/v0/jobs", &large).expect("request failed");
     let accepted = (0..JOBS_MAX).take_while(|n| !is_refused(&submit(n % 3), &id)).count();
     assert!((100..JOBS_MAX).contains(&accepted), "{accepted} jobs were accepted");
-    let had = own_kib(cluster.pid(short)).expect("not running");
-    assert!(had < MEMORY_MIB * 1024, "the replica uses {had} KiB");
+    let used = anonymous_kib(cluster.pid(limited)).expect("not running");
+    assert!(used < MEMORY_MIB * 1024, "the replica uses {used} KiB");
     // Every replica rejects jobs, unless memory was just freed, and the status warns about it.
     for i in 0..3 {
         wait_for("a refusal", || {
-            let answer = submit(i);
-            if is_refused(&answer, &id) { Ok(()) } else { Err(format!("{answer:?}")) }
+            let response = submit(i);
+            if is_refused(&response, &id) { Ok(()) } else { Err(format!("{response:?}")) }
         });
     }
-    let status = cluster.get(short, "/api/v0/meta/cluster_status").expect("request failed").body;
-    let is_told = status.contains("MiB of memory") && status.contains("new jobs are refused");
-    assert!(is_told, "{status}");
+    let status = cluster.get(limited, "/api/v0/meta/cluster_status").expect("request failed").body;
+    let is_warned = status.contains("MiB of memory") && status.contains("new jobs are refused");
+    assert!(is_warned, "{status}");
     // Operations on existing jobs still work.
     assert_eq!(
         cluster
@@ -72,11 +72,11 @@ fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
     );
 
     // A restart must also fit within the limit.
-    cluster.kill(short);
-    cluster.spawn(short);
-    cluster.wait_until_whole();
-    let again = own_kib(cluster.pid(short)).expect("not running");
-    assert!(again < MEMORY_MIB * 1024, "{again} KiB after a restart, {had} before");
+    cluster.kill(limited);
+    cluster.spawn(limited);
+    cluster.wait_until_healthy();
+    let again = anonymous_kib(cluster.pid(limited)).expect("not running");
+    assert!(again < MEMORY_MIB * 1024, "{again} KiB after a restart, {used} before");
 
     let bulk = r#"{"operation":"delete","all":true}"#;
     wait_for("all jobs to be deleted", || {
@@ -84,7 +84,7 @@ fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
         if done["matched"] == 0 { Ok(()) } else { Err(done) }
     });
     wait_for("jobs to be accepted again", || {
-        let answer = cluster.post(0, "/api/v0/jobs", small)?;
-        if answer.status == 202 { Ok(()) } else { Err(format!("{answer:?}")) }
+        let response = cluster.post(0, "/api/v0/jobs", small)?;
+        if response.status == 202 { Ok(()) } else { Err(format!("{response:?}")) }
     });
 }

@@ -14,12 +14,12 @@ type Page = BTreeMap<String, f64>;
 
 /// Fetches the metrics page of replica `i`.
 pub(super) fn text(cluster: &Cluster, i: usize) -> String {
-    let answer = cluster.get(i, "/metrics").expect("request failed");
-    assert_eq!(answer.status, 200, "{answer:?}");
+    let response = cluster.get(i, "/metrics").expect("request failed");
+    assert_eq!(response.status, 200, "{response:?}");
     assert!(
-        answer.header("content-type").is_some_and(|kind| kind.starts_with("text/plain; version"))
+        response.header("content-type").is_some_and(|kind| kind.starts_with("text/plain; version"))
     );
-    answer.body
+    response.body
 }
 
 /// Parses and validates a page in the Prometheus text format.
@@ -59,8 +59,8 @@ fn pages(cluster: &Cluster) -> Vec<Page> {
 fn wait_for_sums(cluster: &Cluster, expected: &[(&str, f64)]) -> Vec<Page> {
     wait_for("the metrics to add up", || {
         let pages = pages(cluster);
-        let wrong = expected.iter().find(|(name, value)| (sum(&pages, name) - value).abs() > 1e-9);
-        match wrong {
+        let errors = expected.iter().find(|(name, value)| (sum(&pages, name) - value).abs() > 1e-9);
+        match errors {
             None => Ok(pages),
             Some((name, value)) => {
                 Err(format!("{name}: {} instead of {value}: {pages:#?}", sum(&pages, name)))
@@ -146,11 +146,11 @@ fn queue_age_and_lost_runs_are_reported() {
         let leads = |i: &usize| parse(&text(&cluster, *i))["stint_raft_is_leader"] > 0.5;
         (0..3).find(leads).ok_or("none")
     });
-    let dies = (leader + 1) % 3;
-    cluster.kill(dies);
+    let victim = (leader + 1) % 3;
+    cluster.kill(victim);
     let lost = wait_for("the lost run to be counted", || {
         let pages: Vec<_> =
-            (0..3).filter(|i| *i != dies).map(|i| parse(&text(&cluster, i))).collect();
+            (0..3).filter(|i| *i != victim).map(|i| parse(&text(&cluster, i))).collect();
         let lost = sum(&pages, "stint_runs_total{action=\"sleep\",end=\"worker_dead\"}");
         if lost > 0.5 { Ok(lost) } else { Err(lost) }
     });
@@ -160,8 +160,8 @@ fn queue_age_and_lost_runs_are_reported() {
 #[test]
 fn tick_metrics_match_the_crons_counters() {
     let cluster = Cluster::start(&Options::default());
-    let form = r#"{"action":"sleep","schedule":"@every 1s","overlap":"skip","parameters":{"seconds":"600"}}"#;
-    assert_eq!(cluster.post(1, "/api/v0/crons", form).expect("request failed").status, 202);
+    let body_json = r#"{"action":"sleep","schedule":"@every 1s","overlap":"skip","parameters":{"seconds":"600"}}"#;
+    assert_eq!(cluster.post(1, "/api/v0/crons", body_json).expect("request failed").status, 202);
     let cron = || cluster.get(2, "/api/v0/crons/sleep").expect("request failed").json();
     wait_for("ticks that are skipped", || {
         let cron = cron();
@@ -186,15 +186,16 @@ fn tick_metrics_match_the_crons_counters() {
 
 #[test]
 fn metrics_require_a_token() {
-    let cluster = Cluster::start(&Options { replicas: 1, is_closed: true, ..Options::default() });
-    let stranger = http::get(&cluster.replicas[0].address, "/metrics").expect("request failed");
-    assert_eq!((stranger.status, stranger.error_code().as_str()), (401, "NOT_AUTHENTICATED"));
-    let form = r#"{"user":"prometheus","role":"viewer"}"#;
-    let created = cluster.post(0, "/api/v0/tokens", form).expect("request failed").json();
+    let cluster =
+        Cluster::start(&Options { replicas: 1, requires_token: true, ..Options::default() });
+    let anonymous = http::get(&cluster.replicas[0].address, "/metrics").expect("request failed");
+    assert_eq!((anonymous.status, anonymous.error_code().as_str()), (401, "NOT_AUTHENTICATED"));
+    let body_json = r#"{"user":"prometheus","role":"viewer"}"#;
+    let created = cluster.post(0, "/api/v0/tokens", body_json).expect("request failed").json();
     let bearer = format!("Bearer {}", created["secret"].as_str().expect("no secret"));
-    let ask = |path| http::ask(&cluster.replicas[0].address, "GET", path, Some(&bearer), None);
-    let answer = ask("/metrics").expect("request failed");
-    assert_eq!(answer.status, 200, "{answer:?}");
-    assert!(parse(&answer.body)["stint_raft_is_leader"] > 0.5, "{answer:?}");
-    assert_eq!(ask("/metrics/").expect("request failed").status, 200);
+    let send = |path| http::request(&cluster.replicas[0].address, "GET", path, Some(&bearer), None);
+    let response = send("/metrics").expect("request failed");
+    assert_eq!(response.status, 200, "{response:?}");
+    assert!(parse(&response.body)["stint_raft_is_leader"] > 0.5, "{response:?}");
+    assert_eq!(send("/metrics/").expect("request failed").status, 200);
 }

@@ -46,8 +46,11 @@ fn alerts_dashboard_and_docs_use_existing_metrics() {
         assert!(unknown.is_empty(), "{file} uses unknown metrics: {unknown:?}");
         assert!(named.len() >= at_least, "{file} names only {named:?}");
     }
-    let silent: Vec<_> = families.difference(&documented).collect();
-    assert!(silent.is_empty(), "docs/operations/monitoring.md does not document {silent:?}");
+    let undocumented: Vec<_> = families.difference(&documented).collect();
+    assert!(
+        undocumented.is_empty(),
+        "docs/operations/monitoring.md does not document {undocumented:?}"
+    );
 }
 
 #[test]

@@ -5,15 +5,15 @@ use crate::harness::{Cluster, Options, wait_for};
 
 /// Returns the status and body of a replica's `/readyz`.
 fn readiness(cluster: &Cluster, i: usize) -> Result<(u16, String), String> {
-    let answer = cluster.get(i, "/readyz")?;
-    Ok((answer.status, answer.body.trim().to_owned()))
+    let response = cluster.get(i, "/readyz")?;
+    Ok((response.status, response.body.trim().to_owned()))
 }
 
 /// Waits until `/readyz` returns this status and body.
-fn says(cluster: &Cluster, i: usize, expected: (u16, &str)) {
+fn wait_for_readyz(cluster: &Cluster, i: usize, expected: (u16, &str)) {
     wait_for(&format!("replica {i} to respond with {expected:?}"), || {
-        let said = readiness(cluster, i)?;
-        if (said.0, said.1.as_str()) == expected { Ok(()) } else { Err(format!("{said:?}")) }
+        let output = readiness(cluster, i)?;
+        if (output.0, output.1.as_str()) == expected { Ok(()) } else { Err(format!("{output:?}")) }
     });
 }
 
@@ -31,12 +31,12 @@ stop_timeout = "30s"
     let cluster = Cluster::start(&options);
     let job = cluster.submit(0, r#"{"action":"stubborn"}"#);
     wait_for("the job to ignore SIGTERM", || {
-        let said = cluster.get(0, &format!("/api/v0/jobs/{job}/logs"))?.body;
-        if said.contains("deaf") { Ok(()) } else { Err(said) }
+        let output = cluster.get(0, &format!("/api/v0/jobs/{job}/logs"))?.body;
+        if output.contains("deaf") { Ok(()) } else { Err(output) }
     });
-    says(&cluster, 0, (200, "ready"));
-    cluster.begin_to_stop(0);
-    says(&cluster, 0, (503, "this replica is shutting down"));
+    wait_for_readyz(&cluster, 0, (200, "ready"));
+    cluster.send_sigterm(0);
+    wait_for_readyz(&cluster, 0, (503, "this replica is shutting down"));
     assert_eq!(cluster.job(0, &job)["status"], "running");
 }
 
@@ -45,11 +45,11 @@ fn health_command_works_with_and_without_tls() {
     for tls in [false, true] {
         let mut cluster = Cluster::start(&Options { replicas: 1, tls, ..Options::default() });
         let address = cluster.replicas[0].address.clone();
-        let ask = || stint(&["health", &address]);
-        let ready = ask();
+        let send = || stint(&["health", &address]);
+        let ready = send();
         assert_eq!((ready.code, ready.out.as_str()), (Some(0), "ready\n"), "{ready:?}");
         cluster.kill(0);
-        let gone = ask();
+        let gone = send();
         assert_eq!(gone.code, Some(1), "{gone:?}");
         assert!(gone.err.contains(&address), "{gone:?}");
     }

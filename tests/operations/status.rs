@@ -12,39 +12,41 @@ fn status_shows_each_replica_and_its_problems() {
     let mut cluster = Cluster::start(&Options::default());
     let addresses = cluster.addresses();
     let ids: Vec<_> = cluster.replicas.iter().map(|replica| replica.id.clone()).collect();
-    let look = |args: &[&str]| {
+    let show_status = |args: &[&str]| {
         let run = stint(&[&["cluster", "status", "--address", &addresses], args].concat());
         if run.code == Some(0) { Ok(run.out) } else { Err(run) }
     };
-    let is_well =
+    let is_healthy =
         |row: &str| row.contains(" OK ") && row.contains("GiB (") && row.contains("running");
     let row = |shown: &str, id: &str| {
         shown.lines().find(|line| line.starts_with(id)).unwrap_or_default().to_owned()
     };
     wait_for("all replicas to be healthy", || {
-        let shown = look(&[]).map_err(|run| format!("{run:?}"))?;
-        if ids.iter().all(|id| is_well(&row(&shown, id))) { Ok(()) } else { Err(shown) }
+        let shown = show_status(&[]).map_err(|run| format!("{run:?}"))?;
+        if ids.iter().all(|id| is_healthy(&row(&shown, id))) { Ok(()) } else { Err(shown) }
     });
-    let json: Value = serde_json::from_str(&look(&["--output", "json"]).expect("invalid JSON"))
-        .expect("invalid JSON");
+    let json: Value =
+        serde_json::from_str(&show_status(&["--output", "json"]).expect("invalid JSON"))
+            .expect("invalid JSON");
     assert!(json["disk"]["freeBytes"].as_u64().is_some_and(|free| free > 0), "{json}");
     assert_eq!(json["warnings"], serde_json::json!([]), "{json}");
 
     let dead = cluster.leader();
     cluster.kill(dead);
     wait_for("the dead replica to be reported", || {
-        let shown = look(&[]).map_err(|run| format!("{run:?}"))?;
-        let told = format!("\n{}: not responding", ids[dead]);
+        let shown = show_status(&[]).map_err(|run| format!("{run:?}"))?;
+        let not_responding = format!("\n{}: not responding", ids[dead]);
         // The new leader may have had contact with it before, so the rest of the line varies.
         let since = format!("\nreplica {} has been unreachable ", ids[dead]);
         let margin =
             "only 2 of 3 voters are reachable and 2 are needed: one more loss stops all writes";
         let others = ids.iter().enumerate().filter(|(i, _)| *i != dead);
         let is_warned = shown.contains(&since) && shown.contains(margin);
-        let is_told =
-            is_warned && shown.contains(&told) && row(&shown, &ids[dead]).contains("see below");
-        let are_well = others.map(|(_, id)| row(&shown, id)).all(|row| is_well(&row));
-        if is_told && are_well { Ok(()) } else { Err(shown) }
+        let is_reported = is_warned
+            && shown.contains(&not_responding)
+            && row(&shown, &ids[dead]).contains("see below");
+        let others_healthy = others.map(|(_, id)| row(&shown, id)).all(|row| is_healthy(&row));
+        if is_reported && others_healthy { Ok(()) } else { Err(shown) }
     });
 }
 
@@ -107,7 +109,7 @@ fn cron_without_a_worker_for_its_action_causes_a_warning() {
     let config = &cluster.replicas[0].config;
     let text = fs::read_to_string(config).expect("config I/O failed");
     fs::write(config, text.replace("[actions.report]", "[actions.other]")).expect("I/O error");
-    cluster.hang_up(0);
+    cluster.send_sighup(0);
     wait_for("a warning", || match is_warned()? {
         (true, _) => Ok(()),
         (false, all) => Err(all),

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::harness::program::STINT;
-use crate::harness::{Cluster, Options, PATIENCE};
+use crate::harness::{Cluster, Options, TIMEOUT};
 
 /// The watchdog timeout.
 const WATCHDOG: Duration = Duration::from_secs(1);
@@ -34,7 +34,7 @@ impl Systemd {
     }
 
     /// Returns the replica's next message, or `None` on timeout.
-    fn hears(&self, within: Duration) -> Option<String> {
+    fn receive(&self, within: Duration) -> Option<String> {
         self.socket.set_read_timeout(Some(within)).expect("setsockopt failed");
         let mut bytes = [0; 1_024];
         let length = self.socket.recv(&mut bytes).ok()?;
@@ -42,17 +42,17 @@ impl Systemd {
     }
 
     /// Waits for a message that contains `word`.
-    fn waits_for(&self, word: &str) -> String {
-        let end = Instant::now() + PATIENCE;
+    fn wait_for_message(&self, word: &str) -> String {
+        let end = Instant::now() + TIMEOUT;
         while Instant::now() < end {
-            if let Some(said) = self.hears(PATIENCE).filter(|said| said.contains(word)) {
-                return said;
+            if let Some(output) = self.receive(TIMEOUT).filter(|output| output.contains(word)) {
+                return output;
             }
         }
         panic!("the replica did not send {word}");
     }
 
-    fn sends(&self, signal: Signal) {
+    fn send_signal(&self, signal: Signal) {
         let pid = Pid::from_child(&self.replica);
         kill_process(pid, signal).expect("kill failed");
     }
@@ -60,7 +60,7 @@ impl Systemd {
 
 impl Drop for Systemd {
     fn drop(&mut self) {
-        self.sends(Signal::CONT);
+        self.send_signal(Signal::CONT);
         self.replica.kill().expect("kill failed");
         self.replica.wait().expect("wait failed");
     }
@@ -70,25 +70,26 @@ impl Drop for Systemd {
 fn systemd_gets_ready_watchdog_and_stopping() {
     let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
     let systemd = Systemd::start(&cluster);
-    systemd.waits_for("READY=1");
-    let alive = systemd.waits_for("WATCHDOG=1");
+    systemd.wait_for_message("READY=1");
+    let alive = systemd.wait_for_message("WATCHDOG=1");
     assert!(alive.contains(&format!("STATUS=replica {}", cluster.replicas[0].id)), "{alive}");
-    let status = systemd.waits_for("STATUS=replica 000000000001: leader 000000000001");
+    let status = systemd.wait_for_message("STATUS=replica 000000000001: leader 000000000001");
     assert!(status.contains("applied "), "{status}");
-    systemd.sends(Signal::TERM);
-    systemd.waits_for("STOPPING=1");
+    systemd.send_signal(Signal::TERM);
+    systemd.wait_for_message("STOPPING=1");
 }
 
 #[test]
 fn watchdog_messages_stop_while_the_replica_hangs() {
     let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
     let systemd = Systemd::start(&cluster);
-    systemd.waits_for("WATCHDOG=1");
-    systemd.sends(Signal::STOP);
+    systemd.wait_for_message("WATCHDOG=1");
+    systemd.send_signal(Signal::STOP);
     // Earlier messages are still in the socket. After them, nothing arrives.
-    let silent =
-        std::iter::repeat_with(|| systemd.hears(2 * WATCHDOG)).take(100).any(|said| said.is_none());
+    let silent = std::iter::repeat_with(|| systemd.receive(2 * WATCHDOG))
+        .take(100)
+        .any(|output| output.is_none());
     assert!(silent, "a paused process still sends messages");
-    systemd.sends(Signal::CONT);
-    systemd.waits_for("WATCHDOG=1");
+    systemd.send_signal(Signal::CONT);
+    systemd.wait_for_message("WATCHDOG=1");
 }

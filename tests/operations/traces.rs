@@ -64,8 +64,8 @@ impl Collector {
         wait_for("the trace of a job", || {
             let mut spans = self.trace(&trace);
             spans.sort_by_key(|span| (span.start_time_unix_nano, span.end_time_unix_nano));
-            let is_whole = spans.iter().any(|span| span.name.starts_with("job "));
-            if is_whole { Ok(spans) } else { Err(spans) }
+            let is_complete = spans.iter().any(|span| span.name.starts_with("job "));
+            if is_complete { Ok(spans) } else { Err(spans) }
         })
     }
 }
@@ -106,24 +106,24 @@ fn job_has_its_own_trace_linked_to_the_request() {
     let cluster = start(address);
     let client = ("4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7");
     let url = format!("http://{}/api/v0/jobs", cluster.replicas[0].address);
-    let mut answer = ureq::post(&url)
+    let mut response = ureq::post(&url)
         .header("traceparent", &format!("00-{}-{}-01", client.0, client.1))
         .header("content-type", "application/json")
         .send("{\"action\":\"fine\"}")
         .expect("request failed");
-    let body = answer.body_mut().read_to_string().expect("no body");
+    let body = response.body_mut().read_to_string().expect("no body");
     let body: serde_json::Value = serde_json::from_str(&body).expect("invalid JSON");
     let job = body["id"].as_str().expect("no ID");
 
     let spans = collector.job(job);
     assert_eq!(names(&spans), ["job fine", "run", "wait"], "{spans:#?}");
-    let whole = spans.iter().find(|span| span.name == "job fine").expect("no job");
-    assert!(whole.parent_span_id.iter().all(|byte| *byte == 0), "the job span should be the root");
-    assert_eq!(text(whole, "stint.job.status").as_deref(), Some("done"));
+    let root = spans.iter().find(|span| span.name == "job fine").expect("no job");
+    assert!(root.parent_span_id.iter().all(|byte| *byte == 0), "the job span should be the root");
+    assert_eq!(text(root, "stint.job.status").as_deref(), Some("done"));
     for part in spans.iter().filter(|span| span.name != "job fine") {
-        assert_eq!(part.parent_span_id, whole.span_id);
-        assert!(part.start_time_unix_nano >= whole.start_time_unix_nano);
-        assert!(part.end_time_unix_nano <= whole.end_time_unix_nano);
+        assert_eq!(part.parent_span_id, root.span_id);
+        assert!(part.start_time_unix_nano >= root.start_time_unix_nano);
+        assert!(part.end_time_unix_nano <= root.end_time_unix_nano);
         assert!(!is_error(part));
     }
 
@@ -146,8 +146,8 @@ fn traces_continue_after_worker_and_collector_failures() {
     let leader = cluster.leader();
     let job = cluster.submit(leader, "{\"action\":\"long\",\"deadline\":\"590s\"}");
     let running = cluster.wait_for_status(leader, &job, "running");
-    let is_at = |replica: &Replica| running["workerID"] == replica.id.as_str();
-    let lost = cluster.replicas.iter().position(is_at).expect("unknown worker");
+    let runs_job = |replica: &Replica| running["workerID"] == replica.id.as_str();
+    let lost = cluster.replicas.iter().position(runs_job).expect("unknown worker");
     cluster.kill(lost);
     let other = (lost + 1) % 3;
     wait_for("the second attempt", || {
@@ -155,9 +155,9 @@ fn traces_continue_after_worker_and_collector_failures() {
         let count = job["attempts"].as_array().map(Vec::len);
         if job["status"] == "running" && count == Some(2) { Ok(()) } else { Err(job) }
     });
-    let answer =
+    let response =
         cluster.post(other, &format!("/api/v0/jobs/{job}/cancel"), "").expect("request failed");
-    assert_eq!(answer.status, 204, "{answer:?}");
+    assert_eq!(response.status, 204, "{response:?}");
     let spans = collector.job(&job);
     let runs: Vec<_> = spans.iter().filter(|span| span.name == "run").collect();
     let [first, second] = runs.as_slice() else { panic!("{spans:#?}") };
@@ -175,8 +175,9 @@ fn traces_continue_after_worker_and_collector_failures() {
         let job = cluster.submit(other, "{\"action\":\"bad\"}");
         cluster.wait_for_status(other, &job, "error");
         sent.push(job.replace('-', ""));
-        let told = sent.iter().map(|trace| collector.trace(trace));
-        let is_whole = |spans: &Vec<Span>| spans.iter().filter(|span| is_error(span)).count() == 2;
-        if told.into_iter().any(|spans| is_whole(&spans)) { Ok(()) } else { Err(sent.len()) }
+        let traces = sent.iter().map(|trace| collector.trace(trace));
+        let is_complete =
+            |spans: &Vec<Span>| spans.iter().filter(|span| is_error(span)).count() == 2;
+        if traces.into_iter().any(|spans| is_complete(&spans)) { Ok(()) } else { Err(sent.len()) }
     });
 }

@@ -64,12 +64,12 @@ fn job_that_expires_during_an_outage_never_runs_again() {
     let (lost, expires, worker) = running_until_it_expires(&cluster, out.path());
     let (_, due) = after(Duration::from_secs(2));
     let (late, text) = after(Duration::from_secs(4));
-    let of = |action: &str, expires: &str| {
+    let submit_short = |action: &str, expires: &str| {
         let body = format!(r#"{{"action":"{action}","scheduledAt":"{due}"{expires}}}"#);
         cluster.post(0, "/api/v0/jobs", &body).expect("request failed")
     };
-    let useless = of("short", &format!(r#","expiresAt":"{text}""#));
-    let useful = of("short", r#","expiresAt":"2099-01-01T00:00:00Z""#);
+    let expires_soon = submit_short("short", &format!(r#","expiresAt":"{text}""#));
+    let expires_late = submit_short("short", r#","expiresAt":"2099-01-01T00:00:00Z""#);
     let leader = cluster.leader();
     // Kill the job's worker and one more replica, so that there is no quorum.
     let other = if leader == worker { (leader + 1) % 3 } else { leader };
@@ -82,16 +82,17 @@ fn job_that_expires_during_an_outage_never_runs_again() {
         if left.is_err() { Ok(()) } else { Err(left) }
     });
     let third = 3 - worker - other;
-    let answer = cluster.get(third, &format!("/api/v0/jobs/{lost}")).expect("request failed");
-    assert_eq!(answer.status, 503, "the cluster still has a leader: {answer:?}");
+    let response = cluster.get(third, &format!("/api/v0/jobs/{lost}")).expect("request failed");
+    assert_eq!(response.status, 503, "the cluster still has a leader: {response:?}");
     cluster.spawn(worker);
     cluster.spawn(other);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
 
-    let id_of = |answer: &http::Answer| answer.json()["id"].as_str().expect("no ID").to_owned();
+    let id_of =
+        |response: &http::Response| response.json()["id"].as_str().expect("no ID").to_owned();
     // On a slow machine, the submission may have been rejected as expired.
     let mut expiring = vec![lost.clone()];
-    expiring.extend((useless.status == 202).then(|| id_of(&useless)));
+    expiring.extend((expires_soon.status == 202).then(|| id_of(&expires_soon)));
     for (i, id) in (0..3).flat_map(|i| expiring.iter().map(move |id| (i, id))) {
         let job = wait_for("the job to finish", || {
             let job = cluster.job(i, id);
@@ -106,9 +107,9 @@ fn job_that_expires_during_an_outage_never_runs_again() {
         }
     }
     // If an expired job were going to run, it would have run before this one.
-    let useful = id_of(&useful);
-    cluster.wait_for_status(third, &useful, "done");
-    for id in expiring.iter().chain([&useful]) {
+    let expires_late = id_of(&expires_late);
+    cluster.wait_for_status(third, &expires_late, "done");
+    for id in expiring.iter().chain([&expires_late]) {
         let job = cluster.job(third, id);
         // An attempt that was claimed just before the kill may not have run.
         let attempts = job["attempts"].as_array().expect("no attempts").len();

@@ -13,10 +13,10 @@ use crate::harness::{Cluster, Options, wait_for};
 const STEP_MS: u64 = 36_000;
 
 /// Much longer than the period in which urgent jobs may overtake the other job.
-const PATIENCE: Duration = Duration::from_mins(10);
+const TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Poll interval. It is shorter than a run, so that the queue never empties.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const ACTIONS: &str = "[actions.work]\ncommand = [\"sleep\", \"0.2\"]\n";
 
@@ -31,19 +31,19 @@ fn started_ms(job: &Value) -> Option<u64> {
 }
 
 /// Keeps more urgent jobs queued than can run, and returns their IDs.
-fn flood(cluster: &Cluster, is_over: &AtomicBool) -> Vec<String> {
+fn flood(cluster: &Cluster, should_stop: &AtomicBool) -> Vec<String> {
     let mut ids: Vec<String> = Vec::new();
-    let mut next_waits = 0;
-    while !is_over.load(Ordering::Acquire) {
+    let mut oldest_waiting = 0;
+    while !should_stop.load(Ordering::Acquire) {
         // Find the oldest job that has not started. If it is far from the newest, enough are queued.
-        while next_waits < ids.len() && cluster.job(0, &ids[next_waits])["attempt"] != 0 {
-            next_waits += 1;
+        while oldest_waiting < ids.len() && cluster.job(0, &ids[oldest_waiting])["attempt"] != 0 {
+            oldest_waiting += 1;
         }
-        if ids.len() - next_waits < 5 {
+        if ids.len() - oldest_waiting < 5 {
             ids.push(submit(cluster, 1));
         } else {
             // Enough jobs are queued, and their runs need the CPU.
-            thread::sleep(LOOK);
+            thread::sleep(POLL_INTERVAL);
         }
     }
     ids
@@ -57,10 +57,10 @@ fn urgent_jobs_overtake_only_within_their_head_start() {
         actions: ACTIONS,
         ..Options::default()
     });
-    let is_over = AtomicBool::new(false);
-    let end = Instant::now() + PATIENCE;
+    let should_stop = AtomicBool::new(false);
+    let end = Instant::now() + TIMEOUT;
     let (low, urgent) = thread::scope(|scope| {
-        let flooding = scope.spawn(|| flood(&cluster, &is_over));
+        let flooding = scope.spawn(|| flood(&cluster, &should_stop));
         // Submit the low-priority job once there is a backlog.
         wait_for("urgent jobs to wait", || {
             let waiting = cluster.list(0, "status=waiting")?;
@@ -72,29 +72,29 @@ fn urgent_jobs_overtake_only_within_their_head_start() {
             if job["status"] == "done" || Instant::now() > end {
                 break job;
             }
-            thread::sleep(LOOK);
+            thread::sleep(POLL_INTERVAL);
         };
-        is_over.store(true, Ordering::Release);
+        should_stop.store(true, Ordering::Release);
         (job, flooding.join().expect("thread panicked"))
     });
     assert_eq!(low["status"], "done", "the job starved: {low}");
-    let came_ms = low["scheduledAt"].as_str().map(ms_of).expect("invalid time");
+    let scheduled_ms = low["scheduledAt"].as_str().map(ms_of).expect("invalid time");
     let began_ms = started_ms(&low).expect("the job did not run");
     let mut passed = 0;
     for id in &urgent {
         let job = cluster.job(0, id);
-        let job_came_ms = job["scheduledAt"].as_str().map(ms_of).expect("invalid time");
+        let job_scheduled_ms = job["scheduledAt"].as_str().map(ms_of).expect("invalid time");
         let is_before = started_ms(&job).is_some_and(|at| at < began_ms);
-        let is_behind = started_ms(&job).is_none_or(|at| at > began_ms);
+        let is_after = started_ms(&job).is_none_or(|at| at > began_ms);
         assert!(
-            !is_before || job_came_ms < came_ms + STEP_MS,
+            !is_before || job_scheduled_ms < scheduled_ms + STEP_MS,
             "a late urgent job overtook {low}: {job}"
         );
         assert!(
-            !is_behind || job_came_ms >= came_ms + STEP_MS,
+            !is_after || job_scheduled_ms >= scheduled_ms + STEP_MS,
             "an early urgent job was overtaken by {low}: {job}"
         );
-        passed += usize::from(is_before && job_came_ms > came_ms);
+        passed += usize::from(is_before && job_scheduled_ms > scheduled_ms);
     }
     assert!(passed > 20, "only {passed} of {} urgent jobs overtook it", urgent.len());
 }

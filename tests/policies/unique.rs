@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::harness::{Cluster, Options, http, wait_for};
 
 /// Submissions per client and round.
-const EACH: usize = 15;
+const SUBMISSIONS_PER_CLIENT: usize = 15;
 
 /// Submits to the replicas in turn until one accepts, and returns the response.
 fn submit(addresses: &[String], first: usize, body: &str) -> Value {
@@ -16,11 +16,11 @@ fn submit(addresses: &[String], first: usize, body: &str) -> Value {
     wait_for("a submission to be accepted", || {
         let address = &addresses[at % addresses.len()];
         at += 1;
-        let answer = http::post(address, "/api/v0/jobs", body)?;
-        match answer.status {
-            202 => Ok(answer.json()),
-            503 => Err(format!("{answer:?}")),
-            _ => panic!("{answer:?}"),
+        let response = http::post(address, "/api/v0/jobs", body)?;
+        match response.status {
+            202 => Ok(response.json()),
+            503 => Err(format!("{response:?}")),
+            _ => panic!("{response:?}"),
         }
     })
 }
@@ -30,7 +30,7 @@ fn submit(addresses: &[String], first: usize, body: &str) -> Value {
 fn submit_at_once(
     cluster: &mut Cluster,
     body: &str,
-    trouble: impl FnOnce(&mut Cluster),
+    inject_fault: impl FnOnce(&mut Cluster),
 ) -> Vec<Value> {
     let addresses = cluster.endpoints();
     let addresses = addresses.as_slice();
@@ -38,17 +38,19 @@ fn submit_at_once(
         let clients: Vec<_> = (0..9)
             .map(|client| {
                 scope.spawn(move || {
-                    (0..EACH).map(|_| submit(addresses, client, body)).collect::<Vec<_>>()
+                    (0..SUBMISSIONS_PER_CLIENT)
+                        .map(|_| submit(addresses, client, body))
+                        .collect::<Vec<_>>()
                 })
             })
             .collect();
-        trouble(cluster);
+        inject_fault(cluster);
         clients.into_iter().flat_map(|client| client.join().expect("client failed")).collect()
     })
 }
 
-fn ids(answers: &[Value]) -> BTreeSet<&str> {
-    answers.iter().map(|job| job["id"].as_str().expect("no ID")).collect()
+fn ids(responses: &[Value]) -> BTreeSet<&str> {
+    responses.iter().map(|job| job["id"].as_str().expect("no ID")).collect()
 }
 
 #[test]
@@ -59,19 +61,19 @@ fn unique_key_holds_under_concurrency_and_failover() {
             r#"{{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z","uniqueKey":"key {round}"}}"#
         );
         let leader = cluster.leader();
-        let answers = submit_at_once(&mut cluster, &body, |cluster| {
+        let responses = submit_at_once(&mut cluster, &body, |cluster| {
             if round > 0 {
                 cluster.kill(leader);
             }
         });
-        assert_eq!(answers.len(), 9 * EACH);
-        assert_eq!(ids(&answers).len(), 1, "{answers:#?}");
+        assert_eq!(responses.len(), 9 * SUBMISSIONS_PER_CLIENT);
+        assert_eq!(ids(&responses).len(), 1, "{responses:#?}");
         // The replica that created the job may have died before it responded.
-        let new = answers.iter().filter(|job| job["existing"] != true).count();
+        let new = responses.iter().filter(|job| job["existing"] != true).count();
         assert!(new <= 1 && (new == 1 || round > 0), "{new} responses reported a new job");
         if round > 0 {
             cluster.spawn(leader);
-            cluster.wait_until_whole();
+            cluster.wait_until_healthy();
         }
         for i in 0..3 {
             let list = cluster.get(i, "/api/v0/jobs?limit=0").expect("request failed").json();
@@ -79,7 +81,7 @@ fn unique_key_holds_under_concurrency_and_failover() {
             let with_key = jobs.iter().filter(|job| job["uniqueKey"] == format!("key {round}"));
             assert_eq!(with_key.count(), 1, "at replica {i}: {list}");
         }
-        let id = answers[0]["id"].as_str().expect("no ID");
+        let id = responses[0]["id"].as_str().expect("no ID");
         let path = format!("/api/v0/jobs/{id}/cancel");
         assert_eq!(cluster.post(1, &path, "").expect("request failed").status, 204);
         let next = cluster.submit(2, &body);

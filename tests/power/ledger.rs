@@ -3,17 +3,17 @@
 use serde_json::Value;
 use stint_promises::{Call, FinalJob, History, KEPT, judge};
 
-use crate::crons::counted::{has_each_tick_once, put_every_second};
-use crate::harness::dice::Dice;
+use crate::crons::counted::{assert_each_tick_once, put_every_second};
 use crate::harness::load::{Accepted, Load};
 use crate::harness::records::{accepted, end};
+use crate::harness::rng::Rng;
 use crate::harness::{Cluster, http, wait_for};
 
 /// Number of jobs from earlier rounds that are checked again after a cut.
 const SAMPLE: usize = 25;
 
 /// Number of jobs that are resubmitted with their idempotency keys.
-const AGAIN: usize = 8;
+const RESUBMISSIONS: usize = 8;
 
 const CRONS: [(&str, &str); 2] = [("tick", "all"), ("tock", "one")];
 
@@ -34,11 +34,11 @@ pub(super) struct Ledger {
 
 impl Ledger {
     /// Waits until the clients get a job accepted after the last cut.
-    pub(super) fn is_written_on(&mut self, cluster: &Cluster, load: &Load) {
+    pub(super) fn wait_for_writes(&mut self, cluster: &Cluster, load: &Load) {
         self.accepted = wait_for("writes to resume", || {
             let now = load.accepted().len();
-            let said = || (0..3).map(|i| cluster.log_tail(i)).collect::<Vec<_>>();
-            if now > self.accepted { Ok(now) } else { Err(said()) }
+            let output = || (0..3).map(|i| cluster.log_tail(i)).collect::<Vec<_>>();
+            if now > self.accepted { Ok(now) } else { Err(output()) }
         });
     }
 
@@ -51,24 +51,24 @@ impl Ledger {
 
     /// Checks all new jobs and a sample of older ones, each on a random replica. The last check covers all
     /// jobs.
-    pub(super) fn is_kept(
+    pub(super) fn assert_jobs_survived(
         &mut self,
         cluster: &Cluster,
         load: &Load,
-        dice: &mut Dice,
+        rng: &mut Rng,
         is_last: bool,
     ) {
         let all = load.accepted().clone();
         let old = if is_last { 0 } else { self.seen.min(all.len()) };
         let older = if old > 0 { SAMPLE } else { 0 };
-        let older: Vec<_> = (0..older).map(|_| &all[dice.index(old)]).collect();
+        let older: Vec<_> = (0..older).map(|_| &all[rng.index(old)]).collect();
         for accepted in all[old..].iter().chain(older) {
-            let job = cluster.job(dice.index(3), &accepted.id);
+            let job = cluster.job(rng.index(3), &accepted.id);
             self.shown.push(end("some replica", &job));
         }
-        for _ in 0..AGAIN {
-            let one = &all[dice.index(all.len())];
-            self.again.push(accepted(&one.key, &submit_again(cluster, one, dice.index(3))));
+        for _ in 0..RESUBMISSIONS {
+            let one = &all[rng.index(all.len())];
+            self.again.push(accepted(&one.key, &submit_again(cluster, one, rng.index(3))));
         }
         self.seen = all.len();
         let calls = all.iter().map(|one| accepted(&one.key, &one.id));
@@ -77,13 +77,13 @@ impl Ledger {
             finals: self.shown.clone(),
             ..History::default()
         };
-        let wrong = judge(&seen, &[KEPT]);
-        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+        let errors = judge(&seen, &[KEPT]);
+        assert!(errors.is_empty(), "{}", errors.join("\n"));
     }
 
-    pub(super) fn has_each_tick_once(&self, cluster: &Cluster) {
+    pub(super) fn assert_each_tick_once(&self, cluster: &Cluster) {
         for cron in &self.crons {
-            has_each_tick_once(cluster, cron);
+            assert_each_tick_once(cluster, cron);
         }
     }
 }
@@ -91,10 +91,10 @@ impl Ledger {
 /// Resubmits a job with its idempotency key, and returns the job ID.
 fn submit_again(cluster: &Cluster, accepted: &Accepted, by: usize) -> String {
     let address = &cluster.replicas[by].address;
-    let answer = wait_for("a definite response", || {
-        let answer = http::submit_once(address, &accepted.key, &accepted.body)?;
-        if answer.status == 503 { Err(format!("{answer:?}")) } else { Ok(answer) }
+    let response = wait_for("a definite response", || {
+        let response = http::submit_with_key(address, &accepted.key, &accepted.body)?;
+        if response.status == 503 { Err(format!("{response:?}")) } else { Ok(response) }
     });
-    assert_eq!(answer.status, 202, "{answer:?}");
-    answer.json()["id"].as_str().expect("no ID").to_owned()
+    assert_eq!(response.status, 202, "{response:?}");
+    response.json()["id"].as_str().expect("no ID").to_owned()
 }

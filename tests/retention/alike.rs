@@ -2,7 +2,7 @@
 
 use crate::harness::{Cluster, Options, wait_for};
 
-use super::{ACTIONS, compact, is_on_disk, list_of_all, settings};
+use super::{ACTIONS, agreed_jobs, compact, is_on_disk, settings};
 
 #[test]
 fn newest_jobs_stay_intact_and_others_are_erased() {
@@ -23,7 +23,7 @@ fn newest_jobs_stay_intact_and_others_are_erased() {
     let (_, lines) = compact(&cluster);
     assert!(lines[0].contains("jobHistoryCompactionEnabled is false"), "{lines:?}");
     assert!(lines[1].starts_with("removed 0 jobs with 0 lines"), "{lines:?}");
-    assert_eq!(list_of_all(&cluster).len(), 40, "nothing is removed while compaction is disabled");
+    assert_eq!(agreed_jobs(&cluster).len(), 40, "nothing is removed while compaction is disabled");
 
     settings(&cluster, r#"{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":10}"#);
     let (gc, lines) = compact(&cluster);
@@ -31,7 +31,7 @@ fn newest_jobs_stay_intact_and_others_are_erased() {
     // 39 jobs and the first compaction with its two lines.
     let removed = "removed 30 jobs with 60 lines of output, and 0 tombstones of deleted jobs";
     assert!(lines[1].starts_with(removed), "{lines:?}");
-    let left: Vec<_> = list_of_all(&cluster).iter().map(|job| job["id"].clone()).collect();
+    let left: Vec<_> = agreed_jobs(&cluster).iter().map(|job| job["id"].clone()).collect();
     // The first compaction is among the ten kept jobs, and the second finished after it had counted.
     assert_eq!(left.len(), 11, "{left:?}");
     assert!(left.contains(&gc["id"]));
@@ -57,10 +57,10 @@ fn newest_jobs_stay_intact_and_others_are_erased() {
     for replica in &cluster.replicas {
         let output = replica.data_dir.join("output");
         wait_for("the removed output to leave the disk", || {
-            let there: Vec<_> = (100..130)
+            let remaining: Vec<_> = (100..130)
                 .filter(|n| is_on_disk(&output, format!("the mark of {n}.").as_bytes()))
                 .collect();
-            if there.is_empty() { Ok(()) } else { Err(there) }
+            if remaining.is_empty() { Ok(()) } else { Err(remaining) }
         });
         assert!(is_on_disk(&output, format!("the mark of {kept}.").as_bytes()));
     }
@@ -105,6 +105,6 @@ fn max_age_counts_from_the_end_of_a_job() {
     settings(&cluster, r#"{"jobHistoryMaxAge":"1ms"}"#);
     let (_, lines) = compact(&cluster);
     assert!(lines[1].starts_with("removed 2 jobs with 2 lines"), "{lines:?}");
-    let answer = cluster.get(0, &format!("/api/v0/jobs/{id}")).expect("request failed");
-    assert_eq!(answer.error_code(), "NO_SUCH_JOB");
+    let response = cluster.get(0, &format!("/api/v0/jobs/{id}")).expect("request failed");
+    assert_eq!(response.error_code(), "NO_SUCH_JOB");
 }

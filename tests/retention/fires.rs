@@ -17,27 +17,27 @@ fn built_in_cron_compacts_history() {
     // Move the nightly schedule to every two seconds.
     let soon = r#"{"action":"onlinegc_joblogs","schedule":"*/2 * * * * *","overlap":"skip"}"#;
     assert_eq!(cluster.post(2, "/api/v0/crons", soon).expect("request failed").status, 202);
-    has_compacted(&cluster, &ids);
+    wait_for_compaction(&cluster, &ids);
     // It keeps firing after a leader change.
     let more: Vec<_> = (0..30).map(|i| cluster.submit(i % 3, r#"{"action":"noop"}"#)).collect();
     let leader = cluster.leader();
     cluster.kill(leader);
     cluster.spawn(leader);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     for id in &more {
         wait_for("the job to finish or be removed", || {
-            let answer = cluster.get(0, &format!("/api/v0/jobs/{id}"))?;
-            let is_over =
-                answer.status == 404 || answer.status == 200 && answer.json()["status"] == "done";
-            if is_over { Ok(()) } else { Err(format!("{answer:?}")) }
+            let response = cluster.get(0, &format!("/api/v0/jobs/{id}"))?;
+            let is_finished = response.status == 404
+                || response.status == 200 && response.json()["status"] == "done";
+            if is_finished { Ok(()) } else { Err(format!("{response:?}")) }
         });
     }
-    has_compacted(&cluster, &more);
+    wait_for_compaction(&cluster, &more);
 }
 
 /// Waits until each replica keeps at most the configured number of these jobs, and a cron tick has run a
 /// compaction.
-fn has_compacted(cluster: &Cluster, ids: &[String]) {
+fn wait_for_compaction(cluster: &Cluster, ids: &[String]) {
     for i in 0..3 {
         wait_for(&format!("the history of replica {i} to be compacted"), || {
             let list = cluster.get(i, "/api/v0/jobs?action=noop&limit=0")?.json();
@@ -50,9 +50,9 @@ fn has_compacted(cluster: &Cluster, ids: &[String]) {
             let path = "/api/v0/jobs?action=onlinegc_joblogs&limit=0";
             let list = cluster.get(i, path)?.json();
             let jobs = list["jobs"].as_array().ok_or("no jobs")?;
-            let is_one =
+            let is_cron_compaction =
                 |job: &serde_json::Value| job["cronTick"].is_string() && job["status"] == "done";
-            if jobs.iter().any(is_one) { Ok(()) } else { Err(list.to_string()) }
+            if jobs.iter().any(is_cron_compaction) { Ok(()) } else { Err(list.to_string()) }
         });
     }
 }

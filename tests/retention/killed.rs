@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::harness::{Cluster, Options, wait_for};
 
-use super::{list_of_all, settings};
+use super::{agreed_jobs, settings};
 
 /// Enough jobs for a compaction to take several steps.
 const JOBS: usize = 1_200;
@@ -18,25 +18,25 @@ const CLUSTERS_MAX: usize = 8;
 fn submit_all(cluster: &Cluster) {
     cluster.submit_many(JOBS, &json!({"action": "noop"}));
     wait_for("all jobs to finish", || {
-        let answer = cluster.get(0, &format!("/api/v0/jobs?start={}&limit=1", JOBS - 1))?;
+        let response = cluster.get(0, &format!("/api/v0/jobs?start={}&limit=1", JOBS - 1))?;
         let running = cluster.get(0, "/api/v0/jobs?running=true")?;
-        let job = &answer.json()["jobs"][0];
-        let is_over = job["status"] == "done" && running.json()["jobs"] == json!([]);
-        if is_over { Ok(()) } else { Err(format!("{answer:?} {running:?}")) }
+        let job = &response.json()["jobs"][0];
+        let is_finished = job["status"] == "done" && running.json()["jobs"] == json!([]);
+        if is_finished { Ok(()) } else { Err(format!("{response:?} {running:?}")) }
     });
 }
 
 #[test]
 fn compaction_survives_worker_and_leader_kills() {
     assert!(
-        (0..CLUSTERS_MAX).any(|_| outlasts_kills()),
+        (0..CLUSTERS_MAX).any(|_| compact_with_kills()),
         "the compaction always finished before the first kill"
     );
 }
 
 /// Asserts that a compaction finishes correctly despite two kills. Returns whether the first kill interrupted
 /// it.
-fn outlasts_kills() -> bool {
+fn compact_with_kills() -> bool {
     let mut cluster = Cluster::start(&Options { lease_ttl: "2s", ..Options::default() });
     submit_all(&cluster);
     // Run them one at a time, so that the jobs scheduled last also finish last.
@@ -58,8 +58,8 @@ fn outlasts_kills() -> bool {
         });
         let victim = if round == 0 {
             let worker = &job["workerID"];
-            let of_worker = cluster.replicas.iter().position(|one| *worker == one.id.as_str());
-            of_worker.expect("unknown worker")
+            let worker_index = cluster.replicas.iter().position(|one| *worker == one.id.as_str());
+            worker_index.expect("unknown worker")
         } else {
             cluster.leader()
         };
@@ -74,8 +74,8 @@ fn outlasts_kills() -> bool {
     let alive = (0..3).find(|i| !killed.contains(i)).expect("no live replica");
     let job = cluster.wait_for_status(alive, &gc, "done");
     cluster.spawn(killed[0]);
-    cluster.wait_until_whole();
-    let left = list_of_all(&cluster);
+    cluster.wait_until_healthy();
+    let left = agreed_jobs(&cluster);
     let ids = left.iter().map(|job| job["id"].as_str().expect("no ID"));
     let left: Vec<_> = ids.filter(|id| *id != gc).collect();
     assert_eq!(left, newest, "{job}");

@@ -6,14 +6,14 @@ use crate::harness::cluster::path;
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, wait_for};
 
-fn one() -> Cluster {
+fn one_replica() -> Cluster {
     Cluster::prepare(&Options { replicas: 1, ..Options::default() })
 }
 
 /// Replaces `from` with `to` in `format.toml`, and asserts that the replica refuses to start with these
 /// messages.
-fn is_refused(from: &str, to: &str, said: &[&str]) {
-    let mut cluster = one();
+fn assert_rejected(from: &str, to: &str, expected: &[&str]) {
+    let mut cluster = one_replica();
     let dir = cluster.replicas[0].data_dir.clone();
     let file = dir.join("format.toml");
     let text = fs::read_to_string(&file).expect("I/O error");
@@ -21,11 +21,11 @@ fn is_refused(from: &str, to: &str, said: &[&str]) {
     fs::write(&file, text.replace(from, to)).expect("I/O error");
     let log = fs::read(dir.join("log/0000000001.seg")).expect("I/O error");
     cluster.spawn(0);
-    let code = cluster.wait_until_ended(0);
-    let told = cluster.log(0);
-    assert!(code != Some(0) && code.is_some(), "{code:?} {told}");
-    for said in said {
-        assert!(told.contains(said), "{said}: {told}");
+    let code = cluster.wait_for_exit(0);
+    let output = cluster.log(0);
+    assert!(code != Some(0) && code.is_some(), "{code:?} {output}");
+    for expected in expected {
+        assert!(output.contains(expected), "{expected}: {output}");
     }
     assert_eq!(
         fs::read(dir.join("log/0000000001.seg")).expect("I/O error"),
@@ -33,24 +33,24 @@ fn is_refused(from: &str, to: &str, said: &[&str]) {
         "the log was modified"
     );
     let check = stint(&["config", "check", "--config", path(&cluster.replicas[0].config)]);
-    assert!(check.code != Some(0) && check.err.contains(said[0]), "{check:?}");
+    assert!(check.code != Some(0) && check.err.contains(expected[0]), "{check:?}");
 }
 
 #[test]
 fn newer_format_is_rejected() {
-    is_refused("format = 2", "format = 3", &["format 3 is newer than 2", "run the version"]);
+    assert_rejected("format = 2", "format = 3", &["format 3 is newer than 2", "run the version"]);
 }
 
 #[test]
 fn newer_feature_level_is_rejected() {
     let level = "format = 2\nlevel = 99";
     let known = format!("supports levels up to {}", stint_core::Level::NEWEST.get());
-    is_refused("format = 2", level, &["feature level 99 is needed", &known, "run"]);
+    assert_rejected("format = 2", level, &["feature level 99 is needed", &known, "run"]);
 }
 
 #[test]
 fn downgrade_works_until_the_feature_level_rises() {
-    let mut cluster = one();
+    let mut cluster = one_replica();
     let (dir, config) = (cluster.replicas[0].data_dir.clone(), cluster.replicas[0].config.clone());
     let downgrade = || stint(&["repair", "--downgrade", "--config", path(&config)]);
     let identity = || fs::read_to_string(dir.join("format.toml")).expect("I/O error");
@@ -59,7 +59,7 @@ fn downgrade_works_until_the_feature_level_rises() {
     assert!(dir.join("log.redb").is_file() && !dir.join("log").exists());
 
     cluster.spawn(0);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     wait_for("the feature level to be recorded", || {
         if identity().contains("level") { Ok(()) } else { Err(identity()) }
     });

@@ -8,10 +8,10 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::installation::{Installation, upgrade};
-use crate::actions::scripts::{Over, begin, over, run};
+use crate::actions::scripts::{FinishedJob, run, start_job, wait_for_finish};
 use crate::actions::wait_for_newest_level;
 use crate::harness::guardians::{guardians, signal};
-use crate::harness::machine::Machine;
+use crate::harness::remote::RemoteWorker;
 use crate::harness::{Cluster, Options, wait_for};
 
 const ACTIONS: &str = r#"
@@ -32,7 +32,7 @@ fn replica(installation: &Installation, options: Options) -> Cluster {
     let mut cluster = Cluster::prepare(&Options { replicas: 1, actions: ACTIONS, ..options });
     cluster.replicas[0].program = installation.program();
     cluster.spawn(0);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
     wait_for_newest_level(&cluster);
     cluster
 }
@@ -42,19 +42,19 @@ fn long_lease() -> Options {
 }
 
 fn script(cluster: &Cluster, action: &str, script: &str) -> String {
-    begin(cluster, &json!({"action": action, "parameters": {"script": script}}))
+    start_job(cluster, &json!({"action": action, "parameters": {"script": script}}))
 }
 
 /// Waits for a job to finish, and asserts that it has this status after one attempt.
 #[track_caller]
-fn ends_as(cluster: &Cluster, id: &str, status: &str) -> Over {
-    let over = over(cluster, id);
-    assert!(over.job["status"] == status && over.job["attempt"] == 1, "{}", over.job);
-    over
+fn assert_ends_as(cluster: &Cluster, id: &str, status: &str) -> FinishedJob {
+    let finished = wait_for_finish(cluster, id);
+    assert!(finished.job["status"] == status && finished.job["attempt"] == 1, "{}", finished.job);
+    finished
 }
 
 /// Upgrades process `pid` twice while it runs jobs of every kind, and checks that they are unaffected.
-fn keeps_its_jobs(cluster: &Cluster, installation: &Installation, pid: u32) {
+fn assert_keeps_jobs(cluster: &Cluster, installation: &Installation, pid: u32) {
     let (until_end, end) = (installation.shell_wait("end"), installation.file("end"));
     let counting = format!(
         "n=0; while [ ! -e {} ]; do seq $((n + 1)) $((n + 20)); n=$((n + 20)); sleep 0.02; done
@@ -90,28 +90,30 @@ fn keeps_its_jobs(cluster: &Cluster, installation: &Installation, pid: u32) {
     let second = upgrade(pid);
     assert_eq!(second.code, Some(0), "{second:?}");
 
-    let ending = ends_as(cluster, &ending, "error");
+    let ending = assert_ends_as(cluster, &ending, "error");
     assert_eq!(ending.job["attempts"][0]["exitCode"], 3);
     assert_eq!(ending.out, ["before", "during"]);
     for id in [&canceled, &sleep] {
-        cluster.tell(&["job", "cancel", id]);
+        cluster.cli_ok(&["job", "cancel", id]);
     }
-    assert_eq!(ends_as(cluster, &canceled, "cancel").out, ["a", "bye"]);
-    ends_as(cluster, &sleep, "cancel");
-    assert!(ends_as(cluster, &late, "error").job["attempts"].to_string().contains("deadline"));
+    assert_eq!(assert_ends_as(cluster, &canceled, "cancel").out, ["a", "bye"]);
+    assert_ends_as(cluster, &sleep, "cancel");
+    assert!(
+        assert_ends_as(cluster, &late, "error").job["attempts"].to_string().contains("deadline")
+    );
 
     installation.touch("end");
-    let count: usize = ends_as(cluster, &counter, "done").job["result"]
+    let count: usize = assert_ends_as(cluster, &counter, "done").job["result"]
         .as_str()
         .expect("no result")
         .parse()
         .expect("invalid number");
-    let lines = cluster.tell(&["job", "logs", &counter]);
+    let lines = cluster.cli_ok(&["job", "logs", &counter]);
     assert!(lines.lines().eq((1..=count).map(|n| n.to_string())), "not 1 to {count}: {lines}");
-    assert_eq!(ends_as(cluster, &early, "done").job["result"], "kept");
-    assert_eq!(cluster.tell(&["job", "logs", &early]), "a\nbü\n");
-    assert_eq!(ends_as(cluster, &warm, "done").out, ["a", "b"]);
-    let background = ends_as(cluster, &background, "error");
+    assert_eq!(assert_ends_as(cluster, &early, "done").job["result"], "kept");
+    assert_eq!(cluster.cli_ok(&["job", "logs", &early]), "a\nbü\n");
+    assert_eq!(assert_ends_as(cluster, &warm, "done").out, ["a", "b"]);
+    let background = assert_ends_as(cluster, &background, "error");
     assert_eq!(background.job["attempts"][0]["exitCode"], 4);
     assert_eq!(background.out, ["a", "b"]);
     wait_for("all child processes to be reaped", || {
@@ -127,41 +129,42 @@ fn keeps_its_jobs(cluster: &Cluster, installation: &Installation, pid: u32) {
 fn a_replica_keeps_its_jobs() {
     let installation = Installation::new();
     let cluster = replica(&installation, long_lease());
-    keeps_its_jobs(&cluster, &installation, cluster.pid(0));
+    assert_keeps_jobs(&cluster, &installation, cluster.pid(0));
 }
 
 #[test]
 fn a_worker_keeps_its_jobs() {
     let installation = Installation::new();
-    let cluster = Cluster::for_machines(Options { replicas: 1, ..Options::default() }).started();
+    let cluster =
+        Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started();
     wait_for_newest_level(&cluster);
     cluster.apply(ACTIONS);
-    let mut machine = Machine::told(&cluster.invite_workers(&[]));
-    machine.args.push("--set=worker.lease_ttl=1m".to_owned());
-    machine.program = installation.program();
-    let mut machine = machine.start(&cluster);
-    keeps_its_jobs(&cluster, &installation, machine.pid());
-    machine.stop();
+    let mut remote = RemoteWorker::with_args(&cluster.invite_workers(&[]));
+    remote.args.push("--set=worker.lease_ttl=1m".to_owned());
+    remote.program = installation.program();
+    let mut remote = remote.start(&cluster);
+    assert_keeps_jobs(&cluster, &installation, remote.pid());
+    remote.stop();
 }
 
 #[test]
 fn an_adopted_run_keeps_its_disconnect_timeout() {
     let mut cluster =
-        Cluster::for_machines(Options { replicas: 1, ..Options::default() }).started();
+        Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started();
     let config = format!("worker.lease_ttl = '5s'\nworker.labels.host = 'a'\n{ACTIONS}");
-    let machine = Machine::new(&cluster, &config).start(&cluster);
+    let remote = RemoteWorker::new(&cluster, &config).start(&cluster);
     let gate = Installation::new();
     let text = format!("echo a; {}; echo b", gate.shell_wait("end"));
     let job = json!({"action": "sh", "where": "host == a", "parameters": {"script": text}});
-    let id = begin(&cluster, &job);
-    let run = upgrade(machine.pid());
+    let id = start_job(&cluster, &job);
+    let run = upgrade(remote.pid());
     assert!(run.code == Some(0) && run.out.contains("kept 1 run"), "{run:?}");
     cluster.kill(0);
-    machine.writes("log", "is disconnected");
+    remote.wait_for_text("log", "is disconnected");
     cluster.spawn(0);
-    machine.writes("log", "has reconnected");
+    remote.wait_for_text("log", "has reconnected");
     gate.touch("end");
-    assert_eq!(ends_as(&cluster, &id, "done").out, ["a", "b"]);
+    assert_eq!(assert_ends_as(&cluster, &id, "done").out, ["a", "b"]);
 }
 
 #[test]
@@ -171,14 +174,14 @@ fn three_replicas_are_upgraded_one_after_another() {
     let gate = Installation::new();
     let text = format!("echo a; {}; echo b", gate.shell_wait("end"));
     let job = json!({"action": "sh", "capacityMap": {"slot": 1}, "parameters": {"script": text}});
-    let jobs = [(); 3].map(|()| begin(&cluster, &job));
+    let jobs = [(); 3].map(|()| start_job(&cluster, &job));
     for i in super::leader_last(&cluster) {
         let run = upgrade(cluster.pid(i));
         assert!(run.code == Some(0) && run.out.contains("kept 1 run"), "{run:?}");
     }
     gate.touch("end");
     for id in jobs {
-        assert_eq!(ends_as(&cluster, &id, "done").out, ["a", "b"]);
+        assert_eq!(assert_ends_as(&cluster, &id, "done").out, ["a", "b"]);
     }
 }
 
@@ -188,7 +191,7 @@ fn a_bad_program_leaves_the_old_one_running() {
     let cluster = replica(&installation, long_lease());
     let job =
         script(&cluster, "sh", &format!("echo a; {}; echo b", installation.shell_wait("end")));
-    let is_refused = |words: &str| {
+    let assert_rejected = |words: &str| {
         let run = upgrade(cluster.pid(0));
         let explains = run.err.contains(words) && run.err.contains("the old program keeps running");
         assert!(run.code == Some(1) && explains, "{words}: {run:?}");
@@ -196,14 +199,14 @@ fn a_bad_program_leaves_the_old_one_running() {
     let file = &cluster.replicas[0].config;
     let config = fs::read_to_string(file).expect("I/O error");
     fs::write(file, format!("misspelled = 1\n{config}")).expect("I/O error");
-    is_refused("misspelled");
+    assert_rejected("misspelled");
     fs::write(file, config.replace("[worker]\n", "[worker]\nenabled = false\n"))
         .expect("I/O error");
-    is_refused("worker.enabled has changed");
+    assert_rejected("worker.enabled has changed");
     fs::write(file, config).expect("I/O error");
 
     fs::remove_file(installation.program()).expect("I/O error");
-    is_refused("No such file");
+    assert_rejected("No such file");
     for (script, words) in [
         ("exit 0", "it gave no answer"),
         ("kill -KILL $$", "SIGKILL"),
@@ -212,13 +215,13 @@ fn a_bad_program_leaves_the_old_one_running() {
         (r#"rm "$0"; exec "$REAL" "$@""#, "No such file"),
     ] {
         installation.install(script);
-        is_refused(words);
+        assert_rejected(words);
     }
     installation.install(r#"exec "$REAL" "$@""#);
     let run = upgrade(cluster.pid(0));
     assert!(run.code == Some(0) && run.out.contains("kept 1 run"), "{run:?}");
     installation.touch("end");
-    assert_eq!(ends_as(&cluster, &job, "done").out, ["a", "b"]);
+    assert_eq!(assert_ends_as(&cluster, &job, "done").out, ["a", "b"]);
 
     let run = upgrade(std::process::id());
     assert!(run.code == Some(1) && run.err.contains("does not accept upgrades"), "{run:?}");
@@ -244,11 +247,11 @@ fn an_upgrade_waits_for_a_webhook() {
         if log.contains("upgrade postponed") { Ok(()) } else { Err(log) }
     });
     installation.touch("end");
-    assert_eq!(ends_as(&cluster, &parked, "done").out, ["a", "b"]);
+    assert_eq!(assert_ends_as(&cluster, &parked, "done").out, ["a", "b"]);
     request.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").expect("connection failed");
     let run = upgrading.join().expect("thread panicked");
     assert!(run.code == Some(0) && run.err.contains(&hook), "{run:?}");
-    ends_as(&cluster, &hook, "done");
+    assert_ends_as(&cluster, &hook, "done");
 }
 
 /// Starts a job whose first attempt holds a lock until it is killed.

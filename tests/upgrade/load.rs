@@ -19,8 +19,8 @@ const PACE: Duration = Duration::from_millis(20);
 /// The running clients.
 pub(super) struct Load {
     runtime: Runtime,
-    seen: Arc<Mutex<Seen>>,
-    is_over: Arc<AtomicBool>,
+    seen: Arc<Mutex<Observations>>,
+    should_stop: Arc<AtomicBool>,
     clients: Vec<JoinHandle<()>>,
     client: Client,
     began: Instant,
@@ -28,7 +28,7 @@ pub(super) struct Load {
 
 /// The clients' observations.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct Observations {
     /// The IDs of accepted jobs, by action.
     noops: BTreeSet<String>,
     others: BTreeSet<String>,
@@ -49,7 +49,7 @@ pub(super) struct Figures {
     pub(super) longest_gap: Duration,
 }
 
-type Shared = (Client, Arc<Mutex<Seen>>, Arc<AtomicBool>);
+type Shared = (Client, Arc<Mutex<Observations>>, Arc<AtomicBool>);
 
 impl Load {
     pub(super) fn start(cluster: &Cluster) -> Self {
@@ -64,8 +64,8 @@ impl Load {
                 .build()
                 .expect("client failed")
         };
-        let (seen, is_over) = (Arc::default(), Arc::new(AtomicBool::new(false)));
-        let shared: Shared = (client.clone(), Arc::clone(&seen), Arc::clone(&is_over));
+        let (seen, should_stop) = (Arc::default(), Arc::new(AtomicBool::new(false)));
+        let shared: Shared = (client.clone(), Arc::clone(&seen), Arc::clone(&should_stop));
         runtime.block_on(put_cron(&client));
         let clients = vec![
             runtime.spawn(submit(shared.clone(), Some("a"))),
@@ -74,7 +74,7 @@ impl Load {
             runtime.spawn(follow(shared.clone())),
             runtime.spawn(watch(shared)),
         ];
-        Self { runtime, seen, is_over, clients, client, began: Instant::now() }
+        Self { runtime, seen, should_stop, clients, client, began: Instant::now() }
     }
 
     /// Waits until `count` more jobs were accepted.
@@ -90,8 +90,8 @@ impl Load {
     /// Stops the load, and asserts that every accepted job is done exactly once and that no client saw an
     /// error.
     pub(super) fn end(self) -> Figures {
-        let Self { runtime, seen, is_over, clients, client, began } = self;
-        is_over.store(true, Ordering::Relaxed);
+        let Self { runtime, seen, should_stop, clients, client, began } = self;
+        should_stop.store(true, Ordering::Relaxed);
         runtime.block_on(async {
             for client in clients {
                 client.await.expect("client failed");
@@ -100,7 +100,7 @@ impl Load {
         let seen = std::mem::take(&mut *seen.lock().unwrap_or_else(PoisonError::into_inner));
         assert!(seen.errors.is_empty(), "clients saw {:#?}", seen.errors);
         assert!(seen.lines >= 6 && seen.watched > seen.noops.len(), "{} lines", seen.lines);
-        runtime.block_on(all_are_done(&client, &seen));
+        runtime.block_on(assert_all_done(&client, &seen));
         Figures {
             accepted: seen.noops.len(),
             longest_gap: longest_gap(began, seen.accepted.iter().copied()),
@@ -119,7 +119,7 @@ async fn put_cron(client: &Client) {
 }
 
 /// Asserts that each accepted job exists once and is done, and so are the cron's jobs.
-async fn all_are_done(client: &Client, seen: &Seen) {
+async fn assert_all_done(client: &Client, seen: &Observations) {
     let (mut accepted, mut found) = (Vec::new(), Vec::new());
     for id in seen.noops.iter().chain(&seen.others) {
         accepted.push(records::accepted(id, id));
@@ -134,7 +134,7 @@ async fn all_are_done(client: &Client, seen: &Seen) {
     found.extend(client.list_jobs(list).await.expect("no list"));
     let shown = |job: &v0::Job| json!({"id": job.id, "status": job.status});
     let finals = found.iter().map(|job| records::end("the cluster", &shown(job))).collect();
-    records::are_kept(accepted, finals, false);
+    records::assert_jobs_kept(accepted, finals, false);
     client.pause_cron("tick").await.expect("request failed");
     let ticks = client.cron_history("tick").await.expect("no history");
     let is_bad = |tick: &&v0::CronTick| !tick.skip_reason.is_empty();
@@ -146,8 +146,8 @@ async fn all_are_done(client: &Client, seen: &Seen) {
     }
 }
 
-fn note(seen: &Mutex<Seen>, note: impl FnOnce(&mut Seen)) {
-    note(&mut seen.lock().unwrap_or_else(PoisonError::into_inner));
+fn record(seen: &Mutex<Observations>, record: impl FnOnce(&mut Observations)) {
+    record(&mut seen.lock().unwrap_or_else(PoisonError::into_inner));
 }
 
 fn new(action: &str, key: Option<String>) -> v0::SubmitJobRequest {
@@ -159,48 +159,48 @@ fn new(action: &str, key: Option<String>) -> v0::SubmitJobRequest {
 }
 
 /// Submits jobs, with idempotency keys if a prefix is given.
-async fn submit((client, seen, is_over): Shared, keys: Option<&str>) {
+async fn submit((client, seen, should_stop): Shared, keys: Option<&str>) {
     for number in 0.. {
-        if is_over.load(Ordering::Relaxed) {
+        if should_stop.load(Ordering::Relaxed) {
             return;
         }
         let key = keys.map(|prefix| format!("{prefix}-{number}"));
         match client.submit_job(new("noop", key)).await {
-            Ok(job) => note(&seen, |seen| {
+            Ok(job) => record(&seen, |seen| {
                 seen.noops.insert(job.id);
                 seen.accepted.push(Instant::now());
             }),
-            Err(error) => note(&seen, |seen| seen.errors.push(format!("submit: {error}"))),
+            Err(error) => record(&seen, |seen| seen.errors.push(format!("submit: {error}"))),
         }
         tokio::time::sleep(PACE).await;
     }
 }
 
 /// Submits slow jobs, so that some are running during a restart, and waits for each.
-async fn wait((client, seen, is_over): Shared) {
-    while !is_over.load(Ordering::Relaxed) {
+async fn wait((client, seen, should_stop): Shared) {
+    while !should_stop.load(Ordering::Relaxed) {
         let mut job = new("sleep", None);
         let seconds = [("seconds".to_owned(), "1".to_owned())];
         job.parameters = Some(v0::StringMap { entries: seconds.into() });
         let done = async {
             let job = client.submit_job(job).await?;
-            note(&seen, |seen| seen.others.extend([job.id.clone()]));
+            record(&seen, |seen| seen.others.extend([job.id.clone()]));
             client.wait_job(&job.id, None).await
         };
         match done.await {
             Ok(job) if job.status == "done" => {}
-            Ok(job) => note(&seen, |seen| seen.errors.push(format!("wait: {job:?}"))),
-            Err(error) => note(&seen, |seen| seen.errors.push(format!("wait: {error}"))),
+            Ok(job) => record(&seen, |seen| seen.errors.push(format!("wait: {job:?}"))),
+            Err(error) => record(&seen, |seen| seen.errors.push(format!("wait: {error}"))),
         }
     }
 }
 
 /// Submits jobs that print, and follows each log to its end.
-async fn follow((client, seen, is_over): Shared) {
-    while !is_over.load(Ordering::Relaxed) {
+async fn follow((client, seen, should_stop): Shared) {
+    while !should_stop.load(Ordering::Relaxed) {
         let followed = async {
             let job = client.submit_job(new("talk", None)).await?;
-            note(&seen, |seen| seen.others.extend([job.id.clone()]));
+            record(&seen, |seen| seen.others.extend([job.id.clone()]));
             let range = LogRange { follow: true, ..LogRange::default() };
             let mut lines = client.job_logs(&job.id, range);
             let mut count = 0;
@@ -210,22 +210,22 @@ async fn follow((client, seen, is_over): Shared) {
             Ok::<_, stint_client::Error>(count)
         };
         match followed.await {
-            Ok(count) => note(&seen, |seen| seen.lines = seen.lines.max(count)),
-            Err(error) => note(&seen, |seen| seen.errors.push(format!("follow: {error}"))),
+            Ok(count) => record(&seen, |seen| seen.lines = seen.lines.max(count)),
+            Err(error) => record(&seen, |seen| seen.errors.push(format!("follow: {error}"))),
         }
     }
 }
 
 /// Watches job events.
-async fn watch((client, seen, is_over): Shared) {
+async fn watch((client, seen, should_stop): Shared) {
     let range = WatchRange { from: None, kinds: vec!["jobs".to_owned()] };
     let mut watch = client.watch(range);
-    while !is_over.load(Ordering::Relaxed) {
+    while !should_stop.load(Ordering::Relaxed) {
         match tokio::time::timeout(Duration::from_secs(1), watch.next()).await {
             Ok(Ok(event)) if event.kind == "bookmark" => {}
-            Ok(Ok(_)) => note(&seen, |seen| seen.watched += 1),
+            Ok(Ok(_)) => record(&seen, |seen| seen.watched += 1),
             Ok(Err(error)) => {
-                return note(&seen, |seen| seen.errors.push(format!("watch: {error}")));
+                return record(&seen, |seen| seen.errors.push(format!("watch: {error}")));
             }
             Err(_) => {}
         }

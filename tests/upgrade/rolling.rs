@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use stint_core::Level;
 
-use crate::harness::program::{STINT, stint_of};
+use crate::harness::program::{STINT, run_program};
 use crate::harness::{Cluster, Options, cluster, wait_for};
 
 use super::load::Load;
@@ -46,11 +46,11 @@ fn released_programs() -> Vec<PathBuf> {
 }
 
 /// Prepares three initial members, of which the first `count` run the released program.
-fn founders(released: &Path, count: usize) -> Cluster {
+fn mixed_cluster(released: &Path, count: usize) -> Cluster {
     let mut cluster = Cluster::prepare(&Options { actions: ACTIONS, ..Options::default() });
     for replica in cluster.replicas.iter_mut().take(count) {
         std::fs::remove_dir_all(&replica.data_dir).expect("I/O error");
-        let run = stint_of(released, &["init", "--config", cluster::path(&replica.config)]);
+        let run = run_program(released, &["init", "--config", cluster::path(&replica.config)]);
         assert_eq!(run.code, Some(0), "{run:?}");
         released.clone_into(&mut replica.program);
     }
@@ -65,9 +65,9 @@ fn status(cluster: &Cluster, i: usize) -> serde_json::Value {
 #[ignore = "needs the released programs that STINT_RELEASED names"]
 fn released_versions_upgrade_under_load() {
     for released in released_programs() {
-        let mut cluster = founders(&released, 3);
+        let mut cluster = mixed_cluster(&released, 3);
         (0..3).for_each(|i| cluster.spawn(i));
-        cluster.wait_until_whole();
+        cluster.wait_until_healthy();
         let load = Load::start(&cluster);
         load.wait_for_more(100);
         for i in leader_last(&cluster) {
@@ -93,11 +93,11 @@ fn released_versions_upgrade_under_load() {
 fn released_versions_create_a_cluster_with_this_one() {
     for released in released_programs() {
         for count in [1, 2] {
-            let mut cluster = founders(&released, count);
+            let mut cluster = mixed_cluster(&released, count);
             (0..3).for_each(|i| cluster.spawn(i));
             wait_until_ready(&cluster, 2);
             let level = status(&cluster, 2)["featureLevel"].clone();
-            cluster.wait_until_whole();
+            cluster.wait_until_healthy();
             assert_eq!(level, status(&cluster, 0)["newestFeatureLevel"], "{}", released.display());
             for i in 0..3 {
                 cluster.wait_for_status(i, &cluster.submit(i, r#"{"action":"tick"}"#), "done");

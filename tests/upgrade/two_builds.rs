@@ -8,26 +8,26 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::harness::program::{STINT, stint_of};
+use crate::harness::program::{STINT, run_program};
 use crate::harness::{Cluster, Options, wait_for};
 
 use super::load::Load;
-use super::{A_WHILE, ACTIONS, leader_last, restart_as, wait_until_ready};
+use super::{ACTIONS, VERSION_CHECK_WAIT, leader_last, restart_as, wait_until_ready};
 
 /// Returns the newer program. If it is missing, the test fails instead of being skipped.
 fn newer() -> PathBuf {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/next-level/stint");
     assert!(path.is_file(), "{}: run tests/upgrade/build first", path.display());
     let path = path.canonicalize().expect("invalid path");
-    let version = stint_of(&path, &["--version"]);
+    let version = run_program(&path, &["--version"]);
     assert!(version.out.contains("next-level"), "{version:?}");
     path
 }
 
 fn status(cluster: &Cluster, i: usize) -> Value {
     wait_for("the status", || {
-        let answer = cluster.get(i, "/api/v0/meta/cluster_status")?;
-        if answer.status == 200 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
+        let response = cluster.get(i, "/api/v0/meta/cluster_status")?;
+        if response.status == 200 { Ok(response.json()) } else { Err(format!("{response:?}")) }
     })
 }
 
@@ -72,15 +72,15 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, (u64, std::time::SystemTime)> {
 const NOTCHES: &str = "/api/v0/meta/notches";
 
 fn notches(cluster: &Cluster, i: usize) -> u64 {
-    let answer = cluster.get(i, NOTCHES).expect("request failed");
-    answer.json()["notches"].as_u64().unwrap_or_else(|| panic!("{answer:?}"))
+    let response = cluster.get(i, NOTCHES).expect("request failed");
+    response.json()["notches"].as_u64().unwrap_or_else(|| panic!("{response:?}"))
 }
 
 /// Asserts that replica `i` rejects the new feature and gives the reason.
-fn is_refused(cluster: &Cluster, i: usize) {
-    let answer = cluster.post(i, NOTCHES, "").expect("request failed");
-    assert_eq!(answer.status, 503, "{answer:?}");
-    assert!(answer.body.contains("needs feature level 7, but the cluster has 6"), "{answer:?}");
+fn assert_feature_rejected(cluster: &Cluster, i: usize) {
+    let response = cluster.post(i, NOTCHES, "").expect("request failed");
+    assert_eq!(response.status, 503, "{response:?}");
+    assert!(response.body.contains("needs feature level 7, but the cluster has 6"), "{response:?}");
 }
 
 #[test]
@@ -102,24 +102,24 @@ fn feature_level_rises_once_all_replicas_support_it() {
     assert!(warnings(&seen).contains("replicas run different versions"), "{seen}");
     assert_eq!((&seen["featureLevel"], &seen["newestFeatureLevel"]), (&6.into(), &7.into()));
     wait_for_warning(&cluster, leader, "replicas run different versions");
-    is_refused(&cluster, first);
+    assert_feature_rejected(&cluster, first);
 
     // The newer version leads while an older replica remains, so the level must not rise.
     restart_as(&mut cluster, second, &new);
     let first_id = cluster.replicas[first].id.clone();
     let transfer = format!("/api/v0/meta/members/{first_id}/lead");
-    let answer = cluster.post(leader, &transfer, "").expect("request failed");
-    assert_eq!(answer.status, 204, "{answer:?}");
-    std::thread::sleep(A_WHILE);
+    let response = cluster.post(leader, &transfer, "").expect("request failed");
+    assert_eq!(response.status, 204, "{response:?}");
+    std::thread::sleep(VERSION_CHECK_WAIT);
     for i in [first, second, leader] {
         wait_for_level(&cluster, i, 6);
     }
-    is_refused(&cluster, first);
-    is_refused(&cluster, second);
+    assert_feature_rejected(&cluster, first);
+    assert_feature_rejected(&cluster, second);
 
     // A stopped replica is still a member, and still holds the level back.
     assert_eq!(cluster.stop(leader), Some(0));
-    std::thread::sleep(A_WHILE);
+    std::thread::sleep(VERSION_CHECK_WAIT);
     wait_for_warning(&cluster, first, "is available: replica");
     wait_for_level(&cluster, first, 6);
 
@@ -128,14 +128,14 @@ fn feature_level_rises_once_all_replicas_support_it() {
     wait_until_ready(&cluster, leader);
     for i in [first, second, leader] {
         wait_for_level(&cluster, i, 7);
-        let answer = cluster.post(i, NOTCHES, "").expect("request failed");
-        assert_eq!(answer.status, 200, "{answer:?}");
+        let response = cluster.post(i, NOTCHES, "").expect("request failed");
+        assert_eq!(response.status, 200, "{response:?}");
     }
     for i in [first, second, leader] {
         assert_eq!(notches(&cluster, i), 3);
         wait_for("the version warnings to clear", || {
-            let said = warnings(&status(&cluster, i));
-            if said.contains("version") { Err(said) } else { Ok(()) }
+            let output = warnings(&status(&cluster, i));
+            if output.contains("version") { Err(output) } else { Ok(()) }
         });
     }
     let figures = load.end();
@@ -143,20 +143,20 @@ fn feature_level_rises_once_all_replicas_support_it() {
     {
         eprintln!("upgrade by one level: {figures:?}");
     }
-    the_older_version_is_refused(&mut cluster, leader, (&old, &new));
-    an_older_newcomer_is_refused(&mut cluster, first, &options, (&old, &new));
-    an_older_version_restores_no_newer_backup(&cluster, first, (&old, &new));
-    everything_stays_after_a_restart(&mut cluster);
+    assert_downgrade_rejected(&mut cluster, leader, (&old, &new));
+    assert_old_replica_cannot_join(&mut cluster, first, &options, (&old, &new));
+    assert_old_version_cannot_restore(&cluster, first, (&old, &new));
+    assert_survives_restart(&mut cluster);
 }
 
 /// Asserts that the older version refuses a data directory of the newer one.
-fn the_older_version_is_refused(cluster: &mut Cluster, i: usize, (old, new): (&Path, &Path)) {
+fn assert_downgrade_rejected(cluster: &mut Cluster, i: usize, (old, new): (&Path, &Path)) {
     assert_eq!(cluster.stop(i), Some(0));
     let dir = cluster.replicas[i].data_dir.clone();
     let left = files(&dir);
     old.clone_into(&mut cluster.replicas[i].program);
     cluster.spawn(i);
-    let code = cluster.wait_until_ended(i);
+    let code = cluster.wait_for_exit(i);
     let log = cluster.log_tail(i);
     assert!(code != Some(0) && log.contains("feature level 7 is needed"), "{code:?} {log}");
     assert!(log.contains("supports levels up to 6"), "{log}");
@@ -168,20 +168,20 @@ fn the_older_version_is_refused(cluster: &mut Cluster, i: usize, (old, new): (&P
     assert_eq!(notches(cluster, i), 3);
 }
 
-fn an_older_newcomer_is_refused(
+fn assert_old_replica_cannot_join(
     cluster: &mut Cluster,
     by: usize,
     options: &Options,
     (old, new): (&Path, &Path),
 ) {
-    let newcomer = cluster.newcomer(4, options);
+    let newcomer = cluster.new_replica(4, options);
     old.clone_into(&mut cluster.replicas[newcomer].program);
     let invitation = cluster.invite(by, "5m");
     let run = cluster.join(newcomer, &invitation);
     assert!(run.code != Some(0) && run.err.contains("the cluster has feature level 7"), "{run:?}");
     assert!(run.err.contains("supports levels up to 6"), "{run:?}");
-    let is_told = (0..3).any(|i| cluster.log(i).contains("the new replica's version is too old"));
-    assert!(is_told, "the rejecting member should log the reason");
+    let is_logged = (0..3).any(|i| cluster.log(i).contains("the new replica's version is too old"));
+    assert!(is_logged, "the rejecting member should log the reason");
     assert_eq!(cluster.members(by).expect("no members").len(), 3);
 
     // The same invitation works with the newer version.
@@ -193,15 +193,11 @@ fn an_older_newcomer_is_refused(
     assert_eq!(notches(cluster, newcomer), 3);
 }
 
-fn an_older_version_restores_no_newer_backup(
-    cluster: &Cluster,
-    i: usize,
-    (old, new): (&Path, &Path),
-) {
+fn assert_old_version_cannot_restore(cluster: &Cluster, i: usize, (old, new): (&Path, &Path)) {
     let file = cluster.dir().join("stint.backup");
     let name = file.to_str().expect("invalid name");
     // The older program can take the backup that it cannot restore.
-    let run = stint_of(old, &["backup", name, "--address", &cluster.replicas[i].address]);
+    let run = run_program(old, &["backup", name, "--address", &cluster.replicas[i].address]);
     assert_eq!(run.code, Some(0), "{run:?}");
     assert!(run.err.contains("feature level 7"), "{run:?}");
     let config = cluster.dir().join("restored.toml");
@@ -215,16 +211,16 @@ fn an_older_version_restores_no_newer_backup(
         .replace("000102030405060708090a0b0c0d0e0f", "f0e0d0c0b0a090807060504030201000");
     fs::write(&config, text).expect("I/O error");
     let args = ["restore", "--config", config.to_str().expect("invalid name"), name];
-    let run = stint_of(old, &args);
+    let run = run_program(old, &args);
     assert!(run.code != Some(0) && run.err.contains("feature level 7 is needed"), "{run:?}");
     assert!(!dir.join("format.toml").exists(), "no data directory should be created");
-    let run = stint_of(new, &args);
+    let run = run_program(new, &args);
     assert_eq!(run.code, Some(0), "{run:?}");
     let format = fs::read_to_string(dir.join("format.toml")).expect("I/O error");
     assert!(format.contains("level = 7"), "{format}");
 }
 
-fn everything_stays_after_a_restart(cluster: &mut Cluster) {
+fn assert_survives_restart(cluster: &mut Cluster) {
     let all: Vec<_> = (0..cluster.replicas.len()).collect();
     for i in &all {
         cluster.kill(*i);

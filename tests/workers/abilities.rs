@@ -6,9 +6,9 @@ use std::os::unix::fs::chown;
 use rustix::process::geteuid;
 use serde_json::{Value, json};
 
-use super::{job_that_is, list_says, small, text};
-use crate::actions::scripts::over;
-use crate::harness::machine::Machine;
+use super::{small_cluster, submit_and_wait, text, wait_for_list_text};
+use crate::actions::scripts::wait_for_finish;
+use crate::harness::remote::RemoteWorker;
 use crate::harness::{Cluster, wait_for};
 
 /// A user that nothing else on the machine runs as.
@@ -18,23 +18,23 @@ const ACCEPTS_ALL: &str = "[worker]\ndeclared_actions = true\n";
 
 /// Starts a worker that is not root. If the tests run as root, it gets this group and permission to read
 /// their files.
-pub(crate) fn unprivileged(cluster: &Cluster, config: &str, group: u32) -> Machine {
-    let mut machine = Machine::new(cluster, config);
+pub(crate) fn unprivileged(cluster: &Cluster, config: &str, group: u32) -> RemoteWorker {
+    let mut remote = RemoteWorker::new(cluster, config);
     if geteuid().is_root() {
         let script = format!(
             "#!/bin/sh\nexec setpriv --reuid={UNPRIVILEGED} --regid={group} --clear-groups \
              --inh-caps=+dac_read_search --ambient-caps=+dac_read_search '{}' \"$@\"\n",
-            machine.program.display()
+            remote.program.display()
         );
         // Copy the script with `install`. Another test's fork could inherit our open file and make it busy.
-        machine.write("source", &script);
+        remote.write("source", &script);
         let mut install = std::process::Command::new("install");
-        let installed = install.args([machine.file("source"), machine.file("stint")]).status();
+        let installed = install.args([remote.file("source"), remote.file("stint")]).status();
         assert!(installed.expect("spawn failed").success());
-        machine.program = machine.file("stint");
-        chown(machine.file(""), Some(UNPRIVILEGED), None).expect("I/O error");
+        remote.program = remote.file("stint");
+        chown(remote.file(""), Some(UNPRIVILEGED), None).expect("I/O error");
     }
-    machine.start(cluster)
+    remote.start(cluster)
 }
 
 /// Applies the text, and returns the warnings.
@@ -47,7 +47,7 @@ fn apply(cluster: &Cluster, text: &str) -> String {
 }
 
 /// Submits a job, and returns its ID once it waits for this reason.
-fn waits_for(cluster: &Cluster, action: &str, reason: &str) -> String {
+fn submit_blocked(cluster: &Cluster, action: &str, reason: &str) -> String {
     let id = cluster.submit(0, &json!({"action": action}).to_string());
     wait_for(reason, || {
         let job = cluster.job(0, &id);
@@ -58,73 +58,73 @@ fn waits_for(cluster: &Cluster, action: &str, reason: &str) -> String {
 }
 
 fn output_of(cluster: &Cluster, action: &str) -> Vec<String> {
-    let job = job_that_is(cluster, "done", &json!({"action": action}));
-    over(cluster, text(&job["id"])).out
+    let job = submit_and_wait(cluster, "done", &json!({"action": action}));
+    wait_for_finish(cluster, text(&job["id"])).out
 }
 
 #[test]
 fn a_job_waits_until_its_worker_has_the_secret() {
-    let cluster = small();
-    let machine =
-        Machine::new(&cluster, &format!("{ACCEPTS_ALL}secrets_dir = '.'")).start(&cluster);
+    let cluster = small_cluster();
+    let remote =
+        RemoteWorker::new(&cluster, &format!("{ACCEPTS_ALL}secrets_dir = '.'")).start(&cluster);
     cluster.apply("[actions.plain]\ncommand = ['true']");
     assert!(output_of(&cluster, "plain").is_empty());
     let warnings =
         apply(&cluster, "[actions.dump]\ncommand = ['true']\nenvironment.A = '{secret:db}'");
-    let reason = format!("worker {} refuses the action \"dump\": the secret \"db\"", machine.id());
+    let reason = format!("worker {} refuses the action \"dump\": the secret \"db\"", remote.id());
     assert!(warnings.contains(&reason), "{warnings}");
 
-    let id = waits_for(&cluster, "dump", &reason);
-    assert!(cluster.tell(&["job", "get", &id]).contains(&reason));
+    let id = submit_blocked(&cluster, "dump", &reason);
+    assert!(cluster.cli_ok(&["job", "get", &id]).contains(&reason));
     let status = cluster.stint(&["status"]);
     assert!(status.out.contains("the secret \"db\""), "{status:?}");
     let lists = |names: Value| move |worker: &Value| worker["declaredActions"] == names;
-    machine.wait_for(&cluster, "one declared action", lists(json!(["plain"])));
+    remote.wait_for(&cluster, "one declared action", lists(json!(["plain"])));
 
-    machine.write("db", "hunter2");
+    remote.write("db", "hunter2");
     cluster.wait_for_status(0, &id, "done");
-    list_says(&cluster, "dump,plain");
+    wait_for_list_text(&cluster, "dump,plain");
 }
 
 #[test]
 fn a_refusal_by_rule_is_not_blamed_on_a_label() {
-    let cluster = small();
+    let cluster = small_cluster();
     let rule = "[worker]\nlabels.db = ''\ndeclared_actions.users = ['4321']";
-    let _strict = Machine::new(&cluster, rule).start(&cluster);
-    let _closed = Machine::new(&cluster, "[worker]\nlabels.web = ''").start(&cluster);
-    let _open = Machine::new(&cluster, ACCEPTS_ALL).start(&cluster);
+    let _strict = RemoteWorker::new(&cluster, rule).start(&cluster);
+    let _closed = RemoteWorker::new(&cluster, "[worker]\nlabels.web = ''").start(&cluster);
+    let _open = RemoteWorker::new(&cluster, ACCEPTS_ALL).start(&cluster);
     cluster.apply(
         "[actions]\ndump = { command = ['true'], where = 'db' }\n\
          rotate = { command = ['true'], where = 'web' }\n\
          train = { command = ['true'], where = 'gpu' }",
     );
-    waits_for(&cluster, "dump", "runs declared actions as 4321 only");
-    waits_for(&cluster, "rotate", "accepts no declared actions");
-    waits_for(&cluster, "train", "has the label gpu");
+    submit_blocked(&cluster, "dump", "runs declared actions as 4321 only");
+    submit_blocked(&cluster, "rotate", "accepts no declared actions");
+    submit_blocked(&cluster, "train", "has the label gpu");
 }
 
 #[test]
 fn an_unprivileged_worker_leaves_privileged_jobs() {
-    let cluster = small();
+    let cluster = small_cluster();
     let socket = "containers = { socket = '/nonexistent', require_fencing = true }";
-    let _machine = unprivileged(&cluster, &format!("{ACCEPTS_ALL}{socket}"), UNPRIVILEGED);
+    let _remote = unprivileged(&cluster, &format!("{ACCEPTS_ALL}{socket}"), UNPRIVILEGED);
     cluster.apply(
         "[actions]\nother = { command = ['true'], user = 'root' }\n\
          stranger = { command = ['true'], user = 'no-such' }\n\
          private = { command = ['true'], private_pids = true }\n\
          contained.container.image = 'a'",
     );
-    waits_for(&cluster, "other", "cannot switch users");
-    waits_for(&cluster, "stranger", "there is no user \"no-such\"");
-    waits_for(&cluster, "private", "cannot make a PID namespace");
-    waits_for(&cluster, "contained", "cannot fence containers");
+    submit_blocked(&cluster, "other", "cannot switch users");
+    submit_blocked(&cluster, "stranger", "there is no user \"no-such\"");
+    submit_blocked(&cluster, "private", "cannot make a PID namespace");
+    submit_blocked(&cluster, "contained", "cannot fence containers");
 }
 
 #[test]
 fn pids_does_not_count_the_threads_of_the_worker() {
-    let cluster = small();
+    let cluster = small_cluster();
     let config = "[actions.pipe]\nshell = 'echo forked | cat'\npids = 4";
-    let _machine = unprivileged(&cluster, config, UNPRIVILEGED);
+    let _remote = unprivileged(&cluster, config, UNPRIVILEGED);
     assert_eq!(output_of(&cluster, "pipe"), ["forked"]);
 }
 
@@ -133,11 +133,11 @@ fn an_action_without_a_user_runs_as_the_default_user() {
     if !geteuid().is_root() {
         return;
     }
-    let cluster = small();
+    let cluster = small_cluster();
     let config = format!("{ACCEPTS_ALL}[actions.own]\ncommand = ['id', '-un']");
-    let mut machine = Machine::new(&cluster, &config);
-    machine.variables.push(("STINT_DEFAULT_USER", "nobody".to_owned()));
-    let machine = machine.start(&cluster);
+    let mut remote = RemoteWorker::new(&cluster, &config);
+    remote.variables.push(("STINT_DEFAULT_USER", "nobody".to_owned()));
+    let remote = remote.start(&cluster);
     cluster.apply(
         "[actions]\nplain.command = ['id', '-un']\nnamed = { command = ['id', '-un'], user = 'root' }",
     );
@@ -147,9 +147,9 @@ fn an_action_without_a_user_runs_as_the_default_user() {
 
     // The file wins over the unit's variable.
     let rule = "declared_actions.users = ['daemon']";
-    machine.write("worker.toml", &format!("[worker]\ndefault_user = 'daemon'\n{rule}"));
-    machine.signal(rustix::process::Signal::HUP);
-    machine.wait_for(&cluster, "the reload", |it| it["declaredActions"] == json!(["plain"]));
+    remote.write("worker.toml", &format!("[worker]\ndefault_user = 'daemon'\n{rule}"));
+    remote.signal(rustix::process::Signal::HUP);
+    remote.wait_for(&cluster, "the reload", |it| it["declaredActions"] == json!(["plain"]));
     assert_eq!(output_of(&cluster, "plain"), ["daemon"]);
 }
 
@@ -161,15 +161,16 @@ fn a_memory_kill_is_reported_as_one() {
     if !geteuid().is_root() || !has_cgroups {
         return;
     }
-    let cluster = small();
+    let cluster = small_cluster();
     let config = "[actions.greedy]\nmemory = '16MiB'\n\
                   command = ['dd', 'if=/dev/zero', 'of=/dev/null', 'bs=64M', 'count=1']\n\
                   [actions.killed]\nmemory = '16MiB'\nshell = 'kill -9 $$'";
-    let _machine = Machine::new(&cluster, config).start(&cluster);
+    let _remote = RemoteWorker::new(&cluster, config).start(&cluster);
     for (action, is_memory_kill) in [("greedy", true), ("killed", false)] {
-        let job = job_that_is(&cluster, "error", &json!({"action": action}));
+        let job = submit_and_wait(&cluster, "error", &json!({"action": action}));
         let id = text(&job["id"]);
-        let (shown, notes) = (cluster.tell(&["job", "get", id]), over(&cluster, id).rest);
+        let (shown, notes) =
+            (cluster.cli_ok(&["job", "get", id]), wait_for_finish(&cluster, id).rest);
         assert_eq!(shown.contains("out of memory"), is_memory_kill, "{shown}");
         assert_eq!(notes.contains("out of memory"), is_memory_kill, "{notes}");
     }

@@ -5,11 +5,11 @@ use std::os::unix::net::UnixDatagram;
 use rustix::process::Signal;
 use serde_json::json;
 
-use super::{job_that_is, list_says, small};
-use crate::harness::PATIENCE;
+use super::{small_cluster, submit_and_wait, wait_for_list_text};
+use crate::harness::TIMEOUT;
 use crate::harness::cluster::path;
-use crate::harness::machine::Machine;
 use crate::harness::program::stint;
+use crate::harness::remote::RemoteWorker;
 
 #[test]
 fn configuration_errors_have_line_numbers() {
@@ -47,51 +47,51 @@ fn configuration_errors_have_line_numbers() {
 
 #[test]
 fn reload_fixes_a_missing_program_in_the_same_epoch() {
-    let cluster = small();
+    let cluster = small_cluster();
     let file = |program: &str, zone: &str| {
         format!(
             "[worker]\nlease_ttl = '1m'\nlabels.zone = '{zone}'\n[actions.own]\ncommand = ['{program}']\n"
         )
     };
-    let machine = Machine::new(&cluster, &file("/not/there", "eu")).start(&cluster);
-    let epoch = machine.wait_until(&cluster, "running")["epoch"].clone();
-    machine.writes("log", "/not/there");
-    list_says(&cluster, "/not/there");
+    let remote = RemoteWorker::new(&cluster, &file("/not/there", "eu")).start(&cluster);
+    let epoch = remote.wait_until(&cluster, "running")["epoch"].clone();
+    remote.wait_for_text("log", "/not/there");
+    wait_for_list_text(&cluster, "/not/there");
 
-    machine.write("worker.toml", "[worker");
-    machine.signal(Signal::HUP);
-    machine.writes("log", "keeping the current one");
-    machine.write("worker.toml", &file("true", "us"));
-    machine.signal(Signal::HUP);
-    job_that_is(&cluster, "done", &json!({"action": "own", "where": "zone == us"}));
-    let worker = machine
+    remote.write("worker.toml", "[worker");
+    remote.signal(Signal::HUP);
+    remote.wait_for_text("log", "keeping the current one");
+    remote.write("worker.toml", &file("true", "us"));
+    remote.signal(Signal::HUP);
+    submit_and_wait(&cluster, "done", &json!({"action": "own", "where": "zone == us"}));
+    let worker = remote
         .wait_for(&cluster, "no warning", |worker| worker["the warning to clear"][0].is_null());
     assert_eq!(worker["epoch"], epoch);
 }
 
 #[test]
 fn systemd_gets_ready_watchdog_and_stopping() {
-    let cluster = small();
-    let mut machine = Machine::told(&["--set=log.format=json"]);
-    let socket = UnixDatagram::bind(machine.file("notify")).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
-    machine.variables = vec![
+    let cluster = small_cluster();
+    let mut remote = RemoteWorker::with_args(&["--set=log.format=json"]);
+    let socket = UnixDatagram::bind(remote.file("notify")).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+    remote.variables = vec![
         ("STINT_INVITATION", cluster.invite_workers(&[]).remove(1)),
-        ("NOTIFY_SOCKET", path(&machine.file("notify")).to_owned()),
+        ("NOTIFY_SOCKET", path(&remote.file("notify")).to_owned()),
         ("WATCHDOG_USEC", "3000000".to_owned()),
     ];
-    let hears = |word: &str| {
+    let wait_for_message = |word: &str| {
         let mut bytes = [0; 64];
-        let is_it =
+        let is_match =
             |_| socket.recv(&mut bytes).map(|_| bytes.starts_with(word.as_bytes())).unwrap();
-        assert!((0..PATIENCE.as_secs()).any(is_it), "{word}");
+        assert!((0..TIMEOUT.as_secs()).any(is_match), "{word}");
     };
-    machine.spawn(&cluster);
-    hears("READY=1");
-    hears("WATCHDOG=1");
-    machine.signal(Signal::TERM);
-    hears("STOPPING=1");
+    remote.spawn(&cluster);
+    wait_for_message("READY=1");
+    wait_for_message("WATCHDOG=1");
+    remote.signal(Signal::TERM);
+    wait_for_message("STOPPING=1");
     drop(socket);
-    assert_eq!(machine.wait_until_ended(), Some(0));
-    assert!(machine.read("log").lines().all(|line| line.starts_with('{')));
+    assert_eq!(remote.wait_for_exit(), Some(0));
+    assert!(remote.read("log").lines().all(|line| line.starts_with('{')));
 }

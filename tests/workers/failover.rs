@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use super::{job_that_is, text};
-use crate::harness::machine::Machine;
+use super::{submit_and_wait, text};
 use crate::harness::records::lines;
+use crate::harness::remote::RemoteWorker;
 use crate::harness::{Cluster, Options, wait_for};
 
 const COUNTER: &str = r#"
@@ -16,27 +16,28 @@ shell = 'i=0; until [ -e enough ]; do i=$((i + 1)); echo $i; sleep 0.1; done; ec
 
 #[test]
 fn worker_switches_replicas_without_losing_jobs_or_output() {
-    let mut cluster = Cluster::for_machines(Options { tls: true, ..Options::default() }).started();
-    let mut machine = Machine::new(&cluster, COUNTER);
+    let mut cluster =
+        Cluster::for_remote_workers(Options { tls: true, ..Options::default() }).started();
+    let mut remote = RemoteWorker::new(&cluster, COUNTER);
     // The worker knows only the first replica, which is down.
-    let first = machine.args[1].find(',').expect("no address");
-    machine.args[1].truncate(first);
+    let first = remote.args[1].find(',').expect("no address");
+    remote.args[1].truncate(first);
     cluster.kill(0);
-    machine.spawn(&cluster);
-    machine.writes("log", "cannot connect");
+    remote.spawn(&cluster);
+    remote.wait_for_text("log", "cannot connect");
     cluster.spawn(0);
-    let epoch = machine.wait_until(&cluster, "running")["epoch"].clone();
-    let job = job_that_is(&cluster, "running", &json!({"action": "count"}));
+    let epoch = remote.wait_until(&cluster, "running")["epoch"].clone();
+    let job = submit_and_wait(&cluster, "running", &json!({"action": "count"}));
 
     for how in ["kill", "pause", "stop"] {
-        let own = machine.replica(&cluster);
+        let own = remote.replica(&cluster);
         match how {
             "kill" => cluster.kill(own),
             "pause" => cluster.pause(own),
             _ => assert_eq!(cluster.stop(own), Some(0)),
         }
         wait_for("the worker to switch replicas", || {
-            (machine.replica(&cluster) != own).then_some(()).ok_or(how)
+            (remote.replica(&cluster) != own).then_some(()).ok_or(how)
         });
         if how == "pause" {
             cluster.resume(own);
@@ -45,16 +46,16 @@ fn worker_switches_replicas_without_losing_jobs_or_output() {
         }
         cluster.wait_until_ready(own);
     }
-    machine.write("enough", "");
+    remote.write("enough", "");
     let job = cluster.wait_for_status(0, text(&job["id"]), "done");
     assert_eq!(job["attempt"], 1, "{job}");
-    assert_eq!(machine.wait_until(&cluster, "running")["epoch"], epoch);
+    assert_eq!(remote.wait_until(&cluster, "running")["epoch"], epoch);
     let number = |text: &String| text.trim().parse::<u32>().unwrap();
     let counted: Vec<_> = lines(&cluster, 0, text(&job["id"])).iter().map(number).collect();
-    assert_eq!(counted, (1..=number(&machine.read("last"))).collect::<Vec<_>>());
+    assert_eq!(counted, (1..=number(&remote.read("last"))).collect::<Vec<_>>());
 
-    machine.writes("data/identity.json", &cluster.replicas[2].address);
-    machine.stop();
+    remote.wait_for_text("data/identity.json", &cluster.replicas[2].address);
+    remote.stop();
     cluster.kill(0);
-    machine.start(&cluster);
+    remote.start(&cluster);
 }

@@ -12,36 +12,36 @@ use std::time::{Duration, Instant};
 
 use stint_client::Client;
 
-use crate::harness::dice::Dice;
-use crate::harness::machine::Machine;
-use crate::harness::mishap::{Befallen, Mishap, Way};
-use crate::harness::records::{is_over, ms_of, now_ms};
+use crate::harness::records::{is_finished, ms_of, now_ms};
+use crate::harness::remote::RemoteWorker;
+use crate::harness::rng::Rng;
 use crate::harness::watcher::Watcher;
-use crate::harness::{Cluster, Options, PATIENCE, number, wait_for};
+use crate::harness::worker_fault::{ActiveFault, Direction, WorkerFault};
+use crate::harness::{Cluster, Options, TIMEOUT, number, wait_for};
 
-const MACHINES: usize = 40;
+const WORKERS: usize = 40;
 
 /// Each step injects a fault into one worker.
 const STEP: Duration = Duration::from_secs(2);
 
 /// Maximum duration of a fault in steps. Some end within the lease of five steps, and some after it.
-const MISHAP_STEPS_MAX: u64 = 10;
+const FAULT_STEPS_MAX: u64 = 10;
 
 /// Once in this many steps, a replica is killed or partitioned for three steps.
 const REPLICA_STEPS: u64 = 8;
 
-const MISHAPS: [Mishap; 11] = [
-    Mishap::Killed,
-    Mishap::CutFromAll(Way::Both),
-    Mishap::Restarted,
-    Mishap::CutFromAll(Way::In),
-    Mishap::Stopped,
-    Mishap::CutFromAll(Way::Out),
-    Mishap::KilledWhole,
-    Mishap::CutFromOne(Way::Both),
-    Mishap::StoppedWhole,
-    Mishap::CutFromOne(Way::In),
-    Mishap::Lossy,
+const FAULTS: [WorkerFault; 11] = [
+    WorkerFault::Killed,
+    WorkerFault::CutFromAll(Direction::Both),
+    WorkerFault::Restarted,
+    WorkerFault::CutFromAll(Direction::In),
+    WorkerFault::Stopped,
+    WorkerFault::CutFromAll(Direction::Out),
+    WorkerFault::KilledWithGuardians,
+    WorkerFault::CutFromOne(Direction::Both),
+    WorkerFault::StoppedWithGuardians,
+    WorkerFault::CutFromOne(Direction::In),
+    WorkerFault::Lossy,
 ];
 
 /// An action and its schedule.
@@ -91,26 +91,26 @@ say ends
 fn forty_workers_run_each_tick_once_under_faults() {
     let length = Duration::from_secs(number("STINT_FLEET_SECONDS", 30));
     let seed = number("STINT_FLEET_SEED", u64::from(std::process::id()));
-    say(&format!("{length:?}, STINT_FLEET_SEED={seed}"));
+    report(&format!("{length:?}, STINT_FLEET_SEED={seed}"));
     let options =
-        Options { tls: true, has_hosts: true, spare_hosts: MACHINES, ..Options::default() };
-    let cluster = Cluster::for_machines(options);
+        Options { tls: true, has_hosts: true, spare_hosts: WORKERS, ..Options::default() };
+    let cluster = Cluster::for_remote_workers(options);
     cluster.hosts().use_real_clocks();
     let mut cluster = cluster.started();
-    let client = Client::builder().endpoints(cluster.endpoints()).deadline(2 * PATIENCE);
+    let client = Client::builder().endpoints(cluster.endpoints()).deadline(2 * TIMEOUT);
     let client = client.token(cluster.admin.clone().unwrap()).ca_certificate(cluster.ca().unwrap());
     let watcher = Watcher::start(client.build().unwrap(), &["jobs", "crons"]);
     cluster.apply(&file(cluster.dir(), false));
-    let mut machines = gather(&cluster);
+    let mut remotes = start_workers(&cluster);
 
     cluster.apply(&file(cluster.dir(), true));
     let from = now_ms();
-    harass(&mut cluster, &mut machines, &watcher, Dice::new(seed), length);
+    inject_faults(&mut cluster, &mut remotes, &watcher, Rng::new(seed), length);
     let until = now_ms();
 
     (0..3).for_each(|i| cluster.wait_until_ready(i));
-    for machine in &machines {
-        machine.wait_until(&cluster, "running");
+    for remote in &remotes {
+        remote.wait_until(&cluster, "running");
     }
     for planned in &PLAN {
         pause_after(&cluster, planned, until);
@@ -121,19 +121,19 @@ fn forty_workers_run_each_tick_once_under_faults() {
             // Listing an hour's jobs is too expensive to repeat without a pause.
             std::thread::sleep(STEP / 4);
             let jobs = cluster.list(0, &format!("action={action}"))?;
-            jobs.iter().find(|job| !is_over(job)).map(ToString::to_string).map_or(Ok(jobs), Err)
+            jobs.iter().find(|job| !is_finished(job)).map(ToString::to_string).map_or(Ok(jobs), Err)
         }));
     }
     let marker = cluster.submit(0, r#"{"action":"noop"}"#);
     wait_for("the watch to catch up", || {
-        let told = watcher.told();
-        let mut events = told.iter().rev().filter_map(|(_, event)| event.as_ref());
-        events.any(|event| event.name == marker).then_some(()).ok_or(told.len())
+        let recorded = watcher.events();
+        let mut events = recorded.iter().rev().filter_map(|(_, event)| event.as_ref());
+        events.any(|event| event.name == marker).then_some(()).ok_or(recorded.len())
     });
-    let wrong = verdict::judge(cluster.dir(), &jobs, &watcher.told(), from + 1..until);
+    let errors = verdict::judge(cluster.dir(), &jobs, &watcher.events(), from + 1..until);
     watcher.end();
-    let shown = wrong[..wrong.len().min(30)].join("\n");
-    assert!(wrong.is_empty(), "{} violations:\n{shown}", wrong.len());
+    let shown = errors[..errors.len().min(30)].join("\n");
+    assert!(errors.is_empty(), "{} violations:\n{shown}", errors.len());
 }
 
 fn file(dir: &Path, has_schedules: bool) -> String {
@@ -152,64 +152,67 @@ fn file(dir: &Path, has_schedules: bool) -> String {
 }
 
 /// Starts all workers with one invitation.
-fn gather(cluster: &Cluster) -> Vec<Machine> {
-    let invited = cluster.invite_workers(&["--uses", &MACHINES.to_string()]);
-    let mut machines: Vec<_> = (0..MACHINES).map(|i| Machine::told(&invited).on(3 + i)).collect();
-    for (i, machine) in machines.iter_mut().enumerate() {
-        machine.args.push(format!("--set=worker.labels.zone={}", i % 4));
-        machine.spawn(cluster);
+fn start_workers(cluster: &Cluster) -> Vec<RemoteWorker> {
+    let invited = cluster.invite_workers(&["--uses", &WORKERS.to_string()]);
+    let mut remotes: Vec<_> =
+        (0..WORKERS).map(|i| RemoteWorker::with_args(&invited).on(3 + i)).collect();
+    for (i, remote) in remotes.iter_mut().enumerate() {
+        remote.args.push(format!("--set=worker.labels.zone={}", i % 4));
+        remote.spawn(cluster);
     }
-    super::is_offered(cluster, "each", MACHINES);
-    machines
+    super::wait_until_offered(cluster, "each", WORKERS);
+    remotes
 }
 
 /// Injects faults for the given time, and heals all of them before returning.
-fn harass(
+fn inject_faults(
     cluster: &mut Cluster,
-    machines: &mut [Machine],
+    remotes: &mut [RemoteWorker],
     watcher: &Watcher,
-    mut dice: Dice,
+    mut rng: Rng,
     length: Duration,
 ) {
-    let ids: Vec<_> = machines.iter().map(Machine::id).collect();
-    let mut ill: BTreeMap<usize, (u64, Befallen)> = BTreeMap::new();
+    let ids: Vec<_> = remotes.iter().map(RemoteWorker::id).collect();
+    let mut faulty: BTreeMap<usize, (u64, ActiveFault)> = BTreeMap::new();
     let (began, mut replica) = (Instant::now(), 0);
-    for (step, mishap) in (0_u64..).zip(MISHAPS.into_iter().cycle()) {
+    for (step, worker_fault) in (0_u64..).zip(FAULTS.into_iter().cycle()) {
         std::thread::sleep(STEP);
-        let is_over = began.elapsed() >= length && step % REPLICA_STEPS > 3;
-        for (i, (_, befallen)) in ill.extract_if(.., |_, (end, _)| *end <= step || is_over) {
-            befallen.heal(&mut machines[i], cluster);
+        let is_finished = began.elapsed() >= length && step % REPLICA_STEPS > 3;
+        for (i, (_, active_fault)) in
+            faulty.extract_if(.., |_, (end, _)| *end <= step || is_finished)
+        {
+            active_fault.heal(&mut remotes[i], cluster);
         }
         assert!((0..3).all(|i| !cluster.has_ended(i)), "a replica exited unexpectedly");
-        if is_over {
+        if is_finished {
             let rounds = step.div_ceil(REPLICA_STEPS);
-            return say(&format!("{step} worker faults, {rounds} replica faults"));
+            return report(&format!("{step} worker faults, {rounds} replica faults"));
         }
         let busy = ids.iter().position(|id| Some(id) == last_to_claim(watcher).as_ref());
-        let drawn = dice.index(MACHINES);
-        let others = (0..MACHINES).map(|next| (drawn + next) % MACHINES);
+        let generated = rng.index(WORKERS);
+        let others = (0..WORKERS).map(|next| (generated + next) % WORKERS);
         let mut all = busy.filter(|_| step % 3 != 2).into_iter().chain(others);
-        let victim = all.find(|i| !ill.contains_key(i)).expect("no healthy worker");
-        let end = step + 1 + dice.below(MISHAP_STEPS_MAX);
-        ill.insert(victim, (end, mishap.befall(&mut machines[victim], cluster)));
+        let victim = all.find(|i| !faulty.contains_key(i)).expect("no healthy worker");
+        let end = step + 1 + rng.below(FAULT_STEPS_MAX);
+        faulty.insert(victim, (end, worker_fault.inject(&mut remotes[victim], cluster)));
         match (step % REPLICA_STEPS, step / REPLICA_STEPS % 2) {
             (0, 0) => cluster.kill(replica),
             (3, 0) => cluster.spawn(replica),
             (0, _) => cluster.hosts().cut(replica),
-            (3, _) => cluster.hosts().mend(replica),
-            (4, _) => replica = dice.index(3),
+            (3, _) => cluster.hosts().reconnect(replica),
+            (4, _) => replica = rng.index(3),
             _ => {}
         }
         if step % 150 == 149 {
-            say(&format!("{} s, {} events", began.elapsed().as_secs(), watcher.told().len()));
+            report(&format!("{} s, {} events", began.elapsed().as_secs(), watcher.events().len()));
         }
     }
 }
 
 /// Returns the worker that most likely just started a long job.
 fn last_to_claim(watcher: &Watcher) -> Option<String> {
-    let told = watcher.told();
-    let mut jobs = told.iter().rev().filter_map(|(_, event)| event.as_ref()?.job.as_ref());
+    let recorded = watcher.events();
+    let mut jobs = recorded.iter().rev().filter_map(|(_, event)| event.as_ref()?.job.as_ref());
     let job = jobs.find(|job| job.action == "long" && job.status == "running" && job.attempt == 1);
     job.map(|job| job.worker_id.clone())
 }
@@ -221,10 +224,10 @@ fn pause_after(cluster: &Cluster, planned: &Planned, until: u64) {
         let cron = cluster.get(0, &path)?.json();
         (cron["nextRun"].as_str().map(ms_of) >= Some(until)).then_some(()).ok_or(cron.to_string())
     });
-    cluster.tell(&["cron", "pause", planned.action]);
+    cluster.cli_ok(&["cron", "pause", planned.action]);
 }
 
 #[expect(clippy::print_stderr, reason = "a long test prints its progress")]
-fn say(text: &str) {
+fn report(text: &str) {
     eprintln!("fleet: {text}");
 }

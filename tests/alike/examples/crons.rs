@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::{Asked, Example, about, body, each, of_access, plain, query, same};
+use super::{Example, ExampleRequest, about, access_examples, body, plain, query, same, separate};
 use crate::harness::{Cluster, wait_for};
 
 pub(super) const YEARLY: &str =
     r#"{"action":"noop","schedule":"@yearly","retries":2,"deadline":"1h"}"#;
 
-pub(super) fn of_crons_and_configs(operation: &str, cluster: &Cluster) -> Vec<Example> {
+pub(super) fn cron_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
     match operation {
         "PutCron" => {
             put_named(cluster);
@@ -28,9 +28,9 @@ pub(super) fn of_crons_and_configs(operation: &str, cluster: &Cluster) -> Vec<Ex
             }
             put_named(cluster);
             vec![
-                each(named("weekly"), named("daily")),
+                separate(named("weekly"), named("daily")),
                 same(named("weekly")).refused("NO_SUCH_CRON"),
-                each(about("noop"), about("say")),
+                separate(about("noop"), about("say")),
                 same(about("noop")).refused("NO_SUCH_CRON"),
             ]
         }
@@ -48,12 +48,12 @@ pub(super) fn of_crons_and_configs(operation: &str, cluster: &Cluster) -> Vec<Ex
         "RunCron" => {
             let cron = r#"{"action":"noop","schedule":"@yearly","capacityMap":{"none":1}}"#;
             cluster.post(0, "/api/v0/crons", cron).expect("request failed");
-            let drawn = &["id", "retryFromID", "lastUpdated", "scheduledAt"];
+            let generated = &["id", "retryFromID", "lastUpdated", "scheduledAt"];
             put_named(cluster);
             vec![
-                same(about("noop")).but(drawn),
+                same(about("noop")).ignoring(generated),
                 same(about("x")).refused("NO_SUCH_CRON"),
-                same(named("weekly")).but(drawn),
+                same(named("weekly")).ignoring(generated),
             ]
         }
         "PreviewSchedule" => {
@@ -73,11 +73,11 @@ pub(super) fn of_crons_and_configs(operation: &str, cluster: &Cluster) -> Vec<Ex
                 same(query([("action", "noop"), ("name", "x")])).refused("NO_SUCH_CRON"),
             ]
         }
-        other => of_configs(other, cluster),
+        other => config_examples(other, cluster),
     }
 }
 
-fn of_configs(operation: &str, cluster: &Cluster) -> Vec<Example> {
+fn config_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
     match operation {
         "ListActionConfigs" | "ListActions" => {
             vec![same(plain()), same(query([("after", "o")]))]
@@ -107,8 +107,8 @@ fn of_configs(operation: &str, cluster: &Cluster) -> Vec<Example> {
             ]
         }
         "PutActionConfig" => vec![
-            same(body(json!({"action": "noop", "parameters": {"A": "b"}}))).but(&["id"]),
-            same(body(json!({"action": "noop"}))).but(&["id"]),
+            same(body(json!({"action": "noop", "parameters": {"A": "b"}}))).ignoring(&["id"]),
+            same(body(json!({"action": "noop"}))).ignoring(&["id"]),
             same(body(json!({"parameters": {"A": "b"}}))).refused("INVALID_PARAMETERS"),
             same(body(json!({"action": "unheard-of"}))).refused("NO_SUCH_ACTION"),
         ],
@@ -123,16 +123,16 @@ fn of_configs(operation: &str, cluster: &Cluster) -> Vec<Example> {
                 cluster.post(0, "/api/v0/action_configs", &config).expect("request failed");
             }
             vec![
-                each(about("noop"), about("say")),
+                separate(about("noop"), about("say")),
                 same(about("noop")).refused("NO_SUCH_ACTION_CONFIG"),
             ]
         }
-        other => of_access(other, cluster),
+        other => access_examples(other, cluster),
     }
 }
 
 /// Builds a request for the `noop` cron with this name.
-fn named(name: &'static str) -> Asked {
+fn named(name: &'static str) -> ExampleRequest {
     about("noop").with_query([("name", name)])
 }
 
@@ -142,8 +142,8 @@ fn put_named(cluster: &Cluster) {
         let mut cron = json!({"action": "noop", "schedule": "@yearly", "name": name});
         cron["capacityMap"] = json!({"none": 1});
         wait_for("a named cron to be accepted", || {
-            let answer = cluster.post(0, "/api/v0/crons", &cron.to_string())?;
-            if answer.status == 202 { Ok(()) } else { Err(format!("{answer:?}")) }
+            let response = cluster.post(0, "/api/v0/crons", &cron.to_string())?;
+            if response.status == 202 { Ok(()) } else { Err(format!("{response:?}")) }
         });
     }
 }
@@ -158,11 +158,11 @@ fn put_cron() -> Vec<Example> {
     let with = |field: &str, value: Value| {
         let mut body = json!({"action": "noop", "schedule": "@yearly"});
         body[field] = value;
-        Asked { body: Some(body), ..Asked::default() }
+        ExampleRequest { body: Some(body), ..ExampleRequest::default() }
     };
     vec![
-        same(body(full)).but(&["id"]),
-        same(with("capacityMap", json!({}))).but(&["id"]),
+        same(body(full)).ignoring(&["id"]),
+        same(with("capacityMap", json!({}))).ignoring(&["id"]),
         same(with("name", json!("a b"))).refused("INVALID_PARAMETERS"),
         same(with("schedule", json!("99 * * * *"))).refused("INVALID_PARAMETERS"),
         same(with("schedule", json!(""))).refused("INVALID_PARAMETERS"),

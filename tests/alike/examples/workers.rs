@@ -7,18 +7,18 @@ use super::{Example, WORKER, about, body, plain, query, same};
 pub(super) fn of(operation: &str) -> Vec<Example> {
     match operation {
         "ListWorkers" => vec![
-            same(plain()).but(&["heartbeatExpiration"]),
+            same(plain()).ignoring(&["heartbeatExpiration"]),
             same(query([("where", "os"), ("status", "running"), ("id", WORKER), ("limit", "1")]))
-                .but(&["heartbeatExpiration"]),
+                .ignoring(&["heartbeatExpiration"]),
             same(query([("where", "!os")])),
             same(query([("after", WORKER), ("limit", "1")])),
             same(query([("where", "(os")])).refused("INVALID_PARAMETERS"),
             same(query([("status", "tired")])).refused("INVALID_PARAMETERS"),
         ],
         "InviteWorker" => vec![
-            same(plain()).but(&["invitation", "expiresAt"]),
+            same(plain()).ignoring(&["invitation", "expiresAt"]),
             same(body(json!({"labels": {"gpu": ""}, "uses": 40, "expiresIn": "30d"})))
-                .but(&["invitation", "expiresAt"]),
+                .ignoring(&["invitation", "expiresAt"]),
             same(body(json!({"labels": {"a b": "c"}}))).refused("INVALID_PARAMETERS"),
             same(body(json!({"uses": 0}))).refused("INVALID_PARAMETERS"),
             same(body(json!({"expiresIn": "400d"}))).refused("INVALID_PARAMETERS"),

@@ -14,7 +14,7 @@ use super::{Cluster, Options, guardians, wait_for};
 
 /// A remote worker. Dropping it kills its process.
 #[derive(Debug)]
-pub(crate) struct Machine {
+pub(crate) struct RemoteWorker {
     /// The arguments of `stint worker run`. Paths are relative to the worker's directory.
     pub(crate) args: Vec<String>,
     pub(crate) variables: Vec<(&'static str, String)>,
@@ -26,9 +26,9 @@ pub(crate) struct Machine {
     dir: TempDir,
 }
 
-impl Machine {
+impl RemoteWorker {
     /// Prepares a worker with these arguments and no configuration file.
-    pub(crate) fn told(args: &[impl ToString]) -> Self {
+    pub(crate) fn with_args(args: &[impl ToString]) -> Self {
         let (args, dir) = (args.iter().map(ToString::to_string).collect(), TempDir::new());
         let dir = dir.expect("no temp dir");
         Self { args, variables: Vec::new(), program: under_test(), host: None, child: None, dir }
@@ -36,10 +36,10 @@ impl Machine {
 
     /// Prepares a worker with `config` as its `worker.toml` and a new invitation.
     pub(crate) fn new(cluster: &Cluster, config: &str) -> Self {
-        let mut machine = Self::told(&cluster.invite_workers(&[]));
-        machine.args.push("--config=worker.toml".to_owned());
-        machine.write("worker.toml", config);
-        machine
+        let mut remote = Self::with_args(&cluster.invite_workers(&[]));
+        remote.args.push("--config=worker.toml".to_owned());
+        remote.write("worker.toml", config);
+        remote
     }
 
     pub(crate) fn on(mut self, host: usize) -> Self {
@@ -72,10 +72,10 @@ impl Machine {
     }
 
     /// Starts the worker and asserts that it exits with code 2 and an error containing `words`.
-    pub(crate) fn is_refused(&mut self, cluster: &Cluster, words: &str) {
+    pub(crate) fn assert_rejected(&mut self, cluster: &Cluster, words: &str) {
         self.write("log", "");
         self.spawn(cluster);
-        assert_eq!(self.wait_until_ended(), Some(2));
+        assert_eq!(self.wait_for_exit(), Some(2));
         let log = self.read("log");
         assert!(log.lines().last().is_some_and(|last| last.contains(words)), "{words}: {log}");
     }
@@ -93,13 +93,17 @@ impl Machine {
         &self,
         cluster: &Cluster,
         what: &str,
-        is: impl Fn(&Value) -> bool,
+        predicate: impl Fn(&Value) -> bool,
     ) -> Value {
         wait_for(what, || {
-            let answer =
+            let response =
                 cluster.get(cluster.any(), &format!("/api/v0/workers?id={}", self.id()))?;
-            let worker = answer.json()["workers"][0].clone();
-            if answer.status == 200 && is(&worker) { Ok(worker) } else { Err(answer.body) }
+            let worker = response.json()["workers"][0].clone();
+            if response.status == 200 && predicate(&worker) {
+                Ok(worker)
+            } else {
+                Err(response.body)
+            }
         })
     }
 
@@ -109,7 +113,7 @@ impl Machine {
     }
 
     /// Waits until one of the worker's files, such as `log`, contains `words`.
-    pub(crate) fn writes(&self, name: &str, words: &str) {
+    pub(crate) fn wait_for_text(&self, name: &str, words: &str) {
         wait_for(words, || {
             let text = self.read(name);
             if text.contains(words) { Ok(()) } else { Err(text) }
@@ -136,17 +140,17 @@ impl Machine {
     /// Sends SIGKILL and waits for the exit.
     pub(crate) fn kill(&mut self) {
         self.signal(Signal::KILL);
-        assert_eq!(self.wait_until_ended(), None, "the worker had already exited");
+        assert_eq!(self.wait_for_exit(), None, "the worker had already exited");
     }
 
     /// Sends SIGTERM and asserts a clean exit.
     pub(crate) fn stop(&mut self) {
         self.signal(Signal::TERM);
-        assert_eq!(self.wait_until_ended(), Some(0));
+        assert_eq!(self.wait_for_exit(), Some(0));
     }
 
     /// Waits for the worker to exit and returns its exit code.
-    pub(crate) fn wait_until_ended(&mut self) -> Option<i32> {
+    pub(crate) fn wait_for_exit(&mut self) -> Option<i32> {
         let child = self.child.as_mut().expect("not running");
         let status = wait_for("the worker to exit", || {
             child.try_wait().expect("process error").ok_or("still running")
@@ -168,7 +172,7 @@ impl Machine {
     }
 }
 
-impl Drop for Machine {
+impl Drop for RemoteWorker {
     #[expect(clippy::print_stderr, reason = "a failed test prints the worker logs")]
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
@@ -185,8 +189,8 @@ impl Drop for Machine {
 
 impl Cluster {
     /// Prepares a cluster that requires tokens and whose replicas run no jobs.
-    pub(crate) fn for_machines(options: Options) -> Self {
-        Self::prepare(&Options { worker: "enabled = false", is_closed: true, ..options })
+    pub(crate) fn for_remote_workers(options: Options) -> Self {
+        Self::prepare(&Options { worker: "enabled = false", requires_token: true, ..options })
     }
 
     /// Starts all replicas and waits until remote workers can join.
@@ -213,7 +217,7 @@ impl Cluster {
     }
 
     /// Retries `stint ARGS...` until it succeeds, and returns its stdout.
-    pub(crate) fn tell(&self, args: &[&str]) -> String {
+    pub(crate) fn cli_ok(&self, args: &[&str]) -> String {
         wait_for(&args.join(" "), || {
             let run = self.stint(args);
             assert_ne!(run.code, Some(2), "{args:?}: {run:?}");
@@ -225,12 +229,12 @@ impl Cluster {
     pub(crate) fn apply(&self, text: &str) {
         let file = self.dir().join("jobs.toml");
         fs::write(&file, text).expect("I/O error");
-        self.tell(&["apply", "--yes", path(&file)]);
+        self.cli_ok(&["apply", "--yes", path(&file)]);
     }
 
     /// Runs `stint worker invite ARGS...` and returns the arguments of the command that it prints.
     pub(crate) fn invite_workers(&self, args: &[&str]) -> Vec<String> {
-        let printed = self.tell(&[&["worker", "invite"], args].concat());
+        let printed = self.cli_ok(&[&["worker", "invite"], args].concat());
         let rest = printed.strip_prefix("stint worker run ").expect("no command");
         rest.split_whitespace().map(|word| word.trim_matches('\'').to_owned()).collect()
     }

@@ -5,33 +5,33 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::harness::http::Answer;
+use crate::harness::http::Response;
 use crate::harness::{Cluster, Options, wait_for};
 
 /// The time that a request takes if it waits for a leader. An immediate failure is much faster.
-const REQUEST: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends a request to the isolated replica, and returns the status and body.
-type Ask<'a> = &'a dyn Fn(&[&str]) -> Result<(u16, String), String>;
+type SendRequest<'a> = &'a dyn Fn(&[&str]) -> Result<(u16, String), String>;
 
 #[test]
 fn replica_fails_fast_while_the_majority_is_paused() {
     let cluster = Cluster::start(&Options::default());
     for follows in [true, false] {
         let leader = cluster.leader();
-        let alone = if follows { (leader + 1) % 3 } else { leader };
-        let others: Vec<_> = (0..3).filter(|i| *i != alone).collect();
-        let job = cluster.submit(alone, r#"{"action":"noop"}"#);
+        let isolated = if follows { (leader + 1) % 3 } else { leader };
+        let others: Vec<_> = (0..3).filter(|i| *i != isolated).collect();
+        let job = cluster.submit(isolated, r#"{"action":"noop"}"#);
         for other in &others {
             cluster.pause(*other);
         }
-        says_so(&cluster, alone, follows, &job, &|request| {
-            let answer = match request {
-                [path] => cluster.get(alone, path),
-                [path, body] => cluster.post(alone, path, body),
+        assert_fails_fast(&cluster, isolated, follows, &job, &|request| {
+            let response = match request {
+                [path] => cluster.get(isolated, path),
+                [path, body] => cluster.post(isolated, path, body),
                 _ => Err("no such request".to_owned()),
             };
-            answer.map(|Answer { status, body, .. }| (status, body))
+            response.map(|Response { status, body, .. }| (status, body))
         });
         for other in others {
             cluster.resume(other);
@@ -46,11 +46,13 @@ fn partitioned_replica_fails_fast() {
     let cluster = Cluster::start(&Options { has_hosts: true, ..Options::default() });
     for follows in [true, false] {
         let leader = cluster.leader();
-        let alone = if follows { (leader + 1) % 3 } else { leader };
-        let job = cluster.submit(alone, r#"{"action":"noop"}"#);
-        cluster.hosts().cut(alone);
-        says_so(&cluster, alone, follows, &job, &|request| curl(&cluster, alone, request));
-        cluster.hosts().mend(alone);
+        let isolated = if follows { (leader + 1) % 3 } else { leader };
+        let job = cluster.submit(isolated, r#"{"action":"noop"}"#);
+        cluster.hosts().cut(isolated);
+        assert_fails_fast(&cluster, isolated, follows, &job, &|request| {
+            curl(&cluster, isolated, request)
+        });
+        cluster.hosts().reconnect(isolated);
         (0..3).for_each(|i| cluster.wait_until_ready(i));
     }
 }
@@ -65,32 +67,38 @@ fn curl(cluster: &Cluster, i: usize, request: &[&str]) -> Result<(u16, String), 
     let path = request.first().ok_or("no such request")?;
     curl.arg(format!("http://{}{path}", cluster.replicas[i].address));
     let output = curl.output().map_err(|error| error.to_string())?;
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    let (body, status) = said.rsplit_once('\n').ok_or_else(|| said.clone())?;
-    Ok((status.parse().map_err(|_| said.clone())?, body.to_owned()))
+    let message = String::from_utf8_lossy(&output.stdout).into_owned();
+    let (body, status) = message.rsplit_once('\n').ok_or_else(|| message.clone())?;
+    Ok((status.parse().map_err(|_| message.clone())?, body.to_owned()))
 }
 
-fn says_so(cluster: &Cluster, alone: usize, follows: bool, job: &str, ask: Ask<'_>) {
+fn assert_fails_fast(
+    cluster: &Cluster,
+    isolated: usize,
+    follows: bool,
+    job: &str,
+    send: SendRequest<'_>,
+) {
     let expected = if follows {
         "no contact with a leader for "
     } else {
         "this replica was the leader, but has had no contact with a majority for "
     };
     wait_for("the isolated replica to report its state", || {
-        let (status, said) = ask(&["/readyz"])?;
-        if status == 503 && said.starts_with(expected) { Ok(()) } else { Err(said) }
+        let (status, message) = send(&["/readyz"])?;
+        if status == 503 && message.starts_with(expected) { Ok(()) } else { Err(message) }
     });
     // The liveness probe still passes, because a restart would not help.
-    assert_eq!(ask(&["/healthz"]).expect("request failed").0, 200);
-    let (status, told) = ask(&["/api/v0/meta/cluster_status"]).expect("request failed");
-    assert_eq!(status, 200, "{told}");
-    let told: Value = serde_json::from_str(&told).expect("invalid JSON");
-    assert_eq!(told["leaderID"], "", "{told}");
-    let own = &told["replica_health"][&cluster.replicas[alone].id];
-    assert!(own.as_str().is_some_and(|own| own.starts_with(expected)), "{told}");
-    let warning = &told["clusterWarnings"][0];
-    assert!(warning.as_str().is_some_and(|warning| warning.starts_with(expected)), "{told}");
-    let (_, metrics) = ask(&["/metrics"]).expect("request failed");
+    assert_eq!(send(&["/healthz"]).expect("request failed").0, 200);
+    let (status, report) = send(&["/api/v0/meta/cluster_status"]).expect("request failed");
+    assert_eq!(status, 200, "{report}");
+    let report: Value = serde_json::from_str(&report).expect("invalid JSON");
+    assert_eq!(report["leaderID"], "", "{report}");
+    let own = &report["replica_health"][&cluster.replicas[isolated].id];
+    assert!(own.as_str().is_some_and(|own| own.starts_with(expected)), "{report}");
+    let warning = &report["clusterWarnings"][0];
+    assert!(warning.as_str().is_some_and(|warning| warning.starts_with(expected)), "{report}");
+    let (_, metrics) = send(&["/metrics"]).expect("request failed");
     assert_eq!(metric(&metrics, "stint_raft_has_leader"), Some(0.0), "{metrics}");
     // Alerts rely on this to tell that a leader without a majority is no leader.
     assert_eq!(metric(&metrics, "stint_raft_is_leader"), Some(0.0), "{metrics}");
@@ -101,11 +109,14 @@ fn says_so(cluster: &Cluster, alone: usize, follows: bool, job: &str, ask: Ask<'
     let path = format!("/api/v0/jobs/{job}");
     let requests: [&[&str]; 3] = [&["/api/v0/jobs", new], &[&path], &["/api/v0/jobs"]];
     for request in requests {
-        let asked = Instant::now();
-        let (status, said) = ask(request).expect("request failed");
-        assert_eq!(status, 503, "{request:?}: {said}");
-        assert!(said.contains("NO_LEADER") && said.contains(expected), "{request:?}: {said}");
-        assert!(asked.elapsed() < REQUEST, "{request:?} took {:?}", asked.elapsed());
+        let sent_at = Instant::now();
+        let (status, message) = send(request).expect("request failed");
+        assert_eq!(status, 503, "{request:?}: {message}");
+        assert!(
+            message.contains("NO_LEADER") && message.contains(expected),
+            "{request:?}: {message}"
+        );
+        assert!(sent_at.elapsed() < REQUEST_TIMEOUT, "{request:?} took {:?}", sent_at.elapsed());
     }
 }
 

@@ -6,23 +6,23 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{client, until_ended, watch};
-use crate::harness::{Cluster, Options, PATIENCE, wait_for};
+use crate::harness::{Cluster, Options, TIMEOUT, wait_for};
 
 /// Slightly more entries than trigger a checkpoint.
 const ENTRIES: usize = 51_000;
 
 /// Number of concurrent requests.
-const AT_ONCE: usize = 128;
+const CONCURRENCY: usize = 128;
 
 const NOOP: &str = r#"{"action":"noop"}"#;
 
 /// Fills the log with entries that produce no watch events.
 async fn fill(addresses: &[String]) {
     let mut changes = JoinSet::new();
-    for i in 0..AT_ONCE {
+    for i in 0..CONCURRENCY {
         let client = client(&addresses[i % addresses.len()..][..1]);
         changes.spawn(async move {
-            for n in 0..ENTRIES.div_ceil(AT_ONCE) {
+            for n in 0..ENTRIES.div_ceil(CONCURRENCY) {
                 let job_history_to_keep = Some(u64::try_from(1_000 + n).expect("invalid number"));
                 let change =
                     v0::ChangeSettingsRequest { job_history_to_keep, ..Default::default() };
@@ -65,13 +65,17 @@ async fn watch_resumes_on_a_replica_that_has_the_events() {
     });
     cluster.kill(victim);
     cluster.spawn(victim);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
 
     let path = format!("/api/v0/watch?from={from}&kinds=jobs");
-    let answer = cluster.get(victim, &path).expect("request failed");
-    assert_eq!((answer.status, answer.error_code().as_str()), (410, "COMPACTED"), "{answer:?}");
-    let oldest = answer.json()["errors"][0]["detail"]["oldest"].as_str().map(str::parse::<u64>);
-    assert!(oldest.is_some_and(|oldest| oldest.is_ok_and(|at| at > from)), "{answer:?}");
+    let response = cluster.get(victim, &path).expect("request failed");
+    assert_eq!(
+        (response.status, response.error_code().as_str()),
+        (410, "COMPACTED"),
+        "{response:?}"
+    );
+    let oldest = response.json()["errors"][0]["detail"]["oldest"].as_str().map(str::parse::<u64>);
+    assert!(oldest.is_some_and(|oldest| oldest.is_ok_and(|at| at > from)), "{response:?}");
     // Try the restarted replica first.
     let order = [&addresses[victim..], &addresses[..victim]].concat();
     let mut watched = watch(&order, from);
@@ -80,8 +84,11 @@ async fn watch_resumes_on_a_replica_that_has_the_events() {
         cluster.submit(victim, NOOP);
     }
     seen.extend(until_ended(&mut watched, 5).await);
-    let places: Vec<_> = seen.iter().map(|event| (event.index, event.number)).collect();
-    assert!(places.is_sorted_by(|a, b| a < b), "events must be ordered and unique: {places:?}");
+    let positions: Vec<_> = seen.iter().map(|event| (event.index, event.number)).collect();
+    assert!(
+        positions.is_sorted_by(|a, b| a < b),
+        "events must be ordered and unique: {positions:?}"
+    );
     let other = &addresses[(victim + 1) % 3..][..1];
     assert_eq!(seen, until_ended(&mut watch(other, 0), 25).await);
     // After all three restart, none has the events, and the error tells the client where it can resume.
@@ -93,7 +100,7 @@ async fn watch_resumes_on_a_replica_that_has_the_events() {
     }
     cluster.restart_all();
     let error = loop {
-        match timeout(PATIENCE, watch(&order, from).next()).await.expect("request failed") {
+        match timeout(TIMEOUT, watch(&order, from).next()).await.expect("request failed") {
             Ok(event) => panic!("{event:?}"),
             Err(error) if error.to_string().contains("no longer available") => break error,
             // Retry until all replicas have a leader.

@@ -19,7 +19,7 @@ const ROUNDS: usize = 200;
 const ROUNDS_MIN: usize = 50;
 
 /// Number of concurrent requests of the flooding client.
-const SHOUTS: usize = 500;
+const FLOOD_TASKS: usize = 500;
 
 /// Number of jobs that exist before the measurement.
 const JOBS: usize = 1_000;
@@ -35,7 +35,7 @@ const FAST: Duration = Duration::from_millis(100);
 const LOOK_BACK: u64 = 1_000;
 
 /// Timeout for a flood to start, and the measurement time if rounds are slow.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Flood {
@@ -59,17 +59,17 @@ struct Figures {
 
 impl Figures {
     fn p99(&self) -> Duration {
-        at(&self.round, 99)
+        percentile(&self.round, 99)
     }
 }
 
-fn at(sorted: &[Duration], percent: usize) -> Duration {
+fn percentile(sorted: &[Duration], percent: usize) -> Duration {
     sorted[(sorted.len() * percent / 100).min(sorted.len() - 1)]
 }
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ms = |times: &[Duration], percent| at(times, percent).as_secs_f64() * 1e3;
+        let ms = |times: &[Duration], percent| percentile(times, percent).as_secs_f64() * 1e3;
         write!(f, "p50 {:7.1} ms  p99 {:7.1} ms", ms(&self.round, 50), ms(&self.round, 99))?;
         for (name, step) in ["submit", "get", "list"].iter().zip(&self.steps) {
             write!(f, "  {name} {:.1}/{:.1}", ms(step, 50), ms(step, 99))?;
@@ -80,12 +80,12 @@ impl fmt::Display for Figures {
 
 /// A replica's address and a user's token.
 #[derive(Clone)]
-struct Way {
+struct Target {
     address: String,
     token: String,
 }
 
-impl Way {
+impl Target {
     fn client(&self) -> Client {
         let builder = Client::builder().endpoints([self.address.clone()]).token(&self.token);
         builder.deadline(Duration::from_secs(30)).build().expect("client failed")
@@ -97,28 +97,28 @@ fn noop() -> v0::SubmitJobRequest {
 }
 
 /// Creates a token for a user.
-fn give(cluster: &Cluster, user: &str) -> String {
+fn create_token(cluster: &Cluster, user: &str) -> String {
     let body = format!(r#"{{"user":"{user}","role":"operator"}}"#);
-    let answer = cluster.post(0, "/api/v0/tokens", &body).expect("request failed");
-    assert_eq!(answer.status, 201, "{answer:?}");
-    answer.json()["secret"].as_str().expect("no secret").to_owned()
+    let response = cluster.post(0, "/api/v0/tokens", &body).expect("request failed");
+    assert_eq!(response.status, 201, "{response:?}");
+    response.json()["secret"].as_str().expect("no secret").to_owned()
 }
 
 /// Measures the quiet client's rounds. It runs on its own thread, like a remote client would, so that it does
 /// not queue behind the flood's tasks.
-async fn rounds(way: &Way) -> Figures {
-    let way = way.clone();
-    let alone = tokio::task::spawn_blocking(move || {
+async fn rounds(target: &Target) -> Figures {
+    let target = target.clone();
+    let baseline = tokio::task::spawn_blocking(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.expect("no runtime").block_on(rounds_here(&way))
+        runtime.expect("no runtime").block_on(measure_rounds(&target))
     });
-    alone.await.expect("thread panicked")
+    baseline.await.expect("thread panicked")
 }
 
-async fn rounds_here(way: &Way) -> Figures {
-    let client = way.client();
+async fn measure_rounds(target: &Target) -> Figures {
+    let client = target.client();
     let (mut round, mut steps) = (Vec::new(), [Vec::new(), Vec::new(), Vec::new()]);
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while round.len() < ROUNDS && (round.len() < ROUNDS_MIN || Instant::now() < end) {
         let mut at = vec![Instant::now()];
         let job = client.submit_job(noop()).await.expect("no job");
@@ -147,11 +147,16 @@ async fn next_index(client: &Client) -> Result<u64, Error> {
 }
 
 /// Runs one task of the flood until it is stopped, and counts the successful requests.
-async fn shout(flood: Flood, way: Way, is_over: Arc<AtomicBool>, given: Arc<AtomicU64>) {
-    let client = way.client();
+async fn run_flood(
+    flood: Flood,
+    target: Target,
+    should_stop: Arc<AtomicBool>,
+    served: Arc<AtomicU64>,
+) {
+    let client = target.client();
     let mut from = 0;
     let mut listener = client.watch(WatchRange { from: None, kinds: Vec::new() });
-    while !is_over.load(Ordering::Relaxed) {
+    while !should_stop.load(Ordering::Relaxed) {
         let outcome = match flood {
             Flood::Submissions => client.submit_job(noop()).await.map(drop),
             Flood::Lists => {
@@ -165,12 +170,12 @@ async fn shout(flood: Flood, way: Way, is_over: Arc<AtomicBool>, given: Arc<Atom
             // Each watch starts with a bookmark, and gets another when the cluster is idle.
             Flood::Listeners => listener.next().await.map(drop),
             Flood::LargeBodies => {
-                large_body(&way).await;
+                large_body(&target).await;
                 Ok(())
             }
         };
         match outcome {
-            Ok(()) => given.fetch_add(1, Ordering::Relaxed),
+            Ok(()) => served.fetch_add(1, Ordering::Relaxed),
             // The starting index has been compacted meanwhile.
             Err(Error::Refused { code: Code::Compacted, .. }) => {
                 from =
@@ -187,20 +192,20 @@ async fn shout(flood: Flood, way: Way, is_over: Arc<AtomicBool>, given: Arc<Atom
 }
 
 /// Sends a submission with nearly a megabyte of ignored data, and discards the outcome.
-async fn large_body(way: &Way) {
+async fn large_body(target: &Target) {
     static BODY: LazyLock<String> =
         LazyLock::new(|| format!("{{\"action\":\"noop\",\"x\":[{}0]}}", "0,".repeat(450_000)));
     let head = format!(
         "POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer {}\r\nConnection: close\r\n\
          Content-Length: {}\r\n\r\n",
-        way.token,
+        target.token,
         BODY.len()
     );
-    let Ok(mut stream) = TcpStream::connect(&way.address).await else { return };
+    let Ok(mut stream) = TcpStream::connect(&target.address).await else { return };
     if stream.write_all(head.as_bytes()).await.is_ok() {
         let _refused_early = stream.write_all(BODY.as_bytes()).await.is_err();
-        let mut answer = Vec::new();
-        let _broken_off = stream.read_to_end(&mut answer).await.is_err();
+        let mut response = Vec::new();
+        let _interrupted = stream.read_to_end(&mut response).await.is_err();
     }
 }
 
@@ -208,47 +213,52 @@ async fn large_body(way: &Way) {
 #[ignore = "a measurement; run it on an idle machine with --release and --nocapture"]
 #[expect(clippy::print_stdout, reason = "prints the measurements")]
 async fn flooding_client_does_not_starve_others() {
-    let cluster = Cluster::start(&Options { is_closed: true, ..Options::default() });
-    let (ann, bob) = (give(&cluster, "ann"), give(&cluster, "bob"));
-    let way = |i: usize, token: &String| Way {
+    let cluster = Cluster::start(&Options { requires_token: true, ..Options::default() });
+    let (ann, bob) = (create_token(&cluster, "ann"), create_token(&cluster, "bob"));
+    let target = |i: usize, token: &String| Target {
         address: cluster.replicas[i].address.clone(),
         token: token.clone(),
     };
-    let client = way(0, &bob).client();
+    let client = target(0, &bob).client();
     for _ in 0..JOBS {
         client.submit_job(noop()).await.expect("no job");
     }
     // Use the leader, which has the most work.
     let leader = cluster.leader();
-    let (loud, quiet) = (way(leader, &ann), way(leader, &bob));
-    let alone = rounds(&quiet).await;
-    println!("{:37}{alone}", "alone");
+    let (flooder, quiet) = (target(leader, &ann), target(leader, &bob));
+    let baseline = rounds(&quiet).await;
+    println!("{:37}{baseline}", "alone");
     let mut slow = Vec::new();
     for flood in FLOODS {
-        let (is_over, given) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let mut shouts = JoinSet::new();
-        for _ in 0..SHOUTS {
-            shouts.spawn(shout(flood, loud.clone(), Arc::clone(&is_over), Arc::clone(&given)));
+        let (should_stop, served) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let mut tasks = JoinSet::new();
+        for _ in 0..FLOOD_TASKS {
+            tasks.spawn(run_flood(
+                flood,
+                flooder.clone(),
+                Arc::clone(&should_stop),
+                Arc::clone(&served),
+            ));
         }
         let begun = async {
-            while given.load(Ordering::Relaxed) < 20 {
+            while served.load(Ordering::Relaxed) < 20 {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, begun).await.expect("the flood did not start");
-        let (start, before) = (Instant::now(), given.load(Ordering::Relaxed));
-        let among = rounds(&quiet).await;
-        let given = given.load(Ordering::Relaxed) - before;
-        let rate = u64::from(u32::MAX).min(given * 1_000)
+        tokio::time::timeout(TIMEOUT, begun).await.expect("the flood did not start");
+        let (start, before) = (Instant::now(), served.load(Ordering::Relaxed));
+        let under_load = rounds(&quiet).await;
+        let served = served.load(Ordering::Relaxed) - before;
+        let rate = u64::from(u32::MAX).min(served * 1_000)
             / u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX).max(1);
-        is_over.store(true, Ordering::Relaxed);
-        while let Some(outcome) = shouts.join_next().await {
+        should_stop.store(true, Ordering::Relaxed);
+        while let Some(outcome) = tasks.join_next().await {
             outcome.expect("thread panicked");
         }
-        let factor = among.p99().as_secs_f64() / alone.p99().as_secs_f64();
-        println!("{:11} {factor:5.1} times  {rate:6}/s served  {among}", format!("{flood:?}"));
-        if among.p99() > FAST.max(alone.p99() * FACTOR_MAX) {
-            slow.push(format!("{flood:?}: {among}, alone {alone}"));
+        let factor = under_load.p99().as_secs_f64() / baseline.p99().as_secs_f64();
+        println!("{:11} {factor:5.1} times  {rate:6}/s served  {under_load}", format!("{flood:?}"));
+        if under_load.p99() > FAST.max(baseline.p99() * FACTOR_MAX) {
+            slow.push(format!("{flood:?}: {under_load}, alone {baseline}"));
         }
     }
     assert!(slow.is_empty(), "{slow:#?}");

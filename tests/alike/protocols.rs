@@ -5,20 +5,20 @@ use serde_json::{Map, Value};
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
-use super::examples::{Asked, Example};
+use super::examples::{Example, ExampleRequest};
 use super::shape;
 use crate::harness::Cluster;
-use crate::harness::document::Described;
+use crate::harness::document::ApiOperation;
 use crate::harness::http;
 use crate::harness::reflection::Methods;
 
 /// A response in a protocol-independent form.
 #[derive(Debug, PartialEq)]
-pub(super) enum Answer {
+pub(super) enum Outcome {
     /// A successful response: one object, or the items of a list or stream.
-    Yes(Vec<Value>),
+    Success(Vec<Value>),
     /// An error response.
-    No {
+    Failure {
         /// The HTTP statuses that correspond to the error's gRPC code.
         status: &'static [u16],
         code: String,
@@ -41,17 +41,22 @@ const STATUSES: &[(Code, &[u16])] = &[
     (Code::Unavailable, &[503]),
 ];
 
-pub(super) fn by_http(cluster: &Cluster, operation: &Described, example: &Example) -> Answer {
-    let Asked { id, query, body } = &example.by_http;
+pub(super) fn by_http(cluster: &Cluster, operation: &ApiOperation, example: &Example) -> Outcome {
+    let ExampleRequest { id, query, body } = &example.by_http;
     let query: Vec<_> = query.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let path = operation.path_of(id.as_deref().unwrap_or_default());
     let path = if query.is_empty() { path } else { format!("{path}?{}", query.join("&")) };
     let bearer = cluster.admin.as_ref().map(|token| format!("Bearer {token}"));
     let address = &cluster.replicas[0].address;
     let body = body.as_ref().map(Value::to_string);
-    let asked = (operation.method.as_str(), path.as_str());
-    let lines =
-        http::ask_for(address, asked, bearer.as_deref(), body.as_deref(), example.count_max);
+    let request = (operation.method.as_str(), path.as_str());
+    let lines = http::request_lines(
+        address,
+        request,
+        bearer.as_deref(),
+        body.as_deref(),
+        example.count_max,
+    );
     let (status, lines) = lines.expect("request failed");
     let mut values: Vec<Value> =
         lines.iter().map(|line| serde_json::from_str(line).expect("invalid JSON")).collect();
@@ -61,23 +66,23 @@ pub(super) fn by_http(cluster: &Cluster, operation: &Described, example: &Exampl
             [Value::Array(items)] => std::mem::take(items),
             _ => values,
         };
-        return yes(values, example);
+        return success(values, example);
     }
     let statuses = STATUSES.iter().find(|(_, statuses)| statuses.contains(&status));
     let error = &values[0]["errors"][0];
     let text = |name: &str| error[name].as_str().expect("not a string").to_owned();
-    Answer::No {
+    Outcome::Failure {
         status: statuses
             .unwrap_or_else(|| panic!("no gRPC code for HTTP status {status}: {error}"))
             .1,
         code: text("code"),
         message: text("message"),
-        detail: shape::compared(error["detail"].clone(), &[]),
+        detail: shape::normalized(error["detail"].clone(), &[]),
     }
 }
 
-pub(super) fn by_grpc(methods: &Methods, method: &MethodDescriptor, example: &Example) -> Answer {
-    let Asked { id, query, body } = &example.by_grpc;
+pub(super) fn by_grpc(methods: &Methods, method: &MethodDescriptor, example: &Example) -> Outcome {
+    let ExampleRequest { id, query, body } = &example.by_grpc;
     let input = method.input();
     let mut fields = body.as_ref().and_then(Value::as_object).cloned().unwrap_or_default();
     fields.extend(query.iter().map(|(name, value)| ((*name).to_owned(), Value::from(*value))));
@@ -85,41 +90,41 @@ pub(super) fn by_grpc(methods: &Methods, method: &MethodDescriptor, example: &Ex
         fields.insert(shape::id_field(&input), Value::from(id.as_str()));
     }
     match methods.call(method, shape::message(&input, &fields), example.count_max) {
-        Ok(answers) => {
-            let is_of_items = method.is_server_streaming()
-                && answers
+        Ok(responses) => {
+            let is_item_stream = method.is_server_streaming()
+                && responses
                     .first()
-                    .is_some_and(|answer| shape::of_items(&answer.descriptor()).is_some());
-            let mut values: Vec<_> = answers.iter().map(shape::json).collect();
-            if is_of_items {
+                    .is_some_and(|response| shape::item_type(&response.descriptor()).is_some());
+            let mut values: Vec<_> = responses.iter().map(shape::json).collect();
+            if is_item_stream {
                 let inner = |value: Value| value.as_object()?.values().next().cloned();
                 let lists = values.into_iter().filter_map(inner);
                 values =
                     lists.flat_map(|list| list.as_array().cloned().unwrap_or_default()).collect();
             }
-            yes(values, example)
+            success(values, example)
         }
-        Err(status) => no(&status),
+        Err(status) => failure(&status),
     }
 }
 
 /// Normalizes a successful response. A missing body equals an empty message.
-fn yes(values: Vec<Value>, example: &Example) -> Answer {
-    let values = values.into_iter().map(|value| shape::compared(value, example.differs));
-    Answer::Yes(values.filter(|value| *value != Value::Object(Map::new())).collect())
+fn success(values: Vec<Value>, example: &Example) -> Outcome {
+    let values = values.into_iter().map(|value| shape::normalized(value, example.differs));
+    Outcome::Success(values.filter(|value| *value != Value::Object(Map::new())).collect())
 }
 
-fn no(status: &Status) -> Answer {
+fn failure(status: &Status) -> Outcome {
     let statuses = STATUSES.iter().find(|(code, _)| *code == status.code());
     let info = status.get_details_error_info();
     let info = info.unwrap_or_else(|| panic!("an error without ErrorInfo: {status:?}"));
     let detail: Map<_, _> =
         info.metadata.into_iter().map(|(name, value)| (name, Value::from(value))).collect();
     let detail = if detail.is_empty() { Value::Null } else { Value::Object(detail) };
-    Answer::No {
+    Outcome::Failure {
         status: statuses.unwrap_or_else(|| panic!("no HTTP status for {status:?}")).1,
         code: info.reason,
         message: status.message().to_owned(),
-        detail: shape::compared(detail, &[]),
+        detail: shape::normalized(detail, &[]),
     }
 }

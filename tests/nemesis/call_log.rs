@@ -24,7 +24,7 @@ pub(super) enum Outcome {
 
 /// The history of one cell's clients.
 #[derive(Debug, Default)]
-pub(super) struct Notes {
+pub(super) struct CallLog {
     calls: Mutex<Vec<Call>>,
     /// The accepted jobs, which clients may cancel, delete and read.
     known: Mutex<Vec<JobId>>,
@@ -32,59 +32,59 @@ pub(super) struct Notes {
     lines: Mutex<BTreeMap<JobId, Vec<(u64, String)>>>,
 }
 
-fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Notes {
+impl CallLog {
     pub(super) fn add(&self, call: Call) {
         if let (Ask::Submit(_), Answer::Done(_), Some(job)) = (&call.ask, &call.answer, call.job) {
-            held(&self.known).push(job);
+            locked(&self.known).push(job);
         }
-        held(&self.calls).push(call);
+        locked(&self.calls).push(call);
     }
 
     pub(super) fn calls(&self) -> Vec<Call> {
-        held(&self.calls).clone()
+        locked(&self.calls).clone()
     }
 
     pub(super) fn known(&self) -> Vec<JobId> {
-        held(&self.known).clone()
+        locked(&self.known).clone()
     }
 
     pub(super) fn followed(&self, id: JobId, lines: Vec<(u64, String)>) {
-        held(&self.lines).insert(id, lines);
+        locked(&self.lines).insert(id, lines);
     }
 
     pub(super) fn lines(&self) -> BTreeMap<JobId, Vec<(u64, String)>> {
-        held(&self.lines).clone()
+        locked(&self.lines).clone()
     }
 }
 
 impl Outcome {
-    pub(super) fn of(answer: Result<http::Answer, String>) -> Self {
-        let answer = match answer {
-            Ok(answer) => answer,
+    pub(super) fn of(response: Result<http::Response, String>) -> Self {
+        let response = match response {
+            Ok(response) => response,
             Err(error) => return Self::Unknown(error),
         };
-        if matches!(answer.status, 200..=202) {
-            return Self::Done(answer.json());
+        if matches!(response.status, 200..=202) {
+            return Self::Done(response.json());
         }
-        if answer.status == 204 {
+        if response.status == 204 {
             return Self::Done(Value::Null);
         }
-        let Ok(json) = serde_json::from_str::<Value>(&answer.body) else {
-            return Self::Unknown(format!("{answer:?}"));
+        let Ok(json) = serde_json::from_str::<Value>(&response.body) else {
+            return Self::Unknown(format!("{response:?}"));
         };
         // After an internal error, the request may or may not have taken effect.
-        if json["errors"][0]["detail"]["outcome"] == "unknown" || answer.status == 500 {
-            return Self::Unknown(answer.body);
+        if json["errors"][0]["detail"]["outcome"] == "unknown" || response.status == 500 {
+            return Self::Unknown(response.body);
         }
-        Self::Refused(answer.status, answer.error_code())
+        Self::Refused(response.status, response.error_code())
     }
 
     /// Converts the outcome for the checkers.
-    pub(super) fn brief(&self) -> Answer {
+    pub(super) fn to_answer(&self) -> Answer {
         match self {
             Self::Done(job) => Answer::Done(shown(job)),
             Self::Refused(404, _) => Answer::NotFound,
@@ -100,9 +100,9 @@ pub(super) fn summary(calls: &[Call]) -> String {
     let longest = calls.iter().map(|call| call.ended.saturating_sub(call.began)).max();
     format!(
         "{} ok, {} refused, {} unknown, slowest {:.1} s",
-        count(|answer| matches!(answer, Answer::Done(_))),
-        count(|answer| matches!(answer, Answer::Refused(_) | Answer::NotFound)),
-        count(|answer| *answer == Answer::Unknown),
+        count(|response| matches!(response, Answer::Done(_))),
+        count(|response| matches!(response, Answer::Refused(_) | Answer::NotFound)),
+        count(|response| *response == Answer::Unknown),
         longest.unwrap_or(Duration::ZERO).as_secs_f32()
     )
 }

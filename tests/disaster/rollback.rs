@@ -13,11 +13,11 @@ use crate::harness::{Cluster, Options};
 fn copy_disk(cluster: &mut Cluster, i: usize) -> PathBuf {
     assert_eq!(cluster.stop(i), Some(0));
     let data = &cluster.replicas[i].data_dir;
-    let yesterday = data.with_extension("yesterday");
-    copy(data, &yesterday);
+    let old_copy = data.with_extension("yesterday");
+    copy(data, &old_copy);
     cluster.spawn(i);
-    cluster.wait_until_whole();
-    yesterday
+    cluster.wait_until_healthy();
+    old_copy
 }
 
 /// Jobs accepted while one replica was down are on two disks. One of those is rolled back, then the other
@@ -27,7 +27,7 @@ fn jobs_survive_a_disk_rollback_and_a_leader_loss() {
     let mut cluster = Cluster::start(&options());
     let leader = cluster.leader();
     let (victim, away) = ((leader + 1) % 3, (leader + 2) % 3);
-    let yesterday = copy_disk(&mut cluster, victim);
+    let old_copy = copy_disk(&mut cluster, victim);
     assert_eq!(cluster.leader(), leader, "the leader should not have changed");
     cluster.kill(away);
     let jobs: Vec<_> = (0..20).map(|_| cluster.submit(leader, r#"{"action":"say"}"#)).collect();
@@ -36,7 +36,7 @@ fn jobs_survive_a_disk_rollback_and_a_leader_loss() {
     }
 
     cluster.kill(victim);
-    copy(&yesterday, &cluster.replicas[victim].data_dir);
+    copy(&old_copy, &cluster.replicas[victim].data_dir);
     cluster.spawn(victim);
     cluster.wait_until_ready(victim);
     let log = cluster.log(victim);
@@ -51,7 +51,7 @@ fn jobs_survive_a_disk_rollback_and_a_leader_loss() {
         }
     }
     cluster.spawn(leader);
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn cloned_tls_replica_exits_with_an_error() {
 fn run_copy(options: &Options) {
     let mut cluster = Cluster::start(options);
     let original = (cluster.leader() + 1) % 3;
-    let yesterday = copy_disk(&mut cluster, original);
+    let old_copy = copy_disk(&mut cluster, original);
     let replica = &cluster.replicas[original];
     let host = replica.address.strip_suffix(":7400").expect("no port");
     let elsewhere = format!("{host}9");
@@ -76,7 +76,7 @@ fn run_copy(options: &Options) {
     let (own, members) = config.split_once("[[cluster.members]]").expect("no members");
     let own = own.replace(host, &elsewhere);
     let quoted = |path| format!("{:?}", text(path));
-    let own = own.replace(&quoted(&replica.data_dir), &quoted(&yesterday));
+    let own = own.replace(&quoted(&replica.data_dir), &quoted(&old_copy));
     let file = cluster.dir().join("twin.toml");
     fs::write(&file, format!("{own}[[cluster.members]]{members}")).expect("I/O error");
 
@@ -91,9 +91,9 @@ fn run_copy(options: &Options) {
     let stdin = twin.stdin.take();
     let ended = twin.wait_with_output().expect("wait failed");
     drop(stdin);
-    let said = String::from_utf8_lossy(&ended.stderr).into_owned();
-    assert!(!ended.status.success(), "{said}");
-    assert!(said.contains(&format!("replica {id} runs twice")), "{said}");
+    let output = String::from_utf8_lossy(&ended.stderr).into_owned();
+    assert!(!ended.status.success(), "{output}");
+    assert!(output.contains(&format!("replica {id} runs twice")), "{output}");
     let job = cluster.submit(original, r#"{"action":"say"}"#);
     cluster.wait_for_status(original, &job, "done");
     assert!(!cluster.has_ended(original), "{}", cluster.log(original));

@@ -7,8 +7,8 @@ use crate::harness::{Cluster, Options};
 /// A batch needs feature level 5.
 fn assert_accepts_batch(cluster: &Cluster, i: usize) {
     let batch = r#"{"jobs":[{"action":"noop"},{"action":"noop"}]}"#;
-    let answer = cluster.post(i, "/api/v0/jobs/batch", batch).expect("request failed");
-    assert_eq!(answer.status, 202, "{answer:?}");
+    let response = cluster.post(i, "/api/v0/jobs/batch", batch).expect("request failed");
+    assert_eq!(response.status, 202, "{response:?}");
 }
 
 fn status(cluster: &Cluster, i: usize) -> Value {

@@ -10,15 +10,15 @@ use crate::harness::watcher::Watcher;
 
 /// The outcome of a tick, or of several consecutive ticks.
 #[derive(Debug, Clone)]
-pub(crate) struct Told {
+pub(crate) struct TickEvent {
     pub(crate) action: String,
     pub(crate) record: TickRecord,
 }
 
 /// A watch that collects tick events.
-pub(crate) struct Witness(Watcher);
+pub(crate) struct TickRecorder(Watcher);
 
-impl Witness {
+impl TickRecorder {
     pub(crate) fn watch(addresses: &str) -> Self {
         let client =
             Client::builder().endpoints(addresses.split(',')).deadline(Duration::from_mins(1));
@@ -26,12 +26,12 @@ impl Witness {
     }
 
     /// Returns the tick events received so far.
-    pub(crate) fn told(&self) -> Vec<Told> {
-        let all = self.0.told();
+    pub(crate) fn events(&self) -> Vec<TickEvent> {
+        let all = self.0.events();
         let events = all.iter().map(|(_, event)| event.as_ref().expect("the watch has a gap"));
         let ticks =
             events.filter_map(|event| Some((event.name.clone(), tick(event.tick.as_ref()?))));
-        ticks.map(|(action, record)| Told { action, record }).collect()
+        ticks.map(|(action, record)| TickEvent { action, record }).collect()
     }
 
     pub(crate) fn end(self) {

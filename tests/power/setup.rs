@@ -7,11 +7,11 @@ use std::time::Duration;
 use stint_promises::KEY;
 
 use crate::harness::cluster::path;
-use crate::harness::dice::Dice;
-use crate::harness::disk::{Disk, cut_power, flip_in_each};
+use crate::harness::disk::{Disk, corrupt_occurrences, cut_power};
 use crate::harness::joining::Layout;
 use crate::harness::load::{Clients, Load};
 use crate::harness::program::stint;
+use crate::harness::rng::Rng;
 use crate::harness::{Cluster, Options};
 
 use super::ledger::Ledger;
@@ -21,7 +21,7 @@ const MARK: &str = "uniform-in-the-log";
 
 /// A fault of one disk in addition to the power loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Trouble {
+pub(super) enum DiskFault {
     None,
     /// The disk is empty, and may have been initialized again with the same replica ID.
     Wiped(usize),
@@ -30,11 +30,11 @@ pub(super) enum Trouble {
 }
 
 /// The field order drops the cluster before its disks.
-pub(super) struct House {
+pub(super) struct PowerCluster {
     cluster: Cluster,
     load: Load,
     ledger: Ledger,
-    pub(super) trouble: Trouble,
+    pub(super) disk_fault: DiskFault,
     /// The number of the newest replica.
     newest: usize,
     disks: Vec<Disk>,
@@ -64,15 +64,22 @@ fn data_dir(disk: &Disk) -> PathBuf {
     disk.mount.join("data")
 }
 
-impl House {
+impl PowerCluster {
     /// Prepares the disks, the cluster and the load, without starting any replica.
-    pub(super) fn found() -> Self {
+    pub(super) fn prepare() -> Self {
         let disks: Vec<_> = (0..3).map(|_| Disk::new()).collect();
         let cluster = Cluster::prepare(&options(&disks));
         let pace = Duration::from_millis(25);
-        let clients = Clients { count: 2, pace, meet_failures: true, reads: false, body };
+        let clients = Clients { count: 2, pace, tolerate_errors: true, reads: false, body };
         let load = Load::start(cluster.endpoints(), clients);
-        Self { cluster, load, ledger: Ledger::default(), trouble: Trouble::None, newest: 3, disks }
+        Self {
+            cluster,
+            load,
+            ledger: Ledger::default(),
+            disk_fault: DiskFault::None,
+            newest: 3,
+            disks,
+        }
     }
 
     pub(super) fn start(&mut self) {
@@ -97,46 +104,46 @@ impl House {
     }
 
     /// Injects a disk fault while all replicas are down.
-    pub(super) fn befall(&mut self, trouble: Trouble) {
-        self.trouble = trouble;
-        match trouble {
-            Trouble::None => {}
-            Trouble::Wiped(i) => {
+    pub(super) fn inject(&mut self, disk_fault: DiskFault) {
+        self.disk_fault = disk_fault;
+        match disk_fault {
+            DiskFault::None => {}
+            DiskFault::Wiped(i) => {
                 let disk = &self.disks[i];
                 disk.unmount();
                 disk.replace();
                 disk.mount();
-                if self.is_prepared_anew(i) {
+                if self.is_reinitialized(i) {
                     let run = stint(&["init", "--config", path(&self.cluster.replicas[i].config)]);
                     assert_eq!(run.code, Some(0), "{run:?}");
                 }
             }
-            Trouble::Damaged(i) => {
+            DiskFault::Damaged(i) => {
                 let log = data_dir(&self.disks[i]).join("log");
-                if flip_in_each(&log, MARK) == 0 {
+                if corrupt_occurrences(&log, MARK) == 0 {
                     // The log has no marked entry since its last purge.
-                    self.trouble = Trouble::None;
+                    self.disk_fault = DiskFault::None;
                 }
             }
         }
     }
 
     /// Asserts that the replica with the bad disk refuses to start, then replaces it as the docs describe.
-    pub(super) fn mend(&mut self) {
-        let (i, words) = match self.trouble {
-            Trouble::None => return,
-            Trouble::Wiped(i) if self.is_prepared_anew(i) => (i, "with another disk"),
-            Trouble::Wiped(i) => (i, "there is no data of replica"),
-            Trouble::Damaged(i) => (i, "damaged"),
+    pub(super) fn replace_failed_replica(&mut self) {
+        let (i, words) = match self.disk_fault {
+            DiskFault::None => return,
+            DiskFault::Wiped(i) if self.is_reinitialized(i) => (i, "with another disk"),
+            DiskFault::Wiped(i) => (i, "there is no data of replica"),
+            DiskFault::Damaged(i) => (i, "damaged"),
         };
-        assert_ne!(self.cluster.wait_until_ended(i), Some(0), "{:?}", self.trouble);
-        let (said, id) = (self.cluster.log(i), self.cluster.replicas[i].id.clone());
-        assert!(said.contains(words), "{:?}: {said}", self.trouble);
+        assert_ne!(self.cluster.wait_for_exit(i), Some(0), "{:?}", self.disk_fault);
+        let (output, id) = (self.cluster.log(i), self.cluster.replicas[i].id.clone());
+        assert!(output.contains(words), "{:?}: {output}", self.disk_fault);
         if words != "there is no data of replica" {
-            assert!(said.contains(&format!("stint cluster remove {id}")), "{said}");
+            assert!(output.contains(&format!("stint cluster remove {id}")), "{output}");
         }
         let by = (i + 1) % 3;
-        self.cluster.remove_soon(by, i);
+        self.cluster.remove_with_retry(by, i);
         let place = data_dir(&self.disks[i]);
         if place.exists() {
             fs::remove_dir_all(&place).expect("I/O error");
@@ -144,22 +151,22 @@ impl House {
         self.newest += 1;
         let options = options(&self.disks);
         let place = Layout { data_dir: Some(place), host: None };
-        self.cluster.replicas[i] = self.cluster.outsider(self.newest, &place, &options);
+        self.cluster.replicas[i] = self.cluster.detached_replica(self.newest, &place, &options);
         self.cluster.admit(by, i);
-        self.load.ask(self.cluster.endpoints());
-        self.trouble = Trouble::None;
+        self.load.set_addresses(self.cluster.endpoints());
+        self.disk_fault = DiskFault::None;
     }
 
     /// Checks that writes have resumed and that accepted jobs survived. The last check covers every job, not
     /// a sample.
-    pub(super) fn check(&mut self, dice: &mut Dice, is_last: bool) {
-        self.ledger.is_written_on(&self.cluster, &self.load);
+    pub(super) fn check(&mut self, rng: &mut Rng, is_last: bool) {
+        self.ledger.wait_for_writes(&self.cluster, &self.load);
         self.ledger.put_crons(&self.cluster);
         if is_last {
             self.load.end();
         }
-        self.ledger.is_kept(&self.cluster, &self.load, dice, is_last);
-        self.ledger.has_each_tick_once(&self.cluster);
+        self.ledger.assert_jobs_survived(&self.cluster, &self.load, rng, is_last);
+        self.ledger.assert_each_tick_once(&self.cluster);
     }
 
     pub(super) fn accepted(&self) -> usize {
@@ -169,10 +176,10 @@ impl House {
     /// Returns whether to run `stint init` on the wiped disk, as a careless operator might. That needs
     /// another initial member to detect it. If none is left, the replica reaches no configured peer and just
     /// waits.
-    fn is_prepared_anew(&self, i: usize) -> bool {
-        let is_founder = |id: &str| id <= "000000000003";
+    fn is_reinitialized(&self, i: usize) -> bool {
+        let is_initial_member = |id: &str| id <= "000000000003";
         let replicas = &self.cluster.replicas;
         let mut others = replicas.iter().enumerate().filter(|(other, _)| *other != i);
-        is_founder(&replicas[i].id) && others.any(|(_, other)| is_founder(&other.id))
+        is_initial_member(&replicas[i].id) && others.any(|(_, other)| is_initial_member(&other.id))
     }
 }

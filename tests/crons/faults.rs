@@ -9,7 +9,7 @@ use crate::harness::cluster::Cluster;
 const ROUND: Duration = Duration::from_secs(15);
 
 /// Injects faults for the given time, then waits until the cluster is healthy.
-pub(crate) fn make(cluster: &mut Cluster, time: Duration, is_all: bool) {
+pub(crate) fn inject(cluster: &mut Cluster, time: Duration, with_all_faults: bool) {
     let end = Instant::now() + time;
     let count = cluster.replicas.len();
     let mut round = 0;
@@ -17,32 +17,32 @@ pub(crate) fn make(cluster: &mut Cluster, time: Duration, is_all: bool) {
         let next = Instant::now() + ROUND;
         let leader = cluster.leader();
         cluster.kill(leader);
-        rest(2);
+        sleep_seconds(2);
         cluster.spawn(leader);
-        rest(3);
-        if is_all {
+        sleep_seconds(3);
+        if with_all_faults {
             cluster.hosts().set_clock(round % count, 0);
             let other = (leader + round) % count;
             match round % 4 {
                 0 => {
                     cluster.hosts().cut(other);
-                    rest(4);
-                    cluster.hosts().mend(other);
+                    sleep_seconds(4);
+                    cluster.hosts().reconnect(other);
                 }
                 1 => {
                     cluster.stop(other);
-                    rest(1);
+                    sleep_seconds(1);
                     cluster.spawn(other);
                 }
                 2 => {
                     cluster.pause(other);
-                    rest(4);
+                    sleep_seconds(4);
                     cluster.resume(other);
                 }
                 _ => cluster.kill(other),
             }
             if round % 4 == 3 {
-                rest(1);
+                sleep_seconds(1);
                 cluster.spawn(other);
             }
             // The skew lasts into the next round, which starts by killing the leader, possibly this replica.
@@ -52,14 +52,14 @@ pub(crate) fn make(cluster: &mut Cluster, time: Duration, is_all: bool) {
         }
         std::thread::sleep(next.saturating_duration_since(Instant::now()));
     }
-    if is_all {
+    if with_all_faults {
         for i in 0..count {
             cluster.hosts().set_clock(i, 0);
         }
     }
-    cluster.wait_until_whole();
+    cluster.wait_until_healthy();
 }
 
-pub(crate) fn rest(seconds: u64) {
+pub(crate) fn sleep_seconds(seconds: u64) {
     std::thread::sleep(Duration::from_secs(seconds));
 }

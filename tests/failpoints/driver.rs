@@ -4,20 +4,20 @@ use std::fs;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::harness::{Cluster, Options, PATIENCE, wait_for};
+use crate::harness::{Cluster, Options, TIMEOUT, wait_for};
 
-use super::failing;
+use super::catalog::{Failpoint, OnError, Target, Trigger};
+use super::failpoint_program;
 use super::newcomer::Newcomer;
-use super::places::{At, By, Place, Then};
 
 /// How often the action that leads to the failpoint is repeated.
-const STIR: Duration = Duration::from_millis(300);
+const TRIGGER_INTERVAL: Duration = Duration::from_millis(300);
 
 /// How long a slow trigger gets before it starts over.
-const AGAIN: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The failpoint actions, in the order in which they are tried.
-const ALL: [&str; 3] = ["pause", "error", "crash"];
+const FAIL_ACTIONS: [&str; 3] = ["pause", "error", "crash"];
 
 /// Forces a checkpoint, however little was written.
 const CHECKPOINT: &str = "consensus::upkeep::checkpoint=return(error)\n";
@@ -25,10 +25,10 @@ const CHECKPOINT: &str = "consensus::upkeep::checkpoint=return(error)\n";
 const PURGE: &str = "consensus::upkeep::purge=return(error)\n";
 
 /// A cluster in which one replica at a time hits failpoints.
-pub(super) struct Drive {
+pub(super) struct Driver {
     pub(super) cluster: Cluster,
     pub(super) options: Options,
-    stirred: Option<Instant>,
+    triggered_at: Option<Instant>,
     begun: Option<Instant>,
     /// Whether SIGTERM was sent. A second one would end the replica immediately.
     is_stopping: bool,
@@ -39,23 +39,23 @@ pub(super) struct Drive {
     pub(super) numbers: usize,
 }
 
-impl Drop for Drive {
+impl Drop for Driver {
     fn drop(&mut self) {
-        self.let_backup_end();
+        self.kill_backup();
     }
 }
 
-impl Drive {
+impl Driver {
     /// Prepares a cluster of the failpoint program without starting it.
     pub(super) fn prepare(options: Options) -> Self {
         let mut cluster = Cluster::prepare(&options);
         for replica in &mut cluster.replicas {
-            replica.program = failing();
+            replica.program = failpoint_program();
         }
         Self {
             cluster,
             options,
-            stirred: None,
+            triggered_at: None,
             begun: None,
             is_stopping: false,
             silent: None,
@@ -68,27 +68,27 @@ impl Drive {
 
     /// Prepares and starts the cluster.
     pub(super) fn start(options: Options) -> Self {
-        let mut drive = Self::prepare(options);
+        let mut driver = Self::prepare(options);
         for i in 0..3 {
-            drive.cluster.spawn(i);
+            driver.cluster.spawn(i);
         }
-        drive.cluster.wait_until_whole();
-        drive
+        driver.cluster.wait_until_healthy();
+        driver
     }
 
     /// Starts the cluster, which raises its feature level. That happens only once, so each replica gets a
     /// different action.
-    pub(super) fn rise(mut self, [raised, proposed]: [&str; 2]) {
+    pub(super) fn exercise_level_rise(mut self, [raised, proposed]: [&str; 2]) {
         // Pause comes last, because after a pause the level rises and the failpoint is never reached again.
         let first = format!("{proposed}=1*return(error)->1*return(crash)\n");
         let proposes_last = format!("{proposed}=1*return(pause)\n");
-        for (i, action) in ALL.iter().enumerate() {
-            self.ask(i, &format!("{first}{raised}=1*return({action})\n"));
+        for (i, action) in FAIL_ACTIONS.iter().enumerate() {
+            self.set_failpoints(i, &format!("{first}{raised}=1*return({action})\n"));
             self.cluster.spawn(i);
         }
-        let end = Instant::now() + PATIENCE;
-        let has = |log: &str, place: &str, action: &str| {
-            log.contains(&format!("failpoint {place}: {action}"))
+        let end = Instant::now() + TIMEOUT;
+        let has = |log: &str, failpoint: &str, action: &str| {
+            log.contains(&format!("failpoint {failpoint}: {action}"))
         };
         let mut ends = [0; 3];
         loop {
@@ -100,15 +100,16 @@ impl Drive {
                 let failed = has(&log, raised, "error") && !ended.success();
                 assert!(crashed || failed, "replica {i} ended with {ended}: {log}");
                 // The replica may have crashed as the leader, before it applied the new level.
-                let is_met = has(&log, raised, ALL[i]);
-                let left = format!("{raised}=1*return({})\n", ALL[i]);
+                let is_met = has(&log, raised, FAIL_ACTIONS[i]);
+                let left = format!("{raised}=1*return({})\n", FAIL_ACTIONS[i]);
                 let left = if is_met { "" } else { left.as_str() };
-                self.ask(i, &format!("{proposes_last}{left}"));
+                self.set_failpoints(i, &format!("{proposes_last}{left}"));
                 self.cluster.spawn(i);
             }
             let logs: Vec<_> = (0..3).map(|i| self.cluster.log(i)).collect();
-            let met = logs.iter().zip(ALL).all(|(log, action)| has(log, raised, action));
-            let led = ALL.iter().all(|action| logs.iter().any(|log| has(log, proposed, action)));
+            let met = logs.iter().zip(FAIL_ACTIONS).all(|(log, action)| has(log, raised, action));
+            let led =
+                FAIL_ACTIONS.iter().all(|action| logs.iter().any(|log| has(log, proposed, action)));
             if met && led && ends[1] > 0 && ends[2] > 0 {
                 break;
             }
@@ -116,7 +117,7 @@ impl Drive {
             std::thread::sleep(Duration::from_millis(20));
         }
         for i in 0..3 {
-            self.ask(i, "");
+            self.set_failpoints(i, "");
             wait_for("the replica to be ready", || {
                 // A failed replica may take a moment to exit.
                 if self.cluster.try_wait(i).is_some() {
@@ -135,122 +136,137 @@ impl Drive {
                 }
             });
         }
-        self.works();
+        self.assert_runs_jobs();
     }
 
     /// Makes a replica pause, fail and crash at the failpoint, in this order.
-    pub(super) fn reach(&mut self, place: &Place) {
-        let target = match place.at {
-            At::Leader => self.cluster.leader().min(2),
-            At::Follower => (self.cluster.leader() + 1) % 3,
-            At::First => 0,
+    pub(super) fn exercise(&mut self, failpoint: &Failpoint) {
+        let target = match failpoint.at {
+            Target::Leader => self.cluster.leader().min(2),
+            Target::Follower => (self.cluster.leader() + 1) % 3,
+            Target::First => 0,
         };
-        let mark = self.cluster.log(target).len();
-        let rounds: &[&[&str]] = match place.error {
-            Then::GoesOn => &[&ALL],
+        let log_offset = self.cluster.log(target).len();
+        let rounds: &[&[&str]] = match failpoint.error {
+            OnError::Continues => &[&FAIL_ACTIONS],
             // Use separate rounds, or the replica might crash before the error stops it.
-            Then::Stops | Then::Either => &[&["pause", "error"], &["crash"]],
+            OnError::Stops | OnError::Either => &[&["pause", "error"], &["crash"]],
         };
         let mut wanted = 0;
         for round in rounds {
-            if wanted > 0 && place.error == Then::Either {
+            if wanted > 0 && failpoint.error == OnError::Either {
                 // The replica may or may not be about to exit, so use a new process for the next round.
                 self.cluster.kill(target);
-                self.ask(target, "");
+                self.set_failpoints(target, "");
                 self.cluster.spawn(target);
             }
             wanted += round.len();
-            self.round(place, (target, mark), wanted);
+            self.round(failpoint, (target, log_offset), wanted);
         }
-        self.ask(target, "");
-        self.settle(place);
+        self.set_failpoints(target, "");
+        self.settle(failpoint);
         self.cluster.wait_until_ready(target);
     }
 
     /// Triggers the failpoint until `wanted` actions have happened.
-    fn round(&mut self, place: &Place, (target, mark): (usize, usize), wanted: usize) {
-        let end = Instant::now() + PATIENCE;
-        (self.stirred, self.begun, self.is_stopping) = (None, None, false);
+    fn round(
+        &mut self,
+        failpoint: &Failpoint,
+        (target, log_offset): (usize, usize),
+        wanted: usize,
+    ) {
+        let end = Instant::now() + TIMEOUT;
+        (self.triggered_at, self.begun, self.is_stopping) = (None, None, false);
         let mut has_stopped = false;
-        self.ask_for(target, place, mark, wanted);
+        self.arm(target, failpoint, log_offset, wanted);
         loop {
             if let Some(ended) = self.cluster.try_wait(target) {
-                let hits = self.hits(target, place, mark);
-                has_stopped = self.may_end(place, target, ended.code(), hits) && hits >= wanted;
-                self.ask_for(target, place, mark, wanted);
+                let hits = self.hits(target, failpoint, log_offset);
+                has_stopped =
+                    self.check_exit(failpoint, target, ended.code(), hits) && hits >= wanted;
+                self.arm(target, failpoint, log_offset, wanted);
                 self.cluster.spawn(target);
                 self.is_stopping = false;
             }
-            let hits = self.hits(target, place, mark);
-            let last = ALL[wanted - 1];
-            let is_to_end = last == "crash" || (last == "error" && place.error == Then::Stops);
+            let hits = self.hits(target, failpoint, log_offset);
+            let last = FAIL_ACTIONS[wanted - 1];
+            let should_exit =
+                last == "crash" || (last == "error" && failpoint.error == OnError::Stops);
             if hits >= wanted
-                && (!is_to_end || has_stopped || self.has_begun_anew(target, place, mark))
+                && (!should_exit
+                    || has_stopped
+                    || self.has_restarted(target, failpoint, log_offset))
             {
                 return;
             }
             assert!(
                 Instant::now() < end,
                 "{}: {hits} of {wanted} actions happened: {}",
-                place.name,
+                failpoint.name,
                 self.cluster.log_tail(target)
             );
-            if self.stirred.is_none_or(|at| at.elapsed() >= STIR) {
-                self.stir(place, target, (mark, wanted));
-                self.stirred = Some(Instant::now());
+            if self.triggered_at.is_none_or(|at| at.elapsed() >= TRIGGER_INTERVAL) {
+                self.trigger(failpoint, target, (log_offset, wanted));
+                self.triggered_at = Some(Instant::now());
             }
             std::thread::sleep(Duration::from_millis(20));
         }
     }
 
     /// Asserts that the last action explains the replica's exit. Returns false for a clean exit on SIGTERM.
-    fn may_end(&self, place: &Place, target: usize, code: Option<i32>, hits: usize) -> bool {
-        let last = hits.checked_sub(1).map(|last| ALL[last]);
+    fn check_exit(
+        &self,
+        failpoint: &Failpoint,
+        target: usize,
+        code: Option<i32>,
+        hits: usize,
+    ) -> bool {
+        let last = hits.checked_sub(1).map(|last| FAIL_ACTIONS[last]);
         let may = match (last, code) {
             (Some("crash"), None) => true,
-            (Some("error"), Some(code)) if code != 0 => place.error != Then::GoesOn,
-            (_, Some(0)) if place.by == By::Stop => return false,
+            (Some("error"), Some(code)) if code != 0 => failpoint.error != OnError::Continues,
+            (_, Some(0)) if failpoint.by == Trigger::Stop => return false,
             _ => false,
         };
-        let (name, tail) = (place.name, self.cluster.log_tail(target));
+        let (name, tail) = (failpoint.name, self.cluster.log_tail(target));
         assert!(may, "{name}: after {last:?} the replica ended with {code:?}: {tail}");
         true
     }
 
     /// Configures the remaining actions of the failpoint, and any failpoints that lead to it.
-    fn ask_for(&self, target: usize, place: &Place, mark: usize, wanted: usize) {
-        let hits = self.hits(target, place, mark);
-        let left: Vec<_> = ALL.get(hits..wanted).unwrap_or_default().to_vec();
+    fn arm(&self, target: usize, failpoint: &Failpoint, log_offset: usize, wanted: usize) {
+        let hits = self.hits(target, failpoint, log_offset);
+        let left: Vec<_> = FAIL_ACTIONS.get(hits..wanted).unwrap_or_default().to_vec();
         let left: Vec<_> = left.iter().map(|action| format!("1*return({action})")).collect();
-        let mut text = format!("{}={}\n", place.name, left.join("->"));
+        let mut text = format!("{}={}\n", failpoint.name, left.join("->"));
         if left.is_empty() {
             text.clear();
         }
-        if matches!(place.by, By::Checkpoint | By::Purge) {
+        if matches!(failpoint.by, Trigger::Checkpoint | Trigger::Purge) {
             text.push_str(CHECKPOINT);
         }
-        if place.by == By::Purge {
+        if failpoint.by == Trigger::Purge {
             text.push_str(PURGE);
         }
-        self.ask(target, &text);
+        self.set_failpoints(target, &text);
     }
 
     /// Replaces a replica's failpoint configuration.
-    pub(super) fn ask(&self, i: usize, text: &str) {
+    pub(super) fn set_failpoints(&self, i: usize, text: &str) {
         let path = self.cluster.replicas[i].config.with_extension("failpoints");
-        let beside = path.with_extension("failpoints.new");
-        fs::write(&beside, text).expect("I/O error");
-        fs::rename(&beside, &path).expect("I/O error");
+        let temporary = path.with_extension("failpoints.new");
+        fs::write(&temporary, text).expect("I/O error");
+        fs::rename(&temporary, &path).expect("I/O error");
     }
 
     /// Counts the actions that have happened at the failpoint, in the configured order.
-    fn hits(&self, target: usize, place: &Place, mark: usize) -> usize {
+    fn hits(&self, target: usize, failpoint: &Failpoint, log_offset: usize) -> usize {
         let log = self.cluster.log(target);
-        let said = format!("failpoint {}: ", place.name);
-        let lines = log[mark..].lines().filter_map(|line| line.split_once(&said));
+        let output = format!("failpoint {}: ", failpoint.name);
+        let lines = log[log_offset..].lines().filter_map(|line| line.split_once(&output));
         let mut hits = 0;
         for (_, action) in lines {
-            if ALL.get(hits) == Some(&action.trim()) {
+            if FAIL_ACTIONS.get(hits) == Some(&action.trim()) {
                 hits += 1;
             }
         }
@@ -259,82 +275,90 @@ impl Drive {
 
     /// Returns whether the replica has restarted since it last hit the failpoint. Forcing a snapshot restarts
     /// replicas, possibly just when one exits by itself.
-    fn has_begun_anew(&self, target: usize, place: &Place, mark: usize) -> bool {
+    fn has_restarted(&self, target: usize, failpoint: &Failpoint, log_offset: usize) -> bool {
         let log = self.cluster.log(target);
-        let since = log[mark..].rsplit_once(&format!("failpoint {}: ", place.name));
+        let since = log[log_offset..].rsplit_once(&format!("failpoint {}: ", failpoint.name));
         since.is_some_and(|(_, since)| since.contains("stint::serve: starting"))
     }
 
     /// Performs the action that leads to the failpoint.
-    fn stir(&mut self, place: &Place, target: usize, at: (usize, usize)) {
-        if place.at == At::Leader && place.by != By::Transfer {
-            self.have_lead(target);
+    fn trigger(&mut self, failpoint: &Failpoint, target: usize, at: (usize, usize)) {
+        if failpoint.at == Target::Leader && failpoint.by != Trigger::Transfer {
+            self.ensure_leader(target);
         }
-        if place.at == At::Follower && !matches!(place.by, By::Transfer | By::Snapshot) {
-            self.have_follow(target);
+        if failpoint.at == Target::Follower
+            && !matches!(failpoint.by, Trigger::Transfer | Trigger::Snapshot)
+        {
+            self.ensure_follower(target);
         }
-        let is_time = self.begun.is_none_or(|begun| begun.elapsed() >= AGAIN);
-        match place.by {
-            By::Transfer => self.transfer(place, target),
-            By::Silence => self.silence(target, is_time),
-            By::Backup => self.back_up(target),
-            By::Compaction if is_time => {
+        let is_time = self.begun.is_none_or(|begun| begun.elapsed() >= RETRY_INTERVAL);
+        match failpoint.by {
+            Trigger::Transfer => self.transfer(failpoint, target),
+            Trigger::Silence => self.silence(target, is_time),
+            Trigger::Backup => self.back_up(target),
+            Trigger::Compaction if is_time => {
                 self.begun = Some(Instant::now());
                 self.compact((target + 1) % 3);
             }
-            By::HangUp => self.cluster.hang_up(target),
-            By::Stop if !self.is_stopping && self.cluster.is_ready(target).is_ok() => {
+            Trigger::HangUp => self.cluster.send_sighup(target),
+            Trigger::Stop if !self.is_stopping && self.cluster.is_ready(target).is_ok() => {
                 self.is_stopping = true;
-                self.cluster.begin_to_stop(target);
+                self.cluster.send_sigterm(target);
             }
-            By::Snapshot if is_time => {
-                self.be_behind(place, target, at);
+            Trigger::Snapshot if is_time => {
+                self.force_snapshot(failpoint, target, at);
                 self.begun = Some(Instant::now());
             }
-            By::Load | By::Checkpoint | By::Purge | By::Compaction | By::Stop | By::Snapshot => {}
-            By::Join => self.come_and_go(target),
+            Trigger::Load
+            | Trigger::Checkpoint
+            | Trigger::Purge
+            | Trigger::Compaction
+            | Trigger::Stop
+            | Trigger::Snapshot => {}
+            Trigger::Join => self.step_newcomer(target),
         }
     }
 
     /// Asks replica `by` to transfer leadership to replica `to`. Errors are ignored, because either may be
     /// down.
-    fn ask_to_lead(&self, by: usize, to: usize) {
+    fn request_transfer(&self, by: usize, to: usize) {
         let id = &self.cluster.replicas[to].id;
         drop(self.cluster.post(by, &format!("/api/v0/meta/members/{id}/lead"), ""));
     }
 
-    fn have_lead(&self, target: usize) {
+    fn ensure_leader(&self, target: usize) {
         if let Some(leader) = self.known_leader()
             && leader != target
         {
-            self.ask_to_lead(leader, target);
+            self.request_transfer(leader, target);
         }
     }
 
-    fn have_follow(&self, target: usize) {
+    fn ensure_follower(&self, target: usize) {
         if self.known_leader() == Some(target) {
-            self.ask_to_lead((target + 1) % 3, (target + 2) % 3);
+            self.request_transfer((target + 1) % 3, (target + 2) % 3);
         }
     }
 
     fn known_leader(&self) -> Option<usize> {
         let replicas = self.cluster.replicas.iter().enumerate();
         // Skip the paused replica, which would accept the request but not respond.
-        let mut asked =
+        let mut request =
             replicas.filter(|(i, replica)| replica.is_running() && self.silent != Some(*i));
-        asked.find_map(|(i, replica)| {
-            let answer = self.cluster.get(i, "/api/v0/meta/cluster_status").ok()?;
-            (answer.status == 200 && answer.json()["leaderID"] == replica.id.as_str()).then_some(i)
+        request.find_map(|(i, replica)| {
+            let response = self.cluster.get(i, "/api/v0/meta/cluster_status").ok()?;
+            (response.status == 200 && response.json()["leaderID"] == replica.id.as_str())
+                .then_some(i)
         })
     }
 
-    fn transfer(&self, place: &Place, target: usize) {
+    fn transfer(&self, failpoint: &Failpoint, target: usize) {
         let Some(leader) = self.known_leader() else { return };
         let other = (0..3).find(|i| *i != leader && *i != target);
-        if place.at == At::Leader && leader != target {
-            self.ask_to_lead(leader, target);
+        if failpoint.at == Target::Leader && leader != target {
+            self.request_transfer(leader, target);
         } else {
-            self.ask_to_lead(leader, other.unwrap_or((leader + 1) % 3));
+            self.request_transfer(leader, other.unwrap_or((leader + 1) % 3));
         }
     }
 
@@ -360,7 +384,7 @@ impl Drive {
         }
         self.count += 1;
         let file = self.cluster.dir().join(format!("{}.backup", self.count));
-        let child = Command::new(failing())
+        let child = Command::new(failpoint_program())
             .arg("backup")
             .arg(file)
             .args(["--address", &self.cluster.replicas[target].address])
@@ -371,7 +395,7 @@ impl Drive {
         self.backup = Some(child.expect("spawn failed"));
     }
 
-    fn let_backup_end(&mut self) {
+    fn kill_backup(&mut self) {
         if let Some(mut child) = self.backup.take() {
             // The backup has finished or is no longer needed.
             child.kill().ok();
@@ -386,19 +410,24 @@ impl Drive {
         }
         let settings = r#"{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":3}"#;
         drop(self.cluster.post(by, "/api/v0/meta/settings", settings));
-        std::thread::sleep(STIR);
+        std::thread::sleep(TRIGGER_INTERVAL);
         drop(self.cluster.post(by, "/api/v0/jobs", r#"{"action":"onlinegc_joblogs"}"#));
     }
 
     /// Keeps a follower down until the others have purged entries that it needs, then restarts it.
-    fn be_behind(&mut self, place: &Place, target: usize, (mark, wanted): (usize, usize)) {
-        let behind = if place.at == At::Follower {
+    fn force_snapshot(
+        &mut self,
+        failpoint: &Failpoint,
+        target: usize,
+        (log_offset, wanted): (usize, usize),
+    ) {
+        let behind = if failpoint.at == Target::Follower {
             target
         } else {
             (0..3).find(|i| *i != target && self.known_leader() != Some(*i)).unwrap_or(0)
         };
         let others: Vec<_> = (0..3).filter(|i| *i != behind).collect();
-        if self.cluster.is_over(behind) {
+        if self.cluster.has_exited(behind) {
             // It exited at the failpoint, and the caller handles that exit.
             return;
         }
@@ -413,38 +442,38 @@ impl Drive {
             ends.collect::<Result<Vec<f64>, String>>().map(|ends| ends[0].max(ends[1]) + 1.0)
         });
         for i in &others {
-            self.ask(*i, &format!("{CHECKPOINT}{PURGE}"));
+            self.set_failpoints(*i, &format!("{CHECKPOINT}{PURGE}"));
         }
         for i in &others {
             wait_for("the log to be purged", || match index(*i, "stint_log_purged_index ") {
                 Ok(purged) if purged >= missed => Ok(()),
                 other => Err(format!("{other:?} of {missed}")),
             });
-            self.ask(*i, "");
+            self.set_failpoints(*i, "");
         }
-        self.ask_for(target, place, mark, wanted);
+        self.arm(target, failpoint, log_offset, wanted);
         self.cluster.spawn(behind);
     }
 
     /// Undoes the actions that led to the failpoint.
-    fn settle(&mut self, place: &Place) {
+    fn settle(&mut self, failpoint: &Failpoint) {
         if let Some(silent) = self.silent.take() {
             self.cluster.resume(silent);
         }
-        self.let_backup_end();
-        if place.by == By::Join {
-            self.part_with_newcomer();
+        self.kill_backup();
+        if failpoint.by == Trigger::Join {
+            self.remove_newcomer();
         }
     }
 
     /// Asserts that each replica accepts a job and that the job finishes.
-    pub(super) fn works(&self) {
+    pub(super) fn assert_runs_jobs(&self) {
         for i in 0..3 {
             let id = wait_for("a job to be accepted", || {
                 let body = r#"{"action":"noop","retries":5}"#;
                 match self.cluster.post(i, "/api/v0/jobs", body) {
-                    Ok(answer) if answer.status == 202 => {
-                        Ok(answer.json()["id"].as_str().unwrap_or_default().to_owned())
+                    Ok(response) if response.status == 202 => {
+                        Ok(response.json()["id"].as_str().unwrap_or_default().to_owned())
                     }
                     other => Err(format!("{other:?}")),
                 }

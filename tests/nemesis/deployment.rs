@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use crate::fencing::beats::Beats;
 use crate::harness::disk::{Disk, copy};
 use crate::harness::joining::Layout;
-use crate::harness::machine::Machine;
 use crate::harness::program::stint;
+use crate::harness::remote::RemoteWorker;
 use crate::harness::{Cluster, Options};
 
 /// The field order drops the cluster before its disks.
-pub(super) struct Site {
-    pub(super) machines: Vec<Machine>,
+pub(super) struct Deployment {
+    pub(super) remotes: Vec<RemoteWorker>,
     pub(super) cluster: Cluster,
     pub(super) options: Options,
     /// The number of the newest replica. IDs are never reused.
@@ -22,9 +22,9 @@ pub(super) struct Site {
 /// The capacity of each worker.
 pub(super) const SLOTS: u64 = 4;
 
-impl Site {
+impl Deployment {
     /// Starts three replicas, with a spare host and disk for a fourth.
-    pub(super) fn found(beats: &Beats) -> Self {
+    pub(super) fn start(beats: &Beats) -> Self {
         let disks: Vec<_> = (0..4).map(|_| Disk::new()).collect();
         let actions = format!(
             "{}[actions.say]\ncommand = [\"sh\", \"-c\", \"for i in 1 2 3 4 5 6 7 8; do echo line $i of $STINT_JOB_ID; sleep 0.1; done\"]\n\
@@ -37,7 +37,7 @@ impl Site {
             actions: Box::leak(actions.into_boxed_str()),
             capacity: Box::leak(capacity.into_boxed_str()),
             tls: true,
-            is_closed: true,
+            requires_token: true,
             has_hosts: true,
             spare_hosts: 3,
             data_dirs: disks.iter().map(|disk| disk.mount.join("data")).collect(),
@@ -49,9 +49,9 @@ impl Site {
             "[worker]\nlease_ttl = \"2s\"\nlabels.machine = \"\"\ncapacity = {}\n{}",
             options.capacity, options.actions
         );
-        let machines =
-            [4, 5].map(|host| Machine::new(&cluster, &file).on(host).start(&cluster)).into();
-        Self { machines, cluster, options, newest: 3, disks }
+        let remotes =
+            [4, 5].map(|host| RemoteWorker::new(&cluster, &file).on(host).start(&cluster)).into();
+        Self { remotes, cluster, options, newest: 3, disks }
     }
 
     /// Returns the current number of replicas.
@@ -64,42 +64,42 @@ impl Site {
     }
 
     /// Returns whether replica `i` is one of the three initial members.
-    pub(super) fn is_founder(&self, i: usize) -> bool {
+    pub(super) fn is_initial_member(&self, i: usize) -> bool {
         self.cluster.replicas[i].id.as_str() <= "000000000003"
     }
 
     /// Writes the configuration of a fourth replica, which has not joined yet.
-    pub(super) fn add_outsider(&mut self) {
+    pub(super) fn prepare_fourth(&mut self) {
         self.empty(3);
-        let new = self.outsider(3);
+        let new = self.detached_replica(3);
         self.cluster.replicas.push(new);
     }
 
     /// Removes the fourth replica from the cluster and waits for it to exit.
     pub(super) fn remove_fourth(&mut self) {
-        self.cluster.remove_soon(0, 3);
+        self.cluster.remove_with_retry(0, 3);
         if self.cluster.replicas[3].is_running() {
-            self.cluster.wait_until_ended(3);
+            self.cluster.wait_for_exit(3);
         }
         self.cluster.replicas.pop();
     }
 
     /// Asserts that replica `i` refuses to start on an empty disk, then replaces it as the docs describe.
     pub(super) fn replace_wiped(&mut self, i: usize) {
-        if self.is_founder(i) {
+        if self.is_initial_member(i) {
             let config = self.cluster.replicas[i].config.to_str().expect("invalid path").to_owned();
             let run = stint(&["init", "--config", &config]);
             assert_eq!(run.code, Some(1), "{run:?}");
             assert!(run.err.contains("with another disk"), "{run:?}");
         }
         self.cluster.spawn(i);
-        assert_ne!(self.cluster.wait_until_ended(i), Some(0), "{}", self.cluster.log_tail(i));
-        let said = self.cluster.log_tail(i);
-        assert!(said.contains("there is no data"), "{said}");
+        assert_ne!(self.cluster.wait_for_exit(i), Some(0), "{}", self.cluster.log_tail(i));
+        let output = self.cluster.log_tail(i);
+        assert!(output.contains("there is no data"), "{output}");
         let by = (i + 1) % 3;
-        self.cluster.remove_soon(by, i);
+        self.cluster.remove_with_retry(by, i);
         self.empty(i);
-        self.cluster.replicas[i] = self.outsider(i);
+        self.cluster.replicas[i] = self.detached_replica(i);
         self.cluster.admit(by, i);
     }
 
@@ -116,7 +116,7 @@ impl Site {
     }
 
     /// Restores that copy.
-    pub(super) fn set_disk_back(&self, i: usize) {
+    pub(super) fn roll_back_disk(&self, i: usize) {
         self.empty(i);
         copy(&self.copy_of(i), &self.cluster.replicas[i].data_dir);
     }
@@ -125,10 +125,10 @@ impl Site {
         self.cluster.dir().join(format!("copy-{i}"))
     }
 
-    fn outsider(&mut self, i: usize) -> crate::harness::cluster::Replica {
+    fn detached_replica(&mut self, i: usize) -> crate::harness::cluster::Replica {
         self.newest += 1;
-        let place = Layout { data_dir: self.options.data_dirs.get(i).cloned(), host: Some(i + 1) };
-        self.cluster.outsider(self.newest, &place, &self.options)
+        let layout = Layout { data_dir: self.options.data_dirs.get(i).cloned(), host: Some(i + 1) };
+        self.cluster.detached_replica(self.newest, &layout, &self.options)
     }
 }
 

@@ -4,28 +4,28 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{bench, fill, is_held, print, size};
+use super::{bench, enforces_targets, fill, print, size};
 use crate::harness::memory::resident_kib;
 use crate::harness::{Cluster, Options, http, wait_for};
 
 /// Target for the time from a restart until the replica is ready.
-const READY: Duration = Duration::from_secs(5);
+const READY_TARGET: Duration = Duration::from_secs(5);
 
 /// Target for the time that a returning replica needs to catch up with the leader.
-const CAUGHT_UP: Duration = Duration::from_mins(1);
+const CATCH_UP_TARGET: Duration = Duration::from_mins(1);
 
 /// Timeout for both, long enough for any test machine.
-const PATIENCE: Duration = Duration::from_mins(10);
+const TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Delay between two submissions of the background load.
 const PACE: Duration = Duration::from_millis(20);
 
 /// Above this count, entries are generated the fastest way: by submitting jobs and deleting them before they
 /// run.
-const MANY: u64 = 100_000;
+const BULK_THRESHOLD: u64 = 100_000;
 
 /// A job that never becomes due.
-const LATER: &str = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
+const FUTURE_JOB: &str = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
 
 #[test]
 #[ignore = "a measurement; run by .ci/proof"]
@@ -34,28 +34,28 @@ fn restart_and_catch_up_times() {
     let mut cluster = Cluster::start(&Options { lease_ttl: "10s", ..Options::default() });
     let finished = fill(&cluster, finished);
     let before = memory_mib(&cluster);
-    let waiting = leave_waiting(&cluster, waiting);
+    let waiting = queue_jobs(&cluster, waiting);
     print(&format!(
         "{finished} jobs finished, {waiting} waiting; replica memory in MiB: {before:?} without the \
          waiting jobs, {:?} with them",
         memory_mib(&cluster)
     ));
 
-    let back = (cluster.leader() + 1) % 3;
-    assert_eq!(cluster.stop(back), Some(0), "{}", cluster.log_tail(back));
-    let stopped = until_ready(&mut cluster, back);
-    cluster.kill(back);
-    let killed = until_ready(&mut cluster, back);
+    let follower = (cluster.leader() + 1) % 3;
+    assert_eq!(cluster.stop(follower), Some(0), "{}", cluster.log_tail(follower));
+    let stopped = time_until_ready(&mut cluster, follower);
+    cluster.kill(follower);
+    let killed = time_until_ready(&mut cluster, follower);
     print(&format!("ready {stopped:?} after a stop, {killed:?} after kill -9"));
 
-    cluster.kill(back);
+    cluster.kill(follower);
     let away = size("AWAY", 3_000);
-    let missed = miss(&cluster, away);
-    let caught_up = until_caught_up(&mut cluster, back);
+    let missed = commit_entries(&cluster, away);
+    let caught_up = time_until_caught_up(&mut cluster, follower);
     print(&format!("caught up in {caught_up:?} after missing {missed} entries"));
-    if is_held() {
-        assert!(stopped.max(killed) < READY, "{stopped:?}, {killed:?}");
-        assert!(caught_up < CAUGHT_UP, "{caught_up:?}");
+    if enforces_targets() {
+        assert!(stopped.max(killed) < READY_TARGET, "{stopped:?}, {killed:?}");
+        assert!(caught_up < CATCH_UP_TARGET, "{caught_up:?}");
     }
 }
 
@@ -65,7 +65,7 @@ fn memory_mib(cluster: &Cluster) -> Vec<u64> {
 }
 
 /// Queues at least `count` jobs and returns the actual number.
-fn leave_waiting(cluster: &Cluster, count: usize) -> usize {
+fn queue_jobs(cluster: &Cluster, count: usize) -> usize {
     let mut waiting = 0;
     while waiting < count {
         let seconds = if count > 50_000 { "5" } else { "1" };
@@ -77,11 +77,11 @@ fn leave_waiting(cluster: &Cluster, count: usize) -> usize {
     waiting
 }
 
-fn until_ready(cluster: &mut Cluster, i: usize) -> Duration {
+fn time_until_ready(cluster: &mut Cluster, i: usize) -> Duration {
     let began = Instant::now();
     cluster.spawn(i);
     while cluster.is_ready(i).is_err() {
-        assert!(began.elapsed() < PATIENCE, "the replica is not ready: {}", cluster.log_tail(i));
+        assert!(began.elapsed() < TIMEOUT, "the replica is not ready: {}", cluster.log_tail(i));
         thread::sleep(Duration::from_millis(5));
     }
     began.elapsed()
@@ -94,12 +94,12 @@ fn applied(cluster: &Cluster, i: usize) -> Result<u64, String> {
 }
 
 /// Commits at least `entries` entries while one replica is down, and returns the actual number.
-fn miss(cluster: &Cluster, entries: usize) -> u64 {
+fn commit_entries(cluster: &Cluster, entries: usize) -> u64 {
     let leader = cluster.leader();
     let last = || wait_for("the leader's last entry", || applied(cluster, leader));
     let first = last();
     let entries = u64::try_from(entries).expect("out of range");
-    if entries > MANY {
+    if entries > BULK_THRESHOLD {
         // `bench life` reads every job back at the end, which would take longer than the catch-up itself.
         while last() - first < entries {
             bench(cluster, &["submit", "--clients", "64", "--seconds", "30"]);
@@ -112,19 +112,20 @@ fn miss(cluster: &Cluster, entries: usize) -> u64 {
 }
 
 /// Starts replica `i` under a light load and returns how long it takes to catch up with the leader.
-fn until_caught_up(cluster: &mut Cluster, i: usize) -> Duration {
+fn time_until_caught_up(cluster: &mut Cluster, i: usize) -> Duration {
     let leader = cluster.leader();
     let address = cluster.replicas[leader].address.clone();
-    let is_over = AtomicBool::new(false);
+    let should_stop = AtomicBool::new(false);
     thread::scope(|scope| {
         scope.spawn(|| {
-            while !is_over.load(Ordering::Relaxed) {
-                let answer = http::post(&address, "/api/v0/jobs", LATER).expect("request failed");
-                assert_eq!(answer.status, 202, "{answer:?}");
+            while !should_stop.load(Ordering::Relaxed) {
+                let response =
+                    http::post(&address, "/api/v0/jobs", FUTURE_JOB).expect("request failed");
+                assert_eq!(response.status, 202, "{response:?}");
                 thread::sleep(PACE);
             }
         });
-        let _ends = Ends(&is_over);
+        let _stop_load = StopOnDrop(&should_stop);
         let began = Instant::now();
         cluster.spawn(i);
         loop {
@@ -133,7 +134,7 @@ fn until_caught_up(cluster: &mut Cluster, i: usize) -> Duration {
                 break;
             }
             assert!(
-                began.elapsed() < PATIENCE,
+                began.elapsed() < TIMEOUT,
                 "the replica has not caught up: {}",
                 cluster.log_tail(i)
             );
@@ -144,9 +145,9 @@ fn until_caught_up(cluster: &mut Cluster, i: usize) -> Duration {
 }
 
 /// Stops the load on drop, so that it also stops when the test fails.
-struct Ends<'a>(&'a AtomicBool);
+struct StopOnDrop<'a>(&'a AtomicBool);
 
-impl Drop for Ends<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }

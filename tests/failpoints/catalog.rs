@@ -1,0 +1,170 @@
+//! The list of all failpoints.
+
+/// A failpoint in a running replica.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Failpoint {
+    pub(super) name: &'static str,
+    pub(super) group: Group,
+    /// Which replica reaches it.
+    pub(super) at: Target,
+    /// What leads to it, in addition to the background load.
+    pub(super) by: Trigger,
+    /// How the replica reacts to an error there.
+    pub(super) error: OnError,
+}
+
+/// Which test exercises a failpoint.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Group {
+    Log,
+    State,
+    Consensus,
+    Edge,
+    Snapshot,
+    Sweep,
+    Members,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Target {
+    Leader,
+    Follower,
+    /// The first member, which joining replicas contact first.
+    First,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Trigger {
+    Load,
+    /// A checkpoint is due.
+    Checkpoint,
+    /// The log is purged up to a checkpoint.
+    Purge,
+    /// Leadership is transferred.
+    Transfer,
+    /// A worker stops renewing its lease.
+    Silence,
+    Backup,
+    /// History is compacted.
+    Compaction,
+    /// SIGHUP.
+    HangUp,
+    /// SIGTERM.
+    Stop,
+    /// A returning follower needs a snapshot. The target is either that follower or the sender.
+    Snapshot,
+    /// A replica joins and is removed again.
+    Join,
+}
+
+/// A replica's reaction to an error at a failpoint.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum OnError {
+    /// The replica continues, and the operation is retried.
+    Continues,
+    /// The replica stops, because it can no longer trust its storage.
+    Stops,
+    /// The replica may stop or continue, depending on whether anything waited for the failed operation.
+    Either,
+}
+
+const fn failpoint(
+    name: &'static str,
+    group: Group,
+    at: Target,
+    by: Trigger,
+    error: OnError,
+) -> Failpoint {
+    Failpoint { name, group, at, by, error }
+}
+
+use Group::{Consensus, Edge, Log, Members, Snapshot, State, Sweep};
+use OnError::{Continues, Either, Stops};
+use Target::{First, Follower, Leader};
+
+/// The failpoints of a running replica.
+pub(super) const FAILPOINTS: &[Failpoint] = &[
+    failpoint("storage::log::group", Log, Leader, Trigger::Load, Stops),
+    failpoint("storage::log::synced", Log, Follower, Trigger::Load, Stops),
+    failpoint("storage::log::purge", Log, Follower, Trigger::Purge, Stops),
+    failpoint("storage::log::sweep", Log, Leader, Trigger::Purge, Either),
+    failpoint("consensus::log::append", Log, Leader, Trigger::Load, Stops),
+    failpoint("consensus::vote::save", Log, Follower, Trigger::Transfer, Stops),
+    failpoint("consensus::vote::saved", Log, Follower, Trigger::Transfer, Stops),
+    failpoint("consensus::upkeep::purge", Log, Follower, Trigger::Load, Continues),
+    failpoint("storage::state::batch", State, Leader, Trigger::Checkpoint, Stops),
+    failpoint("storage::state::put", State, Follower, Trigger::Checkpoint, Stops),
+    failpoint("storage::checkpoint::begin", State, Follower, Trigger::Checkpoint, Stops),
+    failpoint("storage::checkpoint::chunk", State, Leader, Trigger::Checkpoint, Stops),
+    failpoint("storage::checkpoint::commit", State, Follower, Trigger::Checkpoint, Stops),
+    failpoint("storage::checkpoint::committed", State, Leader, Trigger::Checkpoint, Stops),
+    failpoint("storage::output::append", State, Follower, Trigger::Load, Stops),
+    failpoint("storage::output::sync", State, Follower, Trigger::Checkpoint, Stops),
+    failpoint("storage::output::synced", State, Follower, Trigger::Checkpoint, Stops),
+    failpoint("consensus::checkpoint::build", State, Follower, Trigger::Checkpoint, Stops),
+    failpoint("consensus::upkeep::checkpoint", State, Follower, Trigger::Load, Continues),
+    failpoint("consensus::apply::begin", Consensus, Leader, Trigger::Load, Stops),
+    failpoint("consensus::apply::applied", Consensus, Follower, Trigger::Load, Stops),
+    failpoint("consensus::apply::kept", Consensus, Leader, Trigger::Load, Stops),
+    failpoint("consensus::propose::begin", Consensus, Leader, Trigger::Load, Continues),
+    failpoint("consensus::propose::answered", Consensus, Leader, Trigger::Load, Continues),
+    failpoint("consensus::forward::send", Consensus, Follower, Trigger::Load, Continues),
+    failpoint("consensus::forward::answered", Consensus, Follower, Trigger::Load, Continues),
+    failpoint("consensus::forward::heard", Consensus, Leader, Trigger::Load, Continues),
+    failpoint("consensus::read::index", Consensus, Leader, Trigger::Load, Continues),
+    failpoint("consensus::read::ask", Consensus, Follower, Trigger::Load, Continues),
+    failpoint("consensus::ticker::tick", Consensus, Leader, Trigger::Load, Continues),
+    failpoint("consensus::ticker::expire", Consensus, Leader, Trigger::Silence, Continues),
+    failpoint("consensus::ticker::fire", Consensus, Leader, Trigger::Load, Continues),
+    failpoint("consensus::clock::ask", Consensus, Leader, Trigger::Load, Continues),
+    failpoint("consensus::peer::append", Consensus, Follower, Trigger::Load, Continues),
+    failpoint("consensus::peer::vote", Consensus, Follower, Trigger::Transfer, Continues),
+    failpoint("consensus::members::hand_over", Consensus, Leader, Trigger::Transfer, Continues),
+    failpoint("consensus::backup::begin", Edge, Follower, Trigger::Backup, Continues),
+    failpoint("consensus::backup::send", Edge, Follower, Trigger::Backup, Continues),
+    failpoint("storage::snapshot::read", Edge, Follower, Trigger::Backup, Continues),
+    failpoint("worker::life::register", Edge, Follower, Trigger::Stop, Continues),
+    failpoint("worker::life::confirm", Edge, Follower, Trigger::Stop, Continues),
+    failpoint("worker::life::renew", Edge, Follower, Trigger::Load, Continues),
+    failpoint("worker::work::claim", Edge, Follower, Trigger::Load, Continues),
+    failpoint("worker::work::finish", Edge, Leader, Trigger::Load, Continues),
+    failpoint("worker::run::note", Edge, Follower, Trigger::Load, Continues),
+    failpoint("worker::run::guardian", Edge, Follower, Trigger::Load, Continues),
+    failpoint("worker::run::launch", Edge, Leader, Trigger::Load, Continues),
+    failpoint("worker::pump::append", Edge, Follower, Trigger::Load, Continues),
+    failpoint("worker::farewell::leave", Edge, Follower, Trigger::Stop, Continues),
+    failpoint("gateway::frontend::request", Edge, Follower, Trigger::Load, Continues),
+    failpoint("gateway::frontend::answer", Edge, Leader, Trigger::Load, Continues),
+    failpoint("stint::reload::read", Edge, Follower, Trigger::HangUp, Continues),
+    failpoint("stint::certificates::reload", Edge, Follower, Trigger::HangUp, Continues),
+    failpoint("storage::output::sweep", Sweep, Follower, Trigger::Compaction, Continues),
+    failpoint("storage::output::anew", Sweep, Follower, Trigger::Compaction, Continues),
+    failpoint("consensus::sweep::period", Sweep, Leader, Trigger::Compaction, Continues),
+    failpoint("consensus::snapshot::send", Snapshot, Leader, Trigger::Snapshot, Continues),
+    failpoint("consensus::snapshot::receive", Snapshot, Follower, Trigger::Snapshot, Continues),
+    failpoint("consensus::snapshot::install", Snapshot, Follower, Trigger::Snapshot, Stops),
+    failpoint("storage::state::rename", Snapshot, Follower, Trigger::Snapshot, Stops),
+    failpoint("storage::state::renamed", Snapshot, Follower, Trigger::Snapshot, Stops),
+    failpoint("storage::snapshot::write", Snapshot, Follower, Trigger::Snapshot, Continues),
+    failpoint("storage::snapshot::finish", Snapshot, Follower, Trigger::Snapshot, Continues),
+    failpoint("consensus::output::fetch", Snapshot, Follower, Trigger::Snapshot, Continues),
+    failpoint("consensus::join::taken", Members, First, Trigger::Join, Continues),
+    failpoint("consensus::members::add", Members, Leader, Trigger::Join, Continues),
+    failpoint("consensus::members::promote", Members, Leader, Trigger::Join, Continues),
+    failpoint("consensus::members::remove", Members, Leader, Trigger::Join, Continues),
+];
+
+/// The failpoints of `stint restore`, which runs before there is a replica.
+pub(super) const RESTORE_FAILPOINTS: &[&str] = &[
+    "consensus::restore::install",
+    "consensus::restore::log",
+    "storage::store::filled",
+    "storage::file::write",
+    "storage::file::rename",
+];
+
+/// The failpoint of `stint cluster join`.
+pub(super) const JOIN_FAILPOINT: &str = "consensus::join::note";
+
+/// The failpoints hit once when the feature level rises: one on every replica, and one on the leader.
+pub(super) const LEVEL_FAILPOINTS: [&str; 2] = ["storage::level::raise", "consensus::level::raise"];
