@@ -66,7 +66,8 @@ struct Reader<'a> {
     shared_locks: BTreeSet<String>,
     plan: Plan,
     names: Names,
-    /// The actions of the current file by their keys: the position in the plan, and the names of the schedules.
+    /// The current file's actions, indexed by their keys. Each has its position in the plan and its schedule
+    /// names.
     actions: BTreeMap<Vec<(&'static str, Value)>, (usize, Names)>,
     environment_bytes: usize,
     problems: Vec<String>,

@@ -1,4 +1,4 @@
-//! Which files of a directory a scheduler reads.
+//! Decides which files in a directory are imported, following each scheduler's own rules.
 
 use crate::options::{Cron, Tool};
 

@@ -1,7 +1,7 @@
 //! Detects jobs that a cluster already runs under another name.
 //!
-//! Releases that did not put the host into names imported the same job as `backup` in the set `default`. Applying
-//! a new import beside that one would run the job twice.
+//! Earlier releases did not prefix names with the host: they imported a job as plain `backup`, in the set
+//! `default`. Applying a new import alongside that one would run the job twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,8 +19,8 @@ struct Job<'a> {
     user: Option<&'a str>,
 }
 
-/// Returns pairs of an action in `new` and an action in `existing` that seem to be the same job. They have two
-/// of these in common: the name without its prefix, the command, a schedule.
+/// Returns pairs of actions, one from `new` and one from `existing`, that look like the same job. A pair
+/// shares at least two of: the name without its prefix, the command, and a schedule.
 pub fn duplicates<'a>(new: &'a File, existing: &'a File) -> Vec<(&'a str, &'a str)> {
     let mut old = jobs(existing);
     old.retain(|name, _| !new.actions.contains_key(*name));

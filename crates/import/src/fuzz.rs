@@ -11,7 +11,8 @@ fn text_of(bytes: &[u8], words: &[&str]) -> String {
     bytes.iter().map(word).collect()
 }
 
-/// Imports a text. It must be refused with a reason, or become a file that is valid or has a warning that it is not.
+/// Checks that an import gives an error message, a valid file, or an invalid file with a warning that says
+/// so.
 fn check(tool: Tool, text: &str) {
     let source = Source { text: text.to_owned(), ..Source::default() };
     match import(tool, &[source], &Options::default()) {

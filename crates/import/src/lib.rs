@@ -111,14 +111,14 @@ fn finish(tool: Tool, mut plan: plan::Plan, options: &Options) -> Result<Importe
     Ok(imported)
 }
 
-/// Warns if `stint apply` would refuse the file, such as for a relative directory in the input. The file is still
-/// written, because the user can correct that line.
+/// Warns if `stint apply` would reject the file, for example because of a relative directory. The file is
+/// still written, so that the user can correct that line.
 fn warn_if_invalid(imported: &mut Imported) {
     let file = stint_declare::read(&[stint_declare::Source::of_text("", &imported.text)]);
     let Some(first) = file.err().into_iter().flatten().next() else { return };
     let (line, why) = (first.line, first.message.replace(char::is_control, " "));
     let text = format!("`stint apply` will refuse this file until line {line} is corrected: {why}");
-    // At the end, so that the line number stays right.
+    // Append the warning, so that it does not shift the line number that it cites.
     imported.text.extend(["\n# ", &text, "\n"]);
     imported.warnings.insert(0, Warning { actions: Vec::new(), text });
 }

@@ -1,7 +1,8 @@
 //! Keeps imported variables literal.
 //!
-//! A worker replaces `{secret:NAME}` in `environment`, and there is no escape for it. Scripts and arguments can
-//! hold the text, so such a variable moves there.
+//! A worker expands `{secret:NAME}` in `environment`, and that syntax cannot be escaped there. Scripts and
+//! arguments can contain it literally, so a variable with such a value is set in the script or command
+//! instead.
 
 use crate::plan::{Action, Value};
 use crate::shell;

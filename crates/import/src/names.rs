@@ -77,7 +77,7 @@ const EXTENSIONS: &[&str] =
     &["sh", "bash", "py", "pl", "rb", "php", "js", "ts", "jar", "bat", "exe", "timer", "service"];
 
 impl Names {
-    /// Returns names that begin with the host, if the jobs are tied to one.
+    /// Creates an allocator for action names. They get the host as a prefix if the jobs are tied to one.
     pub(crate) fn for_actions(options: &Options) -> Self {
         Self { host: options.host.as_deref().map(label), ..Self::default() }
     }
@@ -153,7 +153,8 @@ pub(crate) fn set_name(tool: Tool, scope: Option<&str>, options: &Options) -> St
     label(&parts.into_iter().flatten().collect::<Vec<_>>().join("-"))
 }
 
-/// Returns text as the name of a set or limit. Long texts that differ only at the end get different names.
+/// Converts text to a valid set or limit name. Long texts are truncated with a hash suffix, so they stay
+/// distinct.
 pub(crate) fn label(text: &str) -> String {
     shortened(&full_slug(text), LABEL_BYTES_MAX - NUMBER_BYTES)
 }
@@ -209,8 +210,8 @@ pub(crate) fn command_words(line: &str) -> Vec<String> {
     words
 }
 
-/// Returns the words of the first command in `line` that does more than prepare another. With `is_outer`, a quoted
-/// script such as that of `sh -c` is searched too.
+/// Returns the words of the first command in `line` that is not a setup command. With `is_outer`, a quoted
+/// script, as in `sh -c`, is searched too.
 fn first_command_words(line: &str, is_outer: bool) -> Option<Vec<String>> {
     let tokens = shell::tokens(line);
     let mut commands = tokens.split(|token| token.is_operator && !token.text.contains(['<', '>']));

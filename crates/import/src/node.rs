@@ -129,7 +129,7 @@ impl Node {
         is_short.then(|| text.to_owned())
     }
 
-    /// Returns the memory that a copy takes, and how many levels of lists and maps it has.
+    /// Returns the value's size in memory and its nesting depth.
     fn measure(&self) -> (usize, usize) {
         let own = size_of::<(Name, Self)>();
         let add = |(bytes, levels): (usize, usize), name: &str, node: &Self| {

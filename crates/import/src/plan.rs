@@ -11,7 +11,7 @@ pub(crate) struct Plan {
     /// Notes about the whole file, as full sentences.
     pub(crate) notes: Vec<String>,
     pub(crate) parts: Vec<Item>,
-    /// What distinguishes this input from others of the same tool and host: a user, namespace or job.
+    /// The user, namespace or job name that distinguishes this import from others of the same tool and host.
     pub(crate) scope: Option<String>,
 }
 
@@ -173,7 +173,8 @@ impl Unsupported {
         }
     }
 
-    /// Adds a setting without which the job could do harm, such as a part of a path.
+    /// Records an unsupported setting and pauses the schedules, because the job could do harm without it, for
+    /// example with an incomplete path.
     pub(crate) fn add_and_pause(&mut self, what: impl Into<String>, why: &str) {
         self.needs_pause = true;
         self.add(what, &format!("{why}. The schedules are paused until you remove `paused`"));

@@ -108,7 +108,7 @@ pub(crate) fn unquoted(word: &str) -> String {
     text
 }
 
-/// Splits a line at spaces, as programs do that know quotes and backslashes but no other shell syntax.
+/// Splits a line at spaces, honoring quotes and backslashes but no other shell syntax.
 pub(crate) fn split(line: &str) -> Vec<String> {
     split_until(line, &[]).0
 }

@@ -31,7 +31,7 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
     let mut drop_ins = DropIns::take(&mut units);
     let (timers, services): (Vec<_>, Vec<_>) = units.into_iter().partition(Unit::is_timer);
     let mut services = Services::new(services);
-    // By the name of each imported service: the position of its action, and whether that is paused.
+    // Maps each imported service's name to the position of its action, and whether the action is paused.
     let mut actions = BTreeMap::new();
     let mut scopes = Vec::new();
     for mut timer in timers {

@@ -39,7 +39,7 @@ pub(crate) struct Admission {
     /// Extra slots earned by light runs, and when the last one was earned.
     bonus: usize,
     bonus_at: Instant,
-    /// Extra slots earned by built-in jobs that end at once. Any other job clears them.
+    /// Extra slots earned by built-in jobs that finish immediately. Any other job clears them.
     instant_bonus: usize,
     /// The pressure found at the last adjustment.
     pressure: Option<Bottleneck>,
@@ -109,8 +109,9 @@ impl Admission {
         })
     }
 
-    /// Long busy runs must not starve a scheduled job. So one more job may always start once the
-    /// youngest busy run is old enough, and that age rises with the overload.
+    /// Returns the free slots under the limit on busy runs. Long busy runs must not starve a scheduled job,
+    /// so one more job may always start once the youngest busy run is old enough. That age rises with the
+    /// overload.
     fn busy_slots(&self, now: Instant) -> usize {
         let busy = || self.runs.values().filter(|run| run.is_busy);
         let count = busy().count();
@@ -125,7 +126,7 @@ impl Admission {
     /// Records the start of a run that has processes.
     pub(crate) fn started(&mut self, lease: LeaseId, action: &str, now: Instant) {
         if self.runs.is_empty() && now >= self.sampled_at + SAMPLE_PAUSE_MAX {
-            // The machine was not watched while the worker was idle: ramp up again.
+            // No samples were taken while the worker was idle, so ramp up again.
             (self.busy_max, self.pressure, self.stalls) = (BUSY_MIN, None, None);
             (self.sampled_at, self.adjusted_at) = (now, now);
         }
@@ -258,8 +259,8 @@ impl Admission {
         }
     }
 
-    /// Shrinks the limit under pressure. It grows only while it is in use, so that it never gets far
-    /// ahead of what the machine has been seen to take.
+    /// Adjusts the limit on busy runs. It shrinks under pressure, and grows only while it is nearly reached,
+    /// so that it never far exceeds the load that the machine has actually handled.
     fn adjust(&mut self, stalls: Option<Stalls>, now: Instant) {
         let previous = std::mem::replace(&mut self.stalls, stalls);
         let pressure = previous.zip(stalls).and_then(|(from, to)| to.pressure_since(&from));

@@ -64,7 +64,7 @@ pub(crate) fn instant(action: &str) -> Option<Exit> {
     Some(Exit { cause: ExitCause::Own, code, signal: None })
 }
 
-/// Sleeps for as long as the parameter `seconds` says.
+/// Sleeps for the duration in the job's `seconds` parameter.
 pub(crate) async fn sleep(
     job: &Job,
     run_id: RunId,
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn sleeping_takes_the_time_that_was_asked_for() {
+    async fn sleep_lasts_the_requested_time() {
         let start = Instant::now();
         assert_eq!(slept("0.05", Orders::default()).await, Some(own(0)));
         assert!(start.elapsed() >= Duration::from_millis(50));
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_sleeper_obeys_orders() {
+    async fn sleep_stops_on_cancel_shutdown_or_lease_loss() {
         let canceled = Orders { is_canceled: true, ..Orders::default() };
         assert_eq!(slept("60", canceled).await.unwrap().cause, ExitCause::Canceled);
         let shutdown = Orders { end_by: Some(Instant::now()), ..Orders::default() };

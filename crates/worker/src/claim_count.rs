@@ -19,7 +19,7 @@ use crate::config::Config;
 #[derive(Debug)]
 pub(crate) struct ClaimCount {
     path: PathBuf,
-    /// A simulation has no other threads, and loses no power.
+    /// Whether this is a simulation, which needs no blocking threads and no sync.
     is_simulated: bool,
     /// The epoch and count that the previous process left.
     at_start: (Epoch, u64),
@@ -61,7 +61,7 @@ impl ClaimCount {
         }
     }
 
-    /// Makes the count survive a power cut, in the background.
+    /// Syncs the count to disk in the background.
     pub(crate) fn sync(self: &Arc<Self>) {
         if self.is_simulated || self.is_sync_queued.swap(true, Ordering::AcqRel) {
             return;

@@ -119,7 +119,7 @@ struct Watched<'a> {
     context: &'a Context,
     running: Running,
     created: Created,
-    /// The request that sends it SIGTERM, and at its end the copying of its remaining output.
+    /// The background tasks that send SIGTERM and copy the remaining output.
     tasks: JoinSet<()>,
     /// The guardian's report from when it began to remove the container.
     reported: Option<RunOutcome>,
@@ -127,7 +127,7 @@ struct Watched<'a> {
 
 /// Why supervising a container has stopped.
 enum Outcome {
-    /// The engine's report of its end, or `None` if it is to be killed or is being killed.
+    /// The exit that the engine reported, or `None` if the container must be killed or is being killed.
     Ended(Option<Result<Exited, String>>),
     Park(Ticket),
     Lost,
@@ -246,7 +246,7 @@ impl Watched<'_> {
     }
 }
 
-/// Waits until nothing of the container runs, and returns the guardian's report.
+/// Kills and removes the container, and returns the guardian's report.
 async fn remove(
     context: &Context,
     run_id: RunId,
@@ -269,7 +269,7 @@ async fn remove(
     reported
 }
 
-/// Waits for the rest of the output as long as the log takes, but not for an engine that hangs.
+/// Waits until the remaining output is copied. A slow log may take any time, but a hung engine times out.
 async fn wait_for_output(created: &Created, mut tasks: JoinSet<()>) {
     loop {
         match timeout(ENGINE_QUICK_TIMEOUT, tasks.join_next()).await {

@@ -15,8 +15,8 @@
 //! ended on its own.
 //!
 //! A hung disk may be why the lease was lost, so it must not delay the kill. The guardian therefore never
-//! logs and does nothing that can block on the way to the kill. Where no kill timer can kill in its place, it
-//! locks itself in memory (`memory`).
+//! logs and makes no blocking call before the kill. Without a PID namespace the kill timer cannot kill the
+//! run, so the guardian also locks itself in memory (`memory`).
 
 use std::io;
 use std::os::fd::OwnedFd;

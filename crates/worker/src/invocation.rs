@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_is_searched_for_along_the_operators_path() {
+    fn programs_are_found_in_the_actions_path() {
         let mut action = action(&["sh"]);
         action.environment.insert("PATH".to_owned(), "/nonexistent::.:relative".to_owned());
         let error = invocation(&action, &[]).unwrap_err();

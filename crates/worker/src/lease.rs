@@ -45,7 +45,7 @@ struct LeaseState {
     until: Option<Boottime>,
     /// The deadline before the last renewal.
     previous: Option<Boottime>,
-    /// When it lapsed, if it has.
+    /// When the lease expired, if it has.
     lapsed_at: Option<Boottime>,
     /// The last lease that the cluster had granted when the worker last reconnected.
     reconnected_at: LeaseId,
@@ -121,9 +121,10 @@ impl Lease {
         state.lapsed_at.unwrap_or_else(|| self.now())
     }
 
-    /// Continues a lapsed lease until then, unless that has passed too. Returns whether it did.
+    /// Resumes an expired lease with the deadline `until`. Returns false if that has passed too.
     ///
-    /// No run up to `last_lease` starts from now on: the cluster may have given its job to another worker.
+    /// Runs with IDs up to `last_lease` may no longer start, because the cluster may have reassigned their
+    /// jobs.
     pub(crate) fn resume(&self, until: Boottime, last_lease: LeaseId) -> bool {
         let (mut state, now) = (lock(&self.state), self.now());
         if until <= now {
@@ -255,7 +256,7 @@ impl LeaseState {
         self.valid(now).filter(|_| run > self.reconnected_at)
     }
 
-    /// Tells the guardians of a renewal, except those whose time is already up.
+    /// Sends a renewal to each guardian whose deadline has not passed.
     fn extend(&mut self, until: Boottime, now: Boottime) {
         for run in self.runs.values_mut().filter(|run| run.until > now) {
             run.until = until.plus(run.timeout);

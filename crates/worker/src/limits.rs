@@ -87,8 +87,8 @@ pub(crate) const WEBHOOK_TIMEOUT_MAX: Duration = Duration::from_mins(10);
 /// The longest URL, in line with what servers accept.
 pub(crate) const WEBHOOK_URL_BYTES_MAX: usize = 4_096;
 
-/// How long one address of a webhook's host may stay silent before the next is tried beside it. The kernel repeats
-/// a lost SYN after this time.
+/// How long a webhook waits for one address to connect before it tries the next in parallel. The kernel
+/// retransmits a lost SYN after this time.
 pub(crate) const WEBHOOK_NEXT_ADDRESS_AFTER: Duration = Duration::from_secs(1);
 
 /// The most custom headers of a webhook.
@@ -152,7 +152,7 @@ pub(crate) const PACKET_FILES_MAX: usize = 253;
 /// enough for a run that has just ended to be reported, and for a renewal.
 pub(crate) const HANDOVER_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// Jobs that are named when they hold up a handover.
+/// The most jobs to list in the error when they block a handover.
 pub(crate) const HANDOVER_JOBS_NAMED_MAX: usize = 3;
 
 /// How long an otherwise idle guardian may take to read its launch.
@@ -191,8 +191,8 @@ pub(crate) const KILL_PAUSE_MIN: Duration = Duration::from_millis(5);
 /// The longest such pause. Any process still left is stuck in the kernel.
 pub(crate) const KILL_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// Passes that stop processes before all are killed: more doublings than a fork bomb needs to fill any
-/// process table.
+/// The most SIGSTOP passes before a run's processes are killed. That is more doublings than a fork bomb needs
+/// to fill any process table.
 pub(crate) const STOP_PASSES_MAX: usize = 64;
 
 /// Attempts to remove a cgroup, which may be busy briefly after its last process is reaped.

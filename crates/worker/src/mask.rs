@@ -11,7 +11,7 @@ use stint_core::{Exit, ExitCause};
 
 use crate::limits::SECRET_WORD_BYTES_MIN;
 
-/// Shorter than any pattern, so masked text never exceeds a limit that the original kept.
+/// The text that replaces a secret. It is shorter than any pattern, so masking never makes a text longer.
 const REPLACEMENT: &[u8] = b"***";
 
 /// The secrets of one run. The default has none, and changes nothing.
@@ -31,13 +31,13 @@ struct Patterns {
 pub(crate) struct Held {
     // These names are part of the handover format.
     bytes: Vec<u8>,
-    /// How many of them belong to a secret that is already replaced.
+    /// The number of leading bytes that belong to an already masked secret.
     replaced: usize,
 }
 
 impl Mask {
     pub(crate) fn new(mut secrets: Vec<String>) -> Self {
-        // No process can be given a longer one.
+        // A longer secret cannot be passed to a process.
         secrets.retain(|secret| secret.len() <= VARIABLE_BYTES_MAX);
         let mut sorted: Vec<_> = secrets.iter().flat_map(|secret| forms(secret)).collect();
         sorted.sort();

@@ -1,4 +1,5 @@
-//! The agent's orders to an active run.
+//! Orders: the agent's requests that an active run stop, because of a cancellation, a shutdown or a lost
+//! lease.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 //! Carries a run's output into the log, one batch at a time.
 //!
-//! A job ends after its output is in the log. In an outage that delays nothing, since the end cannot be committed
-//! either. A full disk refuses output but accepts the end, so there a finished run gives up all but its last lines.
+//! A job finishes only after its output is in the log. In an outage that adds no delay, since the result
+//! cannot be committed either. With a full disk the cluster refuses output but accepts the result, so a
+//! finished run then drops all but its last lines.
 
 use std::future::Future;
 use std::io;
@@ -50,13 +51,13 @@ pub(crate) struct Pump {
     pub(crate) output: Output,
     /// The number of the first line that the cluster has not confirmed.
     next: u64,
-    /// The lines being appended. The answer counts lines, so a retry must send exactly these again.
+    /// The lines being appended. The reply is a line count, so a retry must resend exactly these lines.
     batch: Vec<Line>,
     append: Option<Append>,
     is_closed: bool,
     /// When a full disk first refused the current batch.
     full_since: Option<Instant>,
-    /// Whether `batch` is the shortened rest of the output, which is sent only once.
+    /// Whether `batch` is the truncated tail of the output, which is sent only once.
     is_tail: bool,
 }
 
@@ -151,7 +152,7 @@ type Append = Pin<Box<dyn Future<Output = Result<Appended, Lost>> + Send>>;
 
 /// The cluster's answer to a batch of lines.
 enum Appended {
-    /// The job now has this many.
+    /// The lines were appended. Holds the job's new line count.
     LineCount(u64),
     TooManyLines,
     DiskFull,
@@ -204,7 +205,7 @@ fn tail(job: JobId, mut lines: Vec<Line>) -> Vec<Line> {
     lines
 }
 
-/// Proposes the lines until the cluster answers. Sending them twice does no harm.
+/// Proposes the lines, retrying until the cluster replies. The command is idempotent.
 async fn append(channel: Channel, mut first: u64, lines: Vec<Line>) -> Result<Appended, Lost> {
     loop {
         let command = Command::AppendLines {

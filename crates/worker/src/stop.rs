@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn no_stop_timeout_is_sigkill_at_once() {
+    fn a_zero_stop_timeout_kills_immediately() {
         let start = Instant::now();
         let mut stop = Stop::new(start, Some(Duration::ZERO), Duration::ZERO);
         assert_eq!(stop.due(start), Due::Terminate);

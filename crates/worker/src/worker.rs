@@ -104,8 +104,8 @@ impl Worker {
         Ok((Self { agent, shutdown: Some(shutdown), handovers, config: sender, failure }, prepared))
     }
 
-    /// Adds the worker's state and runs to `parcel` for the next program. The worker then renews its lease no more,
-    /// and dropping it kills nothing. Dropping the parcel kills the runs.
+    /// Adds the worker's state and runs to `parcel` for the next program. The worker then stops renewing its
+    /// lease, and dropping it kills nothing. Dropping the parcel kills the runs.
     ///
     /// # Errors
     /// [`Error::Busy`] if a later attempt may succeed, or [`Error::Handover`]. The worker keeps working.

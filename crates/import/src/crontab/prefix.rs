@@ -9,7 +9,7 @@ use crate::shell::{self, Token};
 /// A wrapper that was stripped from a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Prefix {
-    /// A lock on `file`. If the lock is held, the run either gives up or waits indefinitely.
+    /// A lock on `file`. If another process holds it, the run is skipped (`gives_up`) or waits indefinitely.
     Lock {
         file: String,
         gives_up: bool,

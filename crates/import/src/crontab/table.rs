@@ -13,7 +13,7 @@ pub(super) struct Table<'a> {
     is_system: bool,
     /// The user of a personal crontab, if known.
     pub(super) owner: Option<String>,
-    /// What distinguishes its actions from those of the host's other crontabs: the owner or the file name.
+    /// The owner or file name, which keeps action names unique across the host's crontabs.
     pub(super) scope: Option<String>,
     pub(super) remarks: Vec<String>,
 }
@@ -78,7 +78,7 @@ impl<'a> Table<'a> {
         rests(&self.lines).filter_map(|rest| Some(self.user_and_command(rest)?.1))
     }
 
-    /// Returns whether it uses syntax that cronie has and Debian cron lacks.
+    /// Returns whether the crontab uses cronie-only syntax.
     pub(super) fn needs_cronie(&self) -> bool {
         let uses_cronie_syntax = |line: &Parsed<'_>| match line {
             Parsed::Variable(name, _) => name == "CRON_TZ" || name == "RANDOM_DELAY",

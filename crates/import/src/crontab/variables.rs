@@ -19,7 +19,7 @@ pub(super) struct Variables {
 #[derive(Debug)]
 struct Variable {
     value: String,
-    /// Where it was set, until an entry uses it.
+    /// The location of the assignment. Cleared once an entry uses the variable.
     unused_at: Option<String>,
 }
 

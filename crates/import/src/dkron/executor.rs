@@ -5,7 +5,8 @@ use crate::options::Source;
 use crate::plan::{Action, Unsupported, Value};
 use crate::shell;
 
-/// The options of every request: no `.curlrc`, the URL as it is written, and redirects as Go follows them.
+/// The curl options for every request: ignore `.curlrc`, disable URL globbing, and follow redirects as Go
+/// does.
 const CURL: [&str; 10] = [
     "curl",
     "--disable",
@@ -19,7 +20,7 @@ const CURL: [&str; 10] = [
     "9",
 ];
 
-/// Sets what the job `name` runs.
+/// Translates the executor of the job `name` into the action's command.
 pub(super) fn run(
     job: &mut Node,
     name: &str,
@@ -125,7 +126,7 @@ fn request(
         add(&["--header", header]);
     }
     if let Some(body) = &body {
-        // curl would add the content type of a form.
+        // By default curl would send a form content type.
         if !headers.iter().any(|header| header.to_ascii_lowercase().starts_with("content-type:")) {
             add(&["--header", "Content-Type:"]);
         }

@@ -61,7 +61,8 @@ pub(super) fn uses_a_zone(schedule: &str) -> bool {
     !schedule.starts_with("@every") && !schedule.contains("TZ=")
 }
 
-/// Returns the zone that fits the most jobs, or `None` for UTC. In a tie the smaller offset wins.
+/// Returns the zone that matches the most jobs' next runs, or `None` for UTC. In a tie the smaller offset
+/// wins.
 pub(super) fn infer<'a>(jobs: impl Iterator<Item = &'a Node>) -> Option<String> {
     let samples: Vec<_> = jobs.filter_map(Sample::of).take(ZONE_SAMPLES_MAX).collect();
     let written = samples.first()?.offset_hours;

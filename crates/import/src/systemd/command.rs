@@ -17,7 +17,7 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 /// One command of a service.
 struct Command {
     arguments: Vec<Argument>,
-    /// The shell syntax that handles its failure, if that does not fail the job.
+    /// The suffix, such as `|| true`, that keeps a failure of this command from failing the job.
     on_failure: &'static str,
 }
 
@@ -37,7 +37,7 @@ struct Reader<'a> {
     expanded_bytes: usize,
 }
 
-/// Sets what the action runs, as which user, in which directory and with which variables.
+/// Translates the service's commands, user, working directory and environment into action keys.
 pub(super) fn run(
     service: &mut Unit,
     manager: &Manager,
@@ -83,7 +83,7 @@ pub(super) fn run(
 }
 
 impl Reader<'_> {
-    /// Fills in the specifiers of `text`, which is all or part of the value of `entry`.
+    /// Expands the `%` specifiers in `text`, which is all or part of the value of `entry`.
     fn expand(&mut self, text: &str, entry: &Entry, home: Option<&str>) -> String {
         self.manager.expand(text, self.name.as_deref(), home).unwrap_or_else(|partly| {
             let why = "the value of a % specifier is not known; write it in its place";
@@ -242,13 +242,14 @@ impl Reader<'_> {
         }
     }
 
-    /// Fills in the variables of one word, which may become any number of arguments.
+    /// Expands the variables in one word, which may become any number of arguments.
     fn substitute(&mut self, word: &str, entry: &Entry) -> Vec<Argument> {
         if let Some(name) = words::split_variable(word) {
             let Some(value) = self.value(name, entry) else {
                 return vec![Argument { dynamic: format!("${name}"), text: String::new() }];
             };
-            // The value is split at spaces and quotes, and a backslash only protects the next character.
+            // systemd splits the value into words. Quotes group words, and a backslash escapes the next
+            // character.
             return shell::split(&value).into_iter().map(Argument::of_text).collect();
         }
         let mut argument = Argument::default();
@@ -290,12 +291,12 @@ impl Reader<'_> {
 }
 
 impl Command {
-    /// Returns whether it can run without a shell.
+    /// Returns whether the command can run without a shell.
     fn is_plain(&self) -> bool {
         self.on_failure.is_empty() && self.arguments.iter().all(|one| one.dynamic.is_empty())
     }
 
-    /// Returns it as a line of a script.
+    /// Formats the command as a line of a shell script.
     fn line(&self) -> String {
         let words: Vec<_> = self.arguments.iter().map(Argument::for_shell).collect();
         // The shell's own `echo` and `kill` differ from the programs.

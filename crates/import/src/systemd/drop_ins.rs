@@ -1,4 +1,4 @@
-//! Drop-in files, which change the unit that their directory is named after.
+//! Drop-in files (`NAME.d/*.conf`), which override settings of the unit `NAME`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use super::unit::Unit;
 /// All drop-ins of an import.
 #[derive(Debug, Default)]
 pub(super) struct DropIns {
-    /// By the name of the directory without `.d`, and then by the name of the file.
+    /// The drop-ins, keyed by directory name without `.d`, and then by file name.
     all: BTreeMap<String, BTreeMap<String, Unit>>,
     /// The directories that have applied to some unit.
     used: BTreeSet<String>,
@@ -25,8 +25,8 @@ impl DropIns {
         drop_ins
     }
 
-    /// Appends the settings of a unit's drop-ins in the order of their file names. Of two files with one name,
-    /// that in the more specific directory wins.
+    /// Appends the settings of a unit's drop-ins, ordered by file name. If two files have the same name, the
+    /// one in the more specific directory wins.
     pub(super) fn apply(&mut self, unit: &mut Unit) {
         let Some((stem, kind)) = unit.name.as_deref().and_then(|name| name.rsplit_once('.')) else {
             return;

@@ -41,10 +41,11 @@ impl Manager {
         }
     }
 
-    /// Fills in the specifiers of the unit `name`. `home` stands for `%h` if the home directory is not known.
+    /// Expands the specifiers for the unit `name`. `home` is the fallback for `%h` if the home directory is
+    /// unknown.
     ///
     /// # Errors
-    /// The text with the specifiers that have no known value left as they are.
+    /// Returns the partly expanded text if a specifier has no known value.
     pub(super) fn expand(
         &self,
         text: &str,

@@ -68,8 +68,8 @@ impl Unit {
         self.all(section, key).pop()
     }
 
-    /// Removes the triggers that an empty `OnCalendar=`, `OnBootSec=` and so on resets. Any one of them
-    /// resets all.
+    /// Applies trigger resets: an empty `OnCalendar=`, `OnBootSec=` or similar removes all earlier triggers,
+    /// of any kind.
     pub(super) fn reset_triggers(&mut self) {
         let is_trigger = |entry: &Entry| {
             let key = entry.key.as_str();
@@ -149,7 +149,7 @@ pub(super) fn units(source: &Source, problems: &mut Vec<String>) -> Vec<Unit> {
     placed.filter(|unit| !unit.entries.is_empty()).collect()
 }
 
-/// Joins `line` with those that a trailing backslash continues it on. Returns the number of the last one.
+/// Joins `line` with its backslash continuation lines. Returns the text and the last line's number.
 fn continued<'a>(
     line: &str,
     mut last: usize,

@@ -40,7 +40,7 @@ pub(super) fn split(value: &str) -> Option<Words> {
     Some(words)
 }
 
-/// Takes the first word off `rest`, and returns it with whether all its escapes are known.
+/// Removes the first word from `rest`. Returns the word, and whether all of its escapes were recognized.
 fn take_word(rest: &mut &str) -> Option<(String, bool)> {
     let (mut bytes, mut is_known, mut quote) = (Vec::new(), true, None);
     let mut chars = rest.chars();
@@ -130,12 +130,12 @@ pub(super) fn pieces(word: &str) -> Vec<Piece<'_>> {
     pieces
 }
 
-/// An argument whose variables are filled in as far as their values are known.
+/// A command argument. Known variables are expanded, and the others are left for the shell.
 #[derive(Debug, Default)]
 pub(super) struct Argument {
-    /// The shell syntax up to the last variable that only the running job knows.
+    /// The quoted shell text up to and including the last variable that is expanded at run time.
     pub(super) dynamic: String,
-    /// The text after that.
+    /// The literal text that follows `dynamic`.
     pub(super) text: String,
 }
 
@@ -152,7 +152,7 @@ impl Argument {
         self.dynamic.extend(["\"${", name, "}\""]);
     }
 
-    /// Returns it as a word of a shell script.
+    /// Formats the argument as a shell word.
     pub(super) fn for_shell(&self) -> String {
         if self.text.is_empty() && !self.dynamic.is_empty() {
             return self.dynamic.clone();

@@ -1,4 +1,4 @@
-//! Imported jobs of Kubernetes and Dkron do what they did there.
+//! Tests that imported Kubernetes and Dkron jobs keep their behavior.
 
 use super::*;
 
@@ -86,7 +86,7 @@ fn aliases_and_variables_expand_within_limits() {
 }
 
 #[test]
-fn the_next_run_shows_the_zone_of_the_server() {
+fn the_server_zone_is_inferred_from_the_next_run() {
     for (next, zone) in [
         ("2027-01-04T09:00:00Z", Some("Etc/GMT-9")),
         ("2027-01-04T18:00:00-10:00", Some("Etc/GMT+10")),

@@ -1,4 +1,4 @@
-//! Imported crontab entries do what they did under cron.
+//! Tests that imported crontab entries behave as they did under cron.
 
 use super::*;
 
@@ -45,7 +45,7 @@ fn a_command_always_starts_in_the_home_directory() {
 }
 
 #[test]
-fn a_command_has_the_settings_of_cron() {
+fn a_command_gets_crons_defaults() {
     let applied = crontab("MAILTO=\"\"\n@daily /bin/a &");
     let action = applied.action();
     let variables = [("MAILTO", ""), ("PATH", "/usr/bin:/bin"), ("SHELL", "/bin/sh")];
@@ -118,7 +118,7 @@ fn the_user_comes_from_the_path_or_the_column_names() {
 }
 
 #[test]
-fn an_anacrontab_is_refused_by_name() {
+fn an_anacrontab_gets_a_specific_error() {
     for line in ["1\t10\tnotes.daily\t/opt/tidy --all --quiet", "@monthly 20 notes /opt/pack"] {
         assert!(import_error(Tool::Crontab, line).contains("is an anacrontab entry"), "{line}");
     }

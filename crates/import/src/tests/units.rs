@@ -1,4 +1,4 @@
-//! Imported services do what they did under systemd.
+//! Tests that imported services behave as they did under systemd.
 
 use super::*;
 
@@ -19,7 +19,7 @@ fn a_system_unit_runs_as_root_with_sbin_in_its_path() {
 }
 
 #[test]
-fn a_user_unit_runs_as_its_user_at_home() {
+fn a_user_unit_runs_in_its_users_home() {
     let units = |dir: &str| {
         format!(
             "# {dir}/systemd/user/a.timer\n[Timer]\nOnCalendar=daily\n\
@@ -77,7 +77,7 @@ fn a_timer_without_a_schedule_gets_a_warning() {
 }
 
 #[test]
-fn arguments_are_those_that_systemd_passed() {
+fn arguments_are_expanded_as_in_systemd() {
     let variables = "Environment=A=old \"B=x 'y z'\" F=%%Y\nEnvironment=A=* S={secret:a}";
     for (arguments, printed) in [
         (r"'.*\.tmp' 'a\x2db' %%h %N", r"[.*\.tmp][a-b][%h][a]"),

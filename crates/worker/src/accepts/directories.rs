@@ -81,7 +81,7 @@ fn check_variables(environment: &BTreeMap<String, String>) -> Result<(), String>
     }
 }
 
-/// Returns whether the path means the same to the worker and to the job, and stays below its own prefixes.
+/// Returns whether the path is absolute, has no `..`, and resolves the same way for the worker and the job.
 fn is_plain(path: &Path) -> bool {
     path.is_absolute()
         && !path.components().any(|part| part == Component::ParentDir)
@@ -89,8 +89,8 @@ fn is_plain(path: &Path) -> bool {
         && !path.starts_with("/dev/fd")
 }
 
-/// Returns the location of `program` if it is a link straight to `file`. Executing that link keeps `$0`, by which
-/// some scripts decide what to do.
+/// Returns the path of `program` if it is a direct symlink to `file`. Executing the symlink preserves `$0`,
+/// which some scripts dispatch on.
 fn direct_link(program: &Path, file: &Path) -> Option<PathBuf> {
     let dir = program.parent()?.canonicalize().ok()?;
     let link = dir.join(program.file_name()?);

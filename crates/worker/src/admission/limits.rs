@@ -9,11 +9,11 @@ pub(super) const BUSY_MIN: usize = 2;
 /// only lengthens the queue in which a replica's syncs wait.
 pub(super) const BUSY_MIN_IO: usize = 1;
 
-/// The limit does not grow for this long after I/O pressure. A writer fills the page cache before it
-/// reaches the disk, so a short calm proves nothing.
+/// The limit does not grow for this long after I/O pressure. Writes fill the page cache before they reach the
+/// disk, so a short period without pressure is misleading.
 pub(super) const IO_HOLD: Duration = Duration::from_secs(2);
 
-/// The most busy runs per core. A run counts as busy from a quarter of a core on.
+/// The most busy runs per core. A run that uses at least a quarter of a core counts as busy.
 pub(super) const BUSY_PER_CORE: usize = 4;
 
 /// The period over which pressure is measured and the limit is adjusted.
@@ -37,11 +37,11 @@ pub(super) const HEAVY_CPU: Duration = Duration::from_millis(50);
 /// A run that has not slept by this age is heavy too: it waits for the disk or for a CPU.
 pub(super) const HEAVY_AGE: Duration = Duration::from_secs(1);
 
-/// Extra slots that light runs can earn. They let short jobs share log entries, and they are also the
-/// most heavy jobs by which a worker can be surprised.
+/// Extra slots that light runs can earn. They let short jobs share log entries. This also bounds how many
+/// heavy jobs can start at once before the worker detects them.
 pub(super) const BONUS_MAX: usize = 16;
 
-/// Further slots for jobs that end at once and use nothing: a full claim.
+/// Extra slots for built-in jobs that finish immediately and use no resources. Enough for a full claim.
 pub(super) const INSTANT_BONUS_MAX: usize = 256;
 
 /// Extra slots lapse after this long without a light run.
@@ -66,22 +66,22 @@ pub(super) const SAMPLE_PAUSE_MIN: Duration = Duration::from_millis(10);
 /// The longest pause between samples of one run, unless there are very many.
 pub(super) const SAMPLE_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// That pause is at least this much per run, so that thousands of idle runs cost little to watch.
+/// The sampling interval may grow by this much per run, so that thousands of idle runs are cheap to monitor.
 pub(super) const SAMPLE_PAUSE_PER_RUN: Duration = Duration::from_millis(4);
 
-/// Processes and threads of one run that a sample reads.
+/// The most processes and threads that one sample reads per run.
 pub(super) const SAMPLE_TASKS_MAX: usize = 512;
 
 /// The memory expected of any run: a guardian, a shell and a small program.
 pub(super) const RUN_BYTES_MIN: u64 = 8 << 20;
 
-/// The part of all memory that is left free for the replica and the page cache.
+/// Total memory divided by this is reserved for the replica and the page cache.
 pub(super) const RESERVE_PART: u64 = 10;
 
 /// The largest such reserve.
 pub(super) const RESERVE_BYTES_MAX: u64 = 4 << 30;
 
-/// The reserve is at most this many times a run, so that small jobs still start on a full host.
+/// The reserve is capped at this multiple of a run's size, so that small jobs still start on a full host.
 pub(super) const RESERVE_RUNS_MAX: u64 = 16;
 
 /// A run is expected to grow to its action's usual size within this time.
@@ -91,6 +91,6 @@ pub(super) const GROWTH_TIME: Duration = Duration::from_mins(1);
 /// again then.
 pub(super) const SIZE_LIFETIME: Duration = Duration::from_secs(10);
 
-/// The last run that fits starts only after this long without a start: other workers on the machine
-/// may count on the same memory.
+/// When only one more run fits, the worker waits this long after its previous start. Other workers on the
+/// machine may be counting on the same memory.
 pub(super) const LAST_FIT_PAUSE: Duration = Duration::from_secs(2);

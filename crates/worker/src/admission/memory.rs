@@ -54,7 +54,8 @@ impl Memory {
         usize::try_from(slots).unwrap_or(usize::MAX)
     }
 
-    /// Returns the actions of which no further run fits, the largest first if there are too many.
+    /// Returns the actions whose next run would not fit into memory. If there are too many, returns the
+    /// largest.
     pub(super) fn oversized(&self, now: Instant) -> BTreeSet<String> {
         let Some(space) = self.uncommitted(now) else { return BTreeSet::new() };
         let mut all: Vec<_> =
@@ -73,7 +74,7 @@ impl Memory {
         Some(Space { free_bytes: space.free_bytes.saturating_sub(growth.sum()), ..space })
     }
 
-    /// Returns whether there is no run, and no recent one.
+    /// Returns whether there are no active or recent runs.
     pub(super) fn is_empty(&self) -> bool {
         self.sizes.is_empty()
     }

@@ -74,7 +74,8 @@ impl Sampler {
             let root = roots.lock().get(&lease).copied().filter(|_| self.has_children_files);
             (lease, root.and_then(usage))
         });
-        // Runs first: memory that one takes in between is then counted twice rather than not at all.
+        // Sample the runs first. Memory that a run allocates in between is then counted twice instead of
+        // missed.
         let runs = runs.collect();
         let memory = machine_memory().map(|machine| self.memory_cgroups.narrow(machine));
         Sample { stalls: Stalls::read(), memory, runs }

@@ -85,7 +85,7 @@ fn busy_runs_ramp_up_to_a_limit_set_by_the_cores() {
 }
 
 #[test]
-fn pressure_shrinks_the_limit_and_is_named() {
+fn pressure_shrinks_the_limit() {
     for bottleneck in [Bottleneck::Cpu, Bottleneck::Memory, Bottleneck::Io] {
         let mut machine = Machine::new(8);
         machine.run("a", COMPUTING, Duration::from_secs(4));
@@ -100,7 +100,7 @@ fn pressure_shrinks_the_limit_and_is_named() {
 }
 
 #[test]
-fn the_limit_grows_only_after_the_disk_has_been_calm() {
+fn the_limit_grows_only_after_io_pressure_ends() {
     let mut machine = Machine::new(8);
     machine.pressure = Some(Bottleneck::Io);
     machine.run("a", COMPUTING, HEAVY_AGE * 7 / 4);

@@ -114,7 +114,7 @@ impl Declared {
         self.accepted.iter().filter(move |(name, _)| runs(name))
     }
 
-    /// Returns which actions of its own file this worker cannot run.
+    /// Returns the result of checking which local actions this worker cannot run.
     pub(super) fn own(&self) -> &OwnVerdicts {
         &self.own
     }
@@ -165,8 +165,8 @@ impl Declared {
         Some(DeclaredOffer { number: self.catalog_number, refused: Arc::new(refused) })
     }
 
-    /// Returns as many of the actions that it cannot run as fit. Jobs of the rest are claimed and fail, so
-    /// those whose `where` excludes this worker come last.
+    /// Returns the actions that this worker cannot run, up to `free_bytes`. Jobs of unreported actions are
+    /// claimed and fail, so actions whose `where` already excludes this worker come last.
     fn unable_within(&self, mut free_bytes: usize) -> impl Iterator<Item = (String, String)> {
         let (for_others, own): (Vec<_>, Vec<_>) =
             self.unable.iter().partition(|(name, _)| self.for_others.contains(*name));
@@ -457,7 +457,7 @@ mod tests {
     }
 
     #[test]
-    fn many_actions_that_it_cannot_run_do_not_stop_the_rest() {
+    fn many_unrunnable_actions_do_not_block_the_offer() {
         let mut declared = Declared::default();
         declared.take(refreshed(1, &[("a", Ok(()))]));
         for number in 0..10_000 {

@@ -23,11 +23,12 @@ use crate::proc::RunId;
 pub(super) struct Disconnects {
     /// The runs with a timeout, from their claim until the cluster has their result.
     kept: BTreeMap<LeaseId, Kept>,
-    /// The running runs that were ordered to die because their time was up.
+    /// The active runs that are being killed because the lease or their `disconnect_timeout` has expired.
     killed: BTreeSet<LeaseId>,
     /// Lost runs that are reported as soon as none of their processes is left.
     lost: Vec<RunId>,
-    /// Only remote workers have to prove that their earlier runs have ended.
+    /// The persisted claim count, with which a remote worker proves that its earlier runs have ended. `None`
+    /// for a replica's worker.
     pub(super) claims: Option<Arc<ClaimCount>>,
 }
 
@@ -49,7 +50,7 @@ impl Disconnects {
         }
     }
 
-    /// Notes a run's timeout. Zero means that the run ends with the lease.
+    /// Records a run's `disconnect_timeout`. Zero means that the run ends with the lease.
     pub(super) fn add(&mut self, lease: LeaseId, timeout: Duration, has_guardian: bool) {
         if !timeout.is_zero() {
             self.kept.insert(lease, Kept { timeout, has_guardian, kill_at: None });
@@ -71,7 +72,7 @@ impl Disconnects {
         self.lost.clear();
     }
 
-    /// Checks that no lost run waits to be reported.
+    /// Returns whether all lost runs have been reported.
     pub(super) fn is_reported(&self) -> bool {
         self.lost.is_empty() && self.killed.is_empty()
     }
@@ -88,7 +89,7 @@ impl Disconnects {
 }
 
 impl Agent {
-    /// Checks whether this epoch is worth keeping after the lease has lapsed.
+    /// Returns whether the worker should stay in this epoch after its lease has expired.
     pub(super) fn outlives_lease(&self) -> bool {
         !self.disconnects.kept.is_empty() || matches!(self.phase, Phase::Disconnected(_))
     }

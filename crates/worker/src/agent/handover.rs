@@ -1,4 +1,5 @@
-//! The agent's part of an upgrade: handing its runs to the next program, and adopting those of the previous one.
+//! The agent's part of an in-place upgrade: it hands its runs to the next program (the new executable), or
+//! adopts the runs of the previous one.
 //!
 //! A handover needs every run parked, every result reported, and a renewal confirmed after that, so that the next
 //! program has nearly a whole lease to start in. The agent claims nothing meanwhile, so it gives up quickly and
@@ -44,7 +45,7 @@ pub(super) struct Outgoing {
     give_up_at: Instant,
     arrivals: mpsc::UnboundedReceiver<Parked>,
     parked: BTreeMap<LeaseId, Parked>,
-    /// When only the last renewal was still missing.
+    /// When the handover became ready, apart from the final lease renewal.
     ready_at: Option<Boottime>,
 }
 

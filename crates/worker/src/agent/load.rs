@@ -17,10 +17,10 @@ use crate::config::Config;
 /// A worker is saturated if it could claim nothing for most of this period.
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// A report is repeated this often, so that it outlives two lost repeats.
+/// The interval between saturation reports. It is a third of their TTL, to tolerate lost reports.
 const REPEAT_PAUSE: Duration = Duration::from_millis(SATURATION_TTL.as_ms() / 3);
 
-/// The load of the machine, and what the cluster knows of it.
+/// The machine's load, and the saturation last reported to the cluster.
 pub(super) struct Load {
     pub(super) admission: Admission,
     /// `None` in a simulation.
@@ -29,7 +29,7 @@ pub(super) struct Load {
     pub(super) tasks: JoinSet<LoadEvent>,
     is_sampling: bool,
     is_reporting: bool,
-    /// The time since which no job could be claimed.
+    /// When admission control began to block claims. `None` while they are allowed.
     blocked_since: Option<Instant>,
     /// The current period. It begins when a claim is blocked.
     period: Option<Period>,
@@ -72,7 +72,7 @@ impl Load {
         }
     }
 
-    /// Returns when the agent has to wake for the load.
+    /// Returns when the next sample is due or the current period ends.
     pub(super) fn due(&self) -> Option<Instant> {
         let sample = self.admission.sample_due(self.blocked_since).filter(|_| !self.is_sampling);
         sample.into_iter().chain(self.period.as_ref().map(|period| period.end)).min()
@@ -96,7 +96,8 @@ impl Load {
         }
     }
 
-    /// Admission counts on an action again before the cluster stops skipping it.
+    /// Updates the set of actions that do not fit into memory. On a change, admission control assumes that no
+    /// action is skipped until the cluster confirms the new set.
     fn set_oversized(&mut self, now: Instant) {
         let oversized = self.admission.oversized(now);
         if oversized != self.oversized {
@@ -134,7 +135,7 @@ impl Load {
 }
 
 impl Agent {
-    /// Takes a sample and reports saturation, as far as they are due.
+    /// Takes a sample and reports saturation, if either is due.
     pub(super) fn watch_load(&mut self, now: Instant) {
         self.load.track(now);
         self.sample_load(now);
@@ -159,8 +160,8 @@ impl Agent {
         }
     }
 
-    /// A failed report is harmless and is not retried before the next repeat. That includes a cluster
-    /// whose replicas are too old to understand it.
+    /// Reports saturation if it has changed or the last report needs a refresh. A failure is harmless and is
+    /// not retried early, including when the replicas are too old to support the command.
     fn report_load(&mut self, now: Instant) {
         let (Phase::Active(epoch), load) = (self.phase, &mut self.load) else { return };
         let (report, previous) = (load.saturation(), load.reported.as_ref());

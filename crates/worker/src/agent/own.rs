@@ -1,4 +1,4 @@
-//! Finds the actions of the worker's own file that it cannot run. The cluster assigns it none of their jobs.
+//! Finds the local actions that this worker cannot run, so that the cluster does not assign it their jobs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,11 +9,11 @@ use stint_declare::Action;
 use crate::container::Containers;
 use crate::feasible::Abilities;
 
-/// The result of checking the actions of the worker's own file.
+/// The result of checking the worker's local actions.
 #[derive(Debug, Default)]
 pub(super) struct OwnVerdicts {
-    /// The actions that it cannot run, with the reasons. Jobs of those that do not fit the limit are claimed
-    /// and fail.
+    /// The actions that this worker cannot run, with the reasons. Actions beyond the size limit are omitted,
+    /// so their jobs are claimed and fail.
     pub(super) unable: BTreeMap<String, String>,
     /// Whether a later check can differ without a reload.
     pub(super) may_change: bool,
@@ -30,7 +30,8 @@ impl OwnVerdicts {
         for (name, action) in actions {
             let verdict = abilities.check(action);
             found.may_change |= verdict.may_change;
-            // A container action without an engine is a mistake in the same file, so its jobs fail with advice.
+            // A container action without an engine is a configuration error, so let its jobs fail with a
+            // hint.
             let unfenced = containers.socket.as_ref().and_then(|_| containers.offers(action).err());
             if let Some(reason) = unfenced.or(verdict.obstacle)
                 && let Some(rest) = free_bytes.checked_sub(name.len() + reason.len())

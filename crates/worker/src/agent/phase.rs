@@ -60,7 +60,7 @@ pub(super) struct Renewal {
     pub(super) at: Instant,
     /// Whether the lease of this epoch has begun.
     has_begun: bool,
-    /// Since when its registration is refused because the previous epoch still has a lease.
+    /// When the cluster first refused the registration because the previous epoch still had a lease.
     in_use_since: Option<Instant>,
 }
 

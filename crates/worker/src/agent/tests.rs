@@ -132,7 +132,7 @@ async fn an_unkillable_run_does_not_block_shutdown() {
 }
 
 #[tokio::test]
-async fn an_agent_that_crashes_kills_what_it_runs() {
+async fn dropping_the_agent_kills_its_runs() {
     let Fixture { mut agent, .. } = fixture().await;
     agent.renewed(Boottime::now());
     let (link, guardian) = link();

@@ -1,4 +1,4 @@
-//! Gives the worker and its guardians CPU, memory and I/O before its runs.
+//! Prioritizes the worker and its guardians over runs for CPU, memory and I/O.
 //!
 //! With version 2 they are siblings of the runs and get the highest weights. With version 1 they stay
 //! outside the worker's directory, so that all runs together weigh as much as one process.
@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 
 use super::Member;
 
-/// The highest weights. A run has 100, so the worker keeps over a quarter of the machine against 256.
+/// The maximum weights. A run's weight is 100, so the worker keeps over a quarter of the machine even against
+/// 256 runs.
 const WEIGHTS: [(&str, &str); 3] =
     [("cpu.weight", "10000"), ("io.weight", "default 10000"), ("io.bfq.weight", "1000")];
 
@@ -41,7 +42,7 @@ pub(super) fn protect(own: &Path, worker: &Path, guardians: &Path) {
     }
 }
 
-/// Returns the setting that makes an action's `nice` count between the cgroups of runs.
+/// Returns the cgroup CPU weight that corresponds to an action's `nice`.
 pub(super) fn of_run(member: &Member, nice: i32) -> (PathBuf, String) {
     if member.is_unified {
         return (member.dir.join("cpu.weight.nice"), nice.to_string());

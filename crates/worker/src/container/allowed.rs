@@ -23,8 +23,8 @@ pub struct Containers {
     pub networks: Vec<String>,
     /// How long an unused image that the worker has pulled is kept.
     pub keep_images: Duration,
-    /// Whether a container may run only if the kernel kills it with its guardian. `None` requires that of a
-    /// worker that has the privilege for it.
+    /// Whether a container may run only if the kernel kills it when its guardian dies. `None` requires this
+    /// only if the worker has `CAP_SYS_PTRACE`.
     pub require_fencing: Option<bool>,
 }
 
@@ -96,7 +96,7 @@ impl Containers {
     /// Removes the containers that the stopped worker with this data directory has left running.
     ///
     /// # Errors
-    /// The first failure to read the notes or to remove a container. All containers are tried.
+    /// The first failure to read the run records or to remove a container. All containers are tried.
     pub fn remove_leftovers(data_dir: &Path) -> std::io::Result<()> {
         crate::orphans::remove_containers(data_dir)
     }

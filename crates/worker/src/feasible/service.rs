@@ -1,4 +1,4 @@
-//! The systemd service that this process is, if any, and the privileges that it has.
+//! Detects whether this process is a systemd service, and which privileges it has.
 
 use std::fs;
 use std::sync::LazyLock;
@@ -16,7 +16,7 @@ static SERVICE: LazyLock<Option<(String, bool)>> = LazyLock::new(|| {
     Some((name, is_protected || no_new_privs().unwrap_or(false)))
 });
 
-/// Returns the name of the service whose main process this is.
+/// Returns the service's name, if this is the main process of a systemd service.
 pub(crate) fn name() -> Option<&'static str> {
     SERVICE.as_ref().map(|(name, _)| name.as_str())
 }
@@ -26,7 +26,7 @@ pub(crate) fn sandbox() -> Option<&'static str> {
     SERVICE.as_ref().filter(|(_, has_sandbox)| *has_sandbox).map(|(name, _)| name.as_str())
 }
 
-/// Names the sandbox after a reason, because it may be the cause.
+/// Appends the name of the service's sandbox, if any, to a failure reason, because it may be the cause.
 pub(crate) fn with_sandbox(reason: String) -> String {
     match sandbox() {
         Some(unit) => format!("{reason} (in the sandbox of {unit})"),

@@ -30,7 +30,7 @@ pub(crate) struct Worker {
     pub(crate) last_lease: u64,
     pub(crate) offer_number: u64,
     pub(crate) runs: Vec<Run>,
-    /// By lease, for the runs that have one.
+    /// The `disconnect_timeout` of each run that has one, by lease.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) disconnect_timeouts_ms: BTreeMap<u64, u64>,
 }
@@ -252,7 +252,7 @@ impl From<Time> for Boottime {
     }
 }
 
-/// An instant in the past becomes the present, in both directions.
+/// Converts between the two clocks. In both directions, a past instant is clamped to now.
 impl From<Instant> for Time {
     fn from(at: Instant) -> Self {
         Boottime::now().plus(at.saturating_duration_since(Instant::now())).into()

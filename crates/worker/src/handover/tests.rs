@@ -1,4 +1,4 @@
-//! The formats that one build promises to the next.
+//! Tests that the handover formats stay compatible across builds.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};

@@ -38,7 +38,7 @@ impl From<String> for Failure {
     }
 }
 
-/// Sends a message. With `can_wait`, a receiver that is deferred fails the attempt instead of being left out.
+/// Sends a message. With `can_wait`, a deferred recipient fails the attempt instead of being skipped.
 pub(super) async fn send(
     mail: &Mail,
     permit: &Permit,

@@ -68,7 +68,7 @@ impl Message {
         let count = if *folded > 1 { format!(" (the last of {folded})") } else { String::new() };
         let host = &self.what.host;
         let on = if host.is_empty() { String::new() } else { format!(" on {host}") };
-        // A message that was held back or retried must not leave a stale state as the last word.
+        // A delayed or retried message must mention the current state, since it may be the last one received.
         let since = match (self.what.is_failing, is_condition) {
             (false, true) if self.is_failure() => ", resolved since",
             (true, true) if self.is_success() => ", but it is back",

@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_without_end_takes_bounded_memory() {
+    fn an_endless_line_takes_bounded_memory() {
         let mut splitter = Splitter::new(Stream::Err, 100);
         for _ in 0..1_000 {
             let mut lines = Vec::new();

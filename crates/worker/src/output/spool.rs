@@ -55,7 +55,8 @@ impl Spool {
         }
     }
 
-    /// Notes that the cluster accepts output, with `bytes` still buffered. Returns a note if lines were dropped.
+    /// Records that a batch was taken, with `bytes` still buffered. Returns a note for the output if lines
+    /// were dropped.
     pub(super) fn taken(&mut self, bytes: usize) -> Option<Line> {
         self.taken_at = Instant::now();
         self.shrink_to(bytes);

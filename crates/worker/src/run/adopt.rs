@@ -83,7 +83,7 @@ impl Running {
         })
     }
 
-    /// Lets go of the run without killing it or removing its result file.
+    /// Releases the run without killing it or removing its result file.
     pub(crate) fn release(self) {
         self.guardian.process.release();
         std::mem::forget(self.result_file);

@@ -1,4 +1,4 @@
-//! Following a started process to its end, in the program that started it or in a later one.
+//! Supervises a started process until it ends, including across an upgrade.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::handover::{Files, Ticket};
 use crate::orders::Orders;
 use crate::stop::Stop;
 
-/// The reason of a job that the kernel has killed.
+/// The failure reason for a job that the kernel's OOM killer has killed.
 const OUT_OF_MEMORY: &str = "out of memory: the kernel killed it at the action's `memory` limit, or because the worker ran short";
 
 /// A process that is running a job.
@@ -28,12 +28,12 @@ pub(super) struct Followed<'a> {
     pub(super) background: Background,
 }
 
-/// The state of a run after its first process has ended or answered.
+/// The state of a run after its first process has exited, or a warm process has replied.
 struct Finished {
     finish: RunOutcome,
-    /// Whether the lease is still the worker's.
+    /// Whether the worker still holds the lease.
     has_lease: bool,
-    /// Whether the end of the lease has killed the run.
+    /// Whether lease expiry killed the run.
     is_lapsed: bool,
     /// `None` for a warm process that waits for another job.
     rest: Option<Descendants>,
@@ -77,7 +77,8 @@ impl Followed<'_> {
         }
         let mut exit = exit(finished.finish, &stop);
         if is_out_of_memory {
-            // A failed job's result is shown as its reason. One that the job has written replaces this.
+            // A failed job's result is shown as its reason. A result that the job wrote itself takes
+            // precedence.
             context.put_result(job_run_id.lease, JobResult::Inline(OUT_OF_MEMORY.into()));
         }
         let cause = is_out_of_memory.then(|| OUT_OF_MEMORY.to_owned());
@@ -117,7 +118,7 @@ impl Followed<'_> {
                         Ended::Signal(signal) => Background::AfterSignal(signal),
                     };
                     let waited = self.until_background_ends(&mut finished.finish, orders).await?;
-                    // The guardian does not report whether the end of the lease killed them.
+                    // The guardian does not report whether lease expiry killed the background processes.
                     finished.is_lapsed = waited.1 != Descendants::Spare && lease.may_have_killed();
                     waited
                 }

@@ -29,8 +29,8 @@ pub(crate) struct Guardian {
     /// The run ID of its record. For a warm process, that of its first job.
     pub(super) run_id: RunId,
     pub(super) has_own_pids: bool,
-    /// The timeout that its kill time includes. A guardian never moves that time back, so it can be reused
-    /// only for runs with the same timeout.
+    /// The timeout that is added to the guardian's kill deadline. That deadline never moves earlier, so the
+    /// guardian can be reused only for runs with the same timeout.
     pub(super) disconnect_timeout: Duration,
     pub(super) _guarded: Subscription,
 }

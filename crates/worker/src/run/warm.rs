@@ -54,9 +54,9 @@ struct Reuse {
 enum Turn {
     Working,
     Answered,
-    /// It has closed the socket, so its exit status is the job's.
+    /// The process closed the socket without replying, so its exit status is the job's.
     Silent,
-    /// It has closed the socket without reading the job.
+    /// The process closed the socket without reading the job.
     Deaf,
 }
 

@@ -1,4 +1,4 @@
-//! Connects to a host with several addresses, of which some may never answer.
+//! Connects to a host with several addresses, some of which may be unreachable.
 //!
 //! Attempts are staggered as in RFC 8305: a silent address delays the next one only briefly, and a slow one can
 //! still win.

@@ -15,7 +15,7 @@ async fn cancel(cluster: &TestCluster, job: JobId) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_canceled_job_is_ended() {
+async fn a_canceled_job_is_stopped() {
     let cluster = TestCluster::new().await;
     let file = cluster.node.dir.path().join("pid");
     let worker =

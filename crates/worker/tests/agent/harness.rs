@@ -116,7 +116,7 @@ pub(crate) struct TestCluster {
 
 impl TestCluster {
     pub(crate) async fn new() -> Self {
-        let (node, listener) = Node::of_cluster(1).pop().expect("one site");
+        let (node, listener) = Node::of_cluster(1).pop().expect("one node");
         let replica = node.start(listener).await;
         Self { node, replica }
     }

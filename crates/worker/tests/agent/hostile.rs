@@ -122,7 +122,7 @@ async fn cancel(cluster: &TestCluster, job: JobId) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_of_a_hostile_job_outlives_it() {
+async fn no_process_outlives_a_hostile_job() {
     run_hostile_jobs(Some(false)).await;
 }
 
@@ -240,7 +240,7 @@ async fn a_gigabyte_line_is_truncated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_process_is_confined_as_its_action_says() {
+async fn a_process_gets_its_actions_limits() {
     let script = "id -un; id -gn; id -Gn; umask; nice; ulimit -n; ulimit -t; \
                   sh -c 'ulimit -Ht'; grep ^SigBlk /proc/self/status; \
                   cat /proc/self/oom_score_adj; readlink /proc/self/fd/0";
@@ -314,7 +314,7 @@ async fn an_unenforceable_limit_reports_its_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_run_that_takes_too_much_memory_is_ended() {
+async fn a_run_over_its_memory_limit_is_killed() {
     let cluster = TestCluster::new().await;
     let mut config = cluster.node.config(&[]);
     let mut hungry = shell("exec perl -e '$x = \"x\" x 300_000_000; print length $x'");

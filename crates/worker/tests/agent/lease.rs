@@ -96,7 +96,7 @@ fn spawn_leftover(cluster: &TestCluster, lease: u64, escaped: &Path) -> Child {
     let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").expect("a boot id");
     // The worker was killed before it recorded the PID.
     let note = format!("job {job}\nboot {boot}");
-    std::fs::write(notes.join(lease.to_string()), note).expect("a note");
+    std::fs::write(notes.join(lease.to_string()), note).expect("a run record");
     std::process::Command::new("sh")
         .args(["-c", &script])
         .env("STINT_LEASE", lease.to_string())

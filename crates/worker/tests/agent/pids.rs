@@ -60,7 +60,7 @@ async fn killing_the_guardian_kills_its_namespace() {
     eventually("there is a pipe", || async { pipe.exists().then_some(()) }).await;
     let held = std::fs::File::open(&pipe).expect("a pipe");
     job_when(&cluster.replica, job, |job| job.line_count == 1).await;
-    let guardian = guardian(&cluster).expect("a note");
+    let guardian = guardian(&cluster).expect("a run record");
     let killed = std::process::Command::new("kill").args(["-9", &guardian]).status();
     assert!(killed.expect("kill").success());
     let read = tokio::task::spawn_blocking(move || std::io::read_to_string(held));
