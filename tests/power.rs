@@ -26,7 +26,7 @@ const CUTS_PER_CLUSTER: usize = 10;
 /// Number of clusters that run in parallel.
 const PARALLEL_CLUSTERS: usize = 3;
 
-/// Limit on the number of clusters, as a multiple of the number needed if every cut counts.
+/// Limit on the number of clusters, as a multiple of the number needed if no power cut has to be repeated.
 const CLUSTERS_MAX_FACTOR: usize = 3;
 
 /// A cut counts as simultaneous if all disks are shut down within this time.

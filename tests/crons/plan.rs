@@ -72,7 +72,7 @@ pub(crate) fn crons() -> Vec<Cron> {
     schedules.into_iter().enumerate().map(of).collect()
 }
 
-/// Renders the actions. Each run appends its start time to a file named after its job.
+/// Renders the actions as TOML. Each run appends its start time to a file named after its job.
 pub(crate) fn actions(crons: &[Cron], out: &Path) -> String {
     let mut text = String::new();
     for cron in crons {

@@ -1,4 +1,4 @@
-//! Sets that declare the same names: `exclusive`, `--take-over`, and the warning without them.
+//! Name conflicts between declaration sets: `exclusive`, `--take-over`, and the warning when neither is used.
 
 use serde_json::json;
 
@@ -41,7 +41,7 @@ fn an_exclusive_set_neither_takes_nor_is_taken_from() {
     let taken = applied(&cluster, &backup("db", "exclusive = true"), &["--take-over"]);
     assert!(taken.out.starts_with("~ set db\n    + exclusive = true\n"), "{taken:?}");
 
-    // The cluster remembers the key, also if a later file of the set leaves it out.
+    // The set stays exclusive even if a later file omits the `exclusive` key.
     assert_eq!(cluster.stop(0), Some(0));
     cluster.spawn(0);
     cluster.wait_until_healthy();

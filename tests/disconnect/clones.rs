@@ -38,7 +38,7 @@ fn two_connected_copies_do_not_evict_each_other() {
     let cluster = cluster(1);
     let beats = Beats::new(cluster.dir());
     let original = beating(&cluster, &beats, "a", "");
-    // A new process may replace an idle one, which is then rejected.
+    // The clone may take over from an idle worker process. The cluster then rejects the original.
     let _clone = clone_of(&original, &cluster);
     original.wait_for(&cluster, "a refusal or a third epoch", |worker| {
         worker["epoch"].as_u64() > Some(2) || original.read("log").contains("in use")

@@ -59,7 +59,8 @@ fn hung_follower_stays_alive_while_a_member_starts() {
     setup.disks[0].freeze();
     setup.cluster.spawn(2);
     setup.cluster.wait_until_ready(2);
-    // The third replica asks the first for its status every two seconds. Each request once took another thread.
+    // The third replica polls the first one's status every two seconds. Regression test: each poll used to
+    // block another thread.
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(6) {
         let alive = setup.cluster.get(0, "/healthz").expect("request failed");

@@ -100,7 +100,7 @@ fn assert_fails_fast(
     assert!(warning.as_str().is_some_and(|warning| warning.starts_with(expected)), "{report}");
     let (_, metrics) = send(&["/metrics"]).expect("request failed");
     assert_eq!(metric(&metrics, "stint_raft_has_leader"), Some(0.0), "{metrics}");
-    // Alerts rely on this to tell that a leader without a majority is no leader.
+    // Alerts rely on this to detect a leader that has lost its majority.
     assert_eq!(metric(&metrics, "stint_raft_is_leader"), Some(0.0), "{metrics}");
     let silence = metric(&metrics, "stint_raft_leader_silence_seconds");
     assert!(silence.is_some_and(|seconds| seconds > 1.0), "{metrics}");

@@ -7,7 +7,7 @@ pub(super) struct Failpoint {
     pub(super) group: Group,
     /// Which replica reaches it.
     pub(super) at: Target,
-    /// What leads to it, in addition to the background load.
+    /// The trigger that reaches the failpoint, in addition to the background load.
     pub(super) by: Trigger,
     /// How the replica reacts to an error there.
     pub(super) error: OnError,

@@ -13,7 +13,7 @@ use super::newcomer::Newcomer;
 /// How often the action that leads to the failpoint is repeated.
 const TRIGGER_INTERVAL: Duration = Duration::from_millis(300);
 
-/// How long a slow trigger gets before it starts over.
+/// How long to wait for a slow trigger before restarting it.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The failpoint actions, in the order in which they are tried.

@@ -99,7 +99,7 @@ fn partial_partition_or_clock_jump_keeps_the_job() {
     for ((remote, _), case) in victims.iter_mut().zip(&cases) {
         case.inject(remote, cluster);
     }
-    // A lease that expires this late was renewed after the lease from the time of the fault had expired.
+    // An expiry more than two TTLs away proves that the worker kept renewing its lease during the fault.
     let beyond = now_ms() + 2 * 12_000;
     for ((remote, id), case) in victims.iter().zip(&cases) {
         remote.wait_for(cluster, "a later lease", |worker| {

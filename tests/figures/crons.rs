@@ -118,7 +118,7 @@ fn throughput_of_crons_due_in_the_same_second() {
     let count = size("DUE", 300);
     let cluster = with_actions(count);
     let recorder = TickRecorder::watch(&cluster.addresses());
-    // Time the shared tick for after all crons exist. Creating them takes a while on a slow machine.
+    // Creating the crons is slow on some machines, so schedule their common tick for after they all exist.
     create_crons(&cluster, count, "0 0 0 1 1 *");
     let due = DateTime::<Utc>::from(std::time::SystemTime::now());
     let due = due + chrono::Duration::seconds(5 + i64::try_from(count).expect("out of range") / 50);

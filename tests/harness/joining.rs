@@ -25,7 +25,7 @@ impl Cluster {
         self.replicas.len() - 1
     }
 
-    /// Like the method above, but with a custom layout and without adding the replica to `replicas`.
+    /// Writes a new replica's configuration with a custom layout, without adding the replica to `replicas`.
     pub(crate) fn detached_replica(
         &self,
         number: usize,

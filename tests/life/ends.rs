@@ -1,4 +1,4 @@
-//! The job record states the exact cause of every kind of end.
+//! The job record states the exact cause for each way in which a job can end.
 
 use super::wait_for_finish;
 use crate::harness::{Cluster, Options, wait_for};

@@ -19,7 +19,7 @@ fn check_canceled(job: &Value, response: u16) {
     let is_possible = match (job["status"].as_str(), response) {
         // The job had already ended with its own result, and the cancel was rejected.
         (Some("done"), 409) => end == ["exited"],
-        // The process exited by itself, although the cancel was committed before that exit was.
+        // The cancel was committed first, but the process exited by itself.
         (Some("done"), 204) => end == ["exited"] && job["attempts"][0]["exitCode"] == 0,
         // The job was canceled before it was claimed, or by its worker.
         (Some("cancel"), 204) => end.is_empty() || end == ["canceled"],

@@ -22,7 +22,7 @@ pub(super) enum Outcome {
     Unknown(#[expect(dead_code, reason = "printed when a check fails")] String),
 }
 
-/// The history of one cell's clients.
+/// The requests and responses of all clients during one cell of the test matrix.
 #[derive(Debug, Default)]
 pub(super) struct CallLog {
     calls: Mutex<Vec<Call>>,

@@ -1,5 +1,5 @@
-//! Runs one cell of the matrix: start the load, inject the fault, heal it, wait until idle, and check the
-//! history.
+//! Runs one cell of the test matrix, that is, one fault on one target: start the load, inject the fault, heal
+//! it, wait until idle, and check the history.
 
 use std::process::{Child, Command, Stdio};
 use std::thread;
@@ -37,7 +37,7 @@ const BEATS: [(&str, &str); 6] = [
     ("lasting", "machine"),
 ];
 
-/// A cluster that runs cells one after another.
+/// Runs the cells of the test matrix (one fault on one target each) in sequence on one cluster.
 pub(super) struct CellRunner {
     deployment: Deployment,
     beats: Beats,

@@ -40,7 +40,7 @@ pub(super) struct Caller {
     token: String,
 }
 
-/// The clients of one cell.
+/// The clients that generate load during one cell of the test matrix.
 pub(super) struct Load {
     pub(super) call_log: Arc<CallLog>,
     should_stop: Arc<AtomicBool>,

@@ -87,7 +87,7 @@ pub(super) const TARGETS: [Target; 6] = [
     Target::Machine,
 ];
 
-/// The cells that CI runs: each fault once, and each target at least once.
+/// The fault and target combinations that CI runs: each fault once, and each target at least once.
 pub(super) const SUBSET: [Cell; 17] = [
     (Fault::Kill, Target::All),
     (Fault::Stop, Target::Worker),
@@ -108,7 +108,7 @@ pub(super) const SUBSET: [Cell; 17] = [
     (Fault::Overload, Target::All),
 ];
 
-/// Returns why a cell does not apply, or `None` if it does.
+/// Returns why this fault does not apply to this target, or `None` if it does.
 pub(super) fn skip_reason(cell: Cell) -> Option<&'static str> {
     match cell {
         (Fault::Wipe | Fault::Back, Target::Majority | Target::All) => {

@@ -1,4 +1,5 @@
-//! Collects a cell's records once the cluster is idle, and runs the checkers on them.
+//! Collects the records of one cell of the test matrix once the cluster is idle, and runs the checkers on
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +19,7 @@ use super::deployment::SLOTS;
 /// Number of jobs whose output is compared across all replicas.
 const OUTPUTS: usize = 8;
 
-/// The observations of a finished cell.
+/// The observations from one finished cell of the test matrix.
 pub(super) struct Observations<'a> {
     pub(super) cluster: &'a Cluster,
     /// All events since the cluster was created.

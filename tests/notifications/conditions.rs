@@ -31,7 +31,7 @@ fn a_lost_replica_and_a_lost_majority_are_reported() {
     let down = format!("replica {} is unreachable", cluster.replicas[first].id);
     cluster.kill(first);
     assert_eq!(ops.wait_for_title(&["Cluster alert", &down])["event"], "failure");
-    // The message must be recorded as sent, or another worker would rightly repeat it.
+    // Wait until the message is recorded as sent. Otherwise another worker would send it again.
     crate::harness::wait_for("the message to be recorded", || {
         let done = cluster.list(survivor, "action=notify%20ops&status=done")?;
         if done.is_empty() { Err(String::new()) } else { Ok(()) }

@@ -8,7 +8,8 @@ use super::{apply, cluster, run, text, write_secret};
 use crate::harness::cluster::path;
 use crate::harness::wait_for;
 
-/// Replays the events as the service does, on one incident that is open before them.
+/// Replays the received events as the paging service would, and returns the keys of the open incidents. The
+/// incident `before` starts out open.
 fn open_incidents(pager: &Receiver, before: &str) -> BTreeSet<String> {
     let mut open = BTreeSet::from([before.to_owned()]);
     for request in pager.requests(0) {
@@ -39,7 +40,7 @@ fn every_schedule_in_a_storm_opens_and_resolves_its_incident() {
         schedules.join(", ")
     );
     apply(&cluster, &file);
-    // An earlier release has opened this one.
+    // The key of an incident that an earlier release opened. It has no cluster ID.
     let old = "stint failure schedule backup a";
     let run_all_until = |count: usize| {
         for name in names {

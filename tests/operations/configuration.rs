@@ -125,7 +125,7 @@ fn a_job_of_an_own_action_waits_until_the_worker_can_run_it() {
     let machine = RemoteWorker::new(&cluster, config).start(&cluster);
     let submit = |action: &str| cluster.submit(0, &format!(r#"{{"action": "{action}"}}"#));
     let (dump, stranger) = (submit("dump"), submit("stranger"));
-    // The worker has passed over both jobs once it has run a later one.
+    // Once a later job has run, the worker must have skipped both of these.
     cluster.wait_for_status(0, &submit("plain"), "done");
     for (id, reason) in [
         (&dump, "refuses the action \"dump\": the secret \"db\""),

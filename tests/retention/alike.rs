@@ -28,11 +28,12 @@ fn newest_jobs_stay_intact_and_others_are_erased() {
     settings(&cluster, r#"{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":10}"#);
     let (gc, lines) = compact(&cluster);
     assert_eq!(lines[0], "the settings keep at most 10 jobs");
-    // 39 jobs and the first compaction with its two lines.
+    // There are 39 jobs, plus the first compaction job with its two output lines.
     let removed = "removed 30 jobs with 60 lines of output, and 0 tombstones of deleted jobs";
     assert!(lines[1].starts_with(removed), "{lines:?}");
     let left: Vec<_> = agreed_jobs(&cluster).iter().map(|job| job["id"].clone()).collect();
-    // The first compaction is among the ten kept jobs, and the second finished after it had counted.
+    // The first compaction job is one of the ten kept jobs. The second was still running when it counted the
+    // finished jobs, so it is kept too.
     assert_eq!(left.len(), 11, "{left:?}");
     assert!(left.contains(&gc["id"]));
     for (n, id) in &jobs {

@@ -60,7 +60,7 @@ fn new_replica_gets_only_the_compacted_history() {
     let expected = snapshot_of(&cluster, by, &ids);
     let jobs: Value = serde_json::from_str(&expected[0].1).expect("invalid JSON");
     let left = jobs["jobs"].as_array().expect("no jobs");
-    // The compaction job finished after it had counted, so it is kept in addition.
+    // The compaction job was still running when it counted the finished jobs, so it is kept too.
     assert_eq!(left.len(), 11, "{jobs}");
     assert_eq!(snapshot_of(&cluster, new, &ids), expected, "the new replica differs");
     assert_eq!(snapshot_of(&cluster, other, &ids), expected, "an original replica differs");

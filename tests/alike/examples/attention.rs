@@ -29,7 +29,8 @@ pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
         "ReportCheck" => vec![
             report(json!({"exitCode": 3, "output": "\u{20ac}".repeat(5_000)})).ignoring(times),
             same(about("backup")).ignoring(times),
-            // Last, because the two calls start two runs, and one end would leave the other running.
+            // Keep this after the other valid reports. Each protocol starts a run, and a later report would
+            // end only one of them.
             report(json!({"event": "start"})).ignoring(times),
             report(json!({"event": "end"})).refused("INVALID_PARAMETERS"),
             report(json!({"exitCode": 256})).refused("INVALID_PARAMETERS"),

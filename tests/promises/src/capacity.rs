@@ -17,6 +17,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
 }
 
 impl Capacities {
+    /// Checks the capacity usage after the next log entry, and reports any violations.
     pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
         let before = std::mem::take(&mut self.0);
         for worker_state in &entry.workers {

@@ -38,6 +38,7 @@ impl Leases {
         Self { last, ..Self::default() }
     }
 
+    /// Checks the leases granted or held in the next log entry, and reports any violations.
     pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
         self.has_gap |= entry.follows_gap;
         for event in entry.events.iter() {

@@ -24,6 +24,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
 }
 
 impl Limits {
+    /// Checks the claims in the next log entry, and reports those that exceed a limit.
     pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
         let rules = entry.rules.iter().filter_map(|declared| {
             let limits = match &declared.rule {

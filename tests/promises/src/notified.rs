@@ -18,6 +18,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
 }
 
 impl PendingNotifications {
+    /// Matches the next log entry's failures with its notifications, and reports any mismatch.
     pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
         let mut failed = BTreeSet::new();
         for event in entry.events.iter() {

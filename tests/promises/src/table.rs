@@ -58,6 +58,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
 }
 
 impl Statuses {
+    /// Checks the status changes in the next log entry, and reports invalid ones.
     pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
         if entry.follows_gap {
             self.known.clear();

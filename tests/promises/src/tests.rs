@@ -69,7 +69,11 @@ fn diverging_entries_are_detected() {
         (|entry| entry.events = Arc::default(), "equal states"),
         (|entry| entry.state += 1, "equal states"),
     ];
-    let entry = history.entries.values().find(|entry| !entry.events.is_empty()).expect("one");
+    let entry = history
+        .entries
+        .values()
+        .find(|entry| !entry.events.is_empty())
+        .expect("an entry with events");
     for (change, expected) in others {
         let mut other = entry.clone();
         change(&mut other);

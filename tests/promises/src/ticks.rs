@@ -63,6 +63,7 @@ pub fn check_jobs(events: &[Event], report: Reporter<'_>) {
 }
 
 impl TickSequences {
+    /// Checks the cron events in the next log entry, and reports any violations.
     fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
         // A tick of `everywhere` has one record for each worker, all in one entry.
         let mut workers: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();

@@ -299,6 +299,7 @@ fn tick_without_job(history: &mut History) {
     edit(history, |events| events.retain(|event| !matches!(event, Event::Submitted(_))));
 }
 
+/// Delays each cron deletion by a minute, so that the cron is deleted with undecided ticks.
 fn late_deletion(history: &mut History) {
     for entry in history.entries.values_mut() {
         if entry.events.iter().any(|event| matches!(event, Event::CronDeleted(_))) {
@@ -336,8 +337,14 @@ fn read_back(history: &mut History) {
 }
 
 fn early_read(history: &mut History) {
-    let last =
-        history.calls.iter().rev().find(|call| call.ask == Ask::Read).expect("one").answer.clone();
+    let last = history
+        .calls
+        .iter()
+        .rev()
+        .find(|call| call.ask == Ask::Read)
+        .expect("a read")
+        .answer
+        .clone();
     let first = history.calls.iter_mut().find(|call| call.ask == Ask::Read).expect("a read");
     first.answer = last;
 }
