@@ -49,10 +49,10 @@ pub(super) fn by_http(cluster: &Cluster, operation: &ApiOperation, example: &Exa
     let bearer = cluster.admin.as_ref().map(|token| format!("Bearer {token}"));
     let address = &cluster.replicas[0].address;
     let body = body.as_ref().map(Value::to_string);
-    let request = (operation.method.as_str(), path.as_str());
     let lines = http::request_lines(
         address,
-        request,
+        operation.method.as_str(),
+        &path,
         bearer.as_deref(),
         body.as_deref(),
         example.count_max,

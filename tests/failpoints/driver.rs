@@ -161,7 +161,7 @@ impl Driver {
                 self.cluster.spawn(target);
             }
             wanted += round.len();
-            self.round(failpoint, (target, log_offset), wanted);
+            self.round(failpoint, target, log_offset, wanted);
         }
         self.set_failpoints(target, "");
         self.settle(failpoint);
@@ -169,12 +169,7 @@ impl Driver {
     }
 
     /// Triggers the failpoint until `wanted` actions have happened.
-    fn round(
-        &mut self,
-        failpoint: &Failpoint,
-        (target, log_offset): (usize, usize),
-        wanted: usize,
-    ) {
+    fn round(&mut self, failpoint: &Failpoint, target: usize, log_offset: usize, wanted: usize) {
         let end = Instant::now() + TIMEOUT;
         (self.triggered_at, self.begun, self.is_stopping) = (None, None, false);
         let mut has_stopped = false;
@@ -206,7 +201,7 @@ impl Driver {
                 self.cluster.log_tail(target)
             );
             if self.triggered_at.is_none_or(|at| at.elapsed() >= TRIGGER_INTERVAL) {
-                self.trigger(failpoint, target, (log_offset, wanted));
+                self.trigger(failpoint, target, log_offset, wanted);
                 self.triggered_at = Some(Instant::now());
             }
             std::thread::sleep(Duration::from_millis(20));
@@ -282,7 +277,7 @@ impl Driver {
     }
 
     /// Performs the action that leads to the failpoint.
-    fn trigger(&mut self, failpoint: &Failpoint, target: usize, at: (usize, usize)) {
+    fn trigger(&mut self, failpoint: &Failpoint, target: usize, log_offset: usize, wanted: usize) {
         if failpoint.at == Target::Leader && failpoint.by != Trigger::Transfer {
             self.ensure_leader(target);
         }
@@ -306,7 +301,7 @@ impl Driver {
                 self.cluster.send_sigterm(target);
             }
             Trigger::Snapshot if is_time => {
-                self.force_snapshot(failpoint, target, at);
+                self.force_snapshot(failpoint, target, log_offset, wanted);
                 self.begun = Some(Instant::now());
             }
             Trigger::Load
@@ -419,7 +414,8 @@ impl Driver {
         &mut self,
         failpoint: &Failpoint,
         target: usize,
-        (log_offset, wanted): (usize, usize),
+        log_offset: usize,
+        wanted: usize,
     ) {
         let behind = if failpoint.at == Target::Follower {
             target

@@ -215,7 +215,7 @@ impl Cluster {
         let bearer = self.admin.as_ref().map(|token| format!("Bearer {token}"));
         let address = &self.replicas[i].address;
         match self.ca() {
-            Some(ca) => tls::request(address, ca, (method, path), bearer.as_deref(), body),
+            Some(ca) => tls::request(address, ca, method, path, bearer.as_deref(), body),
             None => http::request(address, method, path, bearer.as_deref(), body),
         }
     }

@@ -134,7 +134,8 @@ fn send(
 /// or the whole body as one line.
 pub(crate) fn request_lines(
     address: &str,
-    (method, path): (&str, &str),
+    method: &str,
+    path: &str,
     authorization: Option<&str>,
     body: Option<&str>,
     lines_max: usize,

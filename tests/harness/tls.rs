@@ -83,14 +83,15 @@ pub(crate) fn shown(address: &str, ca: &Path) -> Result<CertificateDer<'static>,
 pub(crate) fn request(
     address: &str,
     ca: &Path,
-    (method, path): (&str, &str),
+    method: &str,
+    path: &str,
     authorization: Option<&str>,
     body: Option<&str>,
 ) -> Result<Response, String> {
     let authorization =
         authorization.map(|value| format!("Authorization: {value}\r\n")).unwrap_or_default();
     let client = connect(address, host(address), ca, None)?;
-    exchange(client, address, (method, path), &authorization, body.unwrap_or_default())
+    exchange(client, address, method, path, &authorization, body.unwrap_or_default())
 }
 
 /// Sends an HTTPS request with a custom timeout and extra header lines.
@@ -98,7 +99,8 @@ pub(crate) fn request_with_timeout(
     timeout: Duration,
     address: &str,
     ca: &Path,
-    what: (&str, &str),
+    method: &str,
+    path: &str,
     header: &str,
     body: &str,
 ) -> Result<Response, String> {
@@ -107,13 +109,14 @@ pub(crate) fn request_with_timeout(
         TcpStream::connect_timeout(&socket_address, timeout).map_err(|error| error.to_string())?;
     stream.set_read_timeout(Some(timeout)).expect("setsockopt failed");
     stream.set_write_timeout(Some(timeout)).expect("setsockopt failed");
-    exchange(handshake(stream, host(address), ca, None)?, address, what, header, body)
+    exchange(handshake(stream, host(address), ca, None)?, address, method, path, header, body)
 }
 
 fn exchange(
     mut client: Client,
     address: &str,
-    (method, path): (&str, &str),
+    method: &str,
+    path: &str,
     header: &str,
     body: &str,
 ) -> Result<Response, String> {

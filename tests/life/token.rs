@@ -33,7 +33,7 @@ fn token(dir: &Path, job: &str) -> String {
     text.trim().to_owned()
 }
 
-fn send(cluster: &Cluster, i: usize, token: &str, (method, path): (&str, &str)) -> Response {
+fn send(cluster: &Cluster, i: usize, token: &str, method: &str, path: &str) -> Response {
     let bearer = format!("Bearer {token}");
     let body = (method == "POST").then_some(r#"{"action":"tell"}"#);
     let path = format!("/api/v0{path}");
@@ -49,12 +49,12 @@ fn run_token_is_limited_to_its_descendants() {
         let parent = cluster.submit(0, r#"{"action":"tell"}"#);
         let other_job = cluster.submit(0, r#"{"action":"sleep"}"#);
         let own = token(dir.path(), &parent);
-        let response = send(&cluster, 1, &own, ("POST", "/jobs"));
+        let response = send(&cluster, 1, &own, "POST", "/jobs");
         assert_eq!(response.status, 202, "{response:?}");
         assert_eq!(response.json()["parentID"], parent.as_str(), "{response:?}");
         let child = response.json()["id"].as_str().expect("no ID").to_owned();
         let child_token = token(dir.path(), &child);
-        let response = send(&cluster, 1, &child_token, ("POST", "/jobs"));
+        let response = send(&cluster, 1, &child_token, "POST", "/jobs");
         let grandchild = response.json()["id"].as_str().expect("no ID").to_owned();
         for (token, method, path, expected) in [
             (&own, "GET", format!("/jobs/{parent}"), 200),
@@ -71,7 +71,7 @@ fn run_token_is_limited_to_its_descendants() {
             (&child_token, "POST", format!("/jobs/{child}/cancel"), 403),
             (&own, "POST", format!("/jobs/{grandchild}/cancel"), 204),
         ] {
-            let response = send(&cluster, 2, token, (method, &path));
+            let response = send(&cluster, 2, token, method, &path);
             assert_eq!(response.status, expected, "{method} {path}: {response:?}");
         }
         let mute = cluster.submit(0, r#"{"action":"mute"}"#);
@@ -87,7 +87,7 @@ fn run_token_expires_with_its_run() {
     let ids: Vec<_> = (0..2).map(|_| cluster.submit(0, r#"{"action":"tell"}"#)).collect();
     let tokens: Vec<_> = ids.iter().map(|id| token(dir.path(), id)).collect();
     let submit =
-        |cluster: &Cluster, i: usize, token: &str| send(cluster, i, token, ("POST", "/jobs"));
+        |cluster: &Cluster, i: usize, token: &str| send(cluster, i, token, "POST", "/jobs");
     // Cancel the first job.
     cluster.post(0, &format!("/api/v0/jobs/{}/cancel", ids[0]), "").expect("request failed");
     wait_for_finish(&cluster, 0, &ids[0]);

@@ -138,7 +138,7 @@ impl CellRunner {
     fn change_members(&mut self, caller: &Caller, until: Instant) -> Change {
         if self.deployment.count() == 4 {
             let path = format!("/api/v0/meta/members/{}", self.deployment.cluster.replicas[3].id);
-            caller.until(until, ("DELETE", &path), "");
+            caller.until(until, "DELETE", &path, "");
             return Change::Leave;
         }
         self.deployment.prepare_fourth();
@@ -226,7 +226,7 @@ impl CellRunner {
 /// Waits until some replica accepts a job.
 fn wait_for_writes(caller: &Caller) {
     wait_for("writes to resume", || {
-        match caller.until(Instant::now(), ("POST", "/api/v0/jobs"), r#"{"action":"noop"}"#) {
+        match caller.until(Instant::now(), "POST", "/api/v0/jobs", r#"{"action":"noop"}"#) {
             Outcome::Done(_) => Ok(()),
             other @ (Outcome::Refused(..) | Outcome::Unknown(_)) => Err(other),
         }
@@ -235,8 +235,7 @@ fn wait_for_writes(caller: &Caller) {
 
 /// Asks the replicas in turn for an invitation, until the deadline.
 fn invite(caller: &Caller, until: Instant) -> Result<String, Outcome> {
-    let request = ("POST", "/api/v0/meta/invitations");
-    match caller.until(until, request, r#"{"expiresIn":"10m"}"#) {
+    match caller.until(until, "POST", "/api/v0/meta/invitations", r#"{"expiresIn":"10m"}"#) {
         Outcome::Done(response) => {
             Ok(response["invitation"].as_str().expect("no invitation").to_owned())
         }

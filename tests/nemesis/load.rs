@@ -66,13 +66,14 @@ impl Caller {
     fn request(
         &self,
         address: &str,
-        what: (&str, &str),
+        method: &str,
+        path: &str,
         key: Option<&str>,
         body: &str,
     ) -> Result<Response, String> {
         let key = key.map(|key| format!("Idempotency-Key: {key}\r\n")).unwrap_or_default();
         let header = format!("{}{key}", self.header);
-        tls::request_with_timeout(REQUEST_TIMEOUT, address, &self.ca, what, &header, body)
+        tls::request_with_timeout(REQUEST_TIMEOUT, address, &self.ca, method, path, &header, body)
     }
 }
 
@@ -84,7 +85,7 @@ impl Caller {
             let address = &self.addresses[at % self.addresses.len()];
             at += 1;
             let outcome =
-                Outcome::of(self.request(address, ("POST", "/api/v0/jobs"), Some(key), body));
+                Outcome::of(self.request(address, "POST", "/api/v0/jobs", Some(key), body));
             match &outcome {
                 Outcome::Done(job) => Ok(job["id"].as_str().expect("no ID").to_owned()),
                 Outcome::Refused(..) | Outcome::Unknown(_) => Err(outcome),
@@ -93,11 +94,11 @@ impl Caller {
     }
 
     /// Tries the replicas in turn until one succeeds or the deadline passes. Each is tried at least once.
-    pub(super) fn until(&self, until: Instant, what: (&str, &str), body: &str) -> Outcome {
+    pub(super) fn until(&self, until: Instant, method: &str, path: &str, body: &str) -> Outcome {
         let mut last = Outcome::Unknown("no request was sent".to_owned());
         loop {
             for address in &self.addresses {
-                last = Outcome::of(self.request(address, what, None, body));
+                last = Outcome::of(self.request(address, method, path, None, body));
                 if matches!(last, Outcome::Done(_)) {
                     return last;
                 }
@@ -207,8 +208,7 @@ impl LoadClient {
             Ask::Read | Ask::TooMuch | Ask::Page(_) => ("GET", path, None, String::new()),
         };
         let began = now();
-        let response =
-            self.caller.request(&by, (method, &format!("/api/v0/jobs{path}")), key, &body);
+        let response = self.caller.request(&by, method, &format!("/api/v0/jobs{path}"), key, &body);
         let (ended, outcome) = (now(), Outcome::of(response));
         let job = match &outcome {
             Outcome::Done(new) if job.is_none() => Some(id_of(new)),

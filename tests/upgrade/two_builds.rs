@@ -143,14 +143,14 @@ fn feature_level_rises_once_all_replicas_support_it() {
     {
         eprintln!("upgrade by one level: {figures:?}");
     }
-    assert_downgrade_rejected(&mut cluster, leader, (&old, &new));
-    assert_old_replica_cannot_join(&mut cluster, first, &options, (&old, &new));
-    assert_old_version_cannot_restore(&cluster, first, (&old, &new));
+    assert_downgrade_rejected(&mut cluster, leader, &old, &new);
+    assert_old_replica_cannot_join(&mut cluster, first, &options, &old, &new);
+    assert_old_version_cannot_restore(&cluster, first, &old, &new);
     assert_survives_restart(&mut cluster);
 }
 
 /// Asserts that the older version refuses a data directory of the newer one.
-fn assert_downgrade_rejected(cluster: &mut Cluster, i: usize, (old, new): (&Path, &Path)) {
+fn assert_downgrade_rejected(cluster: &mut Cluster, i: usize, old: &Path, new: &Path) {
     assert_eq!(cluster.stop(i), Some(0));
     let dir = cluster.replicas[i].data_dir.clone();
     let left = files(&dir);
@@ -172,7 +172,8 @@ fn assert_old_replica_cannot_join(
     cluster: &mut Cluster,
     by: usize,
     options: &Options,
-    (old, new): (&Path, &Path),
+    old: &Path,
+    new: &Path,
 ) {
     let newcomer = cluster.new_replica(4, options);
     old.clone_into(&mut cluster.replicas[newcomer].program);
@@ -193,7 +194,7 @@ fn assert_old_replica_cannot_join(
     assert_eq!(notches(cluster, newcomer), 3);
 }
 
-fn assert_old_version_cannot_restore(cluster: &Cluster, i: usize, (old, new): (&Path, &Path)) {
+fn assert_old_version_cannot_restore(cluster: &Cluster, i: usize, old: &Path, new: &Path) {
     let file = cluster.dir().join("stint.backup");
     let name = file.to_str().expect("invalid name");
     // The older program can take the backup that it cannot restore.

@@ -85,7 +85,8 @@ impl State {
             Command::Renew(workers) => lease::renew(self, workers),
             Command::Claim { worker, epoch, max } => claim::claim(self, events, worker, epoch, max),
             Command::AppendLines { worker, epoch, job, lease, first, lines } => {
-                lines::append(self, events, (worker, epoch), (job, lease), first, lines)
+                let new = lines::NewLines { first, lines };
+                lines::append(self, events, worker, epoch, job, lease, new)
             }
             Command::GiveToken { worker, epoch, job, lease, hash } => {
                 family::give_token(self, worker, epoch, job, lease, hash)

@@ -86,7 +86,7 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
         let (pinned, is_resumed) = (Pinned::of_replica(&config), resumed.is_some());
         stint_worker::unblock_signals()?;
         let (parts, requester) = tokio::select! {
-            parts = start(config, certificates.clone(), (clients, peers), store, resumed) => parts?,
+            parts = start(config, certificates.clone(), clients, peers, store, resumed) => parts?,
             // After an upgrade, systemd's watchdog is already running and needs keepalives during startup.
             never = supervisor::keep_alive(), if is_resumed => match never {},
             why = stop_requests.next() => {
@@ -154,7 +154,8 @@ impl Parts {
 async fn start(
     config: Config,
     certificates: Certificates,
-    (clients, peers): (TcpListener, TcpListener),
+    clients: TcpListener,
+    peers: TcpListener,
     store: Store,
     resumed: Option<Resumed>,
 ) -> anyhow::Result<(Parts, Option<Requester>)> {

@@ -87,7 +87,8 @@ pub(crate) async fn run(
 pub(crate) async fn adopt(
     context: &Context,
     running: Running,
-    (saved, mut files): (format::Container, Files),
+    saved: format::Container,
+    mut files: Files,
     stop: Stop,
     orders: &mut watch::Receiver<Orders>,
 ) -> io::Result<Option<Exit>> {
@@ -242,7 +243,7 @@ impl Watched<'_> {
         let is_out_of_memory = matches!(exited, Some(Ok(Exited { is_out_of_memory: true, .. })));
         let note = is_out_of_memory.then(|| "the container ran out of memory".to_owned());
         let exit = run::exit(finish(exited, reported, stop), stop);
-        run::conclude(context, run_id, (exit, note), (result_file, lines), orders).await
+        run::conclude(context, run_id, exit, note, result_file, lines, orders).await
     }
 }
 

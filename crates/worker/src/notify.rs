@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use stint_core::{Attempt, Exit, ExitCause, Job, Line, Notification, Stream};
+use stint_core::{Exit, ExitCause, Job, Line, Notification, Stream};
 use stint_declare::{Action, Destination, Form, Sender};
 use stint_work::{Cluster, NotificationContext};
 use tokio::sync::watch;
@@ -18,7 +18,7 @@ use crate::limits::{
 };
 use crate::orders::{self, Orders};
 use crate::pump::{Channel, Lost};
-use crate::run::{self, Context};
+use crate::run::{self, ClaimedJob, Context};
 use crate::stop::Stop;
 use crate::webhook::{Outcome, RequestIds};
 
@@ -42,7 +42,7 @@ const SENT: &str = "the message is sent";
 /// Sends the notification of `job`. Returns `None` if the lease was lost.
 pub(crate) async fn send(
     context: Context,
-    (job, attempt): (Arc<Job>, Attempt),
+    ClaimedJob { job, attempt }: ClaimedJob,
     policy: SendPolicy,
     sender: Arc<Sender>,
     mut orders: watch::Receiver<Orders>,
@@ -96,7 +96,7 @@ pub(crate) async fn send(
 /// Runs the command of an action that is a notifier, with the message in its parameters.
 pub(crate) async fn command(
     context: Context,
-    (job, attempt): (Arc<Job>, Attempt),
+    ClaimedJob { job, attempt }: ClaimedJob,
     action: Arc<Action>,
     what: Notification,
     page_url: Option<String>,
@@ -111,7 +111,8 @@ pub(crate) async fn command(
     message.add_to(job.spec.parameters.get_or_insert_default());
     // The added parameters need not be declared.
     action.declarations.is_closed = false;
-    Box::pin(run::command(context, (Arc::new(job), attempt), Arc::new(action), orders)).await
+    let claimed = ClaimedJob { job: Arc::new(job), attempt };
+    Box::pin(run::command(context, claimed, Arc::new(action), orders)).await
 }
 
 async fn deliver(

@@ -50,11 +50,17 @@ pub(crate) struct Run {
     mask: OnceLock<Mask>,
 }
 
+/// A job and the attempt that this worker has claimed.
+pub(crate) struct ClaimedJob {
+    pub(crate) job: Arc<Job>,
+    pub(crate) attempt: Attempt,
+}
+
 /// Runs the command of `action` for an attempt of `job`. Returns when the process is gone or idle, and its
 /// output is in the log. Returns `None` if the lease was lost.
 pub(crate) async fn command(
     context: Context,
-    (job, attempt): (Arc<Job>, Attempt),
+    ClaimedJob { job, attempt }: ClaimedJob,
     action: Arc<Action>,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
@@ -86,7 +92,8 @@ async fn as_process(
     orders: &mut watch::Receiver<Orders>,
 ) -> Result<Option<Exit>, NotStarted> {
     let Run { context, job, action, .. } = &**run;
-    let generations = (context.spare.generation(), context.warm.generation());
+    let (spare_generation, warm_generation) =
+        (context.spare.generation(), context.warm.generation());
     // This can block on files, the user database and the spawn.
     let Started { guardian, pipes, warm, result_file } = run.blocking(start::process).await?;
     let output = Output::new(pipes, action.output, job.line_count)
@@ -95,7 +102,9 @@ async fn as_process(
     let running = Running { run_id: run.run_id(), guardian, lines, result_file };
     let stop = Stop::new(Instant::now(), deadline(job), stop_timeout(job));
     let background = if action.waits_for_background { Background::Wait } else { Background::Kill };
-    Ok(Followed { context, running, warm, stop, background }.follow(generations, orders).await)
+    Ok(Followed { context, running, warm, stop, background }
+        .follow(spare_generation, warm_generation, orders)
+        .await)
 }
 
 impl Run {
@@ -159,8 +168,10 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
 pub(crate) async fn conclude(
     context: &Context,
     run_id: RunId,
-    (mut exit, mut note): (Exit, Option<String>),
-    (result_file, lines): (ResultFile, Lines),
+    mut exit: Exit,
+    mut note: Option<String>,
+    result_file: ResultFile,
+    lines: Lines,
     orders: &mut watch::Receiver<Orders>,
 ) -> Option<Exit> {
     let secrets = lines.pump.output.mask().clone();

@@ -18,7 +18,7 @@ use crate::orders::{self, Orders};
 use crate::output::Output;
 use crate::process::{OrderSink, Pipes};
 use crate::pump::{Channel, Lost, Pump};
-use crate::run::{self, Context, Lines, could_not_start, sleep_until};
+use crate::run::{self, ClaimedJob, Context, Lines, could_not_start, sleep_until};
 use crate::stop::{Due, Stop};
 
 /// A simulated process, which resolves to its exit code. Dropping it kills it.
@@ -60,7 +60,7 @@ impl OrderSink for Link {
 /// if the lease was lost.
 pub(crate) async fn command(
     context: Context,
-    (job, attempt): (Arc<Job>, Attempt),
+    ClaimedJob { job, attempt }: ClaimedJob,
     limits: OutputLimits,
     runner: Arc<dyn Runner>,
     mut orders: watch::Receiver<Orders>,

@@ -14,8 +14,8 @@ use http_body_util::{BodyExt as _, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use stint_core::{
-    ActionOffer, Attempt, Declaration, Declarations, Exit, ExitCause, Job, Line,
-    SENDER_EXIT_REFUSED, Span, Stream,
+    ActionOffer, Declaration, Declarations, Exit, ExitCause, Line, SENDER_EXIT_REFUSED, Span,
+    Stream,
 };
 use stint_declare::OutputLimits;
 use stint_tls::{ClientStream, Outgoing};
@@ -28,7 +28,7 @@ use crate::mask::Held;
 use crate::orders::{self, Orders};
 use crate::output::lines_of;
 use crate::pump::{Channel, append_lines};
-use crate::run::{self, Context};
+use crate::run::{self, ClaimedJob, Context};
 use crate::stop::Stop;
 
 mod connect;
@@ -119,7 +119,7 @@ pub(crate) fn offer() -> ActionOffer {
 /// Sends the request of `job`. Returns `None` if the lease was lost.
 pub(crate) async fn deliver(
     context: Context,
-    (job, attempt): (Arc<Job>, Attempt),
+    ClaimedJob { job, attempt }: ClaimedJob,
     webhooks: Arc<Webhooks>,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {

@@ -44,7 +44,7 @@ impl ObservedCron<'_> {
             match record.fate {
                 TickOutcome::Fired(job) => {
                     of_ticks.insert(job);
-                    self.check_fired(record, job, (until, ahead_ms), report);
+                    self.check_fired(record, job, until, ahead_ms, report);
                 }
                 TickOutcome::Skipped(skip) if self.is_valid_skip(record, skip) => {}
                 TickOutcome::Skipped(skip) => {
@@ -76,7 +76,8 @@ impl ObservedCron<'_> {
         &self,
         record: &TickRecord,
         id: JobId,
-        (until, ahead_ms): (Timestamp, u64),
+        until: Timestamp,
+        ahead_ms: u64,
         report: Reporter<'_>,
     ) {
         let (action, due_ms) = (&self.course.action, self.due_ms(record.first));

@@ -40,7 +40,7 @@ impl Observer {
     }
 
     /// Checks that entries are applied consecutively and that a restart skips none.
-    fn check_order(&self, life: &mut Incarnation, (index, term): (u64, u64)) {
+    fn check_order(&self, life: &mut Incarnation, index: u64, term: u64) {
         let mut ever = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let follows = match life.last {
             Some(last) => index == last + 1,
@@ -75,7 +75,7 @@ impl consensus::ApplyObserver for Observer {
     fn applied(&self, entry: consensus::AppliedEntry<'_>) {
         let consensus::AppliedEntry { index, term, command, events, state } = entry;
         let mut life = self.life.lock().unwrap_or_else(PoisonError::into_inner);
-        self.check_order(&mut life, (index, term));
+        self.check_order(&mut life, index, term);
         let (digest, sizes, jobs) = digest(&mut life.jobs, state);
         if let Err(violation) = stint_core::invariant::check(state) {
             self.trace.violation(format!("{} after entry {index}: {violation}", self.name));

@@ -91,7 +91,7 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
     }
     let size = if changes.joins_at.is_some() { HOSTS.len() } else { INITIAL_MEMBERS };
     hosts.truncate(size);
-    start_clients(plan, &mut sim, &hosts, &trace, (changes, invitation));
+    start_clients(plan, &mut sim, &hosts, &trace, changes, invitation);
     let names = hosts.iter().map(|host| host.name.clone()).collect();
     let mut remote_workers =
         RemoteWorkers::start(&mut sim, dir.path(), names, Rng::new(plan.seed, 4), &trace);
@@ -121,7 +121,8 @@ fn start_clients(
     sim: &mut Sim<'_>,
     hosts: &[Host],
     trace: &Trace,
-    (changes, invitation): (Changes, Invitation),
+    changes: Changes,
+    invitation: Invitation,
 ) {
     let names: Vec<String> = hosts.iter().map(|host| host.name.clone()).collect();
     for (number, name) in (100..).zip(CLIENT_NAMES) {

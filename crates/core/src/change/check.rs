@@ -29,7 +29,7 @@ pub(crate) fn report(
     let tracked = slow.filter(|_| state.level >= Level::SIXTH);
     state.healths.change(&subject, |health| {
         if let Some(slow) = tracked {
-            return track_run(health, (report == Report::Start, run), now, slow);
+            return track_run(health, report == Report::Start, run, now, slow);
         }
         health.runs.clear();
         if report != Report::Start {
@@ -45,7 +45,7 @@ pub(crate) fn report(
         Report::Success => {
             let run = LastRun { job: None, at: now, status: Status::Done, exit_code: Some(0) };
             let recovered = health::succeed(state, &subject, run);
-            health::notify_success(state, events, subject, recovered, (run, None));
+            health::notify_success(state, events, subject, recovered, run, None);
         }
         Report::Failure { exit_code, output } => {
             let run = LastRun { job: None, at: now, status: Status::Error, exit_code };
@@ -60,12 +60,7 @@ pub(crate) fn report(
 }
 
 /// Records the start or the end of a run, and times `slow` from the oldest run that is left.
-fn track_run(
-    health: &mut Health,
-    (is_start, id): (bool, Option<String>),
-    now: Timestamp,
-    slow: Span,
-) {
+fn track_run(health: &mut Health, is_start: bool, id: Option<String>, now: Timestamp, slow: Span) {
     let runs = &mut health.runs;
     if runs.is_empty() {
         // This run started before runs were tracked.

@@ -28,7 +28,7 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     if job.status == Status::Done && !may_fail_elsewhere(state, &subject, job) {
         let recovered = succeed(state, &subject, run);
         if is_reported {
-            notify_success(state, events, subject, recovered, (run, Some(job)));
+            notify_success(state, events, subject, recovered, run, Some(job));
         }
     // An expired retry counts as a failure, because the failure before it was not final and was never
     // reported.
@@ -106,7 +106,8 @@ pub(crate) fn notify_success(
     events: &mut Events,
     subject: Subject,
     recovered: Vec<Subject>,
-    (run, job): (LastRun, Option<&Job>),
+    run: LastRun,
+    job: Option<&Job>,
 ) {
     let mut others = state.notifiers_of(&subject, Occasion::Success);
     let is_change = recovered.contains(&subject);

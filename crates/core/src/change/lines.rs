@@ -5,6 +5,12 @@ use crate::record::{
 };
 use crate::state::State;
 
+/// Consecutive output lines, numbered from `first`.
+pub(crate) struct NewLines {
+    pub(crate) first: u64,
+    pub(crate) lines: Vec<Line>,
+}
+
 /// Appends lines, numbered from `first`, to a job under its current lease.
 ///
 /// Line numbers make this idempotent: lines that were already counted are skipped. A gap is refused, so the
@@ -12,10 +18,11 @@ use crate::state::State;
 pub(crate) fn append(
     state: &mut State,
     events: &mut Events,
-    (worker, epoch): (WorkerId, Epoch),
-    (id, lease): (JobId, LeaseId),
-    first: u64,
-    mut lines: Vec<Line>,
+    worker: WorkerId,
+    epoch: Epoch,
+    id: JobId,
+    lease: LeaseId,
+    NewLines { first, mut lines }: NewLines,
 ) -> Answer {
     let job = state.job_under_lease(worker, epoch, id, lease)?;
     let known = job.line_count;

@@ -28,8 +28,10 @@ impl State {
     /// already selected.
     pub(crate) fn is_reserved_for_others(
         &self,
-        (worker, runs): (&Worker, usize),
-        (action, shape): (&str, &Shape),
+        worker: &Worker,
+        runs: usize,
+        action: &str,
+        shape: &Shape,
         job: JobId,
     ) -> bool {
         if shape.worker.is_some()

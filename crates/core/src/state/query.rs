@@ -106,10 +106,10 @@ impl Filter {
             && (self.statuses.is_empty() || self.statuses.contains(&job.status))
             && self.since.is_none_or(|since| job.scheduled_at >= since)
             && self.until.is_none_or(|until| job.scheduled_at <= until)
-            && within((self.started_since, self.started_until), || {
+            && within(self.started_since, self.started_until, || {
                 job.attempts.last().map(|attempt| attempt.started_at)
             })
-            && within((self.ended_since, self.ended_until), || {
+            && within(self.ended_since, self.ended_until, || {
                 job.is_over().then_some(job.last_updated)
             })
             && (self.parent.is_none() || self.parent == job.parent)
@@ -162,7 +162,8 @@ impl Filter {
 
 /// Checks whether the time from `at` is within the bounds. Without bounds, the time may be absent.
 fn within(
-    (since, until): (Option<Timestamp>, Option<Timestamp>),
+    since: Option<Timestamp>,
+    until: Option<Timestamp>,
     at: impl FnOnce() -> Option<Timestamp>,
 ) -> bool {
     since.is_none() && until.is_none()

@@ -118,7 +118,7 @@ impl Model {
             Command::Drain { worker, limit } => self.drain(*worker, *limit),
             Command::Resume { worker } => self.resume(*worker),
             Command::GiveToken { worker, epoch, job, lease, hash } => {
-                self.give_token((*worker, *epoch), (*job, *lease), *hash)
+                self.give_token(*worker, *epoch, *job, *lease, *hash)
             }
             Command::Register(new) => self.register(new),
             Command::Offer(new) => self.offer(new),
@@ -126,7 +126,7 @@ impl Model {
             Command::Heartbeat { worker, epoch } => self.heartbeat(*worker, *epoch),
             Command::Claim { worker, epoch, max } => self.claim(*worker, *epoch, *max),
             Command::AppendLines { worker, epoch, job, lease, first, lines } => {
-                self.append((*worker, *epoch), (*job, *lease), *first, lines)
+                self.append(*worker, *epoch, *job, *lease, *first, lines)
             }
             Command::Finish { worker, epoch, runs } => self.finish(*worker, *epoch, runs),
             Command::Leave { worker, epoch } => self.leave(*worker, *epoch),
@@ -244,7 +244,7 @@ impl Model {
             )
         };
         let retry_from = new.retry_from.unwrap_or(new.id);
-        let i = self.create(new.id, retry_from, spec, scheduled_at, (retries, retries));
+        let i = self.create(new.id, retry_from, spec, scheduled_at, retries, retries);
         self.jobs[i].submitted = new.spec.clone();
         if defaulted.contains(DefaultedField::Retries) {
             self.jobs[i].submitted_retries = None;
@@ -293,7 +293,8 @@ impl Model {
         retry_from: JobId,
         spec: JobSpec,
         scheduled_at: Timestamp,
-        (retries_left, retries_total): (u32, u32),
+        retries_left: u32,
+        retries_total: u32,
     ) -> usize {
         let now = Timestamp::from_ms(self.now);
         let submitted = spec.clone();
@@ -396,8 +397,8 @@ impl Model {
         let backoff = failed.attempts.last().map(|run| run.traits.backoff).unwrap_or_default();
         let wait = backoff.wait(failed.retries_total - failed.retries_left, failed.id);
         let id = failed.id.derive(now, "retry");
-        let retries = (failed.retries_left - 1, failed.retries_total);
-        let retry = self.create(id, failed.id, failed.spec.clone(), now.plus(wait), retries);
+        let (left, total) = (failed.retries_left - 1, failed.retries_total);
+        let retry = self.create(id, failed.id, failed.spec.clone(), now.plus(wait), left, total);
         self.jobs[retry].job.cron = failed.cron;
         self.jobs[retry].job.parent = failed.parent;
         self.jobs[retry].job.policy = failed.policy.clone();

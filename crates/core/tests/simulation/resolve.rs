@@ -61,7 +61,7 @@ pub(crate) fn resolve(op: &Op, model: &Model) -> Option<Command> {
         }
         Op::Append { run, fault, first, lines } => append(model, *run, *fault, *first, *lines),
         Op::Compact { run, fault, jobs, is_other_rule } => {
-            compact(model, (*run, *fault), jobs, *is_other_rule)
+            compact(model, *run, *fault, jobs, *is_other_rule)
         }
         Op::Finish { runs, fault, is_twice } => finish(model, runs, *fault, *is_twice),
         Op::Leave(caller) => {
@@ -340,7 +340,8 @@ fn append(model: &Model, run: u64, fault: Fault, first: First, lines: usize) -> 
 
 fn compact(
     model: &Model,
-    (run, fault): (u64, Fault),
+    run: u64,
+    fault: Fault,
     jobs: &[JobRole],
     is_other_rule: bool,
 ) -> Command {

@@ -53,7 +53,8 @@ impl Api {
         &self,
         caller: &Caller,
         name: &str,
-        (form, run): (ReportForm, &[u8]),
+        form: ReportForm,
+        run: &[u8],
     ) -> Result<CheckView, ApiError> {
         let (report, run) = (form.read()?, run_id(run)?);
         let check = self.find(caller, |state| CheckView::named(state, name)).await??.name;

@@ -57,7 +57,7 @@ impl Service {
         let run = run.unwrap_or_default();
         let v0::ReportCheckRequest { name, event, exit_code, output } = request.into_inner();
         let form = ReportForm { event, exit_code, output };
-        Ok(Response::new(shape::check(&self.0.report_check(&caller, &name, (form, &run)).await?)))
+        Ok(Response::new(shape::check(&self.0.report_check(&caller, &name, form, &run).await?)))
     }
 
     async fn create_check_url(

@@ -31,7 +31,7 @@ pub(super) async fn report(
 ) -> Result<Response, ApiError> {
     let run = request.headers().get("stint-run-id").map(|id| id.as_bytes().to_vec());
     let form = body::form_or_none(api, caller, request, form::report).await?;
-    let check = api.report_check(caller, name, (form, &run.unwrap_or_default())).await?;
+    let check = api.report_check(caller, name, form, &run.unwrap_or_default()).await?;
     Ok(answer::json(StatusCode::OK, &shape::check(&check)))
 }
 

@@ -57,7 +57,7 @@ async fn report(api: &Api, context: RequestContext, request: Request) -> Result<
     // Other parameters were always ignored, so a query that cannot be decoded still is.
     let query = Query::parse(head.uri.query().unwrap_or_default());
     let run = query.as_ref().map_or("", |query| query.text("rid"));
-    api.report_check(&caller, name, (form, run.as_bytes())).await.map(drop)
+    api.report_check(&caller, name, form, run.as_bytes()).await.map(drop)
 }
 
 /// Truncates a path for logging before anything that may be a secret, even in a mistyped URL.

@@ -52,5 +52,5 @@ async fn call(replica: &Replica, direct: &DirectSender, url: &str) -> Result<(),
     let id =
         JobId::from_bytes(replica.cluster()).derive(at, &format!("heartbeat {}", replica.id()));
     let what = Notification::new(Occasion::Success, Subject::Condition(TOPIC.to_owned()), at);
-    direct.send(sender, what, (id, 1), replica.cluster()).await.map_err(|failure| failure.why)
+    direct.send(sender, what, id, 1, replica.cluster()).await.map_err(|failure| failure.why)
 }

@@ -132,8 +132,8 @@ fn enqueue(replica: &Replica, alerts: &ClusterAlerts, why: Option<&str>, queues:
 async fn send_due(replica: &Replica, direct: &DirectSender, queue: &mut VecDeque<Pending>) {
     let Some(first) = queue.front_mut().filter(|first| first.due <= Instant::now()) else { return };
     first.attempts = first.attempts.saturating_add(1);
-    let (sender, ids) = (Arc::clone(&first.sender), (first.id, first.attempts));
-    let sent = direct.send(sender, first.what.clone(), ids, replica.cluster()).await;
+    let (sender, what) = (Arc::clone(&first.sender), first.what.clone());
+    let sent = direct.send(sender, what, first.id, first.attempts, replica.cluster()).await;
     let (notifier, event) = (&first.what.notifier, first.what.occasion.name());
     match sent {
         Ok(()) => tracing::info!(notifier, event, "sent a cluster alert directly"),

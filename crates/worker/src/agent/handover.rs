@@ -231,7 +231,7 @@ impl Agent {
             let timeout = Duration::from_millis(timeout.unwrap_or(0));
             self.disconnects.add(run_id.lease, timeout, has_process);
             let run =
-                run::adopt(self.context.clone(), (epoch, run_id, timeout), (saved, files), orders);
+                run::adopt(self.context.clone(), epoch, run_id, timeout, saved, files, orders);
             self.inventory.begin(run_id, sender, self.runs.spawn(run).id(), has_process);
         }
         process::reap_children_except(&guardians)?;

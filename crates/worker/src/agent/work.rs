@@ -18,6 +18,7 @@ use crate::notify::{self, SendPolicy};
 use crate::orders::Orders;
 use crate::proc::RunId;
 use crate::pump::Channel;
+use crate::run::ClaimedJob;
 use crate::{builtin, compaction, run, simulated, webhook};
 
 use super::Agent;
@@ -149,24 +150,24 @@ impl Agent {
         let name = &job.spec.action;
         let action = self.find_action(name);
         let has_process = action.is_some();
-        let task = if let Some(action) = action {
-            self.start_command((Arc::clone(job), attempt.clone()), action, is_notification, orders)
+        let claimed = || ClaimedJob { job: Arc::clone(job), attempt: attempt.clone() };
+        let task = if let Some((action, rule)) = action {
+            self.start_command(claimed(), action, rule, is_notification, orders)
         } else if let Some(sender) = self.declared.sender(name) {
-            let (context, claimed) = (self.context.clone(), (Arc::clone(job), attempt.clone()));
+            let context = self.context.clone();
             if let Some(runner) = context.runner.clone() {
                 let limits = OutputLimits::default();
-                self.runs.spawn(simulated::command(context, claimed, limits, runner, orders))
+                self.runs.spawn(simulated::command(context, claimed(), limits, runner, orders))
             } else {
                 let (policy, sender) = (SendPolicy::of(&self.config), Arc::clone(sender));
-                self.runs.spawn(notify::send(context, claimed, policy, sender, orders))
+                self.runs.spawn(notify::send(context, claimed(), policy, sender, orders))
             }
         } else if job.spec.action == "sleep" {
             let (job, parking) = (Arc::clone(job), self.context.parking.clone());
             self.runs.spawn(async move { builtin::sleep(&job, run_id, &parking, orders).await })
         } else if job.spec.action == "webhook" {
-            let claimed = (Arc::clone(job), attempt.clone());
             let (context, webhooks) = (self.context.clone(), Arc::clone(&self.config.webhooks));
-            self.runs.spawn(webhook::deliver(context, claimed, webhooks, orders))
+            self.runs.spawn(webhook::deliver(context, claimed(), webhooks, orders))
         } else if job.spec.action == COMPACTION_ACTION {
             let channel = Channel::of(self.cluster(), job.id, attempt);
             self.runs.spawn(compaction::compact(channel, Arc::clone(job), orders))
@@ -193,13 +194,14 @@ impl Agent {
 
     fn start_command(
         &mut self,
-        claimed: (Arc<Job>, Attempt),
-        (action, rule): (Arc<Action>, Option<Rule>),
+        claimed: ClaimedJob,
+        action: Arc<Action>,
+        rule: Option<Rule>,
         is_notification: bool,
         orders: watch::Receiver<Orders>,
     ) -> AbortHandle {
         let context = self.context.configured(&self.config, rule);
-        let what = is_notification.then(|| notify::notification(&claimed.0)).flatten();
+        let what = is_notification.then(|| notify::notification(&claimed.job)).flatten();
         if let Some(runner) = context.runner.clone() {
             self.runs.spawn(simulated::command(context, claimed, action.output, runner, orders))
         } else if let Some(what) = what {

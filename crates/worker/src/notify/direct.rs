@@ -39,7 +39,8 @@ impl DirectSender {
         &self,
         sender: Arc<Sender>,
         what: Notification,
-        (id, attempt): (JobId, u32),
+        id: JobId,
+        attempt: u32,
         cluster: [u8; 16],
     ) -> Result<(), NotSent> {
         let policy = SendPolicy::of(&self.0.borrow());

@@ -33,14 +33,17 @@ pub(crate) struct Running {
 /// Continues a run that the previous program has saved. Returns like [`command`](super::command).
 pub(crate) async fn adopt(
     context: Context,
-    (epoch, run_id, timeout): (Epoch, RunId, Duration),
-    (saved, mut files): (format::Run, Files),
+    epoch: Epoch,
+    run_id: RunId,
+    timeout: Duration,
+    saved: format::Run,
+    mut files: Files,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
     let stop = Stop::restore(saved.stop);
     let continuing = async {
         let mut restore =
-            |saved| Running::restore(&context, (epoch, run_id, timeout), saved, &mut files);
+            |saved| Running::restore(&context, epoch, run_id, timeout, saved, &mut files);
         io::Result::Ok(match saved.work {
             format::Work::Sleep { end } => {
                 let end = end.map(Into::into);
@@ -51,14 +54,13 @@ pub(crate) async fn adopt(
                 let warm =
                     warm.map(|warm| Warm::restore(&context, warm, &mut files)).transpose()?;
                 // A guardian of another build cannot be given a new run.
-                let generations = (Generation::PAST, Generation::PAST);
                 Followed { context: &context, running, warm, stop, background }
-                    .follow(generations, &mut orders)
+                    .follow(Generation::PAST, Generation::PAST, &mut orders)
                     .await
             }
             format::Work::Container { guarded, container } => {
                 let running = restore(guarded)?;
-                container::adopt(&context, running, (container, files), stop, &mut orders).await?
+                container::adopt(&context, running, container, files, stop, &mut orders).await?
             }
         })
     };
@@ -91,7 +93,9 @@ impl Running {
 
     fn restore(
         context: &Context,
-        (epoch, run_id, timeout): (Epoch, RunId, Duration),
+        epoch: Epoch,
+        run_id: RunId,
+        timeout: Duration,
         saved: format::Guarded,
         files: &mut Files,
     ) -> io::Result<Self> {

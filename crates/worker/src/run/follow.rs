@@ -46,7 +46,8 @@ impl Followed<'_> {
     /// the lease is lost or the run is handed over.
     pub(super) async fn follow(
         mut self,
-        (spare_generation, warm_generation): (Generation, Generation),
+        spare_generation: Generation,
+        warm_generation: Generation,
         orders: &mut watch::Receiver<Orders>,
     ) -> Option<Exit> {
         let Some(finished) = self.until_finished(orders).await else {
@@ -83,8 +84,8 @@ impl Followed<'_> {
         }
         let cause = is_out_of_memory.then(|| OUT_OF_MEMORY.to_owned());
         let cause = cause.or_else(|| blame_sandbox(&mut exit));
-        let ended = (exit, left.into_iter().chain(cause).reduce(|a, b| format!("{a}; {b}")));
-        let exit = conclude(context, job_run_id, ended, (result_file, lines), orders).await;
+        let note = left.into_iter().chain(cause).reduce(|a, b| format!("{a}; {b}"));
+        let exit = conclude(context, job_run_id, exit, note, result_file, lines, orders).await;
         // Pool the warm process only now that its pipes are empty.
         match reusable {
             Some(reusable) if exit.is_some() => {

@@ -68,8 +68,10 @@ impl State {
                 continue;
             }
             if self.is_reserved_for_others(
-                (worker, worker.runs.len() + picked.len()),
-                (action, shape),
+                worker,
+                worker.runs.len() + picked.len(),
+                action,
+                shape,
                 id,
             ) {
                 continue;

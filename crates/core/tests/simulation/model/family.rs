@@ -10,8 +10,10 @@ use super::{Answer, Model, over_limit};
 impl Model {
     pub(super) fn give_token(
         &mut self,
-        (worker, epoch): (WorkerId, Epoch),
-        (job, lease): (JobId, LeaseId),
+        worker: WorkerId,
+        epoch: Epoch,
+        job: JobId,
+        lease: LeaseId,
         hash: TokenHash,
     ) -> Answer {
         self.holding(worker, epoch)?;

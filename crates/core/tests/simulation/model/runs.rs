@@ -39,8 +39,10 @@ impl Model {
 
     pub(super) fn append(
         &mut self,
-        (worker, epoch): (WorkerId, Epoch),
-        (job, lease): (JobId, LeaseId),
+        worker: WorkerId,
+        epoch: Epoch,
+        job: JobId,
+        lease: LeaseId,
         first: u64,
         lines: &[Line],
     ) -> Answer {

@@ -146,7 +146,7 @@ impl<'a> Reader<'a, '_> {
                 None => None,
             };
             let days = &mut *self.days;
-            recurrence::expand(rule, (first.start, until), self.budget, |start, budget| {
+            recurrence::expand(rule, first.start, until, self.budget, |start, budget| {
                 if !exceptions.contains(start) {
                     cover(days, budget, event, (start, first.length))?;
                 }

@@ -49,7 +49,8 @@ pub(super) fn until(rule: &Property) -> Result<Option<Time<'_>>, String> {
 /// Calls `visit` with each occurrence from `start` to `until`, in order, for as long as it returns true.
 pub(super) fn expand(
     rule: &Property,
-    (start, until): (NaiveDateTime, Option<NaiveDateTime>),
+    start: NaiveDateTime,
+    until: Option<NaiveDateTime>,
     budget: &mut Budget,
     mut visit: impl FnMut(NaiveDateTime, &mut Budget) -> Result<bool, String>,
 ) -> Result<(), String> {

@@ -162,7 +162,7 @@ impl Offsets {
             }
             for rule in period.all("RRULE") {
                 let until = recurrence::until(rule)?.map(|until| until.local + from);
-                recurrence::expand(rule, (start, until), budget, |local, _| {
+                recurrence::expand(rule, start, until, budget, |local, _| {
                     changes.insert(local - from, to);
                     Ok(true)
                 })?;
