@@ -21,8 +21,8 @@ fn text(actions: u64) -> String {
         for schedule in 0..SCHEDULES {
             let when = format!("{} {} 1 6 *", number % 60, number / 60 % 24);
             let keys = format!("name = \"{schedule}\"\nschedule = \"{when}\"");
-            let told = format!("parameters = {{ region = \"{schedule}\" }}");
-            writeln!(text, "[[{table}.schedules]]\n{keys}\n{told}")
+            let parameters = format!("parameters = {{ region = \"{schedule}\" }}");
+            writeln!(text, "[[{table}.schedules]]\n{keys}\n{parameters}")
                 .expect("writing to a String cannot fail");
         }
     }

@@ -152,7 +152,7 @@ fn no_setting_is_dropped_silently() {
     let request = r#""executor": "http", "executor_config": {"url": "u", "expectCode": "200,404"}"#;
     let manifest = "kind: CronJob\nmetadata: {name: a}\nspec:\n  schedule: '@daily'\n  suspend: True\n  \
                     jobTemplate: {spec: {template: {spec: {containers: [{image: a}]}}}}\n";
-    for (tool, text, said) in [
+    for (tool, text, expected) in [
         (Tool::Systemd, unit("", "Nice=1\n#OnFailure=mail@%n.service"), "/bin/a"),
         (Tool::Systemd, unit("", "CapabilityBoundingSet="), "CapabilityBoundingSet="),
         (Tool::Systemd, unit("", "Type=forking"), "Type=forking"),
@@ -170,7 +170,7 @@ fn no_setting_is_dropped_silently() {
         (Tool::Crontab, "5 * * * * mytool backup".to_owned(), "mytool was read as a user"),
     ] {
         let file = imported(tool, &text).text;
-        assert!(file.contains(said), "{said}: {file}");
+        assert!(file.contains(expected), "{expected}: {file}");
     }
 }
 
@@ -211,7 +211,7 @@ fn translates_images_node_selectors_and_tags() {
             r#"{{"name": "a", "command": "a", "schedule": "@daily", "tags": {{"role": "{tag}"}}}}"#
         )
     };
-    for (tool, text, said) in [
+    for (tool, text, expected) in [
         (Tool::Kubernetes, pod("name: a"), "where = \"arch == aarch64 && disk == ''\""),
         (Tool::Kubernetes, pod("imagePullPolicy: Always"), "\"bridge\", pull = \"always\" }"),
         (Tool::Kubernetes, pod("command: [jq], args: ['{}']"), "[\"jq\", \"{{}}\"]\ncontainer = "),
@@ -220,7 +220,7 @@ fn translates_images_node_selectors_and_tags() {
         (Tool::Dkron, job("web"), "everywhere = true"),
     ] {
         let file = declared(tool, &text, None);
-        assert!(file.contains(said), "{said}: {file}");
+        assert!(file.contains(expected), "{expected}: {file}");
     }
     assert!(!declared(Tool::Dkron, &job("web:1"), None).contains("everywhere"));
     assert!(imported(Tool::Dkron, &job("web:2")).text.contains("It ran on 2 of the nodes"));

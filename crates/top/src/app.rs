@@ -316,8 +316,8 @@ impl App {
 
     /// Returns the time since the last update, if it exceeds the limit.
     pub(crate) fn stale_for(&self) -> Option<std::time::Duration> {
-        let heard = self.data.updated_at?;
-        Some(self.now.steady.saturating_duration_since(heard))
+        let updated_at = self.data.updated_at?;
+        Some(self.now.steady.saturating_duration_since(updated_at))
             .filter(|length| *length > limits::STALE_AFTER)
     }
 }

@@ -51,7 +51,7 @@ fn apply_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Cha
     at_most("length of the set name", count(new.set.len()), count(limits::NAME_BYTES_MAX))?;
     let candidates = Candidates::of(state, &new.changes)?;
     let mut undo_log = Vec::with_capacity(new.changes.len());
-    let (last_generation, said) = (state.last_generation, events.len());
+    let (last_generation, event_count) = (state.last_generation, events.len());
     let (mut has_actions, number) = (false, state.revision + 1);
     let mut made = new.changes.into_iter().try_for_each(|change| {
         let is_for_action = matches!(
@@ -76,7 +76,7 @@ fn apply_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Cha
         // Undo in reverse order, because two changes may affect the same item.
         undo_log.into_iter().rev().for_each(|previous| previous.restore(state));
         state.last_generation = last_generation;
-        events.truncate(said);
+        events.truncate(event_count);
         return Err(refusal);
     }
     Ok(Changed { candidates, undo_log, has_actions, has_rules })

@@ -178,7 +178,8 @@ pub(crate) fn test(
     id: JobId,
     id_sequence: u64,
 ) -> Answer {
-    let is_same = |job: &Job| state.notification_of(job).is_some_and(|told| told.notifier == name);
+    let is_same =
+        |job: &Job| state.notification_of(job).is_some_and(|queued| queued.notifier == name);
     if let Some(reply) = submit::find_duplicate(state, id, id_sequence, is_same)? {
         return Ok(reply);
     }

@@ -70,14 +70,14 @@ mod tests {
         ] {
             let parameters: Parameters =
                 parameters.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
-            let told = check_environment(&parameters).err();
-            let is_right = match (&told, problem) {
-                (Some(told), Some((name, part))) => {
-                    told.parameter == name && told.problem.contains(part)
+            let error = check_environment(&parameters).err();
+            let is_right = match (&error, problem) {
+                (Some(error), Some((name, part))) => {
+                    error.parameter == name && error.problem.contains(part)
                 }
-                (told, problem) => told.is_none() && problem.is_none(),
+                (error, problem) => error.is_none() && problem.is_none(),
             };
-            assert!(is_right, "{told:?}");
+            assert!(is_right, "{error:?}");
         }
     }
 }

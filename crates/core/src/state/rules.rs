@@ -91,9 +91,11 @@ impl State {
         if self.has_no_rules() {
             return BTreeSet::new();
         }
-        let said = |occasion| self.notify_tables(subject).find_map(|all| all.get(&occasion));
+        let notifiers_for =
+            |occasion| self.notify_tables(subject).find_map(|all| all.get(&occasion));
         let is_alarm = matches!(occasion, Occasion::Late | Occasion::Slow | Occasion::Missing);
-        let names = said(occasion).or_else(|| said(Occasion::Failure).filter(|_| is_alarm));
+        let names = notifiers_for(occasion)
+            .or_else(|| notifiers_for(Occasion::Failure).filter(|_| is_alarm));
         names.cloned().unwrap_or_default()
     }
 

@@ -231,9 +231,10 @@ impl State {
             .filter(|worker| worker.is_ready() && self.offer_by(worker, action).is_some())
             .filter(|worker| worker.obstacle_to(action).is_none())
             .collect();
-        let nobody = || WaitReason::NoWorkerOffers(action.to_owned());
+        let not_offered = || WaitReason::NoWorkerOffers(action.to_owned());
         let offer = offering.first().and_then(|worker| self.offer_by(worker, action));
-        let offer = offer.ok_or_else(|| shape.worker.map_or_else(nobody, WaitReason::Worker))?;
+        let offer =
+            offer.ok_or_else(|| shape.worker.map_or_else(not_offered, WaitReason::Worker))?;
         let allowed =
             filter_by_selector(&offering, offer.selector(), |worker| self.may_run(worker, action))?;
         filter_by_selector(&allowed, shape.selector(), |worker| shape.selects(worker))

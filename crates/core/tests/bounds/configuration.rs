@@ -40,7 +40,7 @@ fn timeout(bytes: usize) -> Option<Timeout> {
 #[test]
 fn cron_size_limits_are_exact() {
     let with = |spec| NewCron { spec, ..new_cron() };
-    let told = |parameters| with(JobSpec { parameters: Some(parameters), ..spec(None) });
+    let with_parameters = |parameters| with(JobSpec { parameters: Some(parameters), ..spec(None) });
     let needs = |count: usize| with(spec(Some((0..count).map(|n| (n.to_string(), 0)).collect())));
     let retries = |retries| NewCron { retries: Some(retries), ..new_cron() };
     let schedule = |bytes| NewCron { schedule: "*".repeat(bytes), ..new_cron() };
@@ -57,7 +57,11 @@ fn cron_size_limits_are_exact() {
     let (window_ms, jitter_ms) = (limits::WINDOW_MAX.as_ms(), limits::JITTER_MAX.as_ms());
     for (what, fits, is_too_large) in [
         ("retries", retries(limits::RETRIES_MAX), retries(limits::RETRIES_MAX + 1)),
-        ("bytes of parameters", told(of_bytes("a", bytes)), told(of_bytes("a", bytes + 1))),
+        (
+            "bytes of parameters",
+            with_parameters(of_bytes("a", bytes)),
+            with_parameters(of_bytes("a", bytes + 1)),
+        ),
         ("capacity map", needs(names), needs(names + 1)),
         ("schedule", schedule(line), schedule(line + 1)),
         ("time zone", zone(name), zone(name + 1)),

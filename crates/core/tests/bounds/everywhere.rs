@@ -20,7 +20,7 @@ fn tick(cluster: &mut Cluster) -> Vec<(u64, &'static str)> {
     cluster.now_ms = cluster.now_ms.max(firing.cursor.as_ms());
     let (_, events) = cluster.ok(Command::Fire(vec![firing.clone(), firing]));
     cluster.check();
-    let said = |event: &Event| {
+    let describe = |event: &Event| {
         let Event::CronTicked(ticked) = event else { return None };
         let fate = if let TickOutcome::Skipped(skip) = ticked.record.fate {
             skip.reason.name()
@@ -29,7 +29,7 @@ fn tick(cluster: &mut Cluster) -> Vec<(u64, &'static str)> {
         };
         Some((ticked.record.worker.map_or(0, stint_core::WorkerId::get), fate))
     };
-    events.iter().filter_map(said).collect()
+    events.iter().filter_map(describe).collect()
 }
 
 fn runs(cluster: &mut Cluster, by: u64, code: i32) {

@@ -78,9 +78,9 @@ fn a_change_affects_only_the_named_cron() {
     }
     cluster.ok(put_cron(NewCron { retries: Some(3), ..of_name(4, Some("daily")) }));
     cluster.ok(Command::PauseCron { cron: key(Some("weekly")) });
-    let told = |cron: &Arc<Cron>| (cron.name.clone(), cron.retries, cron.is_paused());
+    let summary = |cron: &Arc<Cron>| (cron.name.clone(), cron.retries, cron.is_paused());
     let named = |name: &str| Some(name.to_owned());
-    let all: Vec<_> = cluster.state.crons().map(told).collect();
+    let all: Vec<_> = cluster.state.crons().map(summary).collect();
     let expected =
         [(None, None, false), (named("daily"), Some(3), false), (named("weekly"), None, true)];
     assert_eq!(all, expected);

@@ -226,9 +226,9 @@ fn skipped_ticks_and_lost_workers_are_reported() {
     let skipped = cluster.notifications(Command::Fire(vec![cluster.next_tick()]));
     assert_eq!(skipped, ["ops skipped 1 tick skipped: overlap"]);
     cluster.start_next();
-    let anew = Registration { incarnation: Incarnation(2), ..registration(1) };
+    let restarted = Registration { incarnation: Incarnation(2), ..registration(1) };
     let lost = format!("ops worker_lost worker {} died while it ran the job", worker(1));
-    assert_eq!(cluster.notifications(Command::Register(anew)), [lost]);
+    assert_eq!(cluster.notifications(Command::Register(restarted)), [lost]);
 }
 
 #[test]

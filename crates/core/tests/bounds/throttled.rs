@@ -24,7 +24,7 @@ struct Play {
     rng: Rng,
     cluster: Cluster,
     limits: Limits,
-    untold: PendingNotifications,
+    pending: PendingNotifications,
     /// The jobs that were held back by a limit after the previous entry.
     held: Vec<Arc<Job>>,
     reasons: BTreeSet<&'static str>,
@@ -37,9 +37,9 @@ fn limits_hold_and_never_block_runnable_jobs() {
         let mut cluster = Cluster::with_notifier(2);
         let pool = put(Rule::Pool("db".into(), Limit::default()));
         cluster.rule([pool, notify_rule(action(), by("ops", &[Occasion::Failure]))]);
-        let (rng, limits, untold) =
+        let (rng, limits, pending) =
             (Rng::new(seed), Limits::default(), PendingNotifications::default());
-        let mut play = Play { seed, rng, cluster, limits, untold, held: Vec::new(), reasons };
+        let mut play = Play { seed, rng, cluster, limits, pending, held: Vec::new(), reasons };
         play.restart(1);
         play.restart(2);
         (0..STEPS).for_each(|step| play.step(step));
@@ -72,7 +72,7 @@ impl Play {
         let state = &self.cluster.state;
         let entry = Entry::after(state, &events);
         self.limits.see(&entry, &mut |what| panic!("seed {seed}: {what}"));
-        self.untold.see(&entry, &mut |what| panic!("seed {seed}: {what}"));
+        self.pending.see(&entry, &mut |what| panic!("seed {seed}: {what}"));
         let is_freed = self.held.iter().any(|job| self.limits.against(job).is_none());
         assert!(
             !is_freed || events.contains(&Event::LimitFreed),

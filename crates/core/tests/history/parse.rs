@@ -176,10 +176,10 @@ fn all_actions(text: &str) -> Result<BTreeMap<String, ActionOffer>, String> {
 
 /// Parses `a` or `a(backoff=5s;retries=2)`.
 fn action(text: &str) -> Result<(String, ActionOffer), String> {
-    let (name, said) = text.split_once('(').unwrap_or((text, ""));
+    let (name, settings) = text.split_once('(').unwrap_or((text, ""));
     let mut offer = ActionOffer::default();
-    for said in said.trim_end_matches(')').split(';').filter(|said| !said.is_empty()) {
-        let (what, how) = said.split_once('=').unwrap_or((said, ""));
+    for setting in settings.trim_end_matches(')').split(';').filter(|setting| !setting.is_empty()) {
+        let (what, how) = setting.split_once('=').unwrap_or((setting, ""));
         let of_parameter = |offer: &mut ActionOffer, change: &dyn Fn(&mut Declaration, &str)| {
             let (parameter, rule) = how.split_once(':').unwrap_or((how, ""));
             let declared = &mut offer.declarations.parameters;
@@ -206,7 +206,7 @@ fn action(text: &str) -> Result<(String, ActionOffer), String> {
             "most" => {
                 of_parameter(&mut offer, &|declared, most| declared.maximum = most.parse().ok());
             }
-            _ => return Err(format!("{said} is not an action setting")),
+            _ => return Err(format!("{setting} is not an action setting")),
         }
     }
     Ok((name.to_owned(), offer))
@@ -216,7 +216,7 @@ fn action(text: &str) -> Result<(String, ActionOffer), String> {
 pub(crate) fn line(line: &str, state: &State, names: &mut Names) -> Result<Step, String> {
     let mut words = Words::new(line);
     let verb = words.word("a command")?;
-    let said = match verb {
+    let step = match verb {
         "after" => Step::After(span_ms(words.word("a time")?)?),
         "back" => Step::Back(span_ms(words.word("a time")?)?),
         "show" => Step::Show,
@@ -260,7 +260,7 @@ pub(crate) fn line(line: &str, state: &State, names: &mut Names) -> Result<Step,
         _ => Step::Entry(of_worker(verb, &mut words, state, names)?),
     };
     words.end()?;
-    Ok(said)
+    Ok(step)
 }
 
 fn submit(words: &mut Words<'_>, state: &State, names: &mut Names) -> Result<Command, String> {

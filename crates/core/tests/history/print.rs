@@ -79,19 +79,19 @@ impl Names {
             Reply::Claimed { count } => format!("ok: {count} claimed"),
             Reply::LinesAppended { line_count } => format!("ok: {line_count} lines"),
             Reply::Bulk(answers) => {
-                let said = |answer: &Result<JobId, Refusal>| match answer {
+                let describe = |answer: &Result<JobId, Refusal>| match answer {
                     Ok(job) => self.of(*job).to_owned(),
                     Err(refusal) => self.refusal(refusal),
                 };
-                answers.iter().map(said).collect::<Vec<_>>().join(", ")
+                answers.iter().map(describe).collect::<Vec<_>>().join(", ")
             }
             Reply::SubmittedAll(jobs) => format!("ok: {} jobs", jobs.len()),
             Reply::Finished(answers) | Reply::Renewed(answers) => {
-                let said = |answer: &Result<(), Refusal>| match answer {
+                let describe = |answer: &Result<(), Refusal>| match answer {
                     Ok(()) => "ok".to_owned(),
                     Err(refusal) => self.refusal(refusal),
                 };
-                answers.iter().map(said).collect::<Vec<_>>().join(", ")
+                answers.iter().map(describe).collect::<Vec<_>>().join(", ")
             }
         }
     }
@@ -251,7 +251,7 @@ fn scheduled(cron: &Cron) -> String {
     let next = if cron.is_paused() { format!("{next} but paused") } else { next };
     let retries = match cron.retries {
         Some(0) => "none".to_owned(),
-        said => said.unwrap_or(0).to_string(),
+        value => value.unwrap_or(0).to_string(),
     };
     let set = cron.set.as_ref().map(|set| format!(", of set {set}")).unwrap_or_default();
     format!(

@@ -105,9 +105,9 @@ fn read_file(source: &Source, file: &Path, raw: &Raw) -> Result<Calendar, String
         return Err("files are not read here: list the days in `dates` instead".to_owned());
     };
     let file = dir.join(file);
-    let said = |why: String| format!("{}: {why}", file.display());
-    let text = stint_text::read(&file).map_err(|error| said(error.to_string()))?;
-    read_text(&text, raw, DateTime::<Utc>::from(SystemTime::now()).date_naive()).map_err(said)
+    let in_file = |why: String| format!("{}: {why}", file.display());
+    let text = stint_text::read(&file).map_err(|error| in_file(error.to_string()))?;
+    read_text(&text, raw, DateTime::<Utc>::from(SystemTime::now()).date_naive()).map_err(in_file)
 }
 
 /// Returns the days of the selected events, and those of `dates`. `today` matters only if there are too many.

@@ -151,8 +151,8 @@ impl File {
         }
         for schedule in &self.schedules {
             let (action, name) = (schedule.action.clone(), schedule.name.clone());
-            let former = there.and_then(|there| there.schedule(&action, name.as_deref()));
-            let paused = schedule.paused.or(former.and_then(|former| former.paused));
+            let current = there.and_then(|there| there.schedule(&action, name.as_deref()));
+            let paused = schedule.paused.or(current.and_then(|current| current.paused));
             let text = schedule.text(paused.filter(|flag| *flag));
             give(Subject::Schedule { action, name }, text);
         }

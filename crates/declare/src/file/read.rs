@@ -353,14 +353,14 @@ impl Reader {
                 rules = known.map(|(known, _)| (action, known.all_declarations().into()));
             }
             let Some((_, rules)) = &mut rules else { continue };
-            let mut told = schedule.parameters.clone();
+            let mut merged = schedule.parameters.clone();
             let config = self.action_configs.get(action).map(|(parameters, _)| parameters);
             for (name, value) in config.into_iter().flatten() {
-                if !told.contains_key(name) {
-                    told.insert(name.to_owned(), value.to_owned());
+                if !merged.contains_key(name) {
+                    merged.insert(name.to_owned(), value.to_owned());
                 }
             }
-            if let Err(why) = rules.check(&told) {
+            if let Err(why) = rules.check(&merged) {
                 err(&format!("parameters: {why}"));
             }
         }
@@ -383,11 +383,11 @@ impl Reader {
         // Truncate first, because computing each line number scans the source.
         self.errors.sort_by_key(|(source, err)| (*source, err.place.start));
         self.errors.truncate(PROBLEMS_MAX);
-        let told = self
+        let located = self
             .errors
             .into_iter()
             .filter_map(|(source, err)| sources.get(source).map(|source| source.problem(err)));
-        self.problems.extend(told);
+        self.problems.extend(located);
         if !self.problems.is_empty() {
             self.problems.dedup();
             return Err(self.problems);

@@ -109,7 +109,7 @@ impl Schedule {
             name,
             schedule,
             time_zone,
-            parameters: told,
+            parameters: values,
             capacity,
             retries,
             deadline,
@@ -125,7 +125,7 @@ impl Schedule {
             keys.add_if(!calendars.is_empty(), name, || list(calendars.iter().map(String::as_str)));
         }
         keys.add_if(policy.everywhere, "everywhere", || true.to_string());
-        keys.add_if(!told.is_empty(), "parameters", || parameters(told));
+        keys.add_if(!values.is_empty(), "parameters", || parameters(values));
         keys.add_some("capacity", capacity.as_ref(), amounts);
         keys.add_some("retries", *retries, |count| count.to_string());
         let missed = policy.missed;

@@ -81,16 +81,16 @@ fn append_some(all: &mut Vec<String>, mut found: impl Iterator<Item = String>) {
 /// Warns if losing one more voter would lose the quorum.
 fn margin(status: &ClusterStatus) -> Option<String> {
     let voters: Vec<_> = status.members.iter().filter(|member| member.is_voter).collect();
-    let heard = voters.iter().filter(|member| member.is_reachable == Some(true)).count();
+    let reachable = voters.iter().filter(|member| member.is_reachable == Some(true)).count();
     let needed = voters.len() / 2 + 1;
-    if status.leader != Some(status.id) || heard > needed {
+    if status.leader != Some(status.id) || reachable > needed {
         return None;
     }
     if voters.len() == 1 {
         return Some(SINGLE_VOTER.to_owned());
     }
     Some(format!(
-        "only {heard} of {} voters are reachable and {needed} are needed: one more loss stops all \
+        "only {reachable} of {} voters are reachable and {needed} are needed: one more loss stops all \
          writes",
         voters.len()
     ))
@@ -98,7 +98,7 @@ fn margin(status: &ClusterStatus) -> Option<String> {
 
 pub(super) fn silence(status: &ClusterStatus, member: &MemberStatus) -> Option<String> {
     let is_silent = member.id != status.id && member.is_reachable == Some(false);
-    is_silent.then(|| match member.heard_ago {
+    is_silent.then(|| match member.since_last_response {
         Some(ago) => {
             format!("replica {} has been unreachable for {}", member.id, format_duration(ago))
         }

@@ -69,12 +69,12 @@ impl Cluster {
     /// Runs all jobs with exit code `code`, except that notifier jobs succeed. Returns the peak concurrency
     /// and the notifications.
     fn drain(&mut self, code: i32) -> (usize, Vec<Notification>) {
-        let (mut most, mut told) = (0, Vec::new());
+        let (mut most, mut sent) = (0, Vec::new());
         for _ in 0..1_000 {
             if self.state.jobs().next().is_none() && self.state.next_deadline().is_none() {
                 let state = &self.state;
                 assert_eq!((state.retained_rules().len(), state.leaving_actions().len()), (0, 0));
-                return (most, told);
+                return (most, sent);
             }
             if self.claim(100).is_empty() {
                 self.now_ms += 10_000;
@@ -83,11 +83,11 @@ impl Cluster {
                 self.state.jobs().filter(|job| job.run().is_some()).cloned().collect();
             let notification = |job: &Job| self.state.notification_of(job);
             let runs: Vec<_> = runs.into_iter().map(|job| (notification(&job), job)).collect();
-            most = most.max(runs.iter().filter(|(told, _)| told.is_none()).count());
+            most = most.max(runs.iter().filter(|(notification, _)| notification.is_none()).count());
             for (notification, job) in runs {
                 self.check();
                 self.finish(&job, exit(if notification.is_some() { 0 } else { code }));
-                told.extend(notification);
+                sent.extend(notification);
             }
             self.check();
         }
@@ -163,10 +163,10 @@ fn removed_defaults_report_only_jobs_of_removed_actions() {
     cluster.submit_to(ACTION, 1, 0);
     let defaults = RemoveRule(RuleKey::Default(SET_DEFAULT.into()));
     cluster.rule([[remove("old"), defaults], remove_notifier("ops")].concat());
-    let (_, told) = cluster.drain(1);
-    assert!(told.iter().all(|one| one.subject == Subject::Action("old".into())), "{told:?}");
+    let (_, sent) = cluster.drain(1);
+    assert!(sent.iter().all(|one| one.subject == Subject::Action("old".into())), "{sent:?}");
     // The storm limit holds back four notifications until long after the last job.
-    assert_eq!(told.iter().map(|one| one.folded).collect::<Vec<_>>(), [0, 0, 4]);
+    assert_eq!(sent.iter().map(|one| one.folded).collect::<Vec<_>>(), [0, 0, 4]);
     assert!(cluster.state.health(&Subject::Action("old".into())).is_none());
 }
 
@@ -184,8 +184,8 @@ fn a_removed_schedule_reports_its_recovery() {
     let cron = DeleteCron { cron: ACTION.into(), undecided: None };
     let alerts = RemoveRule(RuleKey::Alerts(schedule.clone()));
     cluster.rule([[cron, alerts], remove_notifier("ops")].concat());
-    let [told] = cluster.drain(0).1.try_into().expect("one notification");
-    assert_eq!((told.occasion, told.subject), (Recovery, schedule));
+    let [sent] = cluster.drain(0).1.try_into().expect("one notification");
+    assert_eq!((sent.occasion, sent.subject), (Recovery, schedule));
 }
 
 /// Returns changes that add or remove an action, a rule or a schedule. They may be refused.

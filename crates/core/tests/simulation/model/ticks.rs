@@ -186,29 +186,29 @@ impl Model {
     pub(super) fn lost_ticks(
         &self,
         cron: &Cron,
-        told: Option<&Firing>,
+        firing: Option<&Firing>,
         reason: SkipReason,
     ) -> Result<Option<TickRecord>, Refusal> {
         let is_due = |tick: Timestamp| cron.with_jitter(tick).as_ms() <= self.now;
         let Some(first) = cron.next_run.filter(|tick| is_due(*tick)) else { return Ok(None) };
         let (at, fate) = (Timestamp::from_ms(self.now), nothing(reason));
-        let Some(told) = told else {
+        let Some(firing) = firing else {
             return Ok(Some(TickRecord { first, last: first, count: 1, at, fate, worker: None }));
         };
         let wrong = Refusal::TicksChanged(cron.key());
-        let is_match = told.generation == cron.generation && named(told).is_some();
-        if !is_match || told.next_run.is_some_and(is_due) {
+        let is_match = firing.generation == cron.generation && named(firing).is_some();
+        if !is_match || firing.next_run.is_some_and(is_due) {
             return Err(wrong);
         }
         let mut due: Vec<Timestamp> =
-            told.ticks.iter().copied().filter(|tick| *tick >= first && is_due(*tick)).collect();
+            firing.ticks.iter().copied().filter(|tick| *tick >= first && is_due(*tick)).collect();
         let mut count = u64::try_from(due.len()).expect("a small number");
-        match told.passed {
-            Some(passed) if told.cursor == first && is_due(passed.last) => {
+        match firing.passed {
+            Some(passed) if firing.cursor == first && is_due(passed.last) => {
                 due.insert(0, passed.last);
                 count += passed.count;
             }
-            Some(_) if told.cursor == first => return Err(wrong),
+            Some(_) if firing.cursor == first => return Err(wrong),
             _ if due.first() != Some(&first) => return Err(wrong),
             _ => {}
         }

@@ -141,17 +141,18 @@ fn files_of_one_set_cannot_contradict_each_other() {
 
 #[test]
 fn rules_in_a_replica_file_point_to_stint_apply() {
-    let said = |text| misplaced(DeTable::parse(text).unwrap().get_ref()).map(|err| err.message);
+    let error_of = |text| misplaced(DeTable::parse(text).unwrap().get_ref()).map(|err| err.message);
     for (text, key) in [
         ("[actions.a]\nshell = 'a'\nlate = '1m'", "actions.a.late: "),
         ("[limits.database]\nmax_running = 1", "limits.database: "),
         ("[notifiers.ops]", "notifiers: "),
     ] {
         assert!(
-            said(text).is_some_and(|said| said.starts_with(key) && said.contains("stint apply"))
+            error_of(text)
+                .is_some_and(|error| error.starts_with(key) && error.contains("stint apply"))
         );
     }
-    assert_eq!(said("[limits]\nrequests_at_once = 1\n[actions.late]\nshell = 'a'"), None);
+    assert_eq!(error_of("[limits]\nrequests_at_once = 1\n[actions.late]\nshell = 'a'"), None);
 }
 
 proptest! {
