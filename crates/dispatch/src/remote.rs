@@ -10,7 +10,7 @@ use stint_consensus::wire::{decode_answer, encode_command};
 use stint_core::{Command, JobId, Refusal, Reply, WorkerId};
 use stint_proto::work::v1::{self as pb, from_worker, to_worker};
 use stint_work::{
-    Call, Catalog, ClusterClient, Compacted, Error, Host, Link, NotificationContext, Want,
+    ActionCatalog, Call, ClusterClient, Compacted, Error, Host, Link, NotificationContext, Want,
 };
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::timeout;
@@ -124,7 +124,7 @@ impl ClusterClient for Remote {
         self.wants.send_replace(want);
     }
 
-    fn declared(&self, known: u64, after: String) -> Call<'_, Catalog> {
+    fn declared(&self, known: u64, after: String) -> Call<'_, ActionCatalog> {
         Box::pin(async move {
             let request = from_worker::Kind::Catalog(pb::CatalogRequest { known, after });
             let answer = self.call(request, false).await?;

@@ -7,7 +7,9 @@ use stint_consensus::VERSION;
 use stint_consensus::wire::{decode_job, encode_job};
 use stint_core::{Epoch, LeaseId, Retention, Span, WorkerId, WorkerStatus};
 use stint_proto::work::v1::{self as pb, to_worker::Kind};
-use stint_work::{Catalog, CatalogEntry, Compacted, Error, Removed, Update, WorkerState};
+use stint_work::{
+    ActionCatalog, ActionCatalogEntry, Compacted, Error, Removed, Update, WorkerState,
+};
 use tonic::Request;
 use tonic::metadata::MetadataMap;
 
@@ -135,8 +137,8 @@ pub(crate) fn update_of(kind: Kind) -> Option<Update> {
     })
 }
 
-pub(crate) fn catalog(Catalog { number, actions, has_more }: Catalog) -> pb::Catalog {
-    let listed = |CatalogEntry { name, definition, is_leaving, is_for_others }| pb::Listed {
+pub(crate) fn catalog(ActionCatalog { number, actions, has_more }: ActionCatalog) -> pb::Catalog {
+    let listed = |ActionCatalogEntry { name, definition, is_leaving, is_for_others }| pb::Listed {
         name,
         definition,
         is_leaving,
@@ -145,14 +147,14 @@ pub(crate) fn catalog(Catalog { number, actions, has_more }: Catalog) -> pb::Cat
     pb::Catalog { number, actions: actions.into_iter().map(listed).collect(), has_more }
 }
 
-pub(crate) fn catalog_of(pb::Catalog { number, actions, has_more }: pb::Catalog) -> Catalog {
-    let listed = |pb::Listed { name, definition, is_leaving, is_for_others }| CatalogEntry {
+pub(crate) fn catalog_of(pb::Catalog { number, actions, has_more }: pb::Catalog) -> ActionCatalog {
+    let listed = |pb::Listed { name, definition, is_leaving, is_for_others }| ActionCatalogEntry {
         name,
         definition,
         is_leaving,
         is_for_others,
     };
-    Catalog { number, actions: actions.into_iter().map(listed).collect(), has_more }
+    ActionCatalog { number, actions: actions.into_iter().map(listed).collect(), has_more }
 }
 
 pub(crate) fn compacted(step: Compacted) -> pb::Compacted {

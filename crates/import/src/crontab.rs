@@ -152,7 +152,7 @@ impl Reader<'_> {
         let (theirs, own): (Vec<_>, Vec<_>) = comments.into_iter().partition(is_template);
         if let (Some((first, _)), Some((last, _))) = (theirs.first(), theirs.last()) {
             let lines = source.lines(*first, *last);
-            let text = format!("# {lines}: the comments on crontab syntax are left out.");
+            let text = format!("# {lines}: omitted the comments on crontab syntax.");
             self.plan.parts.push(Item::Comment(vec![text]));
         }
         own.into_iter().map(|(_, text)| text).collect()
@@ -225,7 +225,7 @@ impl Reader<'_> {
             schedule.above = action.above;
             if earlier.keys.get("max_running").is_some() {
                 schedule.remarks.push(
-                    "While a job of another schedule runs, this one waits; under cron it gave up."
+                    "This job now waits while a job of another schedule runs. Under cron it was skipped."
                         .to_owned(),
                 );
             }
@@ -255,8 +255,8 @@ impl Reader<'_> {
         }
         let notes = &mut self.plan.notes;
         notes.push(match self.cron {
-            Cron::Debian => "Read as Debian cron reads it. For Fedora, RHEL, SUSE or Arch, use --cron cronie.",
-            Cron::Cronie => "Read as cronie reads it. For Debian or Ubuntu, use --cron debian.",
+            Cron::Debian => "Parsed with Debian cron's rules. For Fedora, RHEL, SUSE or Arch, use --cron cronie.",
+            Cron::Cronie => "Parsed with cronie's rules. For Debian or Ubuntu, use --cron debian.",
         }.to_owned());
         if self.has_local_times {
             notes.push(timing::zone_note(self.options));

@@ -101,10 +101,9 @@ fn action(
     }
     schedule(&mut job, &id, &mut action, source, server)?;
     if sample.is_some_and(|sample| !sample.fits(server.name.as_deref())) {
-        action.remarks.push(
-            "The run that Dkron has in `next` does not fit this schedule: check --time-zone."
-                .to_owned(),
-        );
+        action
+            .remarks
+            .push("Dkron's `next` run does not match this schedule: check --time-zone.".to_owned());
     }
     concurrency_and_pause(&mut job, &mut action, source);
     tags(&mut job, &mut action);

@@ -26,7 +26,7 @@ pub(crate) fn protect(action: &mut Action) {
         moved.into_iter().partition(|(name, _)| shell::is_name(name) && (has_script || has_env));
     for (name, _) in lost {
         action.remarks.push(format!(
-            "The variable {name} is left out: a worker would replace the `secret:` placeholder in its value."
+            "The variable {name} is omitted: a worker would replace the `secret:` placeholder in its value."
         ));
     }
     if let Some(Value::Text(script)) = keys.get_mut("shell") {

@@ -98,7 +98,7 @@ impl Names {
         } else {
             name.to_owned()
         };
-        self.numbered(self.qualified(if name.is_empty() { "job" } else { &name }))
+        self.allocate_numbered(self.qualified(if name.is_empty() { "job" } else { &name }))
     }
 
     /// Allocates a name made of the shortest prefix of `words` that is still free.
@@ -113,7 +113,7 @@ impl Names {
                 return name;
             }
         }
-        self.numbered(self.qualified(words.first().map_or("job", String::as_str)))
+        self.allocate_numbered(self.qualified(words.first().map_or("job", String::as_str)))
     }
 
     /// Adds the host and the scope, without repeating a scope that the name already has.
@@ -133,7 +133,7 @@ impl Names {
         !self.taken.contains(name) && !BUILT_IN_ACTIONS.contains(&name)
     }
 
-    fn numbered(&mut self, name: String) -> String {
+    fn allocate_numbered(&mut self, name: String) -> String {
         let mut free = name.clone();
         let mut number = self.numbers.get(&name).copied().unwrap_or(1);
         while !self.is_free(&free) {

@@ -4,7 +4,7 @@ use crate::args::{Config as Command, Layered};
 use crate::certificates::Certificates;
 use crate::config::{self, Config, Layers, RemoteWorker};
 use crate::exit::Exit;
-use crate::{init, logging, machine, print};
+use crate::{init, logging, print, remote_worker};
 
 pub(crate) fn run(command: Command) -> anyhow::Result<Exit> {
     for note in config::misspelled_variables() {
@@ -60,7 +60,7 @@ fn check_remote_worker(layered: &Layered) -> anyhow::Result<Exit> {
     let config = RemoteWorker::load(&layers)?;
     logging::filter(&config.log)?;
     check_actions(&layers)?;
-    if let Some(note) = machine::check(&config)? {
+    if let Some(note) = remote_worker::check(&config)? {
         print::note(&note);
     }
     print::text(&format!(

@@ -30,12 +30,12 @@ mod join;
 mod limits;
 mod local;
 mod logging;
-mod machine;
 mod manual;
 mod memory;
 mod ownership;
 mod print;
 mod reload;
+mod remote_worker;
 mod repair;
 mod reset_admin;
 mod restore;
@@ -110,9 +110,9 @@ fn run(cli: Cli) -> anyhow::Result<Exit> {
         }
         Command::Job(args) => command::runtime()?.block_on(command::job::run(&caller()?, args)),
         Command::Queue(args) => command::runtime()?.block_on(command::queue::run(&caller()?, args)),
-        Command::Worker(args::worker::Command::Run(args)) => machine::run(&args),
+        Command::Worker(args::worker::Command::Run(args)) => remote_worker::run(&args),
         Command::Worker(args::worker::Command::RemoveContainers { data_dir }) => {
-            machine::remove_containers(&data_dir)
+            remote_worker::remove_containers(&data_dir)
         }
         Command::Worker(args::worker::Command::Call(args)) => {
             command::runtime()?.block_on(command::worker::run(&caller()?, args))

@@ -23,7 +23,7 @@ pub trait ClusterClient: Send + Sync {
 
     /// Returns a page of the declared actions whose names sort after `after`. Definitions that have not
     /// changed since declaration number `known` are omitted.
-    fn declared(&self, known: u64, after: String) -> Call<'_, Catalog>;
+    fn declared(&self, known: u64, after: String) -> Call<'_, ActionCatalog>;
 
     /// Returns the extra data needed to render the message of a notification job that this worker has claimed.
     fn notification_context(&self, job: JobId) -> Call<'_, NotificationContext>;
@@ -60,18 +60,18 @@ pub enum Want {
 
 /// One page of the cluster's declared actions, sorted by name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Catalog {
+pub struct ActionCatalog {
     /// The cluster's declaration number when this page was read.
     pub number: u64,
     /// The actions.
-    pub actions: Vec<CatalogEntry>,
+    pub actions: Vec<ActionCatalogEntry>,
     /// Whether more pages follow.
     pub has_more: bool,
 }
 
 /// One declared action.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CatalogEntry {
+pub struct ActionCatalogEntry {
     /// The action's name.
     pub name: String,
     /// The action's definition, unless the worker already has it.

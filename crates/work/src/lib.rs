@@ -15,7 +15,8 @@ use thiserror::Error;
 use tokio::sync::mpsc;
 
 pub use client::{
-    Call, Catalog, CatalogEntry, ClusterClient, Compacted, Host, NotificationContext, Removed, Want,
+    ActionCatalog, ActionCatalogEntry, Call, ClusterClient, Compacted, Host, NotificationContext,
+    Removed, Want,
 };
 pub use update::{Update, WorkerState};
 

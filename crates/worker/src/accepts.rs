@@ -55,10 +55,10 @@ impl Rule {
     /// path that must be executed.
     pub(crate) fn check(&self, action: &Action) -> Result<Option<PathBuf>, String> {
         if action.container.is_some() {
-            return may_be_contained(self, action).map(|()| None);
+            return check_container(self, action).map(|()| None);
         }
         if let Some(users) = &self.users {
-            is_one_of(users, action)?;
+            check_user(users, action)?;
             has_no_privileges(action)?;
         }
         self.directories.as_ref().map(|allowed| directories::program(allowed, action)).transpose()
@@ -67,7 +67,7 @@ impl Rule {
 
 /// Checks a container action. An image has its own programs and user names, so only numeric IDs can be
 /// checked.
-fn may_be_contained(rule: &Rule, action: &Action) -> Result<(), String> {
+fn check_container(rule: &Rule, action: &Action) -> Result<(), String> {
     if rule.directories.is_some() {
         return Err(
             "it runs in a container, but this worker allows only programs in its listed directories"
@@ -89,7 +89,7 @@ fn may_be_contained(rule: &Rule, action: &Action) -> Result<(), String> {
 }
 
 /// Checks that the action runs as one of `users`, comparing by user ID.
-fn is_one_of(users: &[String], action: &Action) -> Result<(), String> {
+fn check_user(users: &[String], action: &Action) -> Result<(), String> {
     let confinement = &action.confinement;
     if let Some(group) = &confinement.group {
         return Err(format!(

@@ -13,13 +13,13 @@ use tokio::time::Instant;
 
 use crate::limits::{APPEND_RETRY_PAUSE, COMPACTION_REST_MIN, STOP_TIMEOUT_DEFAULT};
 use crate::orders::{self, Orders};
-use crate::pump::{Channel, Lost, append_lines};
+use crate::pump::{Lost, OutputSink, append_lines};
 use crate::run;
 use crate::stop::Stop;
 
 /// One run of the action.
 struct Run {
-    channel: Channel,
+    sink: OutputSink,
     orders: watch::Receiver<Orders>,
     stop: Stop,
     next_line: u64,
@@ -29,13 +29,13 @@ struct Run {
 
 /// Removes the jobs that the retention settings do not keep. Returns `None` if the lease was lost.
 pub(crate) async fn compact(
-    channel: Channel,
+    sink: OutputSink,
     job: Arc<Job>,
     orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
     let now = Instant::now();
     let mut run = Run {
-        channel,
+        sink,
         orders,
         stop: Stop::new(now, run::deadline(&job), STOP_TIMEOUT_DEFAULT),
         next_line: job.line_count,
@@ -81,8 +81,8 @@ impl Run {
 
     /// Runs one step. Returns `None` if it should be retried after a pause.
     async fn step(&mut self) -> Result<Option<Compacted>, Lost> {
-        let step = self.channel.cluster.compact(self.channel.run_id.job);
-        match orders::unless_lost(step, &mut self.orders).await? {
+        let step = self.sink.cluster.compact(self.sink.run_id.job);
+        match orders::unless_lease_lost(step, &mut self.orders).await? {
             Ok(step) => Ok(Some(step)),
             Err(Error::Unavailable(why)) => {
                 tracing::warn!(why, "a compaction step failed; retrying");
@@ -98,8 +98,8 @@ impl Run {
     /// Appends a line to the job's output, unless the lease is lost first.
     async fn write_line(&mut self, text: String) -> Result<(), Lost> {
         let lines = vec![Line { stream: Stream::Out, text }];
-        let append = append_lines(self.channel.clone(), self.next_line, lines);
-        let line_count = orders::unless_lost(append, &mut self.orders).await??;
+        let append = append_lines(self.sink.clone(), self.next_line, lines);
+        let line_count = orders::unless_lease_lost(append, &mut self.orders).await??;
         // At the job's line limit, the line is dropped.
         self.next_line = line_count.unwrap_or(self.next_line);
         Ok(())

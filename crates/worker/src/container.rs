@@ -17,7 +17,7 @@ use crate::guardian::launch::Launch;
 use crate::guardian::wire::{End, Ended, Order, Report};
 use crate::handover::{Files, Ticket, format};
 use crate::limits::{ENGINE_QUICK_TIMEOUT, KILL_TIMEOUT, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX};
-use crate::orders::{self, Orders, unless_lost, until_stopped};
+use crate::orders::{self, Orders, unless_lease_lost, until_stopped};
 use crate::output::Output;
 use crate::proc::RunId;
 use crate::process::{self, OrderSink as _, Pipes, Process};
@@ -52,7 +52,7 @@ pub(crate) async fn run(
     let mut stop = Stop::new(Instant::now(), run::deadline(job), run::stop_timeout(job));
     let copy = wanted.clone();
     let plan = run.blocking(move |run| Plan::new(run, &copy)).await?;
-    let mut progress = Progress { channel: run.channel(), line_count: job.line_count };
+    let mut progress = Progress { sink: run.sink(), line_count: job.line_count };
     let creating = async {
         let image = image::ensure_present(run, wanted, &plan, &mut progress).await;
         // Clean up after a failed pull too, since a full disk may be the cause.
@@ -65,11 +65,11 @@ pub(crate) async fn run(
         Ok(None) => return Ok(Some(Exit { cause: stop.cause(), code: 0, signal: None })),
         Err(Lost) => return Ok(None),
     };
-    let unreadable = |error| format!("cannot read its output: {error}");
+    let unreadable = |error| format!("cannot read the job's output: {error}");
     let (pipes, ends) = Pipes::new(action.merges_stderr).map_err(unreadable)?;
     let output = Output::new(pipes, action.output, progress.line_count).map_err(unreadable)?;
     let output = output.masked(run.mask());
-    let lines = Lines::new(Pump::new(progress.channel, output, progress.line_count));
+    let lines = Lines::new(Pump::new(progress.sink, output, progress.line_count));
     let launch = Launch::of_container(plan.container_ref, &context.records.cgroups);
     let guardian = run.blocking(move |run| run::guard(run, launch, &[])).await?;
     let running = Running { run_id: run.run_id(), guardian, lines, result_file: plan.result_file };
@@ -140,7 +140,7 @@ impl Watched<'_> {
         match process.next_report().await {
             Some(Report::Started(_)) => {}
             Some(Report::Failed(reason)) => return Err(reason),
-            Some(_) | None => return Err("its guardian is gone".to_owned()),
+            Some(_) | None => return Err("the guardian has exited".to_owned()),
         }
         let mut attached = self.created.attach(ends).await?;
         if let Some(first) = self.created.start().await? {
@@ -236,7 +236,7 @@ impl Watched<'_> {
             wait_for_output(&created, tasks).await;
             reported
         };
-        let reported = unless_lost(lines.during(removing), orders).await.ok()?;
+        let reported = unless_lease_lost(lines.during(removing), orders).await.ok()?;
         if reported.is_lapsed(&context.lease) {
             return None;
         }
@@ -290,7 +290,7 @@ async fn final_report(process: &Process, requires_fencing: bool) -> RunOutcome {
             Some(Report::Ended(end)) => return RunOutcome::Ended(end),
             Some(Report::Unfenced(error)) if requires_fencing => {
                 return RunOutcome::Failed(format!(
-                    "its guardian cannot trace the container, which could outlive its lease: {error}; \
+                    "the guardian cannot trace the container, which could outlive its lease: {error}; \
                      allow ptrace, or set worker.containers.require_fencing = false"
                 ));
             }

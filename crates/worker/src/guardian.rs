@@ -100,14 +100,14 @@ fn guard(is_small: bool) -> ExitCode {
         .nth(1)
         .is_none_or(|protocol_hash| protocol_hash != *program::protocol_hash())
     {
-        let reason = "its guardian is from another build than its worker".to_owned();
+        let reason = "the guardian and the worker are from different builds".to_owned();
         wire::send_packet(&control, &Report::Failed(reason).encode(), false).ok();
         return ExitCode::from(65);
     }
     // It was executed as `/proc/self/fd/N`, so its name would be a number.
     rustix::thread::set_name(c"run-guardian").ok();
     let closed = inherited::close_all_except(&control)
-        .map_err(|error| format!("its guardian cannot close inherited files: {error}"));
+        .map_err(|error| format!("the guardian cannot close inherited files: {error}"));
     let reason = match closed.and_then(|()| begin::receive_launch(&control, None)) {
         Ok(None) => return begin::probe(&control, is_small),
         Ok(Some((launch, until))) => match begin::prepare(&launch, until) {
@@ -126,7 +126,7 @@ fn guard(is_small: bool) -> ExitCode {
             Ok(None) => return ExitCode::SUCCESS,
             Err(reason) => {
                 launch.cgroup.remove();
-                format!("its guardian cannot {reason}")
+                format!("the guardian cannot {reason}")
             }
         },
         Err(reason) => reason,
@@ -205,7 +205,7 @@ impl GuardedRun {
                     return self.watch();
                 }
                 Err(error) => {
-                    let reason = format!("its guardian cannot start its first process: {error}");
+                    let reason = format!("the guardian cannot start its first process: {error}");
                     self.report(&Report::Failed(reason));
                 }
             }

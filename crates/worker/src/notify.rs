@@ -17,7 +17,7 @@ use crate::limits::{
     STOP_TIMEOUT_DEFAULT,
 };
 use crate::orders::{self, Orders};
-use crate::pump::{Channel, Lost};
+use crate::pump::{Lost, OutputSink};
 use crate::run::{self, ClaimedJob, Context};
 use crate::stop::Stop;
 use crate::webhook::{Outcome, RequestIds};
@@ -53,7 +53,7 @@ pub(crate) async fn send(
     };
     let page_url = sender.page_url.as_deref().or(policy.page_url.as_deref());
     let reading = gather(cluster, &job, what, page_url);
-    let (known, mut message) = match unless_ordered(reading, &mut orders).await {
+    let (known, mut message) = match unless_stopped(reading, &mut orders).await {
         Ok(read) => read,
         Err(current) => return current.exit_before_start(),
     };
@@ -90,7 +90,7 @@ pub(crate) async fn send(
         let (notifier, why) = (&message.what.notifier, reason(&outcome));
         tracing::warn!(notifier, job = %job.id, why, "a notification could not be sent");
     }
-    outcome.record(Channel::of(cluster, job.id, &attempt), job.line_count, &mut orders).await
+    outcome.record(OutputSink::of(cluster, job.id, &attempt), job.line_count, &mut orders).await
 }
 
 /// Runs the command of an action that is a notifier, with the message in its parameters.
@@ -103,7 +103,7 @@ pub(crate) async fn command(
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
     let reading = gather(&context.cluster, &job, what, page_url.as_deref());
-    let message = match unless_ordered(reading, &mut orders).await {
+    let message = match unless_stopped(reading, &mut orders).await {
         Ok((_, message)) => message,
         Err(current) => return current.exit_before_start(),
     };
@@ -132,7 +132,7 @@ async fn deliver(
 }
 
 /// Runs a preparatory step, unless new orders arrive first.
-async fn unless_ordered<T>(
+async fn unless_stopped<T>(
     work: impl Future<Output = T>,
     orders: &mut watch::Receiver<Orders>,
 ) -> Result<T, Orders> {
@@ -155,7 +155,7 @@ async fn with_grace<T>(
     match end_by.filter(|_| sent.is_none() && stop.cause() == ExitCause::Shutdown) {
         Some(end_by) => {
             let rest = timeout_at(end_by.min(Instant::now() + SENDING_GRACE), sending);
-            Ok(orders::unless_lost(rest, orders).await?.ok())
+            Ok(orders::unless_lease_lost(rest, orders).await?.ok())
         }
         None => Ok(sent),
     }

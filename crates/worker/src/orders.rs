@@ -79,7 +79,7 @@ pub(crate) async fn until_stopped<T>(
 }
 
 /// Runs `work` to completion, ignoring all orders except a lost lease.
-pub(crate) async fn unless_lost<T>(
+pub(crate) async fn unless_lease_lost<T>(
     work: impl Future<Output = T>,
     orders: &mut watch::Receiver<Orders>,
 ) -> Result<T, Lost> {

@@ -27,7 +27,7 @@ pub(crate) struct Lost;
 
 /// The destination of one run's output.
 #[derive(Clone)]
-pub(crate) struct Channel {
+pub(crate) struct OutputSink {
     pub(crate) cluster: Cluster,
     pub(crate) worker: WorkerId,
     pub(crate) epoch: Epoch,
@@ -36,8 +36,8 @@ pub(crate) struct Channel {
     pub(crate) spools: bool,
 }
 
-impl Channel {
-    /// Returns the channel for an attempt of a job.
+impl OutputSink {
+    /// Returns the sink for an attempt of a job.
     pub(crate) fn of(cluster: &Cluster, job: JobId, attempt: &Attempt) -> Self {
         let Attempt { worker, epoch, lease, .. } = *attempt;
         let spools = attempt.traits.disconnect_timeout.is_some();
@@ -47,7 +47,7 @@ impl Channel {
 
 /// Moves the lines of one run from its output to the log.
 pub(crate) struct Pump {
-    channel: Channel,
+    sink: OutputSink,
     pub(crate) output: Output,
     /// The number of the first line that the cluster has not confirmed.
     next: u64,
@@ -63,12 +63,12 @@ pub(crate) struct Pump {
 
 impl Pump {
     /// Creates a pump whose first line gets the number `first`.
-    pub(crate) fn new(channel: Channel, mut output: Output, first: u64) -> Self {
-        if channel.spools {
+    pub(crate) fn new(sink: OutputSink, mut output: Output, first: u64) -> Self {
+        if sink.spools {
             output.enable_spool();
         }
         Self {
-            channel,
+            sink,
             output,
             next: first,
             batch: Vec::new(),
@@ -87,8 +87,8 @@ impl Pump {
             }
             if self.append.is_none() && !self.batch.is_empty() {
                 self.shorten_if_stuck();
-                let (channel, lines) = (self.channel.clone(), self.batch.clone());
-                self.append = Some(Box::pin(append(channel, self.next, lines)));
+                let (sink, lines) = (self.sink.clone(), self.batch.clone());
+                self.append = Some(Box::pin(append(sink, self.next, lines)));
             }
             if self.append.is_none() && self.output.is_drained() && self.is_closed {
                 return Ok(());
@@ -119,7 +119,7 @@ impl Pump {
         let is_stuck = self.full_since.is_some_and(|since| since.elapsed() >= FULL_DISK_GRACE);
         if is_stuck && self.is_closed && self.output.has_read_all() {
             self.batch.extend(std::iter::from_fn(|| self.output.take()).flatten());
-            self.batch = tail(self.channel.run_id.job, std::mem::take(&mut self.batch));
+            self.batch = tail(self.sink.run_id.job, std::mem::take(&mut self.batch));
             self.is_tail = true;
         }
     }
@@ -139,12 +139,12 @@ impl Pump {
     }
 
     pub(crate) fn restore(
-        channel: Channel,
+        sink: OutputSink,
         saved: format::Pump,
         files: &mut Files,
     ) -> io::Result<Self> {
         let batch = saved.batch.into_iter().map(Into::into).collect();
-        Ok(Self { batch, ..Self::new(channel, Output::restore(saved.output, files)?, saved.next) })
+        Ok(Self { batch, ..Self::new(sink, Output::restore(saved.output, files)?, saved.next) })
     }
 }
 
@@ -168,17 +168,17 @@ async fn pending(append: &mut Option<Append>) -> Result<Appended, Lost> {
 /// Appends lines from number `first` on, or only their tail if the disk stays full. Returns the job's new line
 /// count, or `None` if nothing was appended.
 pub(crate) async fn append_lines(
-    channel: Channel,
+    sink: OutputSink,
     first: u64,
     mut lines: Vec<Line>,
 ) -> Result<Option<u64>, Lost> {
     let (mut full_since, mut is_tail) = (None, false);
     loop {
-        match append(channel.clone(), first, lines.clone()).await? {
+        match append(sink.clone(), first, lines.clone()).await? {
             Appended::LineCount(count) => return Ok(Some(count)),
             Appended::DiskFull if !is_tail => {
                 if full_since.get_or_insert_with(Instant::now).elapsed() >= FULL_DISK_GRACE {
-                    (lines, is_tail) = (tail(channel.run_id.job, lines), true);
+                    (lines, is_tail) = (tail(sink.run_id.job, lines), true);
                 }
             }
             Appended::DiskFull | Appended::TooManyLines => return Ok(None),
@@ -206,18 +206,18 @@ fn tail(job: JobId, mut lines: Vec<Line>) -> Vec<Line> {
 }
 
 /// Proposes the lines, retrying until the cluster replies. The command is idempotent.
-async fn append(channel: Channel, mut first: u64, lines: Vec<Line>) -> Result<Appended, Lost> {
+async fn append(sink: OutputSink, mut first: u64, lines: Vec<Line>) -> Result<Appended, Lost> {
     loop {
         let command = Command::AppendLines {
-            worker: channel.worker,
-            epoch: channel.epoch,
-            job: channel.run_id.job,
-            lease: channel.run_id.lease,
+            worker: sink.worker,
+            epoch: sink.epoch,
+            job: sink.run_id.job,
+            lease: sink.run_id.lease,
             first,
             lines: lines.clone(),
         };
         let proposed = match failpoint!("worker::pump::append") {
-            Ok(()) => channel.cluster.propose(command).await,
+            Ok(()) => sink.cluster.propose(command).await,
             Err(why) => Err(Error::Unavailable(why.to_string())),
         };
         match proposed {
@@ -228,7 +228,7 @@ async fn append(channel: Channel, mut first: u64, lines: Vec<Line>) -> Result<Ap
             Ok(Err(Refusal::TooManyLines { .. })) => return Ok(Appended::TooManyLines),
             Ok(Ok(_) | Err(_)) => return Err(Lost),
             Err(error) => {
-                tracing::debug!(job = %channel.run_id.job, %error, "cannot append output; retrying");
+                tracing::debug!(job = %sink.run_id.job, %error, "cannot append output; retrying");
                 tokio::time::sleep(APPEND_RETRY_PAUSE).await;
                 if error.is_disk_full() {
                     return Ok(Appended::DiskFull);

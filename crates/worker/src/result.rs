@@ -63,7 +63,7 @@ impl ResultFile {
         let result_file = Self::local(dir, lease);
         create(&result_file.path)
             .and_then(|file| file.set_permissions(fs::Permissions::from_mode(0o666)))
-            .map_err(|error| format!("its worker cannot create {}: {error}", result_file.path()))?;
+            .map_err(|error| format!("the worker cannot create {}: {error}", result_file.path()))?;
         Ok(result_file)
     }
 

@@ -20,7 +20,7 @@ use crate::mask::Mask;
 use crate::orders::{self, Orders};
 use crate::output::Output;
 use crate::proc::RunId;
-use crate::pump::{Channel, Lost, Pump};
+use crate::pump::{Lost, OutputSink, Pump};
 use crate::result::ResultFile;
 use crate::stop::Stop;
 
@@ -97,8 +97,8 @@ async fn as_process(
     // This can block on files, the user database and the spawn.
     let Started { guardian, pipes, warm, result_file } = run.blocking(start::process).await?;
     let output = Output::new(pipes, action.output, job.line_count)
-        .map_err(|error| format!("cannot read its output: {error}"))?;
-    let lines = Lines::new(Pump::new(run.channel(), output.masked(run.mask()), job.line_count));
+        .map_err(|error| format!("cannot read the job's output: {error}"))?;
+    let lines = Lines::new(Pump::new(run.sink(), output.masked(run.mask()), job.line_count));
     let running = Running { run_id: run.run_id(), guardian, lines, result_file };
     let stop = Stop::new(Instant::now(), deadline(job), stop_timeout(job));
     let background = if action.waits_for_background { Background::Wait } else { Background::Kill };
@@ -112,8 +112,8 @@ impl Run {
         RunId { lease: self.attempt.lease, job: self.job.id }
     }
 
-    pub(crate) fn channel(&self) -> Channel {
-        Channel::of(&self.context.cluster, self.job.id, &self.attempt)
+    pub(crate) fn sink(&self) -> OutputSink {
+        OutputSink::of(&self.context.cluster, self.job.id, &self.attempt)
     }
 
     /// Checks the operator's rule and resolves the process. Reads the disk.
@@ -178,7 +178,7 @@ pub(crate) async fn conclude(
     if result_file.is_used() {
         let results_dir = context.results_dir.clone();
         let read = blocking(move || result_file.read(results_dir.as_deref(), run_id));
-        match orders::unless_lost(read, orders).await.ok()? {
+        match orders::unless_lease_lost(read, orders).await.ok()? {
             Ok(JobResult::Inline(text)) => {
                 context.put_result(
                     run_id.lease,
@@ -286,7 +286,7 @@ impl Lines {
             return end;
         }
         self.pump.close(last);
-        orders::unless_lost(self.pump.run(), orders).await?
+        orders::unless_lease_lost(self.pump.run(), orders).await?
     }
 }
 

@@ -17,7 +17,7 @@ use crate::guardian::wire::Order;
 use crate::orders::{self, Orders};
 use crate::output::Output;
 use crate::process::{OrderSink, Pipes};
-use crate::pump::{Channel, Lost, Pump};
+use crate::pump::{Lost, OutputSink, Pump};
 use crate::run::{self, ClaimedJob, Context, Lines, could_not_start, sleep_until};
 use crate::stop::{Due, Stop};
 
@@ -70,20 +70,21 @@ pub(crate) async fn command(
     if current != Orders::default() {
         return current.exit_before_start();
     }
-    let channel = Channel::of(&context.cluster, job.id, &attempt);
+    let sink = OutputSink::of(&context.cluster, job.id, &attempt);
     let (sender, inbox) = mpsc::unbounded_channel();
     let timeout = run::disconnect_timeout(&attempt);
-    let (_guarded, until) =
-        context.lease.guard(channel.run_id, &Arc::new(Link(sender)), timeout)?;
+    let (_guarded, until) = context.lease.guard(sink.run_id, &Arc::new(Link(sender)), timeout)?;
     let (pipes, output) = match pipes() {
         Ok(pipes) => pipes,
         Err(error) => return Some(could_not_start(format!("cannot create a pipe: {error}"))),
     };
     let lines = match Output::new(pipes, limits, job.line_count) {
         Ok(lines) => lines,
-        Err(error) => return Some(could_not_start(format!("cannot read its output: {error}"))),
+        Err(error) => {
+            return Some(could_not_start(format!("cannot read the job's output: {error}")));
+        }
     };
-    let mut lines = Lines::new(Pump::new(channel, lines, job.line_count));
+    let mut lines = Lines::new(Pump::new(sink, lines, job.line_count));
     let left = until.since(context.lease.now());
     let guarded = SimulatedGuardian { context: &context, inbox, killed_at: Instant::now() + left };
     let running = runner.run(&job, &attempt, output);

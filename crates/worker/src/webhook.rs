@@ -27,7 +27,7 @@ use crate::limits::{STOP_TIMEOUT_DEFAULT, WEBHOOK_RESPONSE_BYTES_MAX, WEBHOOK_UR
 use crate::mask::Held;
 use crate::orders::{self, Orders};
 use crate::output::lines_of;
-use crate::pump::{Channel, append_lines};
+use crate::pump::{OutputSink, append_lines};
 use crate::run::{self, ClaimedJob, Context};
 use crate::stop::Stop;
 
@@ -135,8 +135,8 @@ pub(crate) async fn deliver(
     let Some(answered) = orders::until_stopped(posting, &mut stop, &mut orders).await.ok()? else {
         return Some(Exit { cause: stop.cause(), code: 0, signal: None });
     };
-    let channel = Channel::of(&context.cluster, job.id, &attempt);
-    answered.unwrap_or_else(Outcome::failure).record(channel, job.line_count, &mut orders).await
+    let sink = OutputSink::of(&context.cluster, job.id, &attempt);
+    answered.unwrap_or_else(Outcome::failure).record(sink, job.line_count, &mut orders).await
 }
 
 /// The outcome of a delivery attempt.
@@ -164,14 +164,17 @@ impl Outcome {
     /// lease was lost.
     pub(crate) async fn record(
         self,
-        channel: Channel,
+        sink: OutputSink,
         first: u64,
         orders: &mut watch::Receiver<Orders>,
     ) -> Option<Exit> {
         let wait_ms = self.wait.map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
         let cause = wait_ms.map_or(ExitCause::Own, |ms| ExitCause::AskedToWait(Span::from_ms(ms)));
         // The request was sent, so record it even if the job is canceled.
-        orders::unless_lost(append_lines(channel, first, self.lines), orders).await.ok()?.ok()?;
+        orders::unless_lease_lost(append_lines(sink, first, self.lines), orders)
+            .await
+            .ok()?
+            .ok()?;
         let code = if self.is_refused { SENDER_EXIT_REFUSED } else { i32::from(!self.is_success) };
         Some(Exit { cause, code, signal: None })
     }
@@ -192,7 +195,7 @@ pub(crate) async fn exchange(
     webhooks: Arc<Webhooks>,
 ) -> Result<Outcome, String> {
     let addresses = reachable(&delivery.host, delivery.port, &webhooks.allow).await?;
-    let stream = connect::first_to_answer(addresses).await?;
+    let stream = connect::connect_any(addresses).await?;
     let stream = if delivery.is_encrypted {
         // Loading the system's CA certificates reads the disk.
         let loading = tokio::task::spawn_blocking(move || webhooks.connector()).await;

@@ -90,7 +90,7 @@ impl Worker {
         };
         let context =
             Context::new(link.cluster, Arc::new(lease), records, Arc::new(program), &config);
-        warn_of_limits(&config, &context.records.cgroups);
+        warn_about_limits(&config, &context.records.cgroups);
         let (shutdown, asked) = oneshot::channel();
         let (sender, configs) = watch::channel(config);
         let (failed, failure) = watch::channel(None);
@@ -171,7 +171,7 @@ impl Reloader {
 }
 
 /// Warns about action limits that this host cannot enforce as intended.
-pub(crate) fn warn_of_limits(config: &Config, cgroups: &Cgroups) {
+pub(crate) fn warn_about_limits(config: &Config, cgroups: &Cgroups) {
     for (name, Action { confinement, .. }) in &config.actions {
         let missing_controllers = cgroups.missing_controllers(confinement);
         if missing_controllers.memory {

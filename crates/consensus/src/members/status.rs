@@ -66,7 +66,7 @@ pub struct MemberStatus {
     pub is_reachable: Option<bool>,
     /// The time since its last heartbeat acknowledgement on the leader, or since its last status response
     /// elsewhere. `None` if it has never responded.
-    pub since_last_response: Option<Duration>,
+    pub response_age: Option<Duration>,
     /// How long it has been a learner. Only the leader knows this.
     pub learner_for: Option<Duration>,
     /// How many milliseconds its wall clock is ahead of cluster time, if the skew exceeds the tolerance.
@@ -153,8 +153,7 @@ pub(crate) fn of(inner: &Inner) -> ClusterStatus {
                 is_voter: is_voter(id),
                 lag,
                 is_reachable,
-                since_last_response: last_ack
-                    .map_or(report_age, |at| at.as_ref().map(|at| at.elapsed())),
+                response_age: last_ack.map_or(report_age, |at| at.as_ref().map(|at| at.elapsed())),
                 learner_for: learners.get(id).map(tokio::time::Instant::elapsed),
                 clock_ahead_ms: skewed.get(id).copied(),
                 build,

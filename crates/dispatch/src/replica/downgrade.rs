@@ -8,7 +8,7 @@ use std::sync::Arc;
 use stint_core::{ActionOffer, Command, Level, Previous, Profile};
 
 /// Makes `command` acceptable to a cluster below level 6. Its runs then end with the worker's lease.
-pub(super) fn below_sixth(level: Level, command: &mut Command) {
+pub(super) fn strip_level_six_fields(level: Level, command: &mut Command) {
     if level >= Level::SIXTH {
         return;
     }

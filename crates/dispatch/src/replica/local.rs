@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use stint_consensus::Replica;
 use stint_core::{ActionOffer, Command, JobId, Level, Profile, Refusal, Reply, State, WorkerId};
-use stint_work::{Call, Catalog, ClusterClient, Compacted, Host, NotificationContext, Want};
+use stint_work::{ActionCatalog, Call, ClusterClient, Compacted, Host, NotificationContext, Want};
 
 use super::{SessionHandle, compaction, downgrade, failed, queries};
 
@@ -25,7 +25,7 @@ impl ClusterClient for Local {
 
     fn propose(&self, mut command: Command) -> Call<'_, Result<Reply, Refusal>> {
         let level = self.replica().with_state(State::level);
-        downgrade::below_sixth(level, &mut command);
+        downgrade::strip_level_six_fields(level, &mut command);
         if level < Level::FIFTH {
             for_older_replicas(&mut command);
         }
@@ -36,7 +36,7 @@ impl ClusterClient for Local {
         self.0.want(want);
     }
 
-    fn declared(&self, known: u64, after: String) -> Call<'_, Catalog> {
+    fn declared(&self, known: u64, after: String) -> Call<'_, ActionCatalog> {
         Box::pin(async move { Ok(queries::catalog(self.replica(), self.me(), known, &after)) })
     }
 

@@ -113,8 +113,8 @@ impl OfferQueue {
         };
         let mut has_more = false;
         for waiter in self.waiting.values().take_while(|_| due > 0) {
-            has_more |= round.is_done() || round.consider(*waiter, &is_ready);
-            if round.is_done() {
+            has_more |= round.is_exhausted() || round.consider(*waiter, &is_ready);
+            if round.is_exhausted() {
                 break;
             }
         }
@@ -123,7 +123,7 @@ impl OfferQueue {
         }
         self.changed.retain(|ticket| {
             let waiter = self.waiting.get(ticket).filter(|_| state.due_count() > 0);
-            waiter.is_some_and(|waiter| round.is_done() || round.consider(*waiter, &is_ready))
+            waiter.is_some_and(|waiter| round.is_exhausted() || round.consider(*waiter, &is_ready))
         });
         let max = round.share.and_then(|share| u32::try_from(share).ok()).unwrap_or(CLAIM_MAX);
         let made = round.chosen.into_iter().map(|(session, jobs)| {
@@ -156,7 +156,7 @@ impl OfferQueue {
 }
 
 impl Round<'_> {
-    fn is_done(&self) -> bool {
+    fn is_exhausted(&self) -> bool {
         self.searches_left == 0 || self.promised.len() >= self.state.due_count()
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stint_consensus::Replica;
 use stint_core::{Job, JobId, Level, State, Stream, Subject, WorkerId};
-use stint_work::{Catalog, CatalogEntry, Error, NotificationContext};
+use stint_work::{ActionCatalog, ActionCatalogEntry, Error, NotificationContext};
 
 use super::failed;
 use crate::limits::{BACKGROUND_LINE_CHARS_MAX, BACKGROUND_LINES_MAX, CATALOG_BYTES_MAX};
@@ -17,13 +17,19 @@ pub(super) fn addresses(replica: &Replica) -> Vec<String> {
     members.into_iter().map(|member| member.member.client_address).collect()
 }
 
-pub(super) fn catalog(replica: &Replica, worker: WorkerId, known: u64, after: &str) -> Catalog {
+pub(super) fn catalog(
+    replica: &Replica,
+    worker: WorkerId,
+    known: u64,
+    after: &str,
+) -> ActionCatalog {
     replica.with_state(|state| {
         let declared = state.declared_actions().map(|action| (action, false));
         let all = declared.chain(state.leaving_actions().map(|action| (action, true)));
         let mut rest: Vec<_> = all.filter(|(action, _)| action.name.as_str() > after).collect();
         rest.sort_by_key(|&(action, _)| &action.name);
-        let mut page = Catalog { number: state.declared_number(), ..Catalog::default() };
+        let mut page =
+            ActionCatalog { number: state.declared_number(), ..ActionCatalog::default() };
         let mut bytes = 0;
         for (action, is_leaving) in rest {
             if bytes > CATALOG_BYTES_MAX {
@@ -34,7 +40,7 @@ pub(super) fn catalog(replica: &Replica, worker: WorkerId, known: u64, after: &s
             bytes += action.name.len() + definition.as_ref().map_or(0, String::len);
             let both = action.offer.placement.as_ref().zip(state.worker(worker));
             let is_for_others = both.is_some_and(|(placement, worker)| !placement.allows(worker));
-            page.actions.push(CatalogEntry {
+            page.actions.push(ActionCatalogEntry {
                 name: action.name.clone(),
                 definition,
                 is_leaving,

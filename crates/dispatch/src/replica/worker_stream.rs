@@ -175,7 +175,7 @@ impl WorkerStream {
         let (hub, caller) = (Arc::clone(self.session.hub()), self.caller);
         let mut command = decode_command(proposal).map_err(Error::Refused)?;
         authorization::check(caller.worker, &command).map_err(Error::Refused)?;
-        downgrade::below_sixth(hub.replica.with_state(State::level), &mut command);
+        downgrade::strip_level_six_fields(hub.replica.with_state(State::level), &mut command);
         if let Command::Heartbeat { worker, epoch } = command {
             return self.begin(call, 2 * CALLS_MAX, async move {
                 let answer = hub.renewals.renew((worker, epoch), caller.lease(&hub)).await?;

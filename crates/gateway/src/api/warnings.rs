@@ -98,7 +98,7 @@ fn margin(status: &ClusterStatus) -> Option<String> {
 
 pub(super) fn silence(status: &ClusterStatus, member: &MemberStatus) -> Option<String> {
     let is_silent = member.id != status.id && member.is_reachable == Some(false);
-    is_silent.then(|| match member.since_last_response {
+    is_silent.then(|| match member.response_age {
         Some(ago) => {
             format!("replica {} has been unreachable for {}", member.id, format_duration(ago))
         }

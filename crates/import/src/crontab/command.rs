@@ -63,7 +63,7 @@ impl Command {
     /// Adds a limit for a leading `flock`. The `flock` stays, because other programs may take the same lock.
     fn lock(&mut self, line: &str, context: &Context<'_>) {
         let place = context.place;
-        let Some((Prefix::Lock { file, gives_up }, _)) = prefix::take(line) else {
+        let Some((Prefix::Lock { file, is_nonblocking }, _)) = prefix::take(line) else {
             let is_flock = |token: &shell::Token<'_>| shell::base_name(token.text) == "flock";
             if !context.is_tied_to_host && shell::tokens(line).iter().any(is_flock) {
                 self.remarks.push(format!(
@@ -72,16 +72,16 @@ impl Command {
             }
             return;
         };
-        self.skips_overlap = gives_up;
-        if gives_up && !context.shared_locks.contains(&file) {
+        self.skips_overlap = is_nonblocking;
+        if is_nonblocking && !context.shared_locks.contains(&file) {
             // `overlap` does not count jobs of other schedules or jobs submitted by hand.
             self.keys.set("max_running", 1);
             return;
         }
-        if gives_up {
+        if is_nonblocking {
             self.remarks.push(format!(
-                "{place}: while another action holds {file}, this one waits for its turn; under cron it \
-                 gave up."
+                "{place}: this job now waits while another action holds {file}. Under cron it \
+                 was skipped."
             ));
         }
         self.keys.set("uses", Value::Lock(file));

@@ -72,7 +72,7 @@ pub(super) fn resolve(schedule: &str, cron: Cron, seed: &str) -> Fields {
         let outcome = if fields.never_ran {
             "they never ran this entry and its schedule is paused. Without `paused` the range wraps around"
         } else {
-            "it is left out"
+            "the range is omitted"
         };
         fields.remarks.push(format!(
             "the backward range {} matches nothing in cronie and Debian cron, so {outcome}",

@@ -124,26 +124,26 @@ enum Word {
 }
 
 /// Returns a warning if the entries could also be read in the other form.
-pub(super) fn ambiguity_warning(rests: &[&str], is_system: bool) -> Option<String> {
-    let mut words = rests.iter().filter_map(|rest| rest.split_whitespace().next());
+pub(super) fn ambiguity_warning(entry_texts: &[&str], is_system: bool) -> Option<String> {
+    let mut words = entry_texts.iter().filter_map(|rest| rest.split_whitespace().next());
     let first = words.clone().next()?;
     if is_system {
         return (!words.any(|user| USERS.contains(&user))).then(|| {
             format!("{first} was read as a user; if it is the program, import with --user NAME.")
         });
     }
-    rests
+    entry_texts
         .iter()
         .all(|rest| word(rest) == Word::Either)
         .then(|| format!("{first} was read as a program; if it is a user, import with --system."))
 }
 
-/// Returns whether the entries have a user column. `rests` holds the text after each entry's schedule.
+/// Returns whether the entries have a user column. `entry_texts` holds the text after each entry's schedule.
 ///
 /// # Errors
 /// Fails if only some entries have a user.
-pub(super) fn is_system(text: &str, rests: &[&str]) -> Result<bool, String> {
-    let words: Vec<_> = rests.iter().map(|rest| (word(rest), *rest)).collect();
+pub(super) fn is_system(text: &str, entry_texts: &[&str]) -> Result<bool, String> {
+    let words: Vec<_> = entry_texts.iter().map(|rest| (word(rest), *rest)).collect();
     let first =
         |wanted: Word| words.iter().find(|(word, _)| *word == wanted).map(|(_, rest)| *rest);
     let columns = text.lines().filter(|line| line.starts_with('#')).any(has_user_column);
@@ -154,7 +154,7 @@ pub(super) fn is_system(text: &str, rests: &[&str]) -> Result<bool, String> {
         (Some(_), None) => Ok(true),
         (None, Some(_)) => Ok(false),
         // Only a column header can distinguish `rsync alice` from `alice rsync`.
-        (None, None) => Ok(columns && !rests.is_empty()),
+        (None, None) => Ok(columns && !entry_texts.is_empty()),
     }
 }
 
@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn detects_the_user_column() {
-        for (rests, is_system) in [
+        for (entry_texts, is_system) in [
             (
                 &["root cd / && run-parts /etc/cron.hourly", "operator /usr/libexec/save-entropy"]
                     [..],
@@ -208,7 +208,7 @@ mod tests {
             (&["mycommand --all"], false),
             (&["rsync alice /a"], false),
         ] {
-            assert_eq!(super::is_system("", rests), Ok(is_system), "{rests:?}");
+            assert_eq!(super::is_system("", entry_texts), Ok(is_system), "{entry_texts:?}");
         }
         let head = "# m h dom mon dow user command";
         assert_eq!(is_system(head, &["alice sync-all now"]), Ok(true));

@@ -9,10 +9,10 @@ use crate::shell::{self, Token};
 /// A wrapper that was stripped from a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Prefix {
-    /// A lock on `file`. If another process holds it, the run is skipped (`gives_up`) or waits indefinitely.
+    /// A lock on `file`. If it is held, the run is skipped (`is_nonblocking`) or waits indefinitely.
     Lock {
         file: String,
-        gives_up: bool,
+        is_nonblocking: bool,
     },
     Deadline {
         seconds: u64,
@@ -54,21 +54,21 @@ pub(super) fn shared_locks<'a>(commands: impl Iterator<Item = &'a str>) -> BTree
 /// Parses `flock -n FILE COMMAND...` or `flock -n FILE -c 'COMMAND'`.
 fn lock(command: &str, tokens: &[Token<'_>]) -> Option<(Prefix, String)> {
     let mut words = tokens.iter().skip(1).peekable();
-    let (mut gives_up, mut has_timeout) = (false, false);
+    let (mut is_nonblocking, mut has_timeout) = (false, false);
     while let Some(option) = words.next_if(|token| token.text.starts_with('-')) {
         match option.text {
-            "--nonblock" | "--nb" => gives_up = true,
+            "--nonblock" | "--nb" => is_nonblocking = true,
             "--exclusive" | "--close" | "--no-fork" | "--verbose" => {}
             "-w" | "--wait" | "--timeout" => {
                 has_timeout = true;
-                gives_up = words.next()?.text == "0";
+                is_nonblocking = words.next()?.text == "0";
             }
             "-E" | "--conflict-exit-code" => drop(words.next()?),
             short
                 if !short.starts_with("--")
                     && short.chars().skip(1).all(|c| "nxeoFv".contains(c)) =>
             {
-                gives_up |= short.contains('n');
+                is_nonblocking |= short.contains('n');
             }
             _ => return None,
         }
@@ -87,7 +87,7 @@ fn lock(command: &str, tokens: &[Token<'_>]) -> Option<(Prefix, String)> {
     } else {
         command.get(first.start..)?.to_owned()
     };
-    (gives_up || !has_timeout).then_some((Prefix::Lock { file, gives_up }, rest))
+    (is_nonblocking || !has_timeout).then_some((Prefix::Lock { file, is_nonblocking }, rest))
 }
 
 /// Parses `timeout 5m COMMAND...`.

@@ -39,17 +39,17 @@ impl<'a> Table<'a> {
             None if is_installed => (true, None),
             None if is_in_spool => (false, Some(file.to_owned())),
             None => {
-                let rests: Vec<_> = rests(&lines).collect();
+                let entry_texts: Vec<_> = entry_texts(&lines).collect();
                 let in_file = |text: String| match &source.name {
                     Some(name) => format!("{name}: {text}"),
                     None => text,
                 };
-                let is_system = form::is_system(&source.text, &rests).map_err(in_file)?;
-                remarks.extend(form::ambiguity_warning(&rests, is_system).map(in_file));
+                let is_system = form::is_system(&source.text, &entry_texts).map_err(in_file)?;
+                remarks.extend(form::ambiguity_warning(&entry_texts, is_system).map(in_file));
                 (is_system, None)
             }
         };
-        if is_installed && !source.text.ends_with('\n') && rests(&lines).next().is_some() {
+        if is_installed && !source.text.ends_with('\n') && entry_texts(&lines).next().is_some() {
             remarks.push(format!(
                 "{path} does not end with a newline, so cronie ignored its last line and Debian cron \
                  the whole file. It is imported anyway: check that these jobs should run."
@@ -75,7 +75,7 @@ impl<'a> Table<'a> {
     }
 
     fn commands_with_options(&self) -> impl Iterator<Item = &'a str> {
-        rests(&self.lines).filter_map(|rest| Some(self.user_and_command(rest)?.1))
+        entry_texts(&self.lines).filter_map(|rest| Some(self.user_and_command(rest)?.1))
     }
 
     /// Returns whether the crontab uses cronie-only syntax.
@@ -91,7 +91,7 @@ impl<'a> Table<'a> {
 }
 
 /// Returns the text after the schedule of each entry.
-fn rests<'a>(lines: &[Parsed<'a>]) -> impl Iterator<Item = &'a str> {
+fn entry_texts<'a>(lines: &[Parsed<'a>]) -> impl Iterator<Item = &'a str> {
     lines.iter().filter_map(|line| match line {
         Parsed::Entry(entry) => Some(entry.rest),
         Parsed::Blank | Parsed::Comment(_) | Parsed::Variable(..) | Parsed::Invalid(_) => None,

@@ -52,10 +52,10 @@ impl Variables {
         let value = if self.cron == Cron::Debian { unquoted(value.trim_end()) } else { value };
         let remark = |why: &str| format!("{place}: {name}={value}: {why}.");
         if name.starts_with("STINT_") {
-            return vec![remark("left out, because the worker sets names that begin with STINT_")];
+            return vec![remark("ignored, because the worker sets names that begin with STINT_")];
         }
         if name == "LOGNAME" || name == "USER" && self.cron == Cron::Cronie {
-            return vec![remark("left out, because cron always sets it to the user's name")];
+            return vec![remark("ignored, because cron always sets it to the user's name")];
         }
         let why = match name {
             "MAILTO" if !value.is_empty() && Mail::new(value, None).is_none() => Some(

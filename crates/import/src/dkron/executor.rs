@@ -74,7 +74,7 @@ fn command(
         keys.run(words);
         if !rest.is_empty() {
             action.remarks.push(format!(
-                "`{rest}` is left out: without \"shell\": \"true\", Dkron ignored this part of the command."
+                "`{rest}` is omitted: without \"shell\": \"true\", Dkron ignored this part of the command."
             ));
         }
     }
@@ -179,7 +179,7 @@ fn headers(config: &mut Node, unsupported: &mut Unsupported) -> Vec<String> {
     let Some((documents, _)) =
         node::documents(&list).ok().filter(|_| list.trim_start().starts_with('['))
     else {
-        unsupported.add("headers", "left out, because Dkron reads only a JSON list of texts");
+        unsupported.add("headers", "ignored, because Dkron reads only a JSON list of strings");
         return Vec::new();
     };
     let mut headers: Vec<_> = documents.into_iter().flat_map(Node::into_texts).collect();
@@ -187,7 +187,7 @@ fn headers(config: &mut Node, unsupported: &mut Unsupported) -> Vec<String> {
         header.starts_with('@') || !header.contains(':') || header.contains(['\r', '\n'])
     };
     for header in headers.extract_if(.., is_invalid).filter(|header| !header.is_empty()) {
-        unsupported.add(header, "left out, because it is not a header of the form NAME: VALUE");
+        unsupported.add(header, "ignored, because it is not a header of the form NAME: VALUE");
     }
     headers
 }

@@ -86,7 +86,7 @@ impl Reader<'_> {
     /// Expands the `%` specifiers in `text`, which is all or part of the value of `entry`.
     fn expand(&mut self, text: &str, entry: &Entry, home: Option<&str>) -> String {
         self.manager.expand(text, self.name.as_deref(), home).unwrap_or_else(|partly| {
-            let why = "the value of a % specifier is not known; write it in its place";
+            let why = "the value of a % specifier is unknown; replace it with a literal value";
             self.unsupported.add_and_pause(entry.display(), why);
             partly
         })
@@ -142,8 +142,7 @@ impl Reader<'_> {
         self.environment.insert("PATH".to_owned(), PATH.to_owned());
         for entry in service.all("Service", "Environment") {
             let Some(words) = words::split(&entry.value) else {
-                self.unsupported
-                    .add(entry.display(), "it is left out, because its quotes are not closed");
+                self.unsupported.add(entry.display(), "ignored, because it has an unclosed quote");
                 continue;
             };
             if words.unknown_escape.is_some() {

@@ -51,6 +51,6 @@ impl DropIns {
     /// Returns a remark for each directory that applied to no imported unit.
     pub(super) fn unused(&self) -> impl Iterator<Item = String> {
         let unused = self.all.keys().filter(|target| !self.used.contains(*target));
-        unused.map(|target| format!("{target}.d: not imported, because its unit is not."))
+        unused.map(|target| format!("{target}.d: not imported, because its unit was not imported."))
     }
 }

@@ -61,7 +61,7 @@ fn a_deadline_for_all_attempts_gets_a_warning() {
 fn a_variable_of_a_container_never_becomes_a_secret() {
     let applied = container("image: a, command: [a], env: [{name: Y, value: '{secret:db}'}]");
     assert!(applied.action().environment.is_empty());
-    applied.assert_warns("Y is left out");
+    applied.assert_warns("Y is omitted");
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn a_command_keeps_its_user_and_its_name() {
     assert!(applied.file.schedules[0].policy.everywhere);
     assert!(!applied.action().environment.contains_key("Y"));
     assert_eq!(applied.run("/"), "a\n{secret:y}\n");
-    applied.assert_warns("`2>&1 | wc` is left out");
+    applied.assert_warns("`2>&1 | wc` is omitted");
 }
 
 /// Runs a request against a server that redirects `/old` and answers all else with 404. Returns the requests

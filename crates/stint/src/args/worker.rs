@@ -12,7 +12,7 @@ pub(crate) enum Command {
     /// Run a remote worker on this machine until SIGTERM or SIGINT.
     ///
     /// The first start needs an invitation from `stint worker invite`.
-    Run(crate::machine::Run),
+    Run(crate::remote_worker::Run),
     /// Remove the containers that a stopped worker or replica has left running.
     ///
     /// The packaged units run this whenever they stop. If the worker still runs, its container jobs fail.

@@ -6,7 +6,7 @@ use stint_consensus::Timing;
 use toml::Value;
 
 use super::check::LEVEL;
-use super::machine::default_data_dir;
+use super::remote_worker::default_data_dir;
 
 /// One key, as `table.key`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

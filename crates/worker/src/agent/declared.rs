@@ -14,7 +14,7 @@ use std::sync::Arc;
 use stint_core::limits::REFUSED_ACTIONS_BYTES_MAX;
 use stint_core::{DeclaredOffer, SENDER_PREFIX};
 use stint_declare::{Action, Problem, Sender};
-use stint_work::{Catalog, CatalogEntry, Cluster};
+use stint_work::{ActionCatalog, ActionCatalogEntry, Cluster};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -64,7 +64,7 @@ pub(super) struct Declared {
 pub(super) struct Refreshed {
     number: u64,
     /// The full catalog, if it was fetched.
-    all: Option<Vec<CatalogEntry>>,
+    all: Option<Vec<ActionCatalogEntry>>,
     decisions: Vec<(String, Result<Action, String>)>,
     /// Whether this worker can run the actions that were accepted or checked again.
     verdicts: Vec<(String, Verdict)>,
@@ -240,7 +240,7 @@ impl Declared {
     }
 
     /// Forgets the actions that are no longer in the catalog.
-    fn forget_removed(&mut self, all: &[CatalogEntry]) {
+    fn forget_removed(&mut self, all: &[ActionCatalogEntry]) {
         let exists = |name: &String| all.binary_search_by(|entry| entry.name.cmp(name)).is_ok();
         let others = all.iter().filter(|entry| entry.is_for_others);
         self.for_others = others.map(|entry| entry.name.clone()).collect();
@@ -324,8 +324,8 @@ impl Agent {
 
 /// Fetches all pages of the catalog. It gets the number of the first page, since later pages can only be
 /// newer. Returns `None`, after a pause, if the cluster does not respond.
-async fn fetch(cluster: &Cluster, known: u64) -> Option<Catalog> {
-    let mut all = Catalog { number: u64::MAX, actions: Vec::new(), has_more: true };
+async fn fetch(cluster: &Cluster, known: u64) -> Option<ActionCatalog> {
+    let mut all = ActionCatalog { number: u64::MAX, actions: Vec::new(), has_more: true };
     while all.has_more {
         let after = all.actions.last().map(|last| last.name.clone()).unwrap_or_default();
         let Ok(page) = cluster.declared(known, after).await else {
@@ -342,7 +342,7 @@ impl Refreshed {
     /// Checks the entries that come with a definition, and rechecks the known `senders`.
     fn at(
         number: u64,
-        all: Option<Vec<CatalogEntry>>,
+        all: Option<Vec<ActionCatalogEntry>>,
         mut senders: BTreeMap<String, Arc<Sender>>,
         rules: &Rules,
     ) -> Self {

@@ -2,7 +2,7 @@
 
 use stint_core::{Command, Offer};
 
-use crate::worker::warn_of_limits;
+use crate::worker::warn_about_limits;
 
 use super::phase::Phase;
 use super::proposals::Proposal;
@@ -68,7 +68,7 @@ impl Agent {
     /// Switches to the latest configuration. Existing runs keep the one that they started with.
     pub(super) fn reconfigure(&mut self) {
         let config = self.configs.borrow_and_update().clone();
-        warn_of_limits(&config, &self.context.records.cgroups);
+        warn_about_limits(&config, &self.context.records.cgroups);
         let rule = self.config.accepts.rule();
         let declared = self.declared.reset().into_iter();
         let declared = declared.map(|(name, action)| (name, (action, rule.clone())));

@@ -52,7 +52,7 @@ impl HostFacts {
             [("os", std::env::consts::OS), ("arch", std::env::consts::ARCH), ("host", host.trim())];
         Self {
             labels: labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
-            place: if is_remote { place(&config.data_dir) } else { 0 },
+            place: if is_remote { instance_hash(&config.data_dir) } else { 0 },
             inspect_at: Some(Instant::now()),
             ..Self::default()
         }
@@ -163,7 +163,7 @@ fn runs_as_root(actions: &BTreeMap<String, Arc<Action>>) -> Option<String> {
 
 /// Returns a hash of the boot ID and the data directory. Only worker processes that share both can kill each
 /// other's leftovers. Never 0, which is the value for a replica's worker.
-fn place(data_dir: &Path) -> u64 {
+fn instance_hash(data_dir: &Path) -> u64 {
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
     let directory = fs::metadata(data_dir).map(|found| (found.dev(), found.ino())).ok();
     let digest = Sha256::digest(format!("{boot}{directory:?}"));

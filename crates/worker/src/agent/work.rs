@@ -17,7 +17,7 @@ use crate::accepts::Rule;
 use crate::notify::{self, SendPolicy};
 use crate::orders::Orders;
 use crate::proc::RunId;
-use crate::pump::Channel;
+use crate::pump::OutputSink;
 use crate::run::ClaimedJob;
 use crate::{builtin, compaction, run, simulated, webhook};
 
@@ -169,8 +169,8 @@ impl Agent {
             let (context, webhooks) = (self.context.clone(), Arc::clone(&self.config.webhooks));
             self.runs.spawn(webhook::deliver(context, claimed(), webhooks, orders))
         } else if job.spec.action == COMPACTION_ACTION {
-            let channel = Channel::of(self.cluster(), job.id, attempt);
-            self.runs.spawn(compaction::compact(channel, Arc::clone(job), orders))
+            let sink = OutputSink::of(self.cluster(), job.id, attempt);
+            self.runs.spawn(compaction::compact(sink, Arc::clone(job), orders))
         } else {
             let reason = format!("this worker does not offer \"{}\"", job.spec.action);
             self.inventory.report(run_id, run::could_not_start(reason), None);

@@ -101,7 +101,7 @@ impl Containers {
         crate::orphans::remove_containers(data_dir)
     }
 
-    /// Returns whether a job fails if its guardian cannot trace the container.
+    /// Returns whether a job fails if the guardian cannot trace the container.
     pub(crate) fn requires_fencing(&self) -> bool {
         self.require_fencing.unwrap_or_else(can_fence)
     }

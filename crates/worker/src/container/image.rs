@@ -13,12 +13,12 @@ use super::api::{Api, Error, number, text, with_timeout};
 use super::plan::Plan;
 use crate::limits::PULL_PROGRESS_PAUSE;
 use crate::output::lines_of;
-use crate::pump::{Channel, append_lines};
+use crate::pump::{OutputSink, append_lines};
 use crate::run::Run;
 
 /// Writes notes to a job's output before its container starts.
 pub(super) struct Progress {
-    pub(super) channel: Channel,
+    pub(super) sink: OutputSink,
     pub(super) line_count: u64,
 }
 
@@ -29,7 +29,7 @@ impl Progress {
         let lines =
             lines.into_iter().take(1).map(|line| Line { stream: Stream::Note, ..line }).collect();
         // A lost lease can be ignored here: the run learns of it from its orders.
-        if let Ok(Some(count)) = append_lines(self.channel.clone(), self.line_count, lines).await {
+        if let Ok(Some(count)) = append_lines(self.sink.clone(), self.line_count, lines).await {
             self.line_count = count;
         }
     }

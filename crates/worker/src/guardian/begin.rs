@@ -56,7 +56,7 @@ pub(super) fn receive_launch(
         Launch::decode(&bytes).ok_or("its worker sent an invalid launch, which is a bug")?;
     for (file, put) in files.into_iter().zip([dup2_stdout, dup2_stderr, dup2_stdin]) {
         put(file)
-            .map_err(|error| format!("its guardian cannot set up its standard streams: {error}"))?;
+            .map_err(|error| format!("the guardian cannot set up its standard streams: {error}"))?;
     }
     let until = until.map_or(launch.until, |until| until.max(launch.until));
     Ok(Some((launch, until)))
@@ -129,10 +129,10 @@ impl Prepared {
         launch
             .cgroup
             .create()
-            .map_err(|error| format!("its guardian cannot create a cgroup: {error}"))?;
+            .map_err(|error| format!("the guardian cannot create a cgroup: {error}"))?;
         if self.kill_timer.is_in_parent() {
             pids::mount_proc(launch.last_pid)
-                .map_err(|what| format!("its guardian cannot {what}"))?;
+                .map_err(|what| format!("the guardian cannot {what}"))?;
         }
         Ok(Some((launch, until)))
     }

@@ -178,7 +178,7 @@ fn wait_for_probe(mut child: Child) -> io::Result<bool> {
     if code == Some(0) || code == Some(NOT_LOCKED.into()) {
         return Ok(code == Some(0));
     }
-    Err(io::Error::other("it is from another build than this program"))
+    Err(io::Error::other("the guardian is from another build"))
 }
 
 #[cfg(test)]

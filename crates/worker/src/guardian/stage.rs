@@ -71,7 +71,7 @@ fn prepare(launch: &Launch, guardian: Pid) -> Result<Command, String> {
     set_parent_process_death_signal(Some(Signal::KILL))
         .map_err(|error| format!("cannot set its parent death signal: {}", io_error(error)))?;
     if getppid() != Some(guardian) {
-        return Err("its guardian is gone".to_owned());
+        return Err("the guardian has exited".to_owned());
     }
     std::env::set_current_dir(dir).map_err(|error| {
         let exists =

@@ -101,9 +101,11 @@ impl<'a> Session<'a> {
         })?;
         if mail.tls == MailTls::Starttls {
             if !connection.can_starttls() {
-                return Err("it does not offer STARTTLS; set tls = \"none\" to send unencrypted"
-                    .to_owned()
-                    .into());
+                return Err(
+                    "the server does not offer STARTTLS; set tls = \"none\" to send unencrypted"
+                        .to_owned()
+                        .into(),
+                );
             }
             let secured = connection.starttls(tls().await?, &hello).await;
             secured.map_err(|error| format!("TLS handshake failed: {}", describe(error)))?;
@@ -163,7 +165,9 @@ impl<'a> Session<'a> {
                     permit.redact(&reply.unwrap_or_default(), &sent.each_ref().map(String::as_str));
                 format!("the server replied {code} {reply}; check `user` and {password}")
             }
-            None if error.is_client() => "it offers neither AUTH PLAIN nor LOGIN".to_owned(),
+            None if error.is_client() => {
+                "the server supports neither AUTH PLAIN nor AUTH LOGIN".to_owned()
+            }
             None => "the connection was lost".to_owned(),
         };
         Err(Failure {

@@ -17,7 +17,7 @@ use crate::handover::{Files, format};
 use crate::orders::Orders;
 use crate::proc::RunId;
 use crate::process::{OrderSink as _, Process};
-use crate::pump::{Channel, Pump};
+use crate::pump::{OutputSink, Pump};
 use crate::result::ResultFile;
 use crate::stop::Stop;
 use crate::{builtin, container};
@@ -103,9 +103,9 @@ impl Running {
         let guardian = Guardian::adopt(context, &saved.guardian, timeout, files)?;
         context.roots.insert(run_id.lease, guardian.process.guardian());
         let cluster = std::sync::Arc::clone(&context.cluster);
-        let channel =
-            Channel { worker: cluster.me(), cluster, epoch, run_id, spools: !timeout.is_zero() };
-        let lines = Lines::new(Pump::restore(channel, saved.pump, files)?);
+        let sink =
+            OutputSink { worker: cluster.me(), cluster, epoch, run_id, spools: !timeout.is_zero() };
+        let lines = Lines::new(Pump::restore(sink, saved.pump, files)?);
         Ok(Self { run_id, guardian, lines, result_file })
     }
 }

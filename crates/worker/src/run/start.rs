@@ -83,7 +83,7 @@ pub(super) fn process(run: &Run) -> Result<Started, NotStarted> {
             return Ok(Started { guardian, pipes, warm: Some(warm), result_file });
         }
     }
-    let no_files = |error: io::Error| format!("its guardian cannot be started: {error}");
+    let no_files = |error: io::Error| format!("cannot start the guardian process: {error}");
     let (pipes, ends) = Pipes::new(run.action.merges_stderr).map_err(no_files)?;
     let warm = is_reused.then(|| Warm::new(run, &invocation, &pipes));
     let (warm, input) = warm.transpose().map_err(no_files)?.unzip();
@@ -118,15 +118,15 @@ pub(crate) fn guard(
                 .iter()
                 .try_for_each(|container_ref| records.contained(run_id, container_ref))
         })
-        .map_err(|error| failed("its worker cannot record the run", error))?;
+        .map_err(|error| failed("the worker cannot record the run", error))?;
     let process = failpoint!("worker::run::guardian")
         .map_err(io::Error::from)
         .and_then(|()| spare_or_new(&run.context, &launch, disconnect_timeout))
-        .map_err(|error| failed("its guardian cannot be started", error))?;
+        .map_err(|error| failed("cannot start the guardian process", error))?;
     // After a crash, this lets the worker find whatever the guardian has started.
     records
         .guarded(run_id, process.guardian())
-        .map_err(|error| failed("its worker cannot record its guardian", error))?;
+        .map_err(|error| failed("cannot record the guardian's PID", error))?;
     let (guarded, until) =
         lease.guard(run_id, process.link(), disconnect_timeout).ok_or(NotStarted::LeaseExpired)?;
     launch.until = until;
@@ -134,7 +134,7 @@ pub(crate) fn guard(
     failpoint!("worker::run::launch")
         .map_err(io::Error::from)
         .and_then(|()| process.launch(&launch, files))
-        .map_err(|error| failed("its guardian does not respond", error))?;
+        .map_err(|error| failed("the guardian is not responding", error))?;
     Ok(Guardian {
         process,
         run_id,

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use crate::limits::WEBHOOK_NEXT_ADDRESS_AFTER;
 
 /// Returns the first connection that is established, or the last error.
-pub(super) async fn first_to_answer(addresses: Vec<SocketAddr>) -> Result<TcpStream, String> {
+pub(super) async fn connect_any(addresses: Vec<SocketAddr>) -> Result<TcpStream, String> {
     let (mut left, mut attempts, mut failure) =
         (addresses.into_iter(), JoinSet::new(), String::new());
     loop {
@@ -51,7 +51,7 @@ mod tests {
         let good = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addresses = [&silent, &good].map(|listener| listener.local_addr().unwrap());
         let connecting =
-            tokio::time::timeout(Duration::from_secs(30), first_to_answer(addresses.into()));
+            tokio::time::timeout(Duration::from_secs(30), connect_any(addresses.into()));
         assert_eq!(connecting.await.unwrap().unwrap().peer_addr().unwrap(), addresses[1]);
     }
 }

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use stint_core::{AttemptEnd, Command, JobId, JobSpec, Status, WorkerStatus};
 
 use crate::harness::{
-    TestCluster, end, eventually, finished, gone, id, job_when, notes, pid_in, runs, spec, stop,
-    submit, texts, timeout, with_pid_file,
+    TestCluster, end, eventually, finished, gone, id, job_when, pid_in, run_records, runs, spec,
+    stop, submit, texts, timeout, with_pid_file,
 };
 
 async fn cancel(cluster: &TestCluster, job: JobId) {
@@ -100,7 +100,7 @@ async fn a_fully_detached_process_dies_with_its_job() {
     let job = finished(&cluster.replica, job).await;
     assert_eq!(end(&job), AttemptEnd::Exited(0));
     assert!(!runs(escaped), "a process outlived the job");
-    assert!(notes(&cluster.node).is_empty());
+    assert!(run_records(&cluster.node).is_empty());
     stop(worker).await;
 }
 
@@ -122,8 +122,10 @@ async fn a_run_is_killed_when_its_guardian_dies() {
     let AttemptEnd::CouldNotStart(reason) = end(&job) else { panic!("{job:?}") };
     assert!(reason.contains("its guardian was killed"), "{reason}");
     gone(pid_in(&escaped).await).await;
-    eventually("the record is gone", || async { notes(&cluster.node).is_empty().then_some(()) })
-        .await;
+    eventually("the record is gone", || async {
+        run_records(&cluster.node).is_empty().then_some(())
+    })
+    .await;
     stop(worker).await;
 }
 
@@ -140,8 +142,10 @@ async fn a_guardian_that_is_stopped_does_not_hold_up_a_cancel() {
     let job = finished(&cluster.replica, job).await;
     assert_eq!((job.status, end(&job)), (Status::Cancel, AttemptEnd::Canceled));
     assert!(!runs(pid));
-    eventually("the record is gone", || async { notes(&cluster.node).is_empty().then_some(()) })
-        .await;
+    eventually("the record is gone", || async {
+        run_records(&cluster.node).is_empty().then_some(())
+    })
+    .await;
     stop(worker).await;
 }
 
@@ -165,8 +169,10 @@ async fn forked_processes_do_not_outlive_the_job() {
     assert_eq!(end(&job), AttemptEnd::Exited(0));
     gone(pid_in(&member).await).await;
     gone(pid_in(&escaped).await).await;
-    eventually("the record is gone", || async { notes(&cluster.node).is_empty().then_some(()) })
-        .await;
+    eventually("the record is gone", || async {
+        run_records(&cluster.node).is_empty().then_some(())
+    })
+    .await;
     stop(worker).await;
 }
 
@@ -181,7 +187,7 @@ async fn shutdown_stops_and_reports_running_jobs() {
     let pid = pid_in(&file).await;
     stop(worker).await;
     assert!(!runs(pid));
-    assert!(notes(&cluster.node).is_empty());
+    assert!(run_records(&cluster.node).is_empty());
     let found = cluster.replica.job(job).await.expect("a cluster").expect("the job");
     assert_eq!((found.status, end(&found)), (Status::WorkerShutdown, AttemptEnd::WorkerShutdown));
     assert_eq!(texts(&cluster.replica, &found).await, ["bye"]);

@@ -284,7 +284,7 @@ pub(crate) fn stalls() -> Duration {
 }
 
 /// Lists the worker's run records.
-pub(crate) fn notes(node: &Node) -> BTreeSet<String> {
+pub(crate) fn run_records(node: &Node) -> BTreeSet<String> {
     let dir = std::fs::read_dir(node.worker_dir().join("runs"));
     let entries = dir.into_iter().flatten().flatten();
     entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()

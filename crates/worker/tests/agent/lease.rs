@@ -11,8 +11,8 @@ use stint_core::{AttemptEnd, Event, JobId, Status, WorkerStatus};
 use stint_worker::Error;
 
 use crate::harness::{
-    Node, TIMEOUT, TestCluster, eventually, finished, gone, job_when, next, notes, pid_in, runs,
-    spec, stop, submit, texts, with_pid_file,
+    Node, TIMEOUT, TestCluster, eventually, finished, gone, job_when, next, pid_in, run_records,
+    runs, spec, stop, submit, texts, with_pid_file,
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -86,8 +86,8 @@ async fn an_expired_worker_starts_a_new_epoch() {
 /// Fakes a leftover run of an earlier epoch, with its record. One process escapes the group and writes its
 /// PID to `escaped`.
 fn spawn_leftover(cluster: &TestCluster, lease: u64, escaped: &Path) -> Child {
-    let notes = cluster.node.worker_dir().join("runs");
-    std::fs::create_dir_all(&notes).expect("the records directory");
+    let run_records = cluster.node.worker_dir().join("runs");
+    std::fs::create_dir_all(&run_records).expect("the records directory");
     let job = JobId::from_bytes([8; 16]);
     let script = format!(
         "trap '' TERM; (setsid sh -c '{}' > /dev/null 2>&1 &); sleep 600 & wait",
@@ -96,7 +96,7 @@ fn spawn_leftover(cluster: &TestCluster, lease: u64, escaped: &Path) -> Child {
     let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").expect("a boot id");
     // The worker was killed before it recorded the PID.
     let note = format!("job {job}\nboot {boot}");
-    std::fs::write(notes.join(lease.to_string()), note).expect("a run record");
+    std::fs::write(run_records.join(lease.to_string()), note).expect("a run record");
     std::process::Command::new("sh")
         .args(["-c", &script])
         .env("STINT_LEASE", lease.to_string())
@@ -123,7 +123,7 @@ async fn leftovers_are_killed_before_registration() {
     while !next(&mut events).await.iter().any(is_it) {}
     assert!(!runs(pid), "it registered while its leftover ran");
     assert!(!runs(escaped), "it registered while an escaped process ran");
-    assert!(notes(&cluster.node).is_empty());
+    assert!(run_records(&cluster.node).is_empty());
     leftover.wait().expect("its end");
     stop(worker).await;
 }
@@ -141,7 +141,7 @@ async fn a_worker_ends_with_its_replica() {
     let failure = tokio::time::timeout(TIMEOUT, worker.failed()).await.expect("a failure");
     assert!(matches!(failure, Error::Stopped(stint_work::Error::ReplicaStopped)), "{failure}");
     assert!(!runs(pid));
-    assert!(notes(&cluster.node).is_empty());
+    assert!(run_records(&cluster.node).is_empty());
     stop(worker).await;
 }
 

@@ -3,12 +3,12 @@
 use stint_core::{AttemptEnd, Status};
 
 use crate::harness::{
-    TestCluster, end, eventually, finished, job_when, notes, shell, spec, stop, submit, texts,
+    TestCluster, end, eventually, finished, job_when, run_records, shell, spec, stop, submit, texts,
 };
 
 /// Reads the guardian's PID from the only run record.
 fn guardian(cluster: &TestCluster) -> Option<String> {
-    let lease = notes(&cluster.node).pop_first()?;
+    let lease = run_records(&cluster.node).pop_first()?;
     let note = std::fs::read_to_string(cluster.node.worker_dir().join("runs").join(lease)).ok()?;
     let guardian = note.lines().find_map(|line| line.strip_prefix("guardian "))?;
     Some(guardian.split(' ').next()?.to_owned())

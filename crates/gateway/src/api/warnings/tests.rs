@@ -26,7 +26,7 @@ fn member(number: u64) -> MemberStatus {
         is_voter: true,
         lag: Some(3),
         is_reachable: Some(true),
-        since_last_response: Some(Duration::from_millis(50)),
+        response_age: Some(Duration::from_millis(50)),
         learner_for: None,
         clock_ahead_ms: None,
         build: Some(build("0.1.0")),
@@ -79,7 +79,7 @@ fn healthy_cluster_has_no_warnings() {
     // A follower does not know which members are reachable.
     let mut follower = ClusterStatus { id: id(2), ..cluster(3) };
     for member in &mut follower.members {
-        (member.lag, member.since_last_response) = (None, None);
+        (member.lag, member.response_age) = (None, None);
         member.is_reachable = (member.id == id(2)).then_some(true);
     }
     assert_eq!(warnings_for(&follower), NO_WARNINGS);
@@ -89,14 +89,14 @@ fn healthy_cluster_has_no_warnings() {
 fn warns_about_an_unreachable_member() {
     let mut cluster = cluster(3);
     cluster.members[2].is_reachable = Some(false);
-    cluster.members[2].since_last_response = Some(Duration::from_mins(5));
+    cluster.members[2].response_age = Some(Duration::from_mins(5));
     let all = warnings_for(&cluster);
     assert_eq!(
         all[0],
         "only 2 of 3 voters are reachable and 2 are needed: one more loss stops all writes"
     );
     assert_eq!(all[1], "replica 000000000003 has been unreachable for 5 min");
-    cluster.members[2].since_last_response = None;
+    cluster.members[2].response_age = None;
     let never =
         "replica 000000000003 has been unreachable since replica 000000000001 became leader";
     assert_eq!(warnings_for(&cluster)[1], never);

@@ -22,7 +22,7 @@ use super::STEP_TIMEOUT;
 use crate::bench::{CONCURRENCY_MAX, Target};
 use crate::exit::Usage;
 use crate::limits::POLL_INTERVAL;
-use crate::{config, machine, print};
+use crate::{config, print, remote_worker};
 
 /// An action whose runs finish immediately.
 pub(super) const BRIEF: &str = "bench-brief";
@@ -73,7 +73,7 @@ impl Fleet {
         let invitation = Invitation::parse(&client.invite_worker(request).await?.invitation)
             .map_err(|why| anyhow!("invalid invitation: {why}"))?;
         let one = async || {
-            let identity = machine::generate_identity(invitation.cluster)?;
+            let identity = remote_worker::generate_identity(invitation.cluster)?;
             let secret = invitation.secret.reveal();
             let began = Instant::now();
             // Retry, because a join whose response was lost may have succeeded and would leave a stray
