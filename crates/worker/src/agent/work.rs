@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use stint_core::{
-    Attempt, COMPACTION_ACTION, Command, Epoch, Exit, ExitCause, Job, LeaseId, WorkerStatus,
-};
+use stint_core::{COMPACTION_ACTION, Command, Epoch, Exit, ExitCause, Job, LeaseId, WorkerStatus};
 use stint_declare::{Action, OutputLimits};
 use stint_failpoint::failpoint;
 use stint_work::{Update, Want, WorkerState};
