@@ -34,7 +34,7 @@ pub(crate) struct CreatedCron {
     pub(crate) id: String,
     pub(crate) window_ms: u64,
     /// The jitter by which each tick is delayed.
-    pub(crate) share_ms: u64,
+    pub(crate) delay_ms: u64,
     first_ms: u64,
     ticks: Ticks,
 }
@@ -101,12 +101,12 @@ impl Cron {
         let next_run = response["nextRun"].as_str().expect("no next run");
         let next_ms = ms_of(next_run);
         let (ticks, tick_ms) = self.ticks(next_ms);
-        let share_ms = next_ms - tick_ms;
+        let delay_ms = next_ms - tick_ms;
         let first_ms = (0..decided(&response)).fold(tick_ms, |tick_ms, _| ticks.before(tick_ms));
-        assert!(share_ms <= self.jitter_ms, "{}: {next_run} exceeds the jitter", self.schedule);
+        assert!(delay_ms <= self.jitter_ms, "{}: {next_run} exceeds the jitter", self.schedule);
         let id = response["id"].as_str().expect("no ID").to_owned();
         let (action, window_ms) = (self.action.clone(), self.window_ms);
-        CreatedCron { action, id, window_ms, share_ms, first_ms, ticks }
+        CreatedCron { action, id, window_ms, delay_ms, first_ms, ticks }
     }
 
     /// Returns the tick sequence, and the tick whose job is due at `next_ms`.
@@ -132,12 +132,12 @@ impl Cron {
 
 impl CreatedCron {
     /// Returns the tick sequence from the first tick on.
-    pub(crate) fn course(&self) -> TickSequence<'_> {
+    pub(crate) fn sequence(&self) -> TickSequence<'_> {
         TickSequence {
             action: self.action.clone(),
             next: Timestamp::from_ms(self.first_ms),
             after: Box::new(|tick| Timestamp::from_ms(self.ticks.after(tick.as_ms()))),
-            share_ms: self.share_ms,
+            delay_ms: self.delay_ms,
         }
     }
 
@@ -145,7 +145,7 @@ impl CreatedCron {
     pub(crate) fn due(&self, end_ms: u64) -> BTreeSet<u64> {
         let after = |tick: &u64| Some(self.ticks.after(*tick));
         let all = std::iter::successors(Some(self.first_ms), after);
-        all.take_while(|tick| tick + self.share_ms <= end_ms).collect()
+        all.take_while(|tick| tick + self.delay_ms <= end_ms).collect()
     }
 }
 

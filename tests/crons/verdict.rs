@@ -60,14 +60,14 @@ pub(crate) fn verify(
         // The crons keep firing. Read the runs before the jobs, so that every run has its job.
         let runs = runs_of(out, &put.action);
         let mut found = ObservedCron {
-            course: put.course(),
+            sequence: put.sequence(),
             window_ms: put.window_ms,
             records: records_of(&ticks, put).collect(),
             jobs: jobs_of(cluster, put, &runs),
             runs,
         };
         for record in &found.records {
-            let due_ms = record.first.as_ms() + put.share_ms;
+            let due_ms = record.first.as_ms() + put.delay_ms;
             match record.fate {
                 TickOutcome::Fired(job) => {
                     decided.push(record.at.as_ms().saturating_sub(due_ms));
@@ -85,7 +85,7 @@ pub(crate) fn verify(
                 let reply = cluster.get(i, &format!("/api/v0/crons/{}", put.action))?;
                 if reply.status == 200 { Ok(reply.json()) } else { Err(format!("{reply:?}")) }
             });
-            put.course().check_next(time(&cron["lastTick"]), time(&cron["nextRun"]), report);
+            put.sequence().check_next(time(&cron["lastTick"]), time(&cron["nextRun"]), report);
         }
     }
     let (fired, late) = (decided.len(), quantiles(&mut decided));

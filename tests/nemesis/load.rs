@@ -205,7 +205,7 @@ impl LoadClient {
             }
             Ask::Cancel => ("POST", format!("{path}/cancel"), None, String::new()),
             Ask::Delete => ("DELETE", path, None, String::new()),
-            Ask::Read | Ask::TooMuch | Ask::Page(_) => ("GET", path, None, String::new()),
+            Ask::Read | Ask::Oversized | Ask::Page(_) => ("GET", path, None, String::new()),
         };
         let began = now();
         let response = self.caller.request(&by, method, &format!("/api/v0/jobs{path}"), key, &body);

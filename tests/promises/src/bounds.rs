@@ -26,8 +26,8 @@ pub(crate) fn check(history: &History) -> Vec<String> {
     }
     for call in &history.calls {
         let is_valid = match (&call.ask, &call.answer) {
-            (Ask::TooMuch, Answer::Refused(code)) => matches!(code, 400 | 413 | 429 | 503 | 507),
-            (Ask::TooMuch, answer) => matches!(answer, Answer::Unknown | Answer::NotFound),
+            (Ask::Oversized, Answer::Refused(code)) => matches!(code, 400 | 413 | 429 | 503 | 507),
+            (Ask::Oversized, answer) => matches!(answer, Answer::Unknown | Answer::NotFound),
             (Ask::Page(most), Answer::Listed(count)) => count <= most,
             _ => true,
         };

@@ -13,12 +13,12 @@ pub struct Capacities(BTreeMap<WorkerId, CapacityMap>);
 
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut capacities = Capacities::default();
-    entries(history, |entry, report| capacities.see(entry, report))
+    entries(history, |entry, report| capacities.check_entry(entry, report))
 }
 
 impl Capacities {
     /// Checks the capacity usage after the next log entry, and reports any violations.
-    pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
+    pub fn check_entry(&mut self, entry: &Entry, report: Reporter<'_>) {
         let before = std::mem::take(&mut self.0);
         for worker_state in &entry.workers {
             let worker = worker_state.worker;

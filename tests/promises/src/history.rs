@@ -110,7 +110,7 @@ pub enum Ask {
     Cancel,
     Delete,
     /// A request that exceeds a size limit.
-    TooMuch,
+    Oversized,
     /// Lists at most this many jobs.
     Page(usize),
 }

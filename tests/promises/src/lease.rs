@@ -18,7 +18,7 @@ pub struct Leases {
 
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut leases = Leases::default();
-    let mut violations = entries(history, |entry, report| leases.see(entry, report));
+    let mut violations = entries(history, |entry, report| leases.check_entry(entry, report));
     if !history.is_from_watch {
         let mut before = BTreeMap::new();
         violations
@@ -39,7 +39,7 @@ impl Leases {
     }
 
     /// Checks the leases granted or held in the next log entry, and reports any violations.
-    pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
+    pub fn check_entry(&mut self, entry: &Entry, report: Reporter<'_>) {
         self.has_gap |= entry.follows_gap;
         for event in entry.events.iter() {
             let Some(job) = event.job() else { continue };

@@ -72,10 +72,10 @@ pub fn judge(history: &History, promises: &[Promise]) -> Vec<String> {
 pub type Reporter<'a> = &'a mut dyn FnMut(String);
 
 /// Runs a check on each entry in order and prefixes its violations with the entry index.
-fn entries(history: &History, mut see: impl FnMut(&Entry, Reporter<'_>)) -> Vec<String> {
+fn entries(history: &History, mut check_entry: impl FnMut(&Entry, Reporter<'_>)) -> Vec<String> {
     let mut violations = Vec::new();
     for (index, entry) in &history.entries {
-        see(entry, &mut |what| violations.push(format!("entry {index}: {what}")));
+        check_entry(entry, &mut |what| violations.push(format!("entry {index}: {what}")));
     }
     violations
 }

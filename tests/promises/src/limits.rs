@@ -20,12 +20,12 @@ pub struct Limits {
 
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut limits = Limits::default();
-    entries(history, |entry, report| limits.see(entry, report))
+    entries(history, |entry, report| limits.check_entry(entry, report))
 }
 
 impl Limits {
     /// Checks the claims in the next log entry, and reports those that exceed a limit.
-    pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
+    pub fn check_entry(&mut self, entry: &Entry, report: Reporter<'_>) {
         let rules = entry.rules.iter().filter_map(|declared| {
             let limits = match &declared.rule {
                 Rule::Pool(_, own) => ActionLimits { own: *own, ..ActionLimits::default() },
@@ -41,7 +41,7 @@ impl Limits {
         self.now_ms = entry.time.as_ms();
         for event in entry.events.iter() {
             let Event::Claimed(job) = event else { continue };
-            if let Some(what) = self.against(job) {
+            if let Some(what) = self.exceeded_limit(job) {
                 report(format!("claiming job {} exceeds {what}", job.id));
             }
             self.start(job);
@@ -49,7 +49,7 @@ impl Limits {
     }
 
     /// Returns the limit that this job would exceed if it started now.
-    pub fn against(&self, job: &Job) -> Option<String> {
+    pub fn exceeded_limit(&self, job: &Job) -> Option<String> {
         let is_full = |most: u32, is_like: &dyn Fn(&Job) -> bool| {
             let running = self.running.iter().filter(|other| is_like(other)).count();
             u32::try_from(running).unwrap_or(u32::MAX) >= most

@@ -14,12 +14,12 @@ pub struct PendingNotifications(BTreeMap<(String, String), u64>);
 
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut pending = PendingNotifications::default();
-    entries(history, |entry, report| pending.see(entry, report))
+    entries(history, |entry, report| pending.check_entry(entry, report))
 }
 
 impl PendingNotifications {
     /// Matches the next log entry's failures with its notifications, and reports any mismatch.
-    pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
+    pub fn check_entry(&mut self, entry: &Entry, report: Reporter<'_>) {
         let mut failed = BTreeSet::new();
         for event in entry.events.iter() {
             match event {

@@ -10,7 +10,7 @@ use crate::ticks::TickSequence;
 /// Everything that a test observed about one cron.
 pub struct ObservedCron<'a> {
     /// The expected ticks, starting with the first.
-    pub course: TickSequence<'a>,
+    pub sequence: TickSequence<'a>,
     /// How late a tick may still create a job, in milliseconds.
     pub window_ms: u64,
     pub records: Vec<TickRecord>,
@@ -36,9 +36,9 @@ impl ObservedCron<'_> {
     /// clock.
     pub fn check(&mut self, until: Timestamp, ahead_ms: u64, report: Reporter<'_>) {
         for record in &self.records {
-            self.course.take(record, record.at, report);
+            self.sequence.take(record, record.at, report);
         }
-        self.course.check_end(until, report);
+        self.sequence.check_end(until, report);
         let mut of_ticks = BTreeSet::new();
         for record in &self.records {
             match record.fate {
@@ -51,7 +51,7 @@ impl ObservedCron<'_> {
                     let job = skip.job.map(|job| self.jobs.get(&job));
                     report(format!(
                         "{}: {record:?}: invalid skip reason; {job:?}",
-                        self.course.action
+                        self.sequence.action
                     ));
                 }
             }
@@ -60,16 +60,16 @@ impl ObservedCron<'_> {
             // Later ticks keep creating jobs while the test collects its observations.
             let is_late = job.tick.is_some_and(|tick| self.due_ms(tick) > until.as_ms());
             if !is_late && (!job.is_own || !of_ticks.contains(id)) {
-                report(format!("{}: job {id} belongs to no tick: {job:?}", self.course.action));
+                report(format!("{}: job {id} belongs to no tick: {job:?}", self.sequence.action));
             }
         }
         for id in self.runs.keys().filter(|id| !self.jobs.contains_key(id)) {
-            report(format!("{}: job {id} ran, but there is no such job", self.course.action));
+            report(format!("{}: job {id} ran, but there is no such job", self.sequence.action));
         }
     }
 
     fn due_ms(&self, tick: Timestamp) -> u64 {
-        tick.as_ms() + self.course.share_ms
+        tick.as_ms() + self.sequence.delay_ms
     }
 
     fn check_fired(
@@ -80,7 +80,7 @@ impl ObservedCron<'_> {
         ahead_ms: u64,
         report: Reporter<'_>,
     ) {
-        let (action, due_ms) = (&self.course.action, self.due_ms(record.first));
+        let (action, due_ms) = (&self.sequence.action, self.due_ms(record.first));
         let Some(job) = self.jobs.get(&id) else {
             return report(format!("{action}: {record:?}: there is no such job"));
         };
@@ -93,7 +93,7 @@ impl ObservedCron<'_> {
         }
         let runs = self.runs.get(&id).map(Vec::as_slice).unwrap_or_default();
         if job.is_done && runs.is_empty() || runs.len() > job.attempts {
-            report(format!("{action}: {record:?}: there were {} runs: {job:?}", runs.len()));
+            report(format!("{action}: {record:?}: unexpected run count {}: {job:?}", runs.len()));
         }
         // Allow one second: `date` truncates, and clocks within a second of each other count as equal.
         if let Some(first) = runs.iter().min()

@@ -20,7 +20,7 @@ use crate::{Answer, Ask, Call, History, JobResponse, JobSnapshot};
 struct Version {
     /// When the entry was first applied on any replica.
     at: Duration,
-    shape: JobSnapshot,
+    snapshot: JobSnapshot,
 }
 
 pub(crate) fn check(history: &History) -> Vec<String> {
@@ -46,7 +46,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
             let mut later = all.iter().enumerate().skip(floor);
             let is_committed =
                 |version: &Version| history.is_from_watch || version.at <= call.ended;
-            let fits = |version: &Version| fits(history, call, &version.shape);
+            let fits = |version: &Version| fits(history, call, &version.snapshot);
             match later.find(|(_, version)| is_committed(version) && fits(version)) {
                 Some((place, _)) => placed.push((call.ended, place)),
                 None if all.is_empty() && call.answer == Answer::NotFound => {}
@@ -76,12 +76,14 @@ fn versions(history: &History) -> BTreeMap<JobId, Vec<Version>> {
             Event::Deleted(job) => Some(JobSnapshot::tombstone(*job)),
             other => other.job().map(|job| JobSnapshot::of(job)),
         });
-        let shapes: BTreeMap<_, _> =
-            from_events.chain(entry.jobs.iter().copied()).map(|shape| (shape.job, shape)).collect();
-        for (job, shape) in shapes {
+        let snapshots: BTreeMap<_, _> = from_events
+            .chain(entry.jobs.iter().copied())
+            .map(|snapshot| (snapshot.job, snapshot))
+            .collect();
+        for (job, snapshot) in snapshots {
             let versions = all.entry(job).or_default();
-            if versions.last().is_none_or(|last| last.shape != shape) {
-                versions.push(Version { at: entry.at, shape });
+            if versions.last().is_none_or(|last| last.snapshot != snapshot) {
+                versions.push(Version { at: entry.at, snapshot });
             }
         }
     }
@@ -89,39 +91,39 @@ fn versions(history: &History) -> BTreeMap<JobId, Vec<Version>> {
 }
 
 /// Returns whether a call could have taken effect at this version.
-fn fits(history: &History, call: &Call, shape: &JobSnapshot) -> bool {
+fn fits(history: &History, call: &Call, snapshot: &JobSnapshot) -> bool {
     // A watch shows a pending cancellation or deletion only through the job's status.
-    let has_begun = !matches!(shape.status, Status::Waiting | Status::Running);
+    let has_begun = !matches!(snapshot.status, Status::Waiting | Status::Running);
     match (&call.ask, &call.answer) {
         (Ask::Read, Answer::NotFound) => {
-            shape.status == Status::Deleted && history.may_drop_tombstones
+            snapshot.status == Status::Deleted && history.may_drop_tombstones
         }
-        (_, Answer::NotFound) => shape.status == Status::Deleted,
+        (_, Answer::NotFound) => snapshot.status == Status::Deleted,
         (ask, Answer::Done(shown)) => {
-            shown.as_ref().is_none_or(|shown| matches_response(shown, shape))
+            shown.as_ref().is_none_or(|shown| matches_response(shown, snapshot))
                 && match ask {
                     Ask::Submit(_) | Ask::Read => true,
                     Ask::Cancel | Ask::Delete if history.is_from_watch => has_begun,
-                    Ask::Cancel => is_canceled(shape),
-                    Ask::Delete => shape.is_deleting,
-                    Ask::TooMuch | Ask::Page(_) => false,
+                    Ask::Cancel => is_canceled(snapshot),
+                    Ask::Delete => snapshot.is_deleting,
+                    Ask::Oversized | Ask::Page(_) => false,
                 }
         }
         _ => false,
     }
 }
 
-fn matches_response(shown: &JobResponse, shape: &JobSnapshot) -> bool {
+fn matches_response(shown: &JobResponse, snapshot: &JobSnapshot) -> bool {
     // The timestamp of a tombstone is not part of the guarantee.
-    let is_same_version = shape.status == Status::Deleted
-        || (shape.updated == Some(shown.updated) && shape.attempt == shown.attempt);
-    shape.status.name() == shown.status && is_same_version
+    let is_same_version = snapshot.status == Status::Deleted
+        || (snapshot.updated == Some(shown.updated) && snapshot.attempt == shown.attempt);
+    snapshot.status.name() == shown.status && is_same_version
 }
 
 /// Returns whether a job is canceled or about to be. A job whose dead worker has returned keeps its status
 /// until that worker has stopped its runs.
-fn is_canceled(shape: &JobSnapshot) -> bool {
-    shape.is_canceling || matches!(shape.status, Status::Cancel | Status::CancelRequest)
+fn is_canceled(snapshot: &JobSnapshot) -> bool {
+    snapshot.is_canceling || matches!(snapshot.status, Status::Cancel | Status::CancelRequest)
 }
 
 /// Checks that jobs are canceled or deleted only on request.
@@ -135,12 +137,12 @@ fn check_causes(
             let is_requested = |call: &Call| {
                 let is_cause = match call.ask {
                     Ask::Delete => true,
-                    Ask::Cancel => !version.shape.is_deleting,
+                    Ask::Cancel => !version.snapshot.is_deleting,
                     _ => false,
                 };
                 is_cause && call.job == Some(*job) && call.began <= version.at
             };
-            let is_ended = version.shape.is_deleting || is_canceled(&version.shape);
+            let is_ended = version.snapshot.is_deleting || is_canceled(&version.snapshot);
             if is_ended && !history.calls.iter().any(is_requested) {
                 violations.push(format!("no client asked for job {job} to become {version:?}"));
             }

@@ -17,24 +17,24 @@ pub const ROWS: [(Status, Status, &str); 25] = [
     (Waiting, Cancel, "cancel"),
     (Waiting, Deleted, "delete"),
     (Running, Done, "exit 0"),
-    (Running, Error, "any other end"),
+    (Running, Error, "any failure"),
     (Running, CancelRequest, "cancel, delete"),
     (Running, WorkerDead, "its worker's lease expired"),
     (Running, WorkerShutdown, "its worker was drained"),
     (CancelRequest, WorkerDead, "its worker's lease expired"),
     (CancelRequest, WorkerShutdown, "its worker was drained"),
-    (CancelRequest, Cancel, "its worker has ended it"),
-    (CancelRequest, Done, "its own exit before SIGTERM"),
-    (CancelRequest, Error, "its own exit before SIGTERM"),
+    (CancelRequest, Cancel, "its worker killed the process"),
+    (CancelRequest, Done, "the process exited before SIGTERM"),
+    (CancelRequest, Error, "the process exited before SIGTERM"),
     (WorkerDead, Running, "another claim"),
-    (WorkerDead, WorkerResurrection, "its worker is back"),
-    (WorkerDead, Cancel, "cancel, or it had been asked for"),
+    (WorkerDead, WorkerResurrection, "its worker reconnected"),
+    (WorkerDead, Cancel, "a new or pending cancellation"),
     (WorkerDead, Deleted, "delete"),
     (WorkerShutdown, Running, "another claim"),
-    (WorkerShutdown, Cancel, "cancel, or it had been asked for"),
+    (WorkerShutdown, Cancel, "a new or pending cancellation"),
     (WorkerShutdown, Deleted, "delete"),
-    (WorkerResurrection, Waiting, "its worker has confirmed"),
-    (WorkerResurrection, Cancel, "its worker has confirmed, and cancel had been asked for"),
+    (WorkerResurrection, Waiting, "its worker confirmed that the old run stopped"),
+    (WorkerResurrection, Cancel, "the old run stopped, with a pending cancellation"),
     (Done, Deleted, "delete"),
     (Error, Deleted, "delete"),
     (Cancel, Deleted, "delete"),
@@ -54,12 +54,12 @@ pub struct Statuses {
 
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut statuses = Statuses::default();
-    entries(history, |entry, report| statuses.see(entry, report))
+    entries(history, |entry, report| statuses.check_entry(entry, report))
 }
 
 impl Statuses {
     /// Checks the status changes in the next log entry, and reports invalid ones.
-    pub fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
+    pub fn check_entry(&mut self, entry: &Entry, report: Reporter<'_>) {
         if entry.follows_gap {
             self.known.clear();
             self.has_gap = true;
@@ -77,12 +77,12 @@ impl Statuses {
                 report(format!("job {job} became {status} after {before}"));
             }
         }
-        for shape in &entry.jobs {
-            let logged = self.known.get(&shape.job);
-            if logged != Some(&shape.status) {
+        for snapshot in &entry.jobs {
+            let logged = self.known.get(&snapshot.job);
+            if logged != Some(&snapshot.status) {
                 report(format!(
                     "job {} is {}, but its events say {logged:?}",
-                    shape.job, shape.status
+                    snapshot.job, snapshot.status
                 ));
             }
         }

@@ -45,7 +45,7 @@ fn job_submitted_after_audit_is_ignored() {
     let mut history = valid_history();
     history.finals.retain(|end| end.job != valid::id(2));
     assert_ne!(kept::check(&history), Vec::<String>::new());
-    let submitted = |entry: &&Entry| entry.jobs.iter().any(|shape| shape.job == valid::id(2));
+    let submitted = |entry: &&Entry| entry.jobs.iter().any(|snapshot| snapshot.job == valid::id(2));
     history.audited_at = history.entries.values().find(submitted).map(|entry| entry.at);
     assert_eq!(kept::check(&history), Vec::<String>::new());
 }

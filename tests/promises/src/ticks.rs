@@ -15,7 +15,7 @@ pub struct TickSequence<'a> {
     /// Returns the scheduled tick after the given one.
     pub after: Box<dyn Fn(Timestamp) -> Timestamp + 'a>,
     /// The delay added to each tick, in milliseconds.
-    pub share_ms: u64,
+    pub delay_ms: u64,
 }
 
 /// Tracks all crons across log entries.
@@ -24,11 +24,11 @@ struct TickSequences(BTreeMap<Generation, TickSequence<'static>>);
 
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut sequences = TickSequences::default();
-    let mut violations = entries(history, |entry, report| sequences.see(entry, report));
+    let mut violations = entries(history, |entry, report| sequences.check_entry(entry, report));
     if history.healed_at_index.is_some() {
         let left = sequences.0.values();
-        violations.extend(left.map(|course| {
-            format!("the cron of {} was not deleted by the end of the test", course.action)
+        violations.extend(left.map(|sequence| {
+            format!("the cron of {} was not deleted by the end of the test", sequence.action)
         }));
     }
     violations
@@ -64,7 +64,7 @@ pub fn check_jobs(events: &[Event], report: Reporter<'_>) {
 
 impl TickSequences {
     /// Checks the cron events in the next log entry, and reports any violations.
-    fn see(&mut self, entry: &Entry, report: Reporter<'_>) {
+    fn check_entry(&mut self, entry: &Entry, report: Reporter<'_>) {
         // A tick of `everywhere` has one record for each worker, all in one entry.
         let mut workers: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for event in entry.events.iter() {
@@ -79,21 +79,21 @@ impl TickSequences {
             match event {
                 Event::CronChanged(cron) => self.change(cron, report),
                 Event::CronTicked(ticked) => match self.0.get_mut(&ticked.generation) {
-                    Some(course) => course.take(&ticked.record, entry.time, report),
+                    Some(sequence) => sequence.take(&ticked.record, entry.time, report),
                     None => {
                         report(format!("tick of unknown cron {}", display_name(&ticked.cron)));
                     }
                 },
                 Event::CronDeleted(cron) => {
                     // Deleting a cron may drop one due tick, which is reported.
-                    if let Some(course) = self.0.remove(&cron.generation)
+                    if let Some(sequence) = self.0.remove(&cron.generation)
                         && !cron.is_paused()
-                        && (course.after)(course.next) <= entry.time
+                        && (sequence.after)(sequence.next) <= entry.time
                     {
-                        let next = course.next;
+                        let next = sequence.next;
                         report(format!(
                             "{} was deleted with undecided tick {next:?}",
-                            course.action
+                            sequence.action
                         ));
                     }
                 }
@@ -107,23 +107,23 @@ impl TickSequences {
         let Some(next) = cron.next_run else {
             return report("an endless schedule has no next run".into());
         };
-        if let Some(course) = self.0.get(&cron.generation) {
-            if course.next != next {
+        if let Some(sequence) = self.0.get(&cron.generation) {
+            if sequence.next != next {
                 report(format!(
                     "{} continues at {next:?}, but {:?} was next",
-                    course.action, course.next
+                    sequence.action, sequence.next
                 ));
             }
             return;
         }
         // A new generation replaces the previous one, including its due ticks.
         let action = display_name(&cron.key());
-        self.0.retain(|_, course| course.action != action);
+        self.0.retain(|_, sequence| sequence.action != action);
         let Some(period_ms) = period_of(&cron.schedule) else {
             return report(format!("the checker does not support the schedule {}", cron.schedule));
         };
         let after = Box::new(move |tick: Timestamp| Timestamp::from_ms(tick.as_ms() + period_ms));
-        self.0.insert(cron.generation, TickSequence { action, next, after, share_ms: 0 });
+        self.0.insert(cron.generation, TickSequence { action, next, after, delay_ms: 0 });
     }
 }
 
@@ -159,7 +159,7 @@ impl TickSequence<'_> {
         if found != *count || end != Some(*last) {
             report(format!("{action}: {count} ticks from {first:?} to {last:?}, expected {found}"));
         }
-        if last.as_ms() + self.share_ms > now.as_ms() {
+        if last.as_ms() + self.delay_ms > now.as_ms() {
             report(format!("{action} ticked too early: {last:?} at {now:?}"));
         }
         self.next = (self.after)(*last);
@@ -174,7 +174,7 @@ impl TickSequence<'_> {
         report: Reporter<'_>,
     ) {
         let next = last.map_or(self.next, &self.after);
-        let expected = Timestamp::from_ms(next.as_ms() + self.share_ms);
+        let expected = Timestamp::from_ms(next.as_ms() + self.delay_ms);
         if next_run != Some(expected) {
             report(format!(
                 "{}: {next_run:?} is next after {last:?}, not {expected:?}",
@@ -185,7 +185,7 @@ impl TickSequence<'_> {
 
     /// Checks that every tick due by `until` has a record.
     pub fn check_end(&self, until: Timestamp, report: Reporter<'_>) {
-        if self.next.as_ms() + self.share_ms <= until.as_ms() {
+        if self.next.as_ms() + self.delay_ms <= until.as_ms() {
             report(format!("{}: tick {:?} has no record", self.action, self.next));
         }
     }

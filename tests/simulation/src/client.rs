@@ -184,7 +184,7 @@ impl Client {
             let parameters = json!({"ms": "x".repeat(OVERSIZED_BYTES)});
             let body = json!({"action": ACTION, "parameters": parameters});
             let (asked, response) = self.ask(Method::POST, "/jobs", Some(body), None).await;
-            self.note(asked, None, Ask::TooMuch, brief(&response, StatusCode::ACCEPTED));
+            self.note(asked, None, Ask::Oversized, brief(&response, StatusCode::ACCEPTED));
             return;
         }
         let limit = usize::try_from(self.rng.between(1, 12)).unwrap_or(1);

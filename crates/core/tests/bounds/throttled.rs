@@ -71,15 +71,18 @@ impl Play {
         self.cluster.check();
         let state = &self.cluster.state;
         let entry = Entry::after(state, &events);
-        self.limits.see(&entry, &mut |what| panic!("seed {seed}: {what}"));
-        self.pending.see(&entry, &mut |what| panic!("seed {seed}: {what}"));
-        let is_freed = self.held.iter().any(|job| self.limits.against(job).is_none());
+        self.limits.check_entry(&entry, &mut |what| panic!("seed {seed}: {what}"));
+        self.pending.check_entry(&entry, &mut |what| panic!("seed {seed}: {what}"));
+        let is_freed = self.held.iter().any(|job| self.limits.exceeded_limit(job).is_none());
         assert!(
             !is_freed || events.contains(&Event::LimitFreed),
             "seed {seed}: no worker was woken"
         );
-        self.held =
-            self.waiting().filter(|job| self.limits.against(job).is_some()).cloned().collect();
+        self.held = self
+            .waiting()
+            .filter(|job| self.limits.exceeded_limit(job).is_some())
+            .cloned()
+            .collect();
         for job in &self.held {
             self.reasons.insert(match state.why_waiting(job) {
                 Some(WaitReason::Key { .. }) => "key",
@@ -128,7 +131,7 @@ impl Play {
         let first = |play: &Self| {
             let has = play.cluster.state.worker(worker).expect("it is registered");
             let may = play.waiting().filter(|job| has.fits(&job.need()));
-            let may = may.filter(|job| play.limits.against(job).is_none());
+            let may = may.filter(|job| play.limits.exceeded_limit(job).is_none());
             let behind_ms = |job: &Job| u64::from(100 - job.policy.priority.level()) * 36_000;
             let place = |job: &&Arc<Job>| (job.created_at.as_ms() + behind_ms(job), job.sequence);
             (has.epoch, may.min_by_key(place).map(|job| job.id))

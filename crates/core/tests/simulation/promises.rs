@@ -78,9 +78,9 @@ impl Observer {
         let entry = Entry { jobs, ..Entry::after(after, &events) };
         let mut wrong = Vec::new();
         let say = &mut |what| wrong.push(what);
-        self.leases.see(&entry, say);
-        self.capacities.see(&entry, say);
-        self.statuses.see(&entry, say);
+        self.leases.check_entry(&entry, say);
+        self.capacities.check_entry(&entry, say);
+        self.statuses.check_entry(&entry, say);
         check_jobs(&outcome.events, say);
         ensure(wrong.is_empty(), || wrong.join("\n"))
     }

@@ -31,7 +31,7 @@ pub(super) const CORRUPTIONS: &[Corruption] = &[
     ("a finished job has a lease", LEASE, never_end, "is done, and has 1 leases"),
     ("a worker's runs differ from its jobs", LEASE, forget_runs, "but its jobs hold"),
     ("a lease is granted twice", LEASE, lease_again, "was granted after"),
-    ("a lease was never granted", LEASE, lease_of_another, "was never granted"),
+    ("a lease was never granted", LEASE, ungranted_lease, "was never granted"),
     ("output under a stale lease is accepted", LEASE, stale_lines, "its lease is"),
     ("a lease expires early", LEASE, early_expiry, "expired after"),
     ("a result differs from its run", RESULTS, other_code, "has exit code"),
@@ -52,8 +52,8 @@ pub(super) const CORRUPTIONS: &[Corruption] = &[
     ("a tick fires early", TICKS, tick_early, "too early"),
     ("a cron job belongs to no tick", TICKS, drop_tick_records, "belongs to no tick"),
     ("a tick has no job", TICKS, tick_without_job, "exactly one job"),
-    ("a cron is deleted with undecided ticks", TICKS, late_deletion, "undecided tick"),
-    ("a worker exceeds its capacity", CAPACITY, overdraw, "(total "),
+    ("a cron is deleted with undecided ticks", TICKS, delay_cron_deletion, "undecided tick"),
+    ("a worker exceeds its capacity", CAPACITY, exceed_capacity, "(total "),
     ("a usage counter is wrong", CAPACITY, miscount, "(total "),
     ("a read is stale", READS, stale_read, "matches no version"),
     ("a read goes back in time", READS, read_back, "matches no version"),
@@ -64,13 +64,13 @@ pub(super) const CORRUPTIONS: &[Corruption] = &[
     ("a read has the wrong status", READS, other_status, "matches no version"),
     ("a resurrected job is not canceled", READS, clear_cancel_flag, "matches no version"),
     ("a job is canceled without a request", READS, forget_calls, "no client asked"),
-    ("the state exceeds a size limit", BOUNDS, outgrow, "entry"),
+    ("the state exceeds a size limit", BOUNDS, exceed_size_limit, "entry"),
     ("finished jobs stay in the state", BOUNDS, leak, "bytes remain"),
-    ("an oversized request is accepted", BOUNDS, accept_too_much, "TooMuch"),
+    ("an oversized request is accepted", BOUNDS, accept_too_much, "Oversized"),
     ("a page is too long", BOUNDS, long_page, "Page"),
     ("an entry is missing", ONE_LOG, lose_entry, "follows"),
     ("the term decreases", ONE_LOG, term_back, "has term"),
-    ("one wrong clock sets the log time", ONE_LOG, clock_wins, "no more than one clock"),
+    ("one wrong clock sets the log time", ONE_LOG, advance_log_time, "no more than one clock"),
     ("the log time decreases", ONE_LOG, time_back, "time went back"),
     ("a finished job runs again", TABLE, run_again, "became running after done"),
     ("a new job is already running", TABLE, submit_as_running, "became running after nothing"),
@@ -186,7 +186,7 @@ fn lease_again(history: &mut History) {
     });
 }
 
-fn lease_of_another(history: &mut History) {
+fn ungranted_lease(history: &mut History) {
     for hold in history.entries.values_mut().flat_map(|entry| entry.holds.iter_mut()) {
         hold.lease = LeaseId(77);
     }
@@ -300,7 +300,7 @@ fn tick_without_job(history: &mut History) {
 }
 
 /// Delays each cron deletion by a minute, so that the cron is deleted with undecided ticks.
-fn late_deletion(history: &mut History) {
+fn delay_cron_deletion(history: &mut History) {
     for entry in history.entries.values_mut() {
         if entry.events.iter().any(|event| matches!(event, Event::CronDeleted(_))) {
             entry.time = Timestamp::from_ms(entry.time.as_ms() + 60_000);
@@ -308,7 +308,7 @@ fn late_deletion(history: &mut History) {
     }
 }
 
-fn overdraw(history: &mut History) {
+fn exceed_capacity(history: &mut History) {
     for worker_state in history.entries.values_mut().flat_map(|entry| entry.workers.iter_mut()) {
         worker_state.capacity = CapacityMap::default();
     }
@@ -366,16 +366,16 @@ fn ignore_cancel(history: &mut History) {
         });
     });
     for entry in history.entries.values_mut() {
-        entry.jobs.retain(|shape| !shape.is_canceling);
+        entry.jobs.retain(|snapshot| !snapshot.is_canceling);
     }
 }
 
 /// Models a cancellation while the job's worker is returning, which sets a flag but emits no event.
 pub(super) fn set_cancel_flag(history: &mut History, is_canceling: bool) {
     edit(history, |events| events.retain(|event| !matches!(event, Event::CancelRequested(_))));
-    for shape in history.entries.values_mut().flat_map(|entry| entry.jobs.iter_mut()) {
-        if shape.status == Status::CancelRequest {
-            (shape.status, shape.is_canceling) = (Status::WorkerResurrection, is_canceling);
+    for snapshot in history.entries.values_mut().flat_map(|entry| entry.jobs.iter_mut()) {
+        if snapshot.status == Status::CancelRequest {
+            (snapshot.status, snapshot.is_canceling) = (Status::WorkerResurrection, is_canceling);
         }
     }
 }
@@ -385,9 +385,9 @@ fn clear_cancel_flag(history: &mut History) {
 }
 
 fn other_status(history: &mut History) {
-    for shape in history.entries.values_mut().flat_map(|entry| entry.jobs.iter_mut()) {
-        if shape.status == Status::Running {
-            shape.status = Status::CancelRequest;
+    for snapshot in history.entries.values_mut().flat_map(|entry| entry.jobs.iter_mut()) {
+        if snapshot.status == Status::Running {
+            snapshot.status = Status::CancelRequest;
         }
     }
 }
@@ -398,7 +398,7 @@ fn not_found(history: &mut History) {
     }
 }
 
-fn outgrow(history: &mut History) {
+fn exceed_size_limit(history: &mut History) {
     history.entries.values_mut().for_each(|entry| entry.sizes.tick_records = 51);
 }
 
@@ -408,7 +408,7 @@ fn leak(history: &mut History) {
 
 fn accept_too_much(history: &mut History) {
     let mut call = history.calls.first().expect("a call").clone();
-    (call.ask, call.answer) = (Ask::TooMuch, Answer::Done(None));
+    (call.ask, call.answer) = (Ask::Oversized, Answer::Done(None));
     history.calls.push(call);
 }
 
@@ -431,7 +431,7 @@ fn time_back(history: &mut History) {
     first.time = Timestamp::from_ms(u64::MAX);
 }
 
-fn clock_wins(history: &mut History) {
+fn advance_log_time(history: &mut History) {
     let last = history.entries.values_mut().next_back().expect("an entry");
     last.time = Timestamp::from_ms(last.time.as_ms() + 60_000);
 }

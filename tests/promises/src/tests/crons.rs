@@ -37,11 +37,11 @@ fn valid_history() -> ObservedCron<'static> {
         attempts: 1,
     };
     ObservedCron {
-        course: TickSequence {
+        sequence: TickSequence {
             action: "tick".to_owned(),
             next: at(1),
             after: Box::new(|tick| Timestamp::from_ms(tick.as_ms() + SECOND)),
-            share_ms: 0,
+            delay_ms: 0,
         },
         window_ms: 3 * SECOND,
         records: vec![
@@ -76,8 +76,8 @@ const CORRUPTIONS: &[Corruption] = &[
     ),
     ("a job has the wrong tick", |found| job(found).tick = Some(at(4)), "to another tick"),
     ("a job has no tick", |found| job(found).is_own = false, "belongs to no tick"),
-    ("a job is done and never ran", |found| found.runs.clear(), "there were 0 runs"),
-    ("a job ran too often", |found| job(found).attempts = 0, "there were 1 runs"),
+    ("a job is done and never ran", |found| found.runs.clear(), "unexpected run count 0"),
+    ("a job ran too often", |found| job(found).attempts = 0, "unexpected run count 1"),
     ("a job ran too early", |found| drop(found.runs.insert(id(2), vec![at(3)])), "it ran at"),
     ("a run has no job", |found| drop(found.runs.insert(id(3), vec![at(5)])), "no such job"),
     ("a timely tick is missed", |found| found.window_ms = 9_000, "invalid skip reason"),
@@ -105,9 +105,9 @@ fn cron_corruptions_are_detected() {
         );
     }
     let mut reported = Vec::new();
-    valid_history().course.check_next(Some(at(5)), Some(at(6)), &mut |what| reported.push(what));
+    valid_history().sequence.check_next(Some(at(5)), Some(at(6)), &mut |what| reported.push(what));
     assert_eq!(reported, Vec::<String>::new());
-    valid_history().course.check_next(Some(at(5)), Some(at(7)), &mut |what| reported.push(what));
+    valid_history().sequence.check_next(Some(at(5)), Some(at(7)), &mut |what| reported.push(what));
     assert_eq!(reported.len(), 1);
 }
 
