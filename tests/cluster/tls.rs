@@ -115,7 +115,7 @@ fn concatenated_ca_bundles_are_read_completely() {
         .expect("I/O error");
     let set = format!("tls.peer_ca={}", bundle.display());
     let run = stint(&["config", "check", "--config", config, "--set", &set]);
-    assert!(run.code == Some(2) && run.err.contains("has to have -----"), "{run:?}");
+    assert!(run.code == Some(2) && run.err.contains("must have -----"), "{run:?}");
 }
 
 #[test]

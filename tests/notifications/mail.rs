@@ -21,11 +21,17 @@ fn mail_is_sent_as_configured_or_fails_with_a_reason() {
     let some = "to = ['gone@example.org', 'a@example.org', 'full@example.org', 'b@example.org']";
     let cases = [
         ("good", &strict, ca(&strict) + ", password = '{secret:right}'", "done", "250 OK"),
-        ("wrong", &strict, ca(&strict) + ", password = '{secret:wrong}'", "error", "answers 535"),
+        (
+            "wrong",
+            &strict,
+            ca(&strict) + ", password = '{secret:wrong}'",
+            "error",
+            "the server replied 535",
+        ),
         ("stranger", &strict, ca(&implicit), "error", "UnknownIssuer"),
         ("implicit", &implicit, ca(&implicit) + ", tls = 'implicit'", "done", "250 OK"),
         ("stripped", &plain, TO.to_owned(), "error", "does not offer STARTTLS"),
-        ("some", &plain, format!("{some}, tls = 'none'"), "done", "gone@example.org is not"),
+        ("some", &plain, format!("{some}, tls = 'none'"), "done", "gone@example.org was rejected"),
     ];
     let names = json!(cases.each_ref().map(|case| case.0));
     let script = r"printf 'größer\n.\r\nQUIT\n%02000d' 0; exit 3";
