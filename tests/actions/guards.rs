@@ -58,7 +58,12 @@ fn directories_are_checked_at_every_start() {
     run(&cluster, "link", "").assert_failed("is not below");
     fs::remove_file(dir.join("allowed/true")).unwrap();
     run(&cluster, "searched", "").assert_failed("bin/true is not below");
-    for reason in ["not in /proc", "its PATH has", "it sets BASH_ENV", "it sets nice = -20"] {
+    for reason in [
+        "not in /proc",
+        "the action's PATH contains",
+        "the action sets BASH_ENV",
+        "the action sets nice = -20",
+    ] {
         wait_for(reason, || {
             let log = cluster.log(0);
             if log.contains(reason) { Ok(()) } else { Err(log) }

@@ -65,11 +65,11 @@ fn check_rejects_unusable_actions_but_serve_starts() {
     for verb in [&["config", "check"][..], &["action", "check"], &["action", "check", "who"]] {
         let (code, _, err) = stint(&[verb, &config].concat(), &[]);
         assert_eq!(code, Some(2), "{verb:?}: {err}");
-        assert!(err.contains("there is no user \"nosuchuser\""), "{verb:?}: {err}");
+        assert!(err.contains("user not found: \"nosuchuser\""), "{verb:?}: {err}");
     }
     wait_for("the replica to log the problem", || {
         let log = cluster.log(0);
-        if log.contains("there is no user") { Ok(()) } else { Err(log) }
+        if log.contains("user not found") { Ok(()) } else { Err(log) }
     });
     for (level, expected, words) in
         [("warning", 0, ""), ("wran", 2, "not a log level or a stint target")]
@@ -129,7 +129,7 @@ fn a_job_of_an_own_action_waits_until_the_worker_can_run_it() {
     cluster.wait_for_status(0, &submit("plain"), "done");
     for (id, reason) in [
         (&dump, "refuses the action \"dump\": the secret \"db\""),
-        (&stranger, "there is no user \"no-such\""),
+        (&stranger, "user not found: \"no-such\""),
     ] {
         assert_eq!(cluster.job(0, id)["status"], "waiting");
         let shown = cluster.cli_ok(&["job", "get", id]);

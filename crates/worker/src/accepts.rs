@@ -41,7 +41,7 @@ impl Accepts {
         }
     }
 
-    /// Returns the rule that each start of an accepted action must pass again.
+    /// Returns the rule that an accepted action is checked against at every start.
     pub(crate) fn rule(&self) -> Option<Rule> {
         match self {
             Self::Nothing | Self::Everything => None,
@@ -51,8 +51,8 @@ impl Accepts {
 }
 
 impl Rule {
-    /// Checks the action against the disk and the user database as they are now. With `directories`, returns the
-    /// path that must be executed.
+    /// Checks the action against the current file system and user database. If `directories` is set, returns
+    /// the path to execute.
     pub(crate) fn check(&self, action: &Action) -> Result<Option<PathBuf>, String> {
         if action.container.is_some() {
             return check_container(self, action).map(|()| None);
@@ -70,7 +70,7 @@ impl Rule {
 fn check_container(rule: &Rule, action: &Action) -> Result<(), String> {
     if rule.directories.is_some() {
         return Err(
-            "it runs in a container, but this worker allows only programs in its listed directories"
+            "the action runs in a container, but this worker allows only programs in its listed directories"
                 .to_owned(),
         );
     }
@@ -82,7 +82,7 @@ fn check_container(rule: &Rule, action: &Action) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "it runs in a container, so `user` and `group` must be the numeric IDs of one of these \
+        "the action runs in a container, so `user` and `group` must be the numeric IDs of one of these \
          users: {}",
         users.join(", ")
     ))
@@ -93,7 +93,7 @@ fn check_user(users: &[String], action: &Action) -> Result<(), String> {
     let confinement = &action.confinement;
     if let Some(group) = &confinement.group {
         return Err(format!(
-            "it sets the group \"{group}\", but this worker allows declared actions only the groups of \
+            "the action sets the group \"{group}\", but this worker allows declared actions only the groups of \
              their user"
         ));
     }
@@ -103,8 +103,8 @@ fn check_user(users: &[String], action: &Action) -> Result<(), String> {
         return Ok(());
     }
     let who = confinement.user.as_ref().map_or_else(
-        || "it names no user, and would run as the worker itself".to_owned(),
-        |user| format!("it runs as \"{user}\""),
+        || "the action names no user, and would run as the worker itself".to_owned(),
+        |user| format!("the action runs as \"{user}\""),
     );
     Err(format!("{who}; this worker runs declared actions as {} only", users.join(", ")))
 }
@@ -114,12 +114,12 @@ fn has_no_privileges(action: &Action) -> Result<(), String> {
     let confinement = &action.confinement;
     if let Some(nice) = confinement.nice.filter(|nice| *nice < 0) {
         return Err(format!(
-            "it sets nice = {nice}, and a worker that restricts users allows only 0 to 19"
+            "the action sets nice = {nice}, and a worker that restricts users allows only 0 to 19"
         ));
     }
     match confinement.open_files.zip(getrlimit(Resource::Nofile).maximum) {
         Some((wanted, most)) if wanted > most => Err(format!(
-            "it sets open_files = {wanted}, and a worker that restricts users allows only its own hard \
+            "the action sets open_files = {wanted}, and a worker that restricts users allows only its own hard \
              limit of {most}"
         )),
         Some(_) | None => Ok(()),

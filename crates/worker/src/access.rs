@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use crate::limits::PAUSE_MIN;
 use crate::orders::{self, Orders};
 
-/// Random bytes in a token: too many to guess.
+/// The number of random bytes in a token, enough to make it unguessable.
 const SECRET_BYTES: usize = 32;
 
 /// The variable that holds the token of a run.
@@ -40,7 +40,7 @@ pub(crate) enum TokenOutcome {
     Lost,
     /// The run was told to stop before it started.
     Stopped(Orders),
-    /// No token could be generated.
+    /// Token generation failed.
     Failed(String),
 }
 
@@ -70,7 +70,8 @@ pub(crate) async fn issue_token(
     if let Err(error) = getrandom::fill(&mut secret) {
         return TokenOutcome::Failed(format!("cannot generate the run token: {error}"));
     }
-    let digit = |bits| char::from_digit(u32::from(bits), 16).expect("four bits are a digit");
+    let digit =
+        |bits| char::from_digit(u32::from(bits), 16).expect("a nibble is a valid hex digit");
     let digits: String =
         secret.iter().flat_map(|byte| [byte >> 4, byte & 0xf]).map(digit).collect();
     let token = format!("{RUN_TOKEN_PREFIX}{digits}");

@@ -11,7 +11,7 @@ use stint_declare::Confinement;
 pub(crate) struct Account {
     pub(crate) uid: u32,
     pub(crate) gid: u32,
-    /// All of its group IDs.
+    /// The IDs of all of the user's groups.
     pub(crate) groups: Vec<u32>,
     /// The user and group as configured, for messages.
     pub(crate) label: String,
@@ -107,7 +107,7 @@ fn find_user(text: &str) -> Result<(Uid, Option<User>), String> {
     if let Some(user) = User::from_name(text).map_err(cannot)? {
         return Ok((user.uid, Some(user)));
     }
-    let number = text.parse().map_err(|_| format!("there is no user \"{text}\""))?;
+    let number = text.parse().map_err(|_| format!("user not found: \"{text}\""))?;
     let uid = Uid::from_raw(number);
     Ok((uid, User::from_uid(uid).map_err(cannot)?))
 }
@@ -117,7 +117,7 @@ fn find_group(text: &str) -> Result<Gid, String> {
     if let Some(group) = Group::from_name(text).map_err(cannot)? {
         return Ok(group.gid);
     }
-    text.parse().map(Gid::from_raw).map_err(|_| format!("there is no group \"{text}\""))
+    text.parse().map(Gid::from_raw).map_err(|_| format!("group not found: \"{text}\""))
 }
 
 fn groups_of(name: &str, gid: Gid) -> Result<Vec<u32>, String> {
@@ -171,8 +171,8 @@ mod tests {
             (4_000_000, 4_000_001, vec![4_000_001])
         );
         for (user, group, expected) in [
-            (Some("no-such"), None, "there is no user \"no-such\""),
-            (None, Some("no-such"), "there is no group \"no-such\""),
+            (Some("no-such"), None, "user not found: \"no-such\""),
+            (None, Some("no-such"), "group not found: \"no-such\""),
             (Some("4000000"), None, "user 4000000 is not in the user database: set `group` too"),
         ] {
             assert_eq!(resolved(user, group).unwrap_err(), expected);

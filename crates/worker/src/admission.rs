@@ -1,9 +1,9 @@
 //! Admission control: how many more jobs the machine can take.
 //!
-//! The worker limits its *busy* runs: those that are starting, computing or waiting for the disk. A
-//! run that sleeps or waits for the network is free, so `runs_max` of them start quickly even on a
-//! loaded host. The limit starts small, grows while the machine keeps up, and shrinks under pressure
-//! or when lease renewals are slow. `memory` adds a second limit. Neither blocks forever.
+//! The worker limits its *busy* runs: those that are starting, computing or waiting for the disk. A run that
+//! sleeps or waits for the network does not count, so `runs_max` of them start quickly even on a loaded host.
+//! The limit starts small, grows while the machine keeps up, and shrinks under pressure or when lease
+//! renewals are slow. `memory` adds a second limit. Neither limit blocks new jobs forever.
 //!
 //! This module is the policy and does no I/O. `sample` reads the machine.
 
@@ -49,10 +49,10 @@ pub(crate) struct Admission {
     stalls: Option<Stalls>,
     adjusted_at: Instant,
     sampled_at: Instant,
-    /// A run has ended since the last sample.
+    /// Whether a run has ended since the last sample.
     is_sample_stale: bool,
     started_at: Instant,
-    /// The latency of the fastest renewal, which is the baseline of the network.
+    /// The latency of the fastest renewal, used as the baseline network latency.
     fastest_renewal: Duration,
     is_renewal_slow: bool,
     /// The limit on all runs while the worker recovers from a lost lease.
@@ -65,7 +65,7 @@ struct Run {
     started_at: Instant,
     sample_at: Instant,
     is_busy: bool,
-    /// The run has counted as light or as heavy. Each run counts once.
+    /// Whether the run has been classified as light or heavy. Each run is classified once.
     is_classified: bool,
     /// The CPU time at its first sample: a warm process or a reused guardian does not start at zero.
     first_cpu: Option<Duration>,
@@ -180,7 +180,7 @@ impl Admission {
         self.recovery_max = self.recovery_max.and_then(grow);
     }
 
-    /// Records a lost lease. The runs may have caused that, so their number is limited for a while.
+    /// Records a lost lease. Overload may have been the cause, so the number of runs is capped for a while.
     pub(crate) fn lost_lease(&mut self) {
         if !self.runs.is_empty() {
             (self.busy_max, self.bonus, self.recovery_max) = (BUSY_MIN, 0, Some(2 * BUSY_MIN));
@@ -236,7 +236,7 @@ impl Admission {
         let pause_max = SAMPLE_PAUSE_MAX.max(SAMPLE_PAUSE_PER_RUN * count);
         run.sample_at = now + (age / 2).clamp(SAMPLE_PAUSE_MIN, pause_max);
         let Some(usage) = usage else {
-            // Its processes do not exist yet or are not visible, as with a remote container engine.
+            // The run's processes do not exist yet or are not visible, as with a remote container engine.
             run.is_busy = age < UNSEEN_START || self.pressure.is_some();
             return;
         };

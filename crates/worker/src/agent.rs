@@ -84,10 +84,10 @@ pub(crate) struct Agent {
 
     /// Finished runs that may have left processes behind.
     runs_to_sweep: BTreeSet<RunId>,
-    /// At most one search for processes to kill.
+    /// The running search for processes to kill, if any.
     searches: JoinSet<SearchResult>,
     search_at: Instant,
-    /// The pause after the next search that finds processes.
+    /// The backoff to apply if the next search finds processes.
     search_pause: Duration,
     /// When leftover processes were last logged. A search that finds none resets it.
     leftovers_logged_at: Option<Instant>,
@@ -266,7 +266,7 @@ impl Agent {
         }
     }
 
-    /// Does everything that is due.
+    /// Performs all work that is due.
     fn do_due_work(&mut self, now: Instant) {
         if self.paused_until.is_some_and(|until| until <= now) {
             self.paused_until = None;

@@ -35,7 +35,7 @@ pub(crate) struct Cgroups {
     memory: Option<Tree>,
     /// The hierarchy that limits the number of processes.
     pids: Option<Tree>,
-    /// The hierarchy that shares out CPU time.
+    /// The hierarchy that allocates CPU time.
     cpu: Option<Tree>,
 }
 
@@ -85,7 +85,7 @@ impl Cgroups {
         }
     }
 
-    /// Returns whether cgroups keep runs from taking the worker's CPU time.
+    /// Returns whether cgroup CPU weights protect the worker from its runs.
     pub(crate) fn weighs_cpu(&self) -> bool {
         self.cpu.is_some()
     }
@@ -119,7 +119,7 @@ impl Cgroups {
         group
     }
 
-    /// Returns every directory that a run may have, whatever its limits were.
+    /// Returns a group with every directory that the run could have, regardless of its limits.
     fn whole(&self, lease: LeaseId) -> Group {
         let mut group = Group::default();
         for tree in self.trees() {
@@ -148,7 +148,7 @@ impl Cgroups {
         let mut leases = Vec::new();
         for tree in self.trees() {
             let entries = match fs::read_dir(&tree.dir) {
-                // It was removed externally, which is possible only if it had no processes.
+                // The directory was removed externally, which is only possible if it had no processes.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 entries => entries?,
             };
@@ -198,7 +198,7 @@ impl Tree {
         Some(tree)
     }
 
-    /// Moves this process to a cgroup beside those of its runs.
+    /// Moves this process to a sibling of the runs' cgroups.
     fn move_in(&self) -> io::Result<()> {
         let dir = self.dir.join(mounts::REPLICA);
         fs::create_dir_all(&dir)?;

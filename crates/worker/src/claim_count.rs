@@ -1,8 +1,8 @@
 //! Counts a remote worker's claims in its data directory, before each claim is sent.
 //!
-//! After a crash or a reboot the worker presents the count to show that it is the one that claimed the runs of its
-//! last epoch, so the cluster need not wait for their `disconnect_timeout`. A copy of the directory that was made
-//! before such a claim has a lower count. Losing a write is safe: the cluster then waits.
+//! After a crash or a reboot, the worker presents the count to prove that it owned the runs of its last
+//! epoch, so the cluster need not wait for their `disconnect_timeout`. A copy of the directory taken before
+//! such a claim has a lower count. A lost write is safe: the cluster just waits.
 
 use std::fs::{self, File};
 use std::io;
@@ -15,7 +15,7 @@ use stint_core::Epoch;
 
 use crate::config::Config;
 
-/// The file `claims`: an epoch, and the number of claims sent in it.
+/// The `claims` file, which stores an epoch and the number of claims sent in it.
 #[derive(Debug)]
 pub(crate) struct ClaimCount {
     path: PathBuf,
@@ -23,7 +23,7 @@ pub(crate) struct ClaimCount {
     is_simulated: bool,
     /// The epoch and count that the previous process left.
     at_start: (Epoch, u64),
-    /// Held during a write, so only blocking threads take it.
+    /// Held during writes, so only blocking threads may lock it.
     current: Mutex<(Epoch, u64)>,
     is_sync_queued: AtomicBool,
 }
@@ -51,12 +51,12 @@ impl ClaimCount {
         self.at_start
     }
 
-    /// Counts one more claim. The count survives a crash of the process once this returns.
+    /// Increments the count. Once this returns, the new count survives a process crash.
     pub(crate) async fn add(self: Arc<Self>, epoch: Epoch) {
         if self.is_simulated {
             self.write(epoch);
         } else {
-            // It fails only when the runtime shuts down.
+            // This only fails during runtime shutdown.
             tokio::task::spawn_blocking(move || self.write(epoch)).await.ok();
         }
     }

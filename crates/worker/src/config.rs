@@ -44,7 +44,7 @@ pub struct Config {
     pub actions: BTreeMap<String, Action>,
     /// The policy for actions that are declared for the whole cluster.
     pub accepts: Accepts,
-    /// The user of declared actions that name none. `None` is the worker's own user.
+    /// The user for declared actions that do not set `user`. `None` means the worker's own user.
     pub default_user: Option<String>,
     /// Whether the worker sends mail and webhooks for notifiers. By default it does if it accepts declared
     /// actions.
@@ -57,7 +57,7 @@ pub struct Config {
     pub secrets_dir: Option<PathBuf>,
     /// How long the lease lasts after a renewal. The worker renews three times per TTL.
     pub ttl: Duration,
-    /// The most jobs that run at once, regardless of capacity.
+    /// The maximum number of jobs that run at once, regardless of capacity.
     pub runs_max: usize,
     /// How long running jobs get to exit at shutdown, even if their `stopTimeout` is longer.
     pub drain_limit: Duration,
@@ -137,7 +137,7 @@ impl Config {
     }
 }
 
-/// Gives an action without `user` the default one. A container keeps the user of its image.
+/// Applies the default user to an action that does not set `user`. Containers keep their image's user.
 pub(crate) fn apply_default_user(action: &mut Action, user: Option<&str>) {
     if action.container.is_none() && action.confinement.user.is_none() {
         action.confinement.user = user.map(str::to_owned);

@@ -122,11 +122,11 @@ struct Watched<'a> {
     created: Created,
     /// The background tasks that send SIGTERM and copy the remaining output.
     tasks: JoinSet<()>,
-    /// The guardian's report from when it began to remove the container.
+    /// The report that the guardian sent when it started removing the container.
     reported: Option<RunOutcome>,
 }
 
-/// Why supervising a container has stopped.
+/// The reason that supervision of a container ended.
 enum Outcome {
     /// The exit that the engine reported, or `None` if the container must be killed or is being killed.
     Ended(Option<Result<Exited, String>>),
@@ -281,8 +281,8 @@ async fn wait_for_output(created: &Created, mut tasks: JoinSet<()>) {
     }
 }
 
-/// Waits until the guardian ends the container, or has ended itself.
-/// If fencing is required, a guardian that cannot trace the container fails the job.
+/// Waits until the guardian kills the container or exits. If fencing is required and the guardian cannot
+/// trace the container, the job fails.
 async fn final_report(process: &Process, requires_fencing: bool) -> RunOutcome {
     static WARNED: Once = Once::new();
     loop {

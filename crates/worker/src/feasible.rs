@@ -17,12 +17,12 @@ pub(crate) mod service;
 
 pub(crate) use abilities::{Abilities, Verdict};
 
-/// The bytes of a script that the kernel reads to find its interpreter.
+/// The number of bytes that the kernel reads from a script to find its interpreter.
 const FIRST_LINE_BYTES: u64 = 256;
 
-/// Returns why no job of the action could start here, each reason with the action key that it concerns.
-/// Anything that cannot be checked, such as an unreadable directory, is not reported. Reads the disk and the
-/// user database.
+/// Returns the problems that would keep every job of the action from starting here, each with the action key
+/// that causes it. Anything that cannot be checked, such as an unreadable directory, is not reported. Reads
+/// the disk and the user database.
 pub fn obstacles(action: &Action) -> Vec<(&'static str, String)> {
     if action.container.is_some() {
         // Programs, directories and users come from the image.
@@ -30,7 +30,7 @@ pub fn obstacles(action: &Action) -> Vec<(&'static str, String)> {
     }
     let dir = action.working_dir.as_deref().unwrap_or(Path::new("/"));
     let is_there = !is_missing(dir) && !dir.is_file();
-    let no_dir = || ("working_dir", format!("there is no directory {}", dir.display()));
+    let no_dir = || ("working_dir", format!("directory not found: {}", dir.display()));
     let path = action.environment.get("PATH").map_or(PATH_DEFAULT, String::as_str);
     let program = find(action.command.program(), path)
         .and_then(|program| can_start(&dir.join(program)))
@@ -50,7 +50,7 @@ fn is_missing(file: &Path) -> bool {
 fn can_start(program: &Path) -> Result<(), String> {
     let shown = program.display();
     if is_missing(program) {
-        return Err(format!("there is no program {shown}"));
+        return Err(format!("program not found: {shown}"));
     }
     let Ok(found) = fs::metadata(program) else { return Ok(()) };
     if !found.is_file() {
@@ -73,7 +73,7 @@ fn interpreter(beginning: &str) -> Result<(), String> {
     let first = beginning.lines().next().unwrap_or_default();
     if first.starts_with("\u{feff}#!") {
         return Err(
-            "a byte-order mark precedes its #! line, so it cannot be executed: save it as UTF-8 \
+            "a byte-order mark precedes the #! line, so the script cannot be executed: save it as UTF-8 \
              without a BOM"
                 .to_owned(),
         );
@@ -82,13 +82,13 @@ fn interpreter(beginning: &str) -> Result<(), String> {
     // `lines` strips the carriage return, but the kernel does not.
     if beginning.get(first.len()..).is_some_and(|rest| rest.starts_with('\r')) {
         return Err(format!(
-            "its first line has a Windows line ending, so the interpreter {line} is not found: save it \
+            "the script's first line has a Windows line ending, so the interpreter {line} is not found: save it \
              with Unix line endings"
         ));
     }
     let interpreter = PathBuf::from(line.split_whitespace().next().unwrap_or_default());
     if interpreter.is_absolute() && is_missing(&interpreter) {
-        return Err(format!("its interpreter {} does not exist", interpreter.display()));
+        return Err(format!("interpreter not found: {}", interpreter.display()));
     }
     Ok(())
 }
@@ -111,7 +111,7 @@ mod tests {
         assert_eq!(missing("/bin/sh", |action| action.working_dir = Some("/tmp".into())), "");
         for (command, expected) in [
             ("no-such-program", "command: cannot start \"no-such-program\""),
-            ("/no/such", "command: there is no program /no/such"),
+            ("/no/such", "command: program not found: /no/such"),
             ("/etc", "command: /etc is a directory"),
             ("/etc/passwd", "command: /etc/passwd is not executable"),
         ] {
@@ -119,11 +119,11 @@ mod tests {
             assert!(found.starts_with(expected), "{found}");
         }
         let found = missing("sh", |action| action.working_dir = Some("/no/such".into()));
-        assert_eq!(found, "working_dir: there is no directory /no/such");
+        assert_eq!(found, "working_dir: directory not found: /no/such");
         let found = missing("sh", |action| action.confinement.user = Some("no-such".into()));
-        assert_eq!(found, "user: there is no user \"no-such\"");
+        assert_eq!(found, "user: user not found: \"no-such\"");
         let found = missing("sh", |action| action.confinement.group = Some("no-such".into()));
-        assert_eq!(found, "group: there is no group \"no-such\"");
+        assert_eq!(found, "group: group not found: \"no-such\"");
     }
 
     #[test]
@@ -136,7 +136,7 @@ mod tests {
             ("\u{7f}ELF", ""),
             ("#!/bin/sh\r\necho\r\n", "Windows line ending"),
             ("\u{feff}#!/bin/sh\n", "byte-order mark"),
-            ("#!/no/such -e\n", "its interpreter /no/such does not exist"),
+            ("#!/no/such -e\n", "interpreter not found: /no/such"),
         ] {
             fs::write(&file, text).unwrap();
             fs::set_permissions(&file, fs::Permissions::from_mode(0o755)).unwrap();

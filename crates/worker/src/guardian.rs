@@ -104,7 +104,7 @@ fn guard(is_small: bool) -> ExitCode {
         wire::send_packet(&control, &Report::Failed(reason).encode(), false).ok();
         return ExitCode::from(65);
     }
-    // It was executed as `/proc/self/fd/N`, so its name would be a number.
+    // The guardian was executed as `/proc/self/fd/N`, so its process name would otherwise be a number.
     rustix::thread::set_name(c"run-guardian").ok();
     let closed = inherited::close_all_except(&control)
         .map_err(|error| format!("the guardian cannot close inherited files: {error}"));
@@ -113,7 +113,7 @@ fn guard(is_small: bool) -> ExitCode {
         Ok(Some((launch, until))) => match begin::prepare(&launch, until) {
             Ok(Some(prepared)) => {
                 // The main executable is too large to lock. With a PID namespace no lock is needed, because
-                // the kill timer works without any page of the guardian.
+                // the kill timer works even if the guardian is paged out.
                 if is_small && !launch.has_own_pids {
                     memory::lock();
                 }
@@ -295,7 +295,7 @@ impl GuardedRun {
         }
     }
 
-    /// Stops a warm process, which must not act between jobs because it has no lease then.
+    /// Stops a warm process. It has no lease between jobs, so it must not run then.
     fn pause(&mut self) {
         self.check_exec();
         let is_alone = self.leader.is_some() && descendants::is_alone(self.input_inode);
@@ -316,7 +316,7 @@ impl GuardedRun {
                 _ => return,
             },
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
-            Err(error) => Report::Failed(format!("cannot read its start status: {error}")),
+            Err(error) => Report::Failed(format!("cannot read the start status: {error}")),
         };
         self.stage = None;
         let has_failed = matches!(report, Report::Failed(_));

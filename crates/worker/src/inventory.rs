@@ -33,7 +33,7 @@ struct Running {
 pub(crate) struct EndedRun {
     pub(crate) run_id: RunId,
     pub(crate) has_process: bool,
-    /// Whether it was told that its lease is lost.
+    /// Whether the run was notified that its lease was lost.
     pub(crate) is_lost: bool,
 }
 

@@ -47,7 +47,7 @@ struct LeaseState {
     previous: Option<Boottime>,
     /// When the lease expired, if it has.
     lapsed_at: Option<Boottime>,
-    /// The last lease that the cluster had granted when the worker last reconnected.
+    /// The newest lease ID that the cluster had granted at the time of the last reconnect.
     reconnected_at: LeaseId,
     runs: BTreeMap<RunId, Guardian>,
 }
@@ -58,7 +58,7 @@ struct Guardian {
     link: Arc<dyn OrderSink>,
     /// How long its run may outlive the lease.
     timeout: Duration,
-    /// The last deadline that it was sent.
+    /// The last deadline sent to the guardian.
     until: Boottime,
 }
 
@@ -106,7 +106,7 @@ impl Lease {
         }
     }
 
-    /// Begins a new lease. No run of an earlier lease may be left.
+    /// Begins a new lease. All runs of earlier leases must have ended.
     pub(crate) fn begin(&self, until: Boottime) {
         let mut state = lock(&self.state);
         assert!(state.runs.is_empty(), "{} runs of an earlier lease are left", state.runs.len());
@@ -114,7 +114,7 @@ impl Lease {
         self.arm(until);
     }
 
-    /// Ends a lease that has run out, and kills the runs without a timeout. Returns when it ran out.
+    /// Ends an expired lease, and kills the runs without a `disconnect_timeout`. Returns the expiry time.
     pub(crate) fn lapse(&self) -> Boottime {
         let mut state = lock(&self.state);
         state.lapse();
@@ -152,15 +152,15 @@ impl Lease {
         lock(&self.state).valid(self.now()).is_some()
     }
 
-    /// Returns whether lease expiry may have killed a run. That is so if the lease has expired, or if the
-    /// previous deadline has passed and a guardian may have missed the last renewal.
+    /// Returns whether lease expiry may have killed a run: either the lease has expired, or the previous
+    /// deadline has passed and a guardian may have missed the last renewal.
     pub(crate) fn may_have_killed(&self) -> bool {
         let (state, now) = (lock(&self.state), self.now());
         state.valid(now).is_none() || state.previous.is_some_and(|end| end <= now)
     }
 
-    /// Passes renewals on to this guardian from now on, each extended by `timeout`. Returns when it has to
-    /// kill its run, or `None` if the run may not start.
+    /// Subscribes a guardian to renewals, each extended by `timeout`. Returns the guardian's kill deadline,
+    /// or `None` if the run must not start.
     pub(crate) fn guard<T: OrderSink + 'static>(
         &self,
         run_id: RunId,

@@ -13,15 +13,15 @@ pub(crate) const RUNS_MAX_LIMIT: usize = 16_384;
 /// it.
 pub(crate) const TTL_DEFAULT: Duration = Duration::from_secs(10);
 
-/// Runs are killed TTL / this before the lease expires (1 s of 10 s), to allow for kill latency and clock
-/// drift.
+/// The divisor for the safety margin. Runs are killed this fraction of the TTL before the lease expires (1 s
+/// of 10 s), to allow for kill latency and clock drift.
 pub(crate) const LEASE_MARGIN_PART: u32 = 10;
 
-/// Renewals per TTL, so that one lost renewal is harmless.
+/// The number of renewals per TTL, chosen so that one lost renewal is harmless.
 pub(crate) const RENEWALS_PER_LEASE: u32 = 3;
 
-/// A failed renewal is retried after TTL / this (0.5 s of 10 s): soon, but without flooding a struggling
-/// cluster.
+/// The divisor for the retry delay. A failed renewal is retried after this fraction of the TTL (0.5 s of 10
+/// s), which is prompt but does not flood a struggling cluster.
 pub(crate) const RENEWAL_TRIES_PER_LEASE: u32 = 20;
 
 /// How long running jobs get to exit at shutdown, by default.
@@ -33,11 +33,13 @@ pub(crate) const STOP_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// The `PATH` of a job whose action sets none.
 pub(crate) const PATH_DEFAULT: &str = "/usr/local/bin:/usr/bin:/bin";
 
-/// Output lines per proposal. A job has one batch in flight, so 20,000 ordinary lines a second take only 20
-/// to 30 log entries. This bounds batches of short lines, and the byte limit bounds the others.
+/// The maximum number of output lines per proposal. A job has one batch in flight, so 20,000 ordinary lines a
+/// second take only 20 to 30 log entries. This bounds batches of short lines, and the byte limit bounds the
+/// others.
 pub(crate) const BATCH_LINES_MAX: usize = 1_024;
 
-/// Output bytes per proposal, unless its first line is longer. A chatty job must not crowd the log.
+/// The maximum output bytes per proposal, unless its first line is longer. Keeps a chatty job from flooding
+/// the log.
 pub(crate) const BATCH_BYTES_MAX: usize = 64 * 1024;
 
 /// A run with a `disconnect_timeout` spools its output once a batch has been in flight for this long.
@@ -46,10 +48,10 @@ pub(crate) const SPOOL_AFTER: Duration = Duration::from_secs(1);
 /// A full spool drops lines only after this long, so that an election or a slow disk loses no output.
 pub(crate) const SPOOL_DROP_AFTER: Duration = Duration::from_secs(5);
 
-/// Memory for one run's spool: about 100,000 lines of ordinary length.
+/// The memory limit for one run's spool: about 100,000 lines of ordinary length.
 pub(crate) const SPOOL_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Memory for all spools of a worker. An outage must not make the host run out of memory.
+/// The memory limit for all of a worker's spools, so that an outage cannot exhaust the host's memory.
 pub(crate) const SPOOLS_BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// A spool grows by this much at a time.
@@ -58,21 +60,22 @@ pub(crate) const SPOOL_STEP_BYTES: usize = 256 * 1024;
 /// Memory that a buffered line takes in addition to its text.
 pub(crate) const LINE_OVERHEAD_BYTES: usize = 64;
 
-/// Bytes of one read from a pipe.
+/// The buffer size for one read from a pipe.
 pub(crate) const READ_BYTES: usize = 8 * 1024;
 
-/// Bytes read from a pipe after the run has ended. This is the largest pipe capacity, and keeps an escaped
-/// process from making the worker read forever.
+/// The maximum number of bytes to read from a pipe after the run has ended. This is the largest pipe
+/// capacity, and keeps an escaped process from making the worker read forever.
 pub(crate) const PIPE_BYTES_MAX: usize = 1024 * 1024;
 
-/// The shortest pause between compaction steps.
+/// The minimum pause between compaction steps.
 pub(crate) const COMPACTION_REST_MIN: Duration = Duration::from_millis(5);
 
 /// How long a full disk may refuse the output of a finished run before the job ends with only its last lines. A
 /// leader with a full disk hands over sooner if another replica has free space.
 pub(crate) const FULL_DISK_GRACE: Duration = Duration::from_secs(5);
 
-/// The size of those last lines, counting [`LINE_OVERHEAD_BYTES`] for each. Replicas accept 4 KiB on a full disk.
+/// The size of the output tail that is kept on a full disk, counting [`LINE_OVERHEAD_BYTES`] per line.
+/// Replicas accept 4 KiB on a full disk.
 pub(crate) const FULL_DISK_TAIL_BYTES: usize = 3 * 1024;
 
 /// The pause before retrying a failed append of output.
@@ -81,17 +84,17 @@ pub(crate) const APPEND_RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The default timeout of a webhook.
 pub(crate) const WEBHOOK_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 
-/// The longest webhook timeout. A slower receiver should respond first and do its work afterwards.
+/// The maximum webhook timeout. A slower receiver should respond first and do its work afterwards.
 pub(crate) const WEBHOOK_TIMEOUT_MAX: Duration = Duration::from_mins(10);
 
-/// The longest URL, in line with what servers accept.
+/// The maximum URL length, in line with what servers accept.
 pub(crate) const WEBHOOK_URL_BYTES_MAX: usize = 4_096;
 
 /// How long a webhook waits for one address to connect before it tries the next in parallel. The kernel
 /// retransmits a lost SYN after this time.
 pub(crate) const WEBHOOK_NEXT_ADDRESS_AFTER: Duration = Duration::from_secs(1);
 
-/// The most custom headers of a webhook.
+/// The maximum number of custom headers of a webhook.
 pub(crate) const WEBHOOK_HEADERS_MAX: usize = 32;
 
 /// The limit on a response's head, and on the body that becomes output. Enough for an error message.
@@ -104,18 +107,18 @@ pub(crate) const WEBHOOK_RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
 /// The default duration of the built-in action `sleep`.
 pub(crate) const SLEEP_DEFAULT: Duration = Duration::from_mins(1);
 
-/// Results per report: half a megabyte with the longest failure reasons.
+/// The maximum number of results per report: half a megabyte with the longest failure reasons.
 pub(crate) const FINISH_MAX: usize = 512;
 
 /// The worker stops claiming when it has this many unreported results.
 pub(crate) const ENDED_MAX: usize = 4_096;
 
-/// Renewals in flight, so that a stuck one does not block the next.
+/// The maximum number of renewals in flight. More than one, so that a stuck renewal does not block the next.
 pub(crate) const RENEWALS_IN_FLIGHT_MAX: usize = 3;
 
 /// The initial backoff after a failed proposal. It doubles with each further failure.
 pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// The longest backoff, so that workers return soon after the cluster recovers.
+/// The maximum backoff, so that workers return soon after the cluster recovers.
 pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The pause after a refused registration, which usually needs an operator.
@@ -123,7 +126,7 @@ pub(crate) const REFUSED_PAUSE: Duration = Duration::from_secs(10);
 
 /// The initial pause between checks for killed processes that still exist. It doubles each time.
 pub(crate) const LEFTOVER_PAUSE: Duration = Duration::from_millis(20);
-/// The longest such pause. Any process still left is stuck in the kernel.
+/// The maximum pause between checks for killed processes. Any that remain are stuck in the kernel.
 pub(crate) const LEFTOVER_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The interval between log lines about processes that survive SIGKILL.
@@ -141,25 +144,26 @@ pub(crate) const DRAIN_GRACE: Duration = Duration::from_secs(1);
 /// How long a stopping worker tries to report its last runs and leave. Enough for a leader election.
 pub(crate) const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The largest packet between a worker and a guardian. A few hold the longest command line, and the guardian
+/// The maximum size of a packet between a worker and a guardian. A few hold the longest command line, and the
+/// guardian
 /// stays small.
 pub(crate) const PACKET_BYTES_MAX: usize = 32 * 1024;
 
-/// Descriptors in one packet of a handover: the most that the kernel takes (`SCM_MAX_FD`).
+/// The maximum number of descriptors in a handover packet, which is the kernel's limit (`SCM_MAX_FD`).
 pub(crate) const PACKET_FILES_MAX: usize = 253;
 
-/// How long one attempt at a handover may take. The worker claims nothing and its runs are parked meanwhile. It is
-/// enough for a run that has just ended to be reported, and for a renewal.
+/// The timeout for one handover attempt, during which the worker claims nothing and its runs are parked. Long
+/// enough to report a run that has just ended and to renew the lease.
 pub(crate) const HANDOVER_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// The most jobs to list in the error when they block a handover.
+/// The maximum number of jobs to list in the error when they block a handover.
 pub(crate) const HANDOVER_JOBS_NAMED_MAX: usize = 3;
 
 /// How long an otherwise idle guardian may take to read its launch.
 pub(crate) const LAUNCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The kill timer fires this long after the lease deadline, when the guardian must be stopped. It is half the
-/// safety margin of the shortest lease.
+/// The kill timer fires this long after the lease deadline, which only happens if the guardian is stopped. It
+/// is half the safety margin of the shortest lease.
 pub(crate) const KILL_TIMER_DELAY: Duration = Duration::from_millis(25);
 
 /// How long a guardian gets to carry out a kill before the worker does it.
@@ -173,55 +177,56 @@ pub(crate) const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// filter (`exec > >(...)`) needs a moment, and a daemon never exits.
 pub(crate) const DESCENDANTS_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// They are killed after this time even if they keep writing.
+/// Processes that outlive a run's first process are killed after this time even if they keep writing.
 pub(crate) const DESCENDANTS_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The most leftover processes that a job's note lists by name.
+/// The maximum number of leftover processes that a job's note lists by name.
 pub(crate) const DESCENDANTS_NAMED_MAX: usize = 8;
 
 /// An unterminated line is flushed after this time, so that a prompt is visible. The delay doubles for each
 /// further piece, so that progress dots do not become one line each.
 pub(crate) const PIECE_AFTER: Duration = Duration::from_millis(500);
-/// The longest such delay.
+/// The maximum delay before an unterminated line is flushed.
 pub(crate) const PIECE_AFTER_MAX: Duration = Duration::from_mins(1);
 
 /// The initial pause between searches for processes that survive the kill of their group and cgroup. It
 /// doubles each time.
 pub(crate) const KILL_PAUSE_MIN: Duration = Duration::from_millis(5);
-/// The longest such pause. Any process still left is stuck in the kernel.
+/// The maximum pause between searches for surviving processes. Any that remain are stuck in the kernel.
 pub(crate) const KILL_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The most SIGSTOP passes before a run's processes are killed. That is more doublings than a fork bomb needs
-/// to fill any process table.
+/// The maximum number of SIGSTOP passes before a run's processes are killed. A fork bomb fills any process
+/// table in fewer doublings than this.
 pub(crate) const STOP_PASSES_MAX: usize = 64;
 
-/// Attempts to remove a cgroup, which may be busy briefly after its last process is reaped.
+/// The number of attempts to remove a cgroup, which may be busy briefly after its last process is reaped.
 pub(crate) const CGROUP_TRIES: usize = 3;
-/// The pause between those attempts.
+/// The pause between attempts to remove a cgroup.
 pub(crate) const CGROUP_PAUSE: Duration = Duration::from_millis(2);
 
-/// The most output lines in a notification.
+/// The maximum number of output lines in a notification.
 pub(crate) const MESSAGE_LINES_MAX: u8 = 50;
 
-/// The longest such line, so that one cannot crowd out the others.
+/// The maximum length of an output line in a notification, so that one line cannot crowd out the others.
 pub(crate) const MESSAGE_LINE_BYTES_MAX: usize = 1_000;
 
-/// The longest text of a notification. All of those lines fit.
+/// The maximum size of a notification's text, large enough for all of its output lines.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 64 * 1024;
 
 /// How long a notification waits for the job's output. Longer than an election.
 pub(crate) const MESSAGE_READ_MAX: Duration = Duration::from_secs(15);
 
-/// Output bytes for Slack, which allows 3,000 characters per block.
+/// The maximum output size for Slack, which allows 3,000 characters per block.
 pub(crate) const SLACK_OUTPUT_BYTES_MAX: usize = 2_900;
 
-/// Output bytes for Teams, which accepts 28 KB. JSON escaping can double them, and the card adds more.
+/// The maximum output size for Teams, which accepts 28 KB. JSON escaping can double it, and the card adds
+/// more.
 pub(crate) const TEAMS_OUTPUT_BYTES_MAX: usize = 6_000;
 
-/// The longest ntfy message. From 4,096 bytes on, ntfy turns it into an attachment.
+/// The maximum size of an ntfy message. At 4,096 bytes or more, ntfy turns it into an attachment.
 pub(crate) const NTFY_BYTES_MAX: usize = 4_000;
 
-/// The bytes kept of a server's response to a notification.
+/// The maximum number of bytes to keep from a server's response to a notification.
 pub(crate) const REPLY_BYTES_MAX: usize = 1_000;
 
 /// Shorter secrets and parts of secrets are not masked: they would match ordinary words and status codes.
@@ -246,25 +251,25 @@ pub(crate) const RECEIVER_ATTEMPTS_MAX: u32 = 6;
 /// The interval between checks of the actions' programs and the container engine.
 pub(crate) const INSPECTION_PAUSE: Duration = Duration::from_secs(30);
 
-/// Result bytes per report: half of a log entry's capacity.
+/// The maximum total size of the results in one report: half of a log entry's capacity.
 pub(crate) const FINISH_RESULT_BYTES_MAX: usize = 448 * 1024;
 
 /// How long an idle guardian waits for another run. At lower job rates, its startup cost is negligible.
 pub(crate) const SPARE_IDLE_MAX: Duration = Duration::from_millis(250);
 
-/// The most idle guardians: the default limit on concurrent runs.
+/// The maximum number of idle guardians: the default limit on concurrent runs.
 pub(crate) const SPARE_MAX: usize = RUNS_MAX_DEFAULT;
 
 /// How long a warm process waits for another job. Long enough for a schedule that runs every minute.
 pub(crate) const WARM_IDLE_MAX: Duration = Duration::from_secs(90);
 
-/// The most idle warm processes. Their memory does not count against any capacity.
+/// The maximum number of idle warm processes. Their memory does not count against any capacity.
 pub(crate) const WARM_MAX: usize = 32;
 
-/// The longest reply of a warm process: an exit code, or enough of an invalid reply to show it.
+/// The maximum size of a warm process reply: an exit code, or enough of an invalid reply to show it.
 pub(crate) const WARM_ANSWER_BYTES_MAX: usize = 64;
 
-/// The largest result file. It is copied before the job finishes.
+/// The maximum size of a result file. It is copied before the job finishes.
 pub(crate) const RESULT_FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// The timeout of a quick request to the container engine.
@@ -273,10 +278,10 @@ pub(crate) const ENGINE_QUICK_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for an engine's response or the next progress update of a pull, which may unpack gigabytes.
 pub(crate) const ENGINE_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// The largest engine response: a container with the largest environment, or a list of thousands.
+/// The maximum size of an engine response: a container with the largest environment, or a list of thousands.
 pub(crate) const ENGINE_RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// The bytes of a response that a guardian reads: the head and an error message.
+/// The maximum number of response bytes that a guardian reads, enough for the headers and an error message.
 pub(crate) const ENGINE_QUICK_BYTES_MAX: u64 = 8 * 1024;
 
 /// The pause between attempts to remove a container.

@@ -52,7 +52,7 @@ impl Mask {
         }))
     }
 
-    /// Returns the secrets, for the next program in an upgrade.
+    /// Returns the secrets, so that an upgrade can pass them to the next program.
     pub(crate) fn secrets(&self) -> Vec<String> {
         self.0.as_ref().map(|patterns| patterns.secrets.clone()).unwrap_or_default()
     }
@@ -106,7 +106,7 @@ impl Mask {
 }
 
 impl Patterns {
-    /// Returns where the longest suffix of `bytes` starts that more input could complete to a pattern.
+    /// Returns the start of the longest suffix of `bytes` that could be the beginning of a pattern.
     fn partial_match(&self, bytes: &[u8]) -> Option<usize> {
         (bytes.len().saturating_sub(self.longest)..bytes.len()).find(|&start| {
             let suffix = bytes.get(start..).unwrap_or_default();
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_size_of_reads_does_not_change_the_result() {
+    fn masking_is_independent_of_read_size() {
         for (secrets, text, expected) in [
             (&["hunter2"][..], "hunhunter2 hunter hunter2hunter2 hun", "hun*** hunter ****** hun"),
             (&["abcd", "cdefgh"], "abcdefgh abcdef cdefgh", "*** ***ef ***"),
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_possible_start_of_a_secret_is_held_back() {
+    fn only_a_possible_secret_prefix_is_buffered() {
         let (mask, mut held) = (mask(&["hunter2"]), Held::default());
         assert_eq!(mask.push(&mut held, b"Password: "), b"Password: ");
         assert_eq!(mask.push(&mut held, b"is hunt"), b"is ");

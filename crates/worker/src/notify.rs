@@ -143,8 +143,8 @@ async fn unless_stopped<T>(
     }
 }
 
-/// Sends until the run is stopped. At shutdown the message gets a grace period, or the next worker would send
-/// it again.
+/// Sends until the run is stopped. At shutdown the send gets a grace period, because otherwise the next
+/// worker would send a duplicate.
 async fn with_grace<T>(
     mut sending: impl Future<Output = T> + Unpin,
     stop: &mut Stop,

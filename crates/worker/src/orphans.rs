@@ -167,7 +167,7 @@ impl RunRecords {
         removals.into_iter().collect::<io::Result<()>>()?;
         let mut alive = in_cgroups.max(live_processes.len());
         if alive == 0 {
-            // Kill guardians last: while one lives, its descendants can be found through it.
+            // Kill guardians last, because they are needed to find their descendants.
             alive = guardians(&processes, &current)
                 .filter(|guardian| proc::signal(guardian, Signal::KILL))
                 .count();
@@ -184,7 +184,7 @@ impl RunRecords {
     fn remove_container(&self, record: &RunRecord, processes: &[Stat]) -> io::Result<()> {
         let Some(container) = &record.container else { return Ok(()) };
         let is_current = record.boot_id == self.boot_id;
-        // A stopped guardian that traces the container keeps the engine from seeing its exit.
+        // A stopped guardian that traces the container keeps the engine from seeing the container exit.
         for guardian in guardians(processes, &[record]).filter(|_| is_current) {
             proc::signal(guardian, Signal::KILL);
         }
@@ -257,7 +257,7 @@ pub(crate) fn remove_containers(data_dir: &Path) -> io::Result<()> {
     let (all, processes) = (records.read()?.0, proc::all()?);
     let current = all.values().filter(|record| record.boot_id == records.boot_id);
     let contained: Vec<_> = current.filter(|record| record.container.is_some()).collect();
-    // The engine may be slow or down. Where it is permitted, killing the container's init is enough.
+    // The engine may be slow or down. Where permitted, killing the container's init is enough.
     let is_init =
         |process: &&Stat| contained.iter().any(|it| it.leader == Some(process.identity()));
     for init in processes.iter().filter(is_init) {
@@ -349,7 +349,7 @@ mod tests {
     fn end_all(records: &RunRecords) {
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
         while records.end_leftovers().unwrap() > 0 {
-            assert!(std::time::Instant::now() < deadline, "leftovers do not end");
+            assert!(std::time::Instant::now() < deadline, "leftover processes are still running");
             std::thread::yield_now();
         }
     }

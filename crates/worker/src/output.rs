@@ -39,7 +39,7 @@ pub(crate) fn lines_of(bytes: &[u8], line_bytes_max: usize) -> Vec<Line> {
     lines
 }
 
-/// The output of one run on its way from the pipes to the log.
+/// The output that has been read from a run's pipes but not yet sent to the log.
 ///
 /// It reads at most one batch ahead, so full pipes slow down a process that writes faster than the cluster
 /// accepts. A spool relaxes that during an outage.

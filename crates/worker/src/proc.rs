@@ -26,9 +26,9 @@ pub(crate) struct Stat {
     pub(crate) session: i32,
     /// The start time in clock ticks since boot.
     pub(crate) started: u64,
-    /// It has exited and is not reaped yet.
+    /// Whether the process has exited but has not been reaped.
     pub(crate) is_zombie: bool,
-    /// It is stopped by a signal or a tracer.
+    /// Whether the process is stopped by a signal or a tracer.
     pub(crate) is_stopped: bool,
 }
 

@@ -82,7 +82,7 @@ pub(crate) struct Process {
     guardian: Pid,
     /// False once the guardian is reaped or handed over.
     is_owned: bool,
-    /// The guardian has reported a kill for lack of memory, and no job has been failed for it yet.
+    /// Whether the guardian has reported an OOM kill that has not been attributed to a job yet.
     is_out_of_memory: AtomicBool,
 }
 
@@ -148,7 +148,7 @@ impl Process {
         self.link.send_order(&Order::Terminate);
     }
 
-    /// Sends SIGKILL to everything.
+    /// Sends SIGKILL to all processes of the run.
     pub(crate) fn kill(&self) {
         self.link.send_order(&Order::Kill);
     }
@@ -175,16 +175,16 @@ impl Process {
         }
     }
 
-    /// Returns whether the kernel has killed a process of the run for lack of memory, and resets that.
+    /// Returns whether the OOM killer has killed a process of the run, and clears the flag.
     pub(crate) fn take_out_of_memory(&self) -> bool {
         self.is_out_of_memory.swap(false, Ordering::Relaxed)
     }
 
     /// Dismisses and reaps the guardian of a run whose processes are gone.
     pub(crate) async fn dismiss(mut self) {
-        // It may be waiting for another run.
+        // The guardian may be waiting for another run.
         self.kill();
-        // It closes its socket only when it exits, so the wait below is short.
+        // The guardian closes its socket only when it exits, so the wait below is short.
         while self.next_report().await.is_some() {}
         self.is_owned = !reap(self.guardian, WaitIdOptions::empty());
     }
@@ -241,7 +241,8 @@ fn reap(pid: Pid, options: WaitIdOptions) -> bool {
     matches!(status, Ok(Some(_)))
 }
 
-/// Reaps a guardian on a new thread. It takes a moment to exit, and would otherwise stay a zombie.
+/// Reaps a guardian on a new thread. The guardian takes a moment to exit, and would otherwise remain a
+/// zombie.
 fn reap_later(pid: Pid) {
     let wait = move || reap(pid, WaitIdOptions::empty());
     let thread = std::thread::Builder::new().name("stint-reaper".to_owned()).spawn(wait);

@@ -132,7 +132,7 @@ impl Pump {
 
     /// Saves the pump for the next program.
     pub(crate) fn save(&mut self, files: &mut Files) -> io::Result<format::Pump> {
-        // An append that is not polled would keep its share of the connection from other runs.
+        // An append that is no longer polled would hold connection capacity that other runs need.
         self.append = None;
         let batch = self.batch.iter().map(Into::into).collect();
         Ok(format::Pump { next: self.next, batch, output: self.output.save(files)? })

@@ -1,4 +1,4 @@
-//! The file in which a run leaves its result.
+//! The file that a job writes its result to.
 //!
 //! Most runs have no result, so a process of the worker's own user gets only a path. Other users cannot enter
 //! the worker's directory, and get a file in the temporary directory. The worker can read files that the job
@@ -27,7 +27,7 @@ pub(crate) const VARIABLE: &str = "STINT_RESULT";
 /// The extension of a result file in the directory of run records.
 const LOCAL_EXTENSION: &str = "result";
 
-/// The extension of a symlink there to a result in the temporary directory, for cleanup after a crash.
+/// The extension of a symlink to a result in the temporary directory. The link allows cleanup after a crash.
 const LINK_EXTENSION: &str = "elsewhere";
 
 /// The result file of one run. Dropping this removes it.
@@ -50,7 +50,7 @@ impl ResultFile {
             getrandom::u64().map_err(|error| format!("cannot generate a file name: {error}"))?;
         let path = std::env::temp_dir().join(format!("stint-result-{lease}-{random:016x}"));
         let link = dir.join(format!("{lease}.{LINK_EXTENSION}"));
-        // Ignore errors: a job without a result still runs, and any other gets an error when it writes.
+        // Ignore errors: the job can still run, and only fails if it tries to write a result.
         symlink(&path, &link)
             .and_then(|()| create(&path))
             .and_then(|file| fchown(file, Some(account.uid), Some(account.gid)))
@@ -93,7 +93,7 @@ impl ResultFile {
         fs::symlink_metadata(&self.path).is_ok_and(|found| found.len() > 0)
     }
 
-    /// Reads the result. The error text continues the phrase "its result".
+    /// Reads the result. The error text continues the phrase "the job's result".
     pub(crate) fn read(
         &self,
         results_dir: Option<&Path>,

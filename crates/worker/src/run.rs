@@ -46,7 +46,7 @@ pub(crate) struct Run {
     pub(crate) action: Arc<Action>,
     /// The variables that let the job submit children.
     access: Vec<(String, String)>,
-    /// Set when its secrets have been read.
+    /// Set once the run's secrets have been read.
     mask: OnceLock<Mask>,
 }
 
@@ -188,9 +188,9 @@ pub(crate) async fn conclude(
             Ok(result) => context.put_result(run_id.lease, result),
             // Fail the job, so that a client does not see success without the result.
             Err(why) if exit.cause == ExitCause::Own && exit.code == 0 => {
-                exit = could_not_start(format!("it ran, but its result {why}"));
+                exit = could_not_start(format!("the job ran, but its result {why}"));
             }
-            Err(why) => note = note.or(Some(format!("its result {why}"))),
+            Err(why) => note = note.or(Some(format!("the job's result {why}"))),
         }
     }
     let last = note.map(|text| Line { stream: Stream::Note, text: secrets.text(&text) });
@@ -201,7 +201,7 @@ pub(crate) async fn conclude(
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum RunOutcome {
     Ended(End),
-    /// It could not start, for this reason.
+    /// The run could not start, for this reason.
     Failed(String),
     /// The guardian did not report an outcome.
     Lost,
@@ -222,13 +222,13 @@ impl RunOutcome {
 pub(crate) const SIGNALED: i32 = 128;
 pub(crate) const SIGKILL: i32 = 9;
 
-/// Converts an outcome to an exit. The cause is the job's own unless the worker had signaled it.
+/// Converts an outcome to an exit. The exit is attributed to the job unless the worker had signaled it.
 pub(crate) fn exit(finish: RunOutcome, stop: &Stop) -> Exit {
     let End { how, is_by_order, .. } = match finish {
         RunOutcome::Ended(end) => end,
         RunOutcome::Failed(reason) => return could_not_start(reason),
         RunOutcome::Lost if stop.cause() == ExitCause::Own => {
-            let reason = "it started, but its exit status is unknown: its guardian was killed, which killed the job";
+            let reason = "the job started, but its exit status is unknown: its guardian was killed, which killed the job";
             return could_not_start(reason.to_owned());
         }
         RunOutcome::Lost => {
@@ -242,7 +242,7 @@ pub(crate) fn exit(finish: RunOutcome, stop: &Stop) -> Exit {
     }
 }
 
-/// The output of a run on its way to the log.
+/// A run's output pump and its result.
 pub(crate) struct Lines {
     pump: Box<Pump>,
     /// The pump's result, once it has finished.

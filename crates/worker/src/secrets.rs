@@ -8,7 +8,7 @@ use std::{fmt, fs};
 use crate::webhook::Webhooks;
 
 /// The start of a placeholder.
-const BEGIN: &str = "{secret:";
+const PLACEHOLDER_PREFIX: &str = "{secret:";
 
 /// The sources of this worker's secrets.
 #[derive(Clone, Default)]
@@ -62,7 +62,7 @@ pub(crate) fn fill(
 ) -> Result<String, String> {
     let mut filled = String::new();
     let mut rest = text;
-    while let Some((before, after)) = rest.split_once(BEGIN) {
+    while let Some((before, after)) = rest.split_once(PLACEHOLDER_PREFIX) {
         let Some((name, after)) = after.split_once('}') else { break };
         filled.push_str(before);
         filled.push_str(&secret(name)?);

@@ -1,4 +1,4 @@
-//! Decides which signal a run is due. It does no I/O.
+//! Decides when to send SIGTERM and SIGKILL to a run. This module does no I/O.
 
 use std::time::Duration;
 
@@ -83,7 +83,8 @@ impl Stop {
         Due::Nothing(ending.kill_at)
     }
 
-    /// Returns the cause for a run that exits now. It is the job's own unless SIGTERM was sent.
+    /// Returns the exit cause for a run that exits now. The exit is attributed to the job unless SIGTERM was
+    /// sent.
     pub(crate) fn cause(&self) -> ExitCause {
         match &self.ending {
             Some(ending) if ending.is_terminated => match ending.reason {

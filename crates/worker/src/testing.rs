@@ -19,7 +19,7 @@ use crate::process::Link;
 /// Starts a cluster of one replica, with ID 42, in a temporary directory.
 pub(crate) async fn replica() -> (TempDir, Replica) {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let id = WorkerId::new(42).expect("42 is small");
+    let id = WorkerId::new(42).expect("42 is a valid worker ID");
     let identity = Identity { replica: id.get(), cluster: [5; 16] };
     let store = Store::open(&dir.path().join("store"), identity).expect("a store");
     let peer_listener = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -44,7 +44,7 @@ pub(crate) async fn replica() -> (TempDir, Replica) {
 pub(crate) fn job(action: &str, parameters: &[(&str, &str)]) -> Arc<Job> {
     let pairs = parameters.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
     let id = JobId::from_bytes([7; 16]);
-    let worker = WorkerId::new(42).expect("42 is small");
+    let worker = WorkerId::new(42).expect("42 is a valid worker ID");
     Arc::new(Job {
         id,
         retry_from: id,

@@ -185,7 +185,7 @@ async fn post(delivery: Delivery, webhooks: Arc<Webhooks>) -> Result<Outcome, St
     let outcome = tokio::time::timeout(timeout, exchange(delivery, webhooks)).await;
     let late = |_| Err(format!("no complete response within {timeout:?}"));
     let outcome = outcome.unwrap_or_else(late).map_err(|why| format!("POST {shown}: {why}"))?;
-    // A webhook job's retries are up to its submitter, so no response counts as a permanent refusal.
+    // The submitter controls a webhook job's retries, so a response is never treated as a permanent refusal.
     Ok(Outcome { is_refused: false, ..outcome })
 }
 

@@ -51,7 +51,7 @@ impl Worker {
     /// the one that the previous program saw. Call it before the process starts any other child.
     ///
     /// # Errors
-    /// Those of [`Worker::start`], and [`Error::Handover`]. The runs are killed then.
+    /// The same errors as [`Worker::start`], plus [`Error::Handover`]. On error, the runs are killed.
     pub fn resume(
         link: Link,
         config: Config,

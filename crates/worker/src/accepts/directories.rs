@@ -1,4 +1,4 @@
-//! The rule `directories`: a declared action runs only programs from the directories that the operator lists.
+//! The `directories` rule: a declared action may only run programs from directories that the operator lists.
 //!
 //! Links and the contents of `PATH` change, so the worker resolves the program at every start, and executes the
 //! path that it has checked.
@@ -11,8 +11,8 @@ use stint_declare::Action;
 use crate::invocation::find;
 use crate::limits::PATH_DEFAULT;
 
-/// Variables that make the loader, a shell or a common interpreter run code from elsewhere before the program's
-/// own. A final `*` matches any rest of the name.
+/// Variables that make the loader, a shell or a common interpreter load extra code before the program starts.
+/// A trailing `*` matches any suffix.
 const CODE_VARIABLES: &str = "LD_* GCONV_PATH GLIBC_TUNABLES OPENSSL_CONF OPENSSL_ENGINES OPENSSL_MODULES \
     HOME BASH_ENV BASH_FUNC_* BASH_LOADABLES_PATH BASHOPTS SHELLOPTS PS4 PROMPT_COMMAND ZDOTDIR FPATH \
     PYTHONPATH PYTHONHOME PYTHONSTARTUP PYTHONUSERBASE PYTHONWARNINGS PYTHONBREAKPOINT PYTHONPLATLIBDIR \
@@ -41,12 +41,13 @@ pub(super) fn program(directories: &[PathBuf], action: &Action) -> Result<PathBu
     };
     if path.contains("{secret:") {
         return Err(
-            "its PATH has a secret, so this worker cannot check the directories in it".into()
+            "the action's PATH contains a secret, so this worker cannot check its directories"
+                .into(),
         );
     }
     if let Some(entry) = path.split(':').find(|entry| !is_trusted(Path::new(entry))) {
         return Err(format!(
-            "its PATH has {entry:?}, which is neither a system directory nor below {}",
+            "the action's PATH contains {entry:?}, which is neither a system directory nor below {}",
             listed()
         ));
     }
@@ -54,12 +55,12 @@ pub(super) fn program(directories: &[PathBuf], action: &Action) -> Result<PathBu
     let shown = program.display();
     if !is_plain(&program) {
         return Err(format!(
-            "its program {shown} must be an absolute path without \"..\", and not in /proc or /dev/fd"
+            "the program {shown} must be an absolute path without \"..\", and not in /proc or /dev/fd"
         ));
     }
-    let file = program.canonicalize().map_err(|error| format!("its program {shown}: {error}"))?;
+    let file = program.canonicalize().map_err(|error| format!("the program {shown}: {error}"))?;
     if !is_allowed(&file) {
-        return Err(format!("its program {shown} is not below {}", listed()));
+        return Err(format!("the program {shown} is not below {}", listed()));
     }
     Ok(direct_link(&program, &file).filter(|link| is_allowed(link)).unwrap_or(file))
 }
@@ -75,7 +76,7 @@ fn check_variables(environment: &BTreeMap<String, String>) -> Result<(), String>
     match environment.iter().find(|(name, value)| loads_code(name, value)) {
         None => Ok(()),
         Some((name, _)) => Err(format!(
-            "it sets {name}, which can load code from outside the directories that this worker allows; set \
+            "the action sets {name}, which can load code from outside the directories that this worker allows; set \
              it in the program instead"
         )),
     }

@@ -2,30 +2,32 @@
 
 use std::time::Duration;
 
-/// Busy runs that are allowed at the start of a ramp, and under CPU or memory pressure.
+/// The limit on busy runs at the start of a ramp-up, and under CPU or memory pressure.
 pub(super) const BUSY_MIN: usize = 2;
 
-/// Busy runs that are allowed under I/O pressure. One writer can saturate a disk, and each further one
-/// only lengthens the queue in which a replica's syncs wait.
+/// The limit on busy runs under I/O pressure. One writer can saturate a disk, and more writers only lengthen
+/// the queue that a replica's syncs wait in.
 pub(super) const BUSY_MIN_IO: usize = 1;
 
 /// The limit does not grow for this long after I/O pressure. Writes fill the page cache before they reach the
 /// disk, so a short period without pressure is misleading.
 pub(super) const IO_HOLD: Duration = Duration::from_secs(2);
 
-/// The most busy runs per core. A run that uses at least a quarter of a core counts as busy.
+/// The maximum number of busy runs per core. A run that uses at least a quarter of a core counts as busy.
 pub(super) const BUSY_PER_CORE: usize = 4;
 
 /// The period over which pressure is measured and the limit is adjusted.
 pub(super) const ADJUST_PERIOD: Duration = Duration::from_millis(250);
 
-/// Percent of a period in which tasks waited for a CPU. Three busy tasks on two cores give 50.
+/// The CPU pressure threshold, as the percentage of a period that tasks spent waiting for a CPU. Three busy
+/// tasks on two cores give 50.
 pub(super) const CPU_PRESSURE_PERCENT: u32 = 60;
 
-/// Percent of a period in which tasks waited for I/O.
+/// The I/O pressure threshold, as the percentage of a period that tasks spent waiting for I/O.
 pub(super) const IO_PRESSURE_PERCENT: u32 = 50;
 
-/// Percent of a period in which tasks waited for memory. A healthy machine has almost none.
+/// The memory pressure threshold, as the percentage of a period that tasks spent waiting for memory. A
+/// healthy machine stays near zero.
 pub(super) const MEMORY_PRESSURE_PERCENT: u32 = 20;
 
 /// A renewal is slow if it takes this much longer than the fastest one.
@@ -44,41 +46,41 @@ pub(super) const BONUS_MAX: usize = 16;
 /// Extra slots for built-in jobs that finish immediately and use no resources. Enough for a full claim.
 pub(super) const INSTANT_BONUS_MAX: usize = 256;
 
-/// Extra slots lapse after this long without a light run.
+/// Extra slots expire after this long without a light run.
 pub(super) const BONUS_LIFETIME: Duration = Duration::from_secs(1);
 
 /// At the limit, one more job starts when no busy run is younger than this. The pause grows with the
 /// square of the overload, up to [`PROBE_PAUSE_MAX`].
 pub(super) const PROBE_PAUSE: Duration = Duration::from_secs(2);
 
-/// The longest that busy runs can delay the next job.
+/// The maximum time that busy runs can delay the next job.
 pub(super) const PROBE_PAUSE_MAX: Duration = Duration::from_mins(1);
 
-/// The longest that low memory can delay the next job of an action that is not oversized.
+/// The maximum time that low memory can delay the next job, unless its action is oversized.
 pub(super) const MEMORY_PROBE_PAUSE: Duration = Duration::from_secs(10);
 
 /// A run whose processes cannot be seen counts as busy for this long.
 pub(super) const UNSEEN_START: Duration = Duration::from_secs(1);
 
-/// The shortest pause between samples. A sleeping job has started by then.
+/// The minimum interval between samples, long enough for a job that sleeps to finish starting.
 pub(super) const SAMPLE_PAUSE_MIN: Duration = Duration::from_millis(10);
 
-/// The longest pause between samples of one run, unless there are very many.
+/// The maximum interval between samples of one run, unless the worker has a very large number of runs.
 pub(super) const SAMPLE_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The sampling interval may grow by this much per run, so that thousands of idle runs are cheap to monitor.
 pub(super) const SAMPLE_PAUSE_PER_RUN: Duration = Duration::from_millis(4);
 
-/// The most processes and threads that one sample reads per run.
+/// The maximum number of processes and threads that one sample reads per run.
 pub(super) const SAMPLE_TASKS_MAX: usize = 512;
 
-/// The memory expected of any run: a guardian, a shell and a small program.
+/// The minimum memory estimate for a run: a guardian, a shell and a small program.
 pub(super) const RUN_BYTES_MIN: u64 = 8 << 20;
 
-/// Total memory divided by this is reserved for the replica and the page cache.
+/// The divisor for the share of total memory that is reserved for the replica and the page cache.
 pub(super) const RESERVE_PART: u64 = 10;
 
-/// The largest such reserve.
+/// The maximum size of the memory reserve.
 pub(super) const RESERVE_BYTES_MAX: u64 = 4 << 30;
 
 /// The reserve is capped at this multiple of a run's size, so that small jobs still start on a full host.

@@ -1,7 +1,7 @@
 //! Predicts whether another run fits into memory, from the size of recent runs.
 //!
-//! A claim does not name an action, so the next run is assumed to be as large as the largest recent
-//! one. When an action does not fit, the worker asks the cluster to skip it, and smaller jobs go on.
+//! A claim does not name an action, so the next run is assumed to be as large as the largest recent one. When
+//! an action does not fit, the worker asks the cluster to skip it, so that smaller jobs keep running.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::cgroup::Space;
 
 #[derive(Debug, Default)]
 pub(super) struct Memory {
-    /// The last reading. There is none while the worker is idle.
+    /// The last memory reading, or `None` while the worker is idle.
     space: Option<Space>,
     sizes: BTreeMap<Arc<str>, Size>,
     runs: BTreeMap<LeaseId, Run>,
@@ -64,7 +64,7 @@ impl Memory {
         all.iter().take(SATURATED_ACTIONS_MAX).map(|(action, _)| action.to_string()).collect()
     }
 
-    /// Returns the last reading, less the memory that young runs are still expected to take.
+    /// Returns the last reading, minus the memory that recently started runs are still expected to allocate.
     fn uncommitted(&self, now: Instant) -> Option<Space> {
         let space = self.space?;
         let young = self.runs.values().filter(|run| now < run.started_at + GROWTH_TIME);
@@ -110,7 +110,7 @@ impl Memory {
     }
 }
 
-/// Returns how many runs of this size fit beside the reserve.
+/// Returns how many runs of this size fit without using the reserve.
 fn fitting(space: Space, bytes: u64) -> u64 {
     let bytes = bytes.max(RUN_BYTES_MIN);
     let reserve = (space.total_bytes / RESERVE_PART).min(RESERVE_BYTES_MAX);

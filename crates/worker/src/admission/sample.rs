@@ -14,7 +14,7 @@ use super::limits::{
 };
 use crate::cgroup::{MemoryCgroups, Space};
 
-/// One reading. Each part is absent where the kernel does not provide it.
+/// A load sample. Metrics that the kernel does not provide are absent.
 #[derive(Debug, Default)]
 pub(crate) struct Sample {
     pub(super) stalls: Option<Stalls>,
@@ -25,7 +25,7 @@ pub(crate) struct Sample {
 /// The activity of all processes of one run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Usage {
-    /// A thread is runnable or waits for the disk.
+    /// Whether any thread is runnable or waiting for the disk.
     pub(super) is_active: bool,
     pub(super) cpu: Duration,
     pub(super) resident_bytes: u64,
@@ -40,7 +40,7 @@ pub(super) struct Stalls {
     pub(super) io: Duration,
 }
 
-/// The process at the top of each run: its guardian, or the first process of its container.
+/// The root process of each run: its guardian, or its container's init.
 #[derive(Debug, Default)]
 pub(crate) struct Roots(Mutex<BTreeMap<LeaseId, Pid>>);
 
@@ -48,7 +48,7 @@ pub(crate) struct Roots(Mutex<BTreeMap<LeaseId, Pid>>);
 #[derive(Debug)]
 pub(crate) struct Sampler {
     memory_cgroups: MemoryCgroups,
-    /// The kernel lists the children of a thread (`CONFIG_PROC_CHILDREN`).
+    /// Whether the kernel lists a thread's children (`CONFIG_PROC_CHILDREN`).
     has_children_files: bool,
 }
 
@@ -111,7 +111,7 @@ impl Stalls {
         Some(Self { at: Instant::now(), cpu, memory, io })
     }
 
-    /// Returns the resource under pressure since an earlier reading, the most dangerous first.
+    /// Returns the most critical resource that has been under pressure since an earlier reading.
     pub(super) fn pressure_since(&self, earlier: &Self) -> Option<Bottleneck> {
         let period = self.at.saturating_duration_since(earlier.at);
         let resources = [
@@ -134,7 +134,7 @@ fn machine_memory() -> Option<Space> {
     Some(Space { total_bytes: bytes("MemTotal:")?, free_bytes: bytes("MemAvailable:")? })
 }
 
-/// Sums up a process and its descendants. Returns `None` if the process is gone.
+/// Returns the total usage of a process and its descendants, or `None` if the process is gone.
 fn usage(root: Pid) -> Option<Usage> {
     let (mut total, mut budget) = (None::<Usage>, SAMPLE_TASKS_MAX);
     let mut pending = vec![root.as_raw_nonzero().to_string()];
@@ -172,7 +172,7 @@ fn threads(pid: &str, count_max: usize) -> Vec<String> {
 fn read_stat(path: &str) -> Option<(Usage, u64)> {
     let text = fs::read(path).ok()?;
     let text = String::from_utf8_lossy(&text);
-    // The name before the last parenthesis may hold anything. The fields are those of proc_pid_stat(5).
+    // The process name may contain any character, so parse from the last parenthesis. See proc_pid_stat(5).
     let fields: Vec<_> = text.rsplit_once(')')?.1.split_ascii_whitespace().collect();
     let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
     let ticks = field(14)? + field(15)? + field(16)? + field(17)?;

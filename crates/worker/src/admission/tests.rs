@@ -9,14 +9,14 @@ const TICK: Duration = Duration::from_millis(10);
 const COMPUTING: Usage = Usage { is_active: true, cpu: Duration::ZERO, resident_bytes: 0 };
 const SLEEPING: Usage = Usage { is_active: false, ..COMPUTING };
 
-/// A machine with 32 GiB whose worker claims all it may from an endless queue of one kind of job.
+/// A 32 GiB machine whose worker claims as much as it can from an endless queue of identical jobs.
 struct Machine {
     admission: Admission,
     now: Instant,
     runs: BTreeMap<LeaseId, Usage>,
     last_lease: u64,
     stalls: Stalls,
-    /// The resource for which tasks wait all the time.
+    /// The resource that is under constant pressure.
     pressure: Option<Bottleneck>,
     /// Memory that other processes use.
     foreign_bytes: u64,

@@ -28,7 +28,7 @@ use crate::notify::SendPolicy;
 use super::Agent;
 use super::own::OwnVerdicts;
 
-/// The most action names in one warning.
+/// The maximum number of action names in one warning.
 const NAMES_MAX: usize = 8;
 
 /// This worker's view of the declared actions.
@@ -46,7 +46,7 @@ pub(super) struct Declared {
     /// Accepted actions that this worker cannot run, with the reason. They stay accepted, because a job may
     /// have been claimed just before a secret was removed.
     unable: BTreeMap<String, String>,
-    /// Accepted actions whose secrets or users can appear or vanish at any time.
+    /// Accepted actions that depend on secrets or users, which can be added or removed at any time.
     rechecked: BTreeSet<String>,
     own: OwnVerdicts,
     /// All senders that parse, even refused ones: the policy is checked again for each message.
@@ -55,7 +55,7 @@ pub(super) struct Declared {
     refresh_at: Option<Instant>,
     /// Whether the declarations may have changed since the last refresh.
     is_stale: bool,
-    /// At most one refresh, which parses definitions and reads the disk.
+    /// The running refresh, if any. It parses definitions and reads the disk.
     refreshes: JoinSet<Option<Refreshed>>,
 }
 
@@ -69,7 +69,7 @@ pub(super) struct Refreshed {
     /// Whether this worker can run the actions that were accepted or checked again.
     verdicts: Vec<(String, Verdict)>,
     own: OwnVerdicts,
-    /// All senders that parse, and whether this worker sends for each.
+    /// All senders that parse, and whether this worker can use each one.
     senders: Vec<(String, Arc<Sender>, Result<(), String>)>,
 }
 
@@ -322,8 +322,8 @@ impl Agent {
     }
 }
 
-/// Fetches all pages of the catalog. It gets the number of the first page, since later pages can only be
-/// newer. Returns `None`, after a pause, if the cluster does not respond.
+/// Fetches all pages of the catalog. The result has the first page's catalog number, since later pages can
+/// only be newer. Returns `None`, after a pause, if the cluster does not respond.
 async fn fetch(cluster: &Cluster, known: u64) -> Option<ActionCatalog> {
     let mut all = ActionCatalog { number: u64::MAX, actions: Vec::new(), has_more: true };
     while all.has_more {
@@ -365,7 +365,8 @@ impl Refreshed {
         Self { number, all, decisions, verdicts: Vec::new(), own, senders: senders.collect() }
     }
 
-    /// Adds whether this worker can run the newly accepted actions, and the unchanged ones of `rechecked`.
+    /// Checks whether this worker can run the newly accepted actions and the unchanged actions in
+    /// `rechecked`.
     fn checked(
         mut self,
         mut abilities: Abilities,
@@ -386,7 +387,7 @@ impl Refreshed {
 /// Describes a definition that does not parse, because a newer version declared it with an unknown key.
 fn describe_parse_error(problems: &[Problem]) -> String {
     let problems: Vec<_> = problems.iter().map(ToString::to_string).collect();
-    format!("this version cannot read it: {}", problems.join("; "))
+    format!("this version cannot parse the definition: {}", problems.join("; "))
 }
 
 fn check_policy(rules: &Rules, name: &str, definition: &str) -> Result<Action, String> {
@@ -419,7 +420,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_warning_names_some_actions_and_counts_the_others() {
+    fn the_shadowing_warning_truncates_its_list() {
         let names = |count: usize| (0..count).map(|n| format!("a{n}")).collect::<Vec<_>>();
         assert_eq!(warning(&[], "worker"), None);
         let text = warning(&names(10), "worker").unwrap();

@@ -36,7 +36,7 @@ pub(super) struct Disconnects {
 struct Kept {
     timeout: Duration,
     has_guardian: bool,
-    /// When the agent ends a run that has no guardian. Set while it is disconnected.
+    /// When the agent must stop the run if it has no guardian. Set while the worker is disconnected.
     kill_at: Option<Instant>,
 }
 
@@ -160,7 +160,7 @@ impl Agent {
         self.inventory.order(lease, |orders| orders.is_lost = true);
     }
 
-    /// Declines a job whose claim may have expired during a disconnect. Returns whether it did.
+    /// Declines a job if its claim may have expired during a disconnect. Returns true if it was declined.
     pub(super) fn declines(&mut self, run_id: RunId) -> bool {
         let may_have_expired = matches!(self.phase, Phase::Disconnected(_))
             || self.context.lease.predates_reconnect(run_id.lease);
@@ -170,7 +170,7 @@ impl Agent {
         may_have_expired
     }
 
-    /// Handles the end of a run if it was lost and the epoch continues. Returns whether it did.
+    /// Handles the end of a run that was lost while its epoch continues. Returns false for any other run.
     pub(super) fn ends_as_lost(
         &mut self,
         run_id: RunId,

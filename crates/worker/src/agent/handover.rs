@@ -1,9 +1,9 @@
 //! The agent's part of an in-place upgrade: it hands its runs to the next program (the new executable), or
 //! adopts the runs of the previous one.
 //!
-//! A handover needs every run parked, every result reported, and a renewal confirmed after that, so that the next
-//! program has nearly a whole lease to start in. The agent claims nothing meanwhile, so it gives up quickly and
-//! leaves retrying to the caller.
+//! A handover requires that all runs are parked, all results are reported, and the lease is then renewed, so
+//! that the next program has almost a full lease TTL to start up. The agent claims no jobs in the meantime,
+//! so it times out quickly and lets the caller retry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -35,7 +35,7 @@ pub(super) struct Upgrade {
     requests: mpsc::Receiver<Request>,
     outgoing: Option<Outgoing>,
     incoming: Option<Incoming>,
-    /// When the last confirmed renewal of this program was sent.
+    /// When this program sent its last confirmed renewal.
     renewed_at: Option<Boottime>,
 }
 
@@ -141,7 +141,8 @@ impl Agent {
         )
     }
 
-    /// Advances a handover. Returns it once the worker's state is in its parcel.
+    /// Advances the handover in progress, and returns it once the worker's state has been added to the
+    /// parcel.
     pub(super) fn hand_over(&mut self, now: Instant) -> Option<Outgoing> {
         let mut outgoing = self.upgrade.outgoing.take()?;
         if self.stopping.is_some() || outgoing.request.reply.is_closed() {
@@ -189,7 +190,8 @@ impl Agent {
         outgoing.request.parcel.put(&worker, outgoing.parked.values().map(|parked| &parked.files))
     }
 
-    /// Releases all runs from this program, returns the parcel, and waits for the worker's owner to end it.
+    /// Releases all runs, sends the parcel to the requester, and waits for the worker's owner to stop the
+    /// agent.
     pub(super) async fn release(&mut self, outgoing: Outgoing) {
         tracing::info!(runs = outgoing.parked.len(), "handing the runs over to the new program");
         for parked in outgoing.parked.into_values() {
@@ -240,12 +242,13 @@ impl Agent {
             tracing::info!(%epoch, runs, "adopted the runs of the previous program");
             self.upgrade.incoming = Some(Incoming { epoch, runs, can_offer: false, confirm });
         } else {
-            self.end_epoch("its lease expired during the upgrade");
+            self.end_epoch("the lease expired during the upgrade");
         }
         Ok(Adoption(confirmed))
     }
 
-    /// Advances an adoption: the worker offers what this program can run, and claims once the cluster knows that.
+    /// Advances an adoption. The worker sends its new offer, and resumes claiming once the cluster has
+    /// accepted it.
     pub(super) fn confirm_adoption(&mut self) {
         let Some(mut incoming) = self.upgrade.incoming.take() else { return };
         if self.phase.epoch() != Some(incoming.epoch) {

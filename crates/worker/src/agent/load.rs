@@ -14,7 +14,7 @@ use super::phase::Phase;
 use crate::admission::{Admission, Sample, Sampler};
 use crate::config::Config;
 
-/// A worker is saturated if it could claim nothing for most of this period.
+/// A worker is saturated if its claims were blocked for most of this period.
 const PERIOD: Duration = Duration::from_secs(1);
 
 /// The interval between saturation reports. It is a third of their TTL, to tolerate lost reports.
@@ -50,7 +50,7 @@ struct Period {
 /// The result of one of [`Load::tasks`].
 pub(super) enum LoadEvent {
     Sampled(Sample),
-    /// A report was answered. These are the actions that the cluster now skips.
+    /// The cluster acknowledged a report. Holds the actions that it now skips.
     Reported(BTreeSet<String>),
 }
 

@@ -23,13 +23,13 @@ use super::{Agent, InFlight, Search, SearchResult};
 pub(super) enum Phase {
     /// Processes of an earlier epoch may still run. The worker registers only after they are gone.
     CleaningUp,
-    /// Nothing runs, and the worker is not registered yet.
+    /// No jobs are running, and the worker is not registered yet.
     Unregistered,
-    /// Registered, but it has not yet confirmed that the processes of earlier epochs are gone.
+    /// The worker is registered, but has not yet confirmed that the processes of earlier epochs are gone.
     Registered(Epoch),
-    /// Confirmed, and allowed to claim jobs.
+    /// The worker has confirmed its registration and may claim jobs.
     Active(Epoch),
-    /// Its lease has lapsed, but runs with a `disconnect_timeout` continue.
+    /// The lease has expired, but runs with a `disconnect_timeout` continue.
     Disconnected(Epoch),
 }
 
@@ -122,7 +122,7 @@ impl Agent {
         match self.phase {
             Phase::Active(epoch) if self.outlives_lease() => self.disconnect(epoch),
             Phase::Registered(_) | Phase::Active(_) => {
-                self.end_epoch("it could not renew its lease in time");
+                self.end_epoch("the lease could not be renewed in time");
             }
             Phase::CleaningUp | Phase::Unregistered | Phase::Disconnected(_) => {}
         }

@@ -31,7 +31,7 @@ pub(super) struct HostFacts {
     clock: Option<String>,
     inspected: Inspection,
     inspect_at: Option<Instant>,
-    /// At most one inspection, which reads the disk and queries the container engine.
+    /// The running inspection, if any. It reads the disk and queries the container engine.
     pub(super) inspections: JoinSet<Inspection>,
 }
 
@@ -91,7 +91,7 @@ impl Agent {
             let how = if minutes_ahead > 0 { "ahead of" } else { "behind" };
             let (hours, minutes) = (minutes_ahead.abs() / 60, minutes_ahead.abs() % 60);
             let warning = format!(
-                "its clock is {hours}h{minutes:02}m {how} the cluster's: leases and schedules are not affected, \
+                "the worker's clock is {hours}h{minutes:02}m {how} the cluster's: leases and schedules are not affected, \
                  but its jobs see the wrong time; set the clock, or run NTP"
             );
             tracing::warn!(warning, "the worker's clock is wrong");
@@ -121,7 +121,7 @@ impl Agent {
         let previous = std::mem::replace(&mut self.host_facts.inspected, inspected);
         let found = self.host_facts.inspected.obstacles.iter();
         for warning in found.filter(|warning| !previous.obstacles.contains(warning)) {
-            tracing::warn!(warning, "an action has a problem on this worker");
+            tracing::warn!(warning, "an action is misconfigured for this worker");
         }
         if previous != self.host_facts.inspected {
             self.pending_offer.add();

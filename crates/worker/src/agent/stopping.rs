@@ -17,7 +17,7 @@ use super::proposals::Proposal;
 /// A shutdown in progress.
 #[derive(Debug)]
 pub(super) struct Stopping {
-    /// The deadline for the last run to be killed and flush its output. It is abandoned after that.
+    /// The deadline for killing the remaining runs and flushing their output. After that they are abandoned.
     runs_end_by: Instant,
     /// The deadline for leaving the cluster. It is set when the last run ends or is abandoned, so a process
     /// that is stuck on a dead disk cannot block the shutdown.

@@ -183,7 +183,7 @@ impl Agent {
         self.inventory.begin(run_id, sender, task.id(), has_process);
     }
 
-    /// Returns the action with this name, and for a declared one the rule that its start must pass.
+    /// Looks up an action by name. For a declared action, also returns the rule to check when it starts.
     fn find_action(&self, name: &str) -> Option<(Arc<Action>, Option<Rule>)> {
         let own = self.actions.get(name).map(|action| (Arc::clone(action), None));
         own.or_else(|| Some((Arc::clone(self.declared.get(name)?), self.config.accepts.rule())))
@@ -223,7 +223,7 @@ impl Agent {
             || state.status != WorkerStatus::Dead
             || !self.outlives_lease()
         {
-            self.end_epoch("the cluster has ended its epoch");
+            self.end_epoch("the cluster ended the epoch");
         }
     }
 }

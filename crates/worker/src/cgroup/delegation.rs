@@ -1,14 +1,14 @@
 //! Warns when the worker uses a cgroup that systemd has not delegated to it.
 //!
-//! Root, and any user below their own service manager, may write there anyway. But systemd still manages such a
-//! cgroup, and can take the controllers away at any time, which silently lifts the limits of runs.
+//! Root can write to such a cgroup anyway, and so can a user under their own service manager. But systemd
+//! still manages it and can disable its controllers at any time, which silently removes the runs' limits.
 
 use std::path::Path;
 
 /// The attributes that systemd sets on a delegated cgroup. Only root can read the second.
 const ATTRIBUTES: [&str; 2] = ["user.delegate", "trusted.delegate"];
 
-/// Logs a warning if `own`, a writable cgroup of version 2, belongs to a unit without `Delegate=`.
+/// Logs a warning if `own`, a writable v2 cgroup, belongs to a unit without `Delegate=`.
 pub(super) fn warn_if_missing(own: &Path) {
     let Some(unit) = unit_of(own) else { return };
     let is_marked =
@@ -25,7 +25,7 @@ pub(super) fn warn_if_missing(own: &Path) {
     }
 }
 
-/// Returns the cgroup of the innermost service or scope around `cgroup`.
+/// Returns the cgroup of the innermost service or scope that contains `cgroup`.
 fn unit_of(cgroup: &Path) -> Option<&Path> {
     cgroup
         .ancestors()

@@ -40,7 +40,7 @@ impl Group {
         if member.is_unified {
             set("memory.max", &bytes);
             set("memory.swap.max", "0");
-            // A run that has lost a process is broken, so kill all of it.
+            // A run is broken once the OOM killer takes one of its processes, so kill them all.
             set("memory.oom.group", "1");
         } else {
             set("memory.limit_in_bytes", &bytes);
@@ -57,7 +57,7 @@ impl Group {
     /// Creates the cgroup, and moves this process to the guardians' cgroup.
     pub(crate) fn create(&self) -> io::Result<()> {
         for guardian_dir in &self.guardian_dirs {
-            // It may have been removed while empty.
+            // An empty cgroup may have been removed in the meantime.
             fs::create_dir_all(guardian_dir)?;
             fs::write(guardian_dir.join("cgroup.procs"), "0")?;
         }
@@ -105,7 +105,7 @@ impl Group {
         }
     }
 
-    /// Returns whether the kernel has killed one of its processes for lack of memory.
+    /// Returns whether the OOM killer has killed a process in the cgroup.
     pub(crate) fn has_memory_kills(&self) -> bool {
         self.members.iter().any(|member| {
             let file = if member.is_unified { "memory.events" } else { "memory.oom_control" };

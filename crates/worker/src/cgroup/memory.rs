@@ -12,17 +12,17 @@ const LIMIT_FILES: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_by
 pub fn memory_limit() -> Option<u64> {
     let mounts = Mounts::read().ok()?;
     let all = [mounts.unified(), mounts.controller("memory")];
-    all.into_iter().flatten().filter_map(|own| least(&own)).min()
+    all.into_iter().flatten().filter_map(|own| lowest_limit(&own)).min()
 }
 
-/// An amount of memory, and the part of it that is free or can be reclaimed.
+/// A total amount of memory, and how much of it is free or reclaimable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Space {
     pub(crate) total_bytes: u64,
     pub(crate) free_bytes: u64,
 }
 
-/// The cgroups whose memory limits hold for a worker and its runs together.
+/// The cgroups whose memory limits are shared by a worker and its runs.
 #[derive(Debug)]
 pub(crate) struct MemoryCgroups(Vec<PathBuf>);
 
@@ -34,7 +34,7 @@ impl MemoryCgroups {
         Self(all.filter(|dir| dir.join("memory.stat").exists()).map(Path::to_owned).collect())
     }
 
-    /// Returns the machine's memory, or a cgroup's if that has less of it free.
+    /// Returns the memory of the machine or of a cgroup, whichever has less free.
     pub(crate) fn narrow(&self, machine: Space) -> Space {
         let limited = self.0.iter().filter_map(|dir| space_of(dir, machine.total_bytes));
         limited.chain([machine]).min_by_key(|space| space.free_bytes).unwrap_or(machine)
@@ -48,7 +48,7 @@ fn space_of(dir: &Path, machine_bytes: u64) -> Option<Space> {
     let total_bytes = limit.filter(|limit| *limit < machine_bytes)?;
     let used = number("memory.current").or_else(|| number("memory.usage_in_bytes"))?;
     let stat = fs::read_to_string(dir.join("memory.stat")).ok()?;
-    // Version 1 counts the cgroups below this one only in the lines that begin with `total_`.
+    // In cgroup v1, only the `total_` lines include descendant cgroups.
     let bytes = |name: &str| {
         let value = |key: &str| stat.lines().find_map(|line| line.strip_prefix(key));
         value(&format!("total_{name}")).or_else(|| value(name))?.trim().parse::<u64>().ok()
@@ -58,7 +58,7 @@ fn space_of(dir: &Path, machine_bytes: u64) -> Option<Space> {
 }
 
 /// Returns the lowest limit of a cgroup and its ancestors. Directories above the mount have no such files.
-fn least(own: &Path) -> Option<u64> {
+fn lowest_limit(own: &Path) -> Option<u64> {
     let all = own.ancestors().flat_map(|dir| LIMIT_FILES.map(|file| dir.join(file)));
     all.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()
 }
@@ -95,15 +95,15 @@ mod tests {
         let root = tempfile::tempdir().expect("a directory");
         let own = root.path().join("slice/service");
         fs::create_dir_all(&own).expect("directories");
-        assert_eq!(least(&own), None);
-        for (file, text, least_of_all) in [
+        assert_eq!(lowest_limit(&own), None);
+        for (file, text, expected) in [
             ("slice/service/memory.max", "max\n", None),
             ("slice/memory.high", "1000\n", Some(1000)),
             ("slice/service/memory.max", "2000\n", Some(1000)),
             ("slice/service/memory.limit_in_bytes", "500\n", Some(500)),
         ] {
             fs::write(root.path().join(file), text).expect("a file");
-            assert_eq!(least(&own), least_of_all, "{file}: {text}");
+            assert_eq!(lowest_limit(&own), expected, "{file}: {text}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Prioritizes the worker and its guardians over runs for CPU, memory and I/O.
 //!
-//! With version 2 they are siblings of the runs and get the highest weights. With version 1 they stay
-//! outside the worker's directory, so that all runs together weigh as much as one process.
+//! With cgroup v2 they are siblings of the runs and get the highest weights. With v1 they stay outside the
+//! worker's directory, so that all runs combined have the weight of one process.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,14 +13,14 @@ use super::Member;
 const WEIGHTS: [(&str, &str); 3] =
     [("cpu.weight", "10000"), ("io.weight", "default 10000"), ("io.bfq.weight", "1000")];
 
-/// Memory of the worker, and of its guardians, that is reclaimed only after that of the runs.
+/// The `memory.low` of the worker and of its guardians. This much is reclaimed only after the runs' memory.
 const MEMORY_LOW: &str = "256M";
 
-/// The weight of nice 0 in version 1. Each step of nice changes it by a factor of 5/4.
+/// The cgroup v1 weight for nice 0. Each nice level changes it by a factor of 5/4.
 const DEFAULT_SHARES: u64 = 1_024;
 
-/// Protects two sibling cgroups of version 2. The worker also gets the `memory.min` of `own`, the
-/// cgroup that it was started in. Files of controllers that were not delegated are missing.
+/// Prioritizes two sibling v2 cgroups. The worker also gets the `memory.min` of `own`, the cgroup that it was
+/// started in. Controllers that were not delegated have no control files.
 pub(super) fn protect(own: &Path, worker: &Path, guardians: &Path) {
     let set = |dir: &Path, file: &str, value: &str| {
         if let Err(error) = fs::write(dir.join(file), value) {
@@ -33,7 +33,7 @@ pub(super) fn protect(own: &Path, worker: &Path, guardians: &Path) {
         }
         set(dir, "memory.low", MEMORY_LOW);
     }
-    // A cgroup has no more protection than its parent.
+    // A cgroup's protection is capped by its parent's.
     let Some(parent) = worker.parent() else { return };
     set(parent, "memory.low", MEMORY_LOW);
     if let Ok(granted) = fs::read_to_string(own.join("memory.min")) {

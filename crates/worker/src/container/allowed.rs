@@ -14,7 +14,7 @@ use crate::limits::{CLEANUP_INTERVAL, KEEP_IMAGES_DEFAULT};
 /// The container settings of a worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Containers {
-    /// The socket of Docker or Podman. Without it no container runs.
+    /// The Docker or Podman socket. Containers are disabled if it is not set.
     pub socket: Option<PathBuf>,
     /// The host paths and named volumes that may be mounted. The suffix `:ro` makes a path and everything
     /// below it read-only.
@@ -163,7 +163,7 @@ impl Containers {
     }
 }
 
-/// Returns whether guardians may trace a container's init, which has other privileges than they have.
+/// Returns whether guardians can trace a container's init, which runs with different privileges.
 fn can_fence() -> bool {
     service::is_capable(CapabilitySet::SYS_PTRACE)
 }

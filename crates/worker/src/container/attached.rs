@@ -1,8 +1,8 @@
 //! Copying a container's output from the engine to the run's pipes.
 //!
-//! The engine sends frames: a byte for the stream, three zeros, the length, and the text. The request is HTTP/1.0,
-//! so everything after the head of the response is frames. That leaves no state in an HTTP library, and the
-//! connection can be passed to the next program in an upgrade.
+//! Each frame has a stream byte, three zero bytes, a length and a payload. The request uses HTTP/1.0, so the
+//! response body is just a sequence of frames. No HTTP library holds any state, so the connection can be
+//! passed to the next program in an upgrade.
 
 use std::collections::VecDeque;
 use std::io;
@@ -30,9 +30,9 @@ pub(super) struct Attached {
     /// A pidfd of the container's first process, if this worker can see it.
     first: Option<AsyncFd<OwnedFd>>,
     has_ended: bool,
-    /// Received and not yet written.
+    /// Bytes that have been received but not yet written.
     bytes: VecDeque<u8>,
-    /// The unwritten length of the current frame's text.
+    /// The number of payload bytes left to write in the current frame.
     frame_left: usize,
     is_stderr: bool,
 }
@@ -86,8 +86,9 @@ impl Attached {
         self.socket.is_none() && self.bytes.len() < needed
     }
 
-    /// Copies no faster than the pipes accept, until the first process has ended. Then it reads the rest at once:
-    /// Docker drops what is unread two seconds later, and reports the exit only after that. Cancel safe.
+    /// Copies output, with backpressure from the pipes, until the first process exits. Then reads the rest
+    /// immediately, because Docker discards unread output after two seconds and only then reports the exit.
+    /// Cancel safe.
     pub(super) async fn copy(&mut self) {
         let mut buffer = vec![0; READ_BYTES];
         while !self.is_done() {
@@ -156,7 +157,7 @@ async fn read(socket: Option<&mut UnixStream>, buffer: &mut [u8]) -> usize {
     }
 }
 
-/// Waits until the process has ended. Waits forever without one.
+/// Waits for the process to exit. Never returns if there is no process.
 async fn end_of(pidfd: Option<&AsyncFd<OwnedFd>>) {
     match pidfd {
         Some(pidfd) => drop(pidfd.readable().await),

@@ -20,7 +20,7 @@ use crate::run::Run;
 /// The garbage collector of one worker.
 #[derive(Debug)]
 pub(crate) struct Cleaner {
-    /// Has one file per pulled image, named after its ID and rewritten at each use.
+    /// A directory with one file per pulled image, named after the image ID and rewritten on each use.
     dir: PathBuf,
     /// The start time and the task of the last collection.
     last: Mutex<Option<(Instant, JoinSet<()>)>>,

@@ -32,11 +32,14 @@ impl Created {
         let name = &plan.container_ref.name;
         let request = Request::post(format!("/containers/create?name={name}"));
         let response = plan.api.call(request, plan.body.to_string()).await;
-        let response = response.map_err(|error| format!("cannot create its container: {error}"))?;
+        let response = response.map_err(|error| format!("cannot create the container: {error}"))?;
         // For example, a limit that the kernel does not support.
         for warning in response.get("Warnings").and_then(Value::as_array).into_iter().flatten() {
             progress
-                .write_note(&format!("the engine warns: {}", warning.as_str().unwrap_or_default()))
+                .write_note(&format!(
+                    "container engine warning: {}",
+                    warning.as_str().unwrap_or_default()
+                ))
                 .await;
         }
         Ok(Self { api: plan.api.clone(), path: format!("/containers/{name}") })
@@ -50,7 +53,7 @@ impl Created {
         };
         with_timeout(attaching)
             .await
-            .map_err(|error| format!("cannot attach to its container: {error}"))
+            .map_err(|error| format!("cannot attach to the container: {error}"))
     }
 
     pub(super) fn save(&self, attached: format::Attached) -> format::Container {
@@ -65,7 +68,7 @@ impl Created {
     pub(super) async fn start(&self) -> Result<Option<Stat>, String> {
         with_timeout(self.post("start"))
             .await
-            .map_err(|error| format!("cannot start its container: {error}"))?;
+            .map_err(|error| format!("cannot start the container: {error}"))?;
         Ok(self.inspect().await.ok().as_ref().and_then(first_process))
     }
 
@@ -73,7 +76,7 @@ impl Created {
         if self.terminate_podman_group().await.is_some() {
             return;
         }
-        // It may have exited already, and it is killed later in any case.
+        // Ignore errors: the container may have exited already, and is killed later anyway.
         with_timeout(self.post("kill?signal=SIGTERM")).await.ok();
     }
 
@@ -83,7 +86,7 @@ impl Created {
         self.api.get("/libpod/_ping".to_owned()).await.ok()?;
         let init = first_process(&self.inspect().await.ok()?)?;
         let processes = crate::run::blocking(proc::all).await.ok()?;
-        // Later children of init are orphans that it has adopted.
+        // Any later children of init are adopted orphans.
         let children = processes.iter().filter(|process| process.parent == init.number());
         let program = children.min_by_key(|child| (child.started, child.number()))?;
         let leads_group = program.group == program.number();
@@ -91,14 +94,15 @@ impl Created {
     }
 
     pub(super) async fn wait(&self) -> Result<Exited, String> {
-        let unseen = |why: &str| format!("it started, but its exit status is unknown: {why}");
+        let unknown_status =
+            |why: &str| format!("the container started, but its exit status is unknown: {why}");
         let response = async { self.post("wait").await?.json().await };
-        let response = response.await.map_err(|error| unseen(&error.to_string()))?;
+        let response = response.await.map_err(|error| unknown_status(&error.to_string()))?;
         if let Some(why) = text(&response, "/Error/Message").filter(|why| !why.is_empty()) {
-            return Err(unseen(why));
+            return Err(unknown_status(why));
         }
         let code = number(&response, "/StatusCode")
-            .ok_or_else(|| unseen("the engine returned no exit code"))?;
+            .ok_or_else(|| unknown_status("the engine returned no exit code"))?;
         let is_killed =
             |found: Value| found.pointer("/State/OOMKilled") == Some(&Value::Bool(true));
         Ok(Exited {

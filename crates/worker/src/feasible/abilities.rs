@@ -14,13 +14,13 @@ use crate::config::Config;
 use crate::guardian::program::Program;
 use crate::secrets::{self, Secrets};
 
-/// One round of checks. It looks up each user and secret once, however many actions name it.
+/// A checker that caches lookups, so that each user and secret is read once per round of checks.
 #[derive(Debug)]
 pub(crate) struct Abilities {
-    /// Simulated runs start no process and need nothing.
+    /// Whether runs are simulated, in which case they have no requirements.
     is_simulated: bool,
     can_switch_user: bool,
-    /// The step at which making a PID namespace fails.
+    /// The step at which creating a PID namespace fails, if any.
     pid_namespace_error: Option<String>,
     secrets: Secrets,
     known_secrets: BTreeMap<String, Option<String>>,
@@ -72,13 +72,13 @@ impl Abilities {
     fn check_process(&mut self, confinement: &Confinement) -> Verdict {
         if let (Some(true), Some(step)) = (confinement.private_pids, &self.pid_namespace_error) {
             return unprivileged(&format!(
-                "it has private_pids = true, and this worker cannot {step}"
+                "the action sets private_pids = true, but this worker cannot {step}"
             ));
         }
         let key = (confinement.user.clone(), confinement.group.clone());
         let check = || match account::resolve(confinement).map(|identity| identity.account) {
             Ok(Some(account)) if !self.can_switch_user => unprivileged(&format!(
-                "it runs as {}, and this worker cannot switch users",
+                "the action runs as {}, but this worker cannot switch users",
                 account.label
             )),
             Ok(_) => Verdict::default(),

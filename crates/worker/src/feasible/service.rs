@@ -8,7 +8,7 @@ use rustix::thread::{CapabilitySet, capabilities, no_new_privs};
 
 /// The unit's name, and whether it has a sandbox. Neither changes while the process runs.
 static SERVICE: LazyLock<Option<(String, bool)>> = LazyLock::new(|| {
-    // Only the process that systemd itself has started finds its own ID here.
+    // The variable matches our PID only if systemd started this process directly.
     std::env::var("SYSTEMD_EXEC_PID").ok().filter(|pid| *pid == std::process::id().to_string())?;
     let name = unit_in(&fs::read_to_string("/proc/self/cgroup").ok()?)?.to_owned();
     let is_protected =

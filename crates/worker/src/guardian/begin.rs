@@ -53,7 +53,7 @@ pub(super) fn receive_launch(
         }
     }
     let launch =
-        Launch::decode(&bytes).ok_or("its worker sent an invalid launch, which is a bug")?;
+        Launch::decode(&bytes).ok_or("the worker sent an invalid launch, which is a bug")?;
     for (file, put) in files.into_iter().zip([dup2_stdout, dup2_stderr, dup2_stdin]) {
         put(file)
             .map_err(|error| format!("the guardian cannot set up its standard streams: {error}"))?;
@@ -62,7 +62,7 @@ pub(super) fn receive_launch(
     Ok(Some((launch, until)))
 }
 
-/// Goes through the preparations without a run, and reports what this host does not permit. The worker uses
+/// Performs the setup steps without a run, and reports those that this host does not permit. The worker uses
 /// this as a probe (`program`).
 pub(super) fn probe(control: &OwnedFd, is_small: bool) -> ExitCode {
     if let Err(reason) = pids::enter(Boottime::now().plus(LAUNCH_TIMEOUT), 1) {
@@ -118,7 +118,7 @@ impl Prepared {
         !self.kill_timer.is_in_parent() || self.mounts.as_ref().is_some_and(pids::Mounts::restore)
     }
 
-    /// Receives the next run, and prepares what runs cannot share: the cgroup and the mounts.
+    /// Receives the next run, and sets up its per-run resources: the cgroup and the mounts.
     pub(super) fn next(&mut self, control: &OwnedFd) -> Result<Option<(Launch, Boottime)>, String> {
         let Some((mut launch, until)) = receive_launch(control, Some(&mut self.kill_timer))? else {
             return Ok(None);

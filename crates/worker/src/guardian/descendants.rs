@@ -14,8 +14,8 @@ use crate::proc::{self, Stat};
 
 /// Kills all descendants of this process.
 ///
-/// They are stopped first, until a pass finds none running. A stopped process cannot fork, and unlike a
-/// killed one it frees no PID for others to fork with.
+/// Sends SIGSTOP first, repeating until none is running. A stopped process cannot fork, and unlike a killed
+/// one it does not free a PID that another process could use to fork.
 pub(super) fn kill_descendants() -> io::Result<()> {
     let me = getpid();
     for _ in 0..STOP_PASSES_MAX {
@@ -44,8 +44,8 @@ pub(super) fn names() -> String {
     names.join(", ")
 }
 
-/// Returns whether a warm process has left no other processes. The warm process is the one that has the
-/// socket open. Its ancestors, such as a waiting shell, do not count.
+/// Returns whether the warm process, identified by its open socket, is the run's only process. Its ancestors,
+/// such as a waiting shell, do not count.
 pub(super) fn is_alone(socket_inode: u64) -> bool {
     let all = live_descendants(getpid()).unwrap_or_default();
     let mut last = all.iter().filter(|one| all.iter().all(|other| other.parent != one.number()));

@@ -16,13 +16,14 @@ use crate::guardian::program::Program;
 use crate::invocation::Invocation;
 use crate::proc;
 
-/// Threads that the worker may start while a run shares its user's `RLIMIT_NPROC`, without using up the run's.
+/// Headroom in a run's `RLIMIT_NPROC` for threads that the worker starts, since both may run as the same
+/// user.
 const WORKER_THREADS_RESERVE: u64 = 64;
 
 /// A fully resolved process specification.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Launch {
-    /// The lease deadline. It is in the past until the guardian is put under a lease.
+    /// The lease deadline. It stays in the past until the guardian is subscribed to a lease.
     pub(crate) until: Boottime,
     pub(crate) name: String,
     pub(crate) program: PathBuf,
@@ -72,7 +73,7 @@ impl Limits {
     }
 }
 
-/// Returns the threads of the run's user that are not the run's. `RLIMIT_NPROC` counts them too.
+/// Counts the user's threads outside the run, which `RLIMIT_NPROC` also includes.
 fn threads_beside_run(account: Option<&Account>) -> u64 {
     match account {
         Some(account) => proc::threads_of(account.uid),
@@ -353,7 +354,7 @@ mod tests {
             let bytes = launch.encode();
             assert_eq!(Launch::decode(&bytes), Some(launch));
             for length in 0..bytes.len() {
-                assert_eq!(Launch::decode(&bytes[..length]), None, "{length} bytes of it");
+                assert_eq!(Launch::decode(&bytes[..length]), None, "truncated to {length} bytes");
             }
         }
     }

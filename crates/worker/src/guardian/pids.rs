@@ -1,4 +1,4 @@
-//! Gives a run a PID namespace. When its first process exits, the kernel kills all the others.
+//! Runs a job in its own PID namespace. When the namespace's first process exits, the kernel kills the rest.
 //!
 //! That first process is the guardian. Its parent stays outside and holds the kill timer, and the kernel
 //! kills the guardian when the parent dies. So the death of either one kills the whole run, without help from
@@ -78,7 +78,7 @@ pub(super) fn mount_proc(number: u32) -> Result<(), String> {
             mount("proc", "/proc", "proc", flags, None::<&CStr>)
         })
         .map_err(|error| format!("mount /proc: {}", io::Error::from(error)))?;
-    // Without this file, PIDs start at 2.
+    // If this file is missing, PIDs start at 2.
     fs::write("/proc/sys/kernel/ns_last_pid", number.to_string()).ok();
     Ok(())
 }

@@ -119,7 +119,7 @@ impl Program {
         let mut command = self.command();
         command.stdin(Stdio::from(theirs)).stdout(Stdio::null()).stderr(Stdio::null());
         let mut child = command.spawn()?;
-        // The command holds a copy of the guardian's end.
+        // The command holds a copy of the guardian's end of the socket.
         drop(command);
         rustix::net::shutdown(&ours, rustix::net::Shutdown::Write)?;
         let reply = match wire::receive_packet(&ours, true) {
@@ -127,7 +127,7 @@ impl Program {
             Err(error) => {
                 child.kill()?;
                 child.wait()?;
-                return Err(io::Error::new(error.kind(), "it does not respond like a guardian"));
+                return Err(io::Error::new(error.kind(), "the program is not a guardian"));
             }
         };
         let is_locked = wait_for_probe(child)?;

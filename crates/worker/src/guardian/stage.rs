@@ -33,12 +33,12 @@ pub(super) fn spawn(launch: &Launch) -> io::Result<(OwnedFd, Pid)> {
     let Fork::Parent(number) = fork()? else {
         drop(ours);
         let reason = exec_job(launch, guardian);
-        // If the guardian is gone, the reason is not needed.
+        // Ignore errors: if the guardian is gone, nothing reads the reason.
         wire::send_packet(&theirs, &Report::Failed(reason).encode(), true).ok();
         std::process::exit(1);
     };
     let pid = Pid::from_raw(number).ok_or(io::ErrorKind::InvalidData)?;
-    // The child does this too. Whichever runs first, the group can be killed from here on.
+    // The child makes the same call, so the group can be killed from here on regardless of which runs first.
     setpgid(Some(pid), Some(pid)).ok();
     // Close the run's pipes, so that their reader does not wait for the guardian.
     super::redirect_stdio_to_null()?;
@@ -59,7 +59,7 @@ fn prepare(launch: &Launch, guardian: Pid) -> Result<Command, String> {
     let dir = &launch.working_dir;
     let mut command = Command::new(&launch.program);
     command.arg0(&launch.name).args(&launch.arguments).env_clear().envs(&launch.environment);
-    launch.cgroup.join().map_err(|error| format!("cannot join its cgroup: {error}"))?;
+    launch.cgroup.join().map_err(|error| format!("cannot join the cgroup: {error}"))?;
     // Raising the score needs no privilege, so this fails only without `/proc`.
     fs::write("/proc/self/oom_score_adj", OOM_SCORE).ok();
     limit(launch.limits)?;

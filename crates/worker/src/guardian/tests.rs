@@ -39,11 +39,11 @@ fn guardian(until: Boottime) -> (GuardedRun, OwnedFd, OwnedFd) {
 fn a_run_does_not_start_after_lease_expiry() {
     let (mut run, _worker, _outside) = guardian(Boottime::now());
     assert!(!run.may_begin());
-    assert!(run.ending.is_none(), "refused for another reason than the lease");
+    assert!(run.ending.is_none(), "refused for a reason other than lease expiry");
 }
 
 #[test]
-fn a_run_whose_worker_is_gone_does_not_begin() {
+fn a_run_does_not_start_without_its_worker() {
     let (mut run, worker, _outside) = guardian(Boottime::now().plus(Duration::from_mins(1)));
     assert!(run.may_begin());
     drop(worker);
@@ -55,7 +55,7 @@ fn a_renewal_reaches_the_kill_timer() {
     let (mut run, worker, outside) = guardian(Boottime::now());
     let later = Order::Renew(Boottime::now().plus(Duration::from_mins(1)));
     wire::send_packet(&worker, &later.encode(), false).unwrap();
-    assert!(run.may_begin(), "it was renewed in time");
+    assert!(run.may_begin(), "the lease was renewed in time");
     let received = wire::receive_packet(&outside, false).unwrap();
     assert_eq!(received.as_deref().and_then(Order::decode), Some(later));
 }

@@ -28,7 +28,7 @@ pub(crate) enum Order {
     Renew(Boottime),
     /// Send SIGTERM.
     Terminate,
-    /// Send SIGKILL to everything.
+    /// Send SIGKILL to all processes of the run.
     Kill,
     /// Stop a warm process that has finished its job, unless it has left other processes.
     Pause,
@@ -41,7 +41,7 @@ pub(crate) enum Order {
 /// A message from a guardian to the worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Report {
-    /// The job's program has started. Has its PID, unless it is in its own namespace.
+    /// The job's program has started. Holds its PID, unless it is in its own namespace.
     Started(Option<Pid>),
     /// The program could not start, for this reason.
     Failed(String),
@@ -55,20 +55,20 @@ pub(crate) enum Report {
     Spare,
     /// Whether a warm process was stopped to wait for its next job.
     Paused(bool),
-    /// The kernel has killed a process of the run for lack of memory. Precedes [`Report::Ended`].
+    /// The OOM killer killed a process of the run. Precedes [`Report::Ended`].
     OutOfMemory,
-    /// The guardian cannot trace the container, which would therefore outlive it. Has the system's error.
+    /// The guardian cannot trace the container, so the container could outlive it. Holds the OS error.
     Unfenced(String),
 }
 
 /// Ancillary buffer space for the three standard streams.
 const FILES_BYTES: usize = rustix::cmsg_space!(ScmRights(3));
 
-/// The end of a run's first process.
+/// The exit status of a run's first process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct End {
     pub(crate) how: Ended,
-    /// Whether it had been signaled on the worker's order.
+    /// Whether the process had been signaled at the worker's request.
     pub(crate) is_by_order: bool,
     /// Whether the guardian killed it because the lease expired.
     pub(crate) is_lapsed: bool,
@@ -143,7 +143,7 @@ pub(crate) fn launch(socket: impl AsFd, launch: &[u8], files: &[OwnedFd]) -> io:
     let mut space = [MaybeUninit::uninit(); FILES_BYTES];
     let mut control = SendAncillaryBuffer::new(&mut space);
     let fits = control.push(SendAncillaryMessage::ScmRights(&files));
-    assert!(fits, "a run is given {} files", files.len());
+    assert!(fits, "too many files for one run: {}", files.len());
     let start = Order::Start.encode();
     retry_on_intr(|| sendmsg(&socket, &[IoSlice::new(&start)], &mut control, SendFlags::NOSIGNAL))?;
     Ok(())

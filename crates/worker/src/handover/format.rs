@@ -39,7 +39,7 @@ pub(crate) struct Worker {
 pub(crate) struct Run {
     #[serde(rename = "mark")]
     pub(crate) id: RunId,
-    /// The number of its descriptors. They follow those of the previous run.
+    /// The number of descriptors that belong to this run. They follow those of the previous run.
     pub(crate) file_count: usize,
     pub(crate) stop: Stop,
     pub(crate) work: Work,
@@ -59,9 +59,9 @@ pub(crate) enum Work {
 pub(crate) enum Background {
     Kill,
     Wait,
-    /// The run is waiting for them. Its first process exited with this code.
+    /// The run is waiting for background processes. Its first process exited with this code.
     AfterCode(i32),
-    /// The run is waiting for them. Its first process was killed by this signal.
+    /// The run is waiting for background processes. Its first process was killed by this signal.
     AfterSignal(i32),
 }
 

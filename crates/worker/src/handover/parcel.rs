@@ -84,7 +84,7 @@ impl Parcel {
         let mut space = [MaybeUninit::uninit(); CONTROL_BYTES];
         let mut control = SendAncillaryBuffer::new(&mut space);
         let fits = control.push(SendAncillaryMessage::ScmRights(files));
-        assert!(fits, "a packet is given {} descriptors", files.len());
+        assert!(fits, "too many descriptors for one packet: {}", files.len());
         let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
         sendmsg(sender, &[IoSlice::new(&number.to_le_bytes())], &mut control, flags)?;
         Ok(())

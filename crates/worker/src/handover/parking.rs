@@ -1,4 +1,4 @@
-//! How the agent asks runs to save their state and wait.
+//! Parking: the agent asks runs to save their state and wait for a handover.
 //!
 //! A parked run reads nothing from its guardian and its pipes, so its saved state stays exact. It keeps everything
 //! that it owns, and its guardian still receives renewals. If the handover is abandoned, the run just continues.
@@ -30,7 +30,8 @@ pub(crate) struct Parked {
 }
 
 impl Parking {
-    /// Asks all present and future runs to park, until the receiver is dropped. It holds one item per run at most.
+    /// Asks all current and future runs to park, until the receiver is dropped. The channel holds at most one
+    /// item per run.
     pub(crate) fn ask(&self) -> mpsc::UnboundedReceiver<Parked> {
         let (sender, parked) = mpsc::unbounded_channel();
         self.0.send_replace(Some(sender));

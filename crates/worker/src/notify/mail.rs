@@ -157,7 +157,7 @@ impl<'a> Session<'a> {
         };
         let why = match error.status() {
             Some(code) => {
-                // The reply may repeat what was sent, which is Base64.
+                // The reply may echo the Base64-encoded credentials.
                 let sent = [format!("\0{name}\0{secret}"), name, secret];
                 let sent = sent.map(|text| BASE64_STANDARD.encode(text));
                 let reply = std::error::Error::source(&error).map(ToString::to_string);

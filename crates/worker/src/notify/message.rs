@@ -10,13 +10,13 @@ use crate::limits::{MESSAGE_BYTES_MAX, MESSAGE_LINE_BYTES_MAX, MESSAGE_LINES_MAX
 /// A notification with the details that the worker adds.
 #[derive(Debug, Clone)]
 pub(super) struct Message {
-    /// The same for all attempts and retries.
+    /// The message ID, which is the same for all attempts and retries.
     pub(super) id: JobId,
-    /// Its `output` has the job's last lines. Both `output` and `detail` are sanitized.
+    /// The notification. Its `output` holds the job's last lines. Both `output` and `detail` are sanitized.
     pub(super) what: Notification,
     /// The link to the web page.
     pub(super) link: Option<String>,
-    /// The cluster's ID, from feature level 6 on.
+    /// The cluster's ID, available from feature level 6.
     pub(super) cluster: Option<String>,
 }
 

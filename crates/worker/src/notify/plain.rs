@@ -3,7 +3,7 @@
 const ESCAPE: char = '\u{1b}';
 
 /// Marks omitted text.
-const MORE: &str = "…";
+const ELLIPSIS: &str = "…";
 
 /// Returns the text as one line, without color codes, control characters or bidirectional overrides.
 pub(super) fn line(text: &str) -> String {
@@ -30,10 +30,10 @@ pub(super) fn cut(text: &str, bytes_max: usize) -> String {
     if text.len() <= bytes_max {
         return text.to_owned();
     }
-    let Some(budget) = bytes_max.checked_sub(MORE.len()) else { return String::new() };
+    let Some(budget) = bytes_max.checked_sub(ELLIPSIS.len()) else { return String::new() };
     let (start, _) = text.split_at(text.floor_char_boundary(budget / 2));
     let (_, end) = text.split_at(text.ceil_char_boundary(text.len() - budget / 2));
-    [start, MORE, end].concat()
+    [start, ELLIPSIS, end].concat()
 }
 
 /// Returns the last lines that fit into `bytes_max`, or a truncated last line if none does.

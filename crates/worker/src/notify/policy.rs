@@ -75,9 +75,11 @@ impl SendPolicy {
         let webhooks = &self.secrets.files;
         if self.accepts != Accepts::Everything {
             if sender.ca.is_some() && sender.ca != webhooks.ca {
-                return Err("it sets `ca`, but a worker that restricts declared actions \
+                return Err(
+                    "the notifier sets `ca`, but a worker that restricts declared actions \
                             trusts only the `ca` in its [webhook] section"
-                    .to_owned());
+                        .to_owned(),
+                );
             }
             return Ok(Arc::clone(webhooks));
         }
@@ -92,7 +94,7 @@ impl SendPolicy {
         let has_programs = matches!(self.accepts, Accepts::Only(Rule { directories: Some(_), .. }));
         if has_programs && self.notifiers.is_none() {
             return Err(format!(
-                "it needs the secret \"{name}\"; a worker that restricts declared actions to listed \
+                "the notifier needs the secret \"{name}\"; a worker that restricts declared actions to listed \
                  directories gives secrets to notifiers only with `notifiers = true` in [worker]"
             ));
         }

@@ -11,7 +11,8 @@ use super::message::Message;
 use super::policy::Permit;
 use crate::webhook::{Delivery, Outcome, RequestIds, Url, exchange, is_permanent};
 
-/// Teams connectors answer 200 even if they have dropped the message. The body then has this, and the real status.
+/// Teams connectors return 200 even if they drop the message. The body then contains this text and the real
+/// status.
 const TEAMS_ERROR: &str = "Microsoft Teams endpoint returned HTTP error ";
 
 /// Checks that the URL and the headers are valid with their secrets filled in.

@@ -1,5 +1,5 @@
-//! Decides how much output a run with a `disconnect_timeout` may buffer while the cluster accepts none. Any
-//! other run gets a spool too once a full disk refuses its output.
+//! Decides how much output a run with a `disconnect_timeout` may buffer while the cluster is not accepting
+//! output. Other runs also get a spool if their output is refused because a disk is full.
 //!
 //! Normally a full buffer slows the job down through its pipes. During an outage that would stop the job, so the
 //! buffer grows, and when it is at its limit the oldest lines are dropped. The last lines usually say why a job failed.
@@ -22,7 +22,7 @@ pub(super) struct Spool {
     /// When the batch that is in flight was taken.
     taken_at: Instant,
     reserved: usize,
-    /// Lines dropped since then.
+    /// The number of lines dropped since that batch was taken.
     dropped: u64,
 }
 

@@ -30,7 +30,8 @@ pub(crate) struct Running {
     pub(crate) result_file: ResultFile,
 }
 
-/// Continues a run that the previous program has saved. Returns like [`command`](super::command).
+/// Continues a run that the previous program saved. The return value is the same as for
+/// [`command`](super::command).
 pub(crate) async fn adopt(
     context: Context,
     epoch: Epoch,

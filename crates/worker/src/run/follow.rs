@@ -17,7 +17,7 @@ use crate::orders::Orders;
 use crate::stop::Stop;
 
 /// The failure reason for a job that the kernel's OOM killer has killed.
-const OUT_OF_MEMORY: &str = "out of memory: the kernel killed it at the action's `memory` limit, or because the worker ran short";
+const OUT_OF_MEMORY: &str = "out of memory: the kernel killed the job at the action's `memory` limit, or because the host ran low on memory";
 
 /// A process that is running a job.
 pub(super) struct Followed<'a> {
@@ -61,7 +61,8 @@ impl Followed<'_> {
         let is_out_of_memory = guardian.process.take_out_of_memory();
         match finished.rest {
             None => reusable = warm.map(|warm| (guardian, warm)),
-            // Reuse only an undisturbed guardian: an order still in flight must not hit the next run.
+            // Reuse the guardian only if it got no orders, because one still in flight could hit the next
+            // run.
             Some(Descendants::Spare) if finished.is_undisturbed => {
                 records.end(run_id.lease);
                 context.spare.put(spare_generation, guardian);
@@ -98,7 +99,7 @@ impl Followed<'_> {
         exit
     }
 
-    /// Waits for the first process and for those it leaves behind. Returns `None` if the run is handed over.
+    /// Waits for the first process and any background processes. Returns `None` if the run is handed over.
     async fn until_finished(&mut self, orders: &mut watch::Receiver<Orders>) -> Option<Finished> {
         let (has_lease, finish) = self.until_first_ends(orders).await?;
         let lease = &self.context.lease;
@@ -134,7 +135,7 @@ impl Followed<'_> {
             (finished.has_lease, finished.rest) = (has_lease, Some(rest));
         }
         if is_missed {
-            let reason = "its warm process ended without reading this job";
+            let reason = "the warm process exited without reading this job";
             finished.finish = RunOutcome::Failed(reason.to_owned());
         }
         Some(finished)

@@ -44,9 +44,9 @@ struct Reuse {
     action: Arc<Action>,
     /// The invocation of its last job.
     invocation: Invocation,
-    /// Each job reads from copies of these.
+    /// The output pipes. Each job reads from duplicates of them.
     pipes: Pipes,
-    /// How many jobs it was given.
+    /// The number of jobs that the process has been given.
     jobs: u32,
 }
 
@@ -206,11 +206,11 @@ impl Warm {
     fn code(&self) -> Result<u8, String> {
         let text = String::from_utf8_lossy(&self.received);
         text.trim().parse().map_err(|_| {
-            format!("its warm process answered {text:?}: write one exit code, 0 to 255, on a line")
+            format!("the warm process answered {text:?}: write one exit code, 0 to 255, on a line")
         })
     }
 
-    /// Returns whether it has finished its job and may run another.
+    /// Returns whether the process has finished its job and may run another.
     pub(super) fn takes_another(&self) -> bool {
         let has_jobs_left = |reuse: &Reuse| reuse.jobs < reuse.action.reuse;
         self.turn == Turn::Answered
@@ -218,8 +218,8 @@ impl Warm {
             && self.reuse.as_ref().is_some_and(has_jobs_left)
     }
 
-    /// Returns whether it exited without reading its job, so that its exit code is not the job's. The kernel
-    /// reports an error when a socket is closed with unread data.
+    /// Returns whether the process exited without reading its job, in which case its exit code is not the
+    /// job's. The kernel reports an error when a socket is closed with unread data.
     pub(super) fn has_missed_its_job(&self) -> bool {
         self.turn == Turn::Deaf
             || !self.unsent.is_empty()

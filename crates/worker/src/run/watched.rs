@@ -24,9 +24,9 @@ use crate::stop::{Due, Stop};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Descendants {
     Gone,
-    /// They are gone, and the guardian can be reused.
+    /// The processes are gone, and the guardian can be reused.
     Spare,
-    /// The guardian is killing them.
+    /// The guardian is killing the processes.
     Ending,
     /// The guardian has not reported.
     Unknown,
@@ -151,9 +151,9 @@ impl<'a> Watched<'a> {
         (has_lease, Descendants::Ending)
     }
 
-    /// Waits until the processes that the first one left behind have ended too. A deadline, a cancellation
-    /// or a lost lease kills them at once. Returns whether the lease is still ours, and updates `finish` if
-    /// they did not end by themselves.
+    /// Waits for the run's background processes to exit. A deadline, a cancellation or a lost lease kills
+    /// them immediately. Returns whether the lease is still held, and updates `finish` if they had to be
+    /// killed.
     pub(super) async fn wait_for_background(
         &self,
         finish: &mut RunOutcome,
@@ -269,7 +269,7 @@ pub(super) async fn clear(
         records.end(run_id.lease);
     } else {
         let ending = move || process::kill_without_guardian(&records, run_id);
-        // It fails only on a bug, and the agent searches again in any case.
+        // Only a bug can make this fail, and the agent searches again anyway.
         tokio::task::spawn_blocking(ending).await.ok();
         drop(process);
     }

@@ -20,7 +20,7 @@ use crate::mask::Mask;
 /// A request and its destination.
 #[derive(Debug)]
 pub(crate) struct Delivery {
-    /// In lowercase, and without the brackets of an IPv6 address.
+    /// The host, in lowercase and without the brackets of an IPv6 address.
     pub(crate) host: String,
     pub(super) port: u16,
     pub(super) is_encrypted: bool,
@@ -36,9 +36,9 @@ pub(crate) struct Delivery {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RequestIds {
     pub(crate) job: JobId,
-    /// The same for all attempts and retries.
+    /// The idempotency key, which is the same for all attempts and retries.
     pub(crate) first: JobId,
-    /// Counted from 1 over all retries.
+    /// The attempt number, starting at 1 and counted across retries.
     pub(crate) attempt: u32,
 }
 
@@ -61,13 +61,13 @@ impl Delivery {
         if let Some(content_type) = given("contentType") {
             headers.insert(CONTENT_TYPE, value("contentType", content_type)?);
         } else if !payload.is_empty() {
-            // Some receivers refuse JSON that is empty.
+            // Some receivers reject an empty body with a JSON content type.
             let json = HeaderValue::from_static("application/json");
             headers.entry(CONTENT_TYPE).or_insert(json);
         }
         let secret = given("secret").map(|name| {
             webhooks.secrets.get(name).map(Secret::bytes).ok_or_else(|| {
-                format!("the parameter \"secret\": this worker has no secret called \"{name}\"")
+                format!("the parameter \"secret\": this worker has no secret named \"{name}\"")
             })
         });
         let delivery =
@@ -206,7 +206,7 @@ fn signature(secret: &[u8], body: &[u8]) -> String {
 }
 
 fn mac(secret: &[u8], at: u64, body: &[u8]) -> String {
-    let mut mac = Hmac::<Sha256>::new_from_slice(secret).expect("a key may have any length");
+    let mut mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC accepts keys of any length");
     mac.update(format!("{at}.").as_bytes());
     mac.update(body);
     format!("{:x}", mac.finalize().into_bytes())
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_follows_the_parameters() {
+    fn a_request_is_built_from_job_parameters() {
         let sent = delivery(&[
             ("url", "https://Hooks.example:8443/a/b?token=x"),
             ("payload", "{}"),
@@ -294,7 +294,7 @@ mod tests {
             (&[url, ("timeout", "11m")], "at most 600s"),
             (&[url, ("timeout", "0s")], "at most 600s"),
             (&[url, ("timeout", "soon")], "\"soon\" is not a duration"),
-            (&[url, ("secret", "other")], "no secret called \"other\""),
+            (&[url, ("secret", "other")], "no secret named \"other\""),
             (&[url, ("headers", "Host: b")], "is a reserved header"),
             (&[url, ("headers", "Content-Length: 0")], "is a reserved header"),
             (&[url, ("headers", "Stint-Signature: t=1")], "is a reserved header"),

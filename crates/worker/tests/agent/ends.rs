@@ -130,7 +130,7 @@ async fn a_run_is_killed_when_its_guardian_dies() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_guardian_that_is_stopped_does_not_hold_up_a_cancel() {
+async fn a_stopped_guardian_does_not_block_cancellation() {
     let cluster = TestCluster::new().await;
     let file = cluster.node.dir.path().join("pid");
     let script = format!("kill -STOP $PPID; {}", with_pid_file(&file, "sleep 600"));
@@ -223,7 +223,7 @@ async fn shutdown_respects_the_drain_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_worker_that_is_dropped_leaves_no_process() {
+async fn dropping_a_worker_kills_its_processes() {
     let cluster = TestCluster::new().await;
     let file = cluster.node.dir.path().join("pid");
     let worker =

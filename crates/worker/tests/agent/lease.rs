@@ -16,7 +16,7 @@ use crate::harness::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_worker_that_cannot_renew_kills_its_jobs_and_comes_back() {
+async fn failed_renewals_kill_jobs_until_the_worker_recovers() {
     let mut nodes = Node::of_cluster(2).into_iter();
     let (node, listener) = nodes.next().expect("one");
     let (other_node, other_listener) = nodes.next().expect("two");
@@ -129,7 +129,7 @@ async fn leftovers_are_killed_before_registration() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_worker_ends_with_its_replica() {
+async fn a_worker_stops_when_its_replica_does() {
     let cluster = TestCluster::new().await;
     let file = cluster.node.dir.path().join("pid");
     let worker =

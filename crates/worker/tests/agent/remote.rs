@@ -66,7 +66,7 @@ impl RemoteCluster {
     }
 
     async fn link(&self, number: u64) -> Link {
-        join(&self.route, INVITATION, &self.identity(number)).await.expect("it joins");
+        join(&self.route, INVITATION, &self.identity(number)).await.expect("failed to join");
         connect(self.route.clone(), self.identity(number))
     }
 
@@ -124,7 +124,7 @@ async fn ask_until_offered(link: &mut Link) {
 }
 
 #[tokio::test]
-async fn a_remote_worker_cannot_touch_anothers_job() {
+async fn a_remote_worker_cannot_modify_other_workers_jobs() {
     let remote = RemoteCluster::new().await;
     let replica = &remote.cluster.replica;
     let (mut other, _owner) = (remote.passive_worker(11).await, remote.worker(10, &[]).await);

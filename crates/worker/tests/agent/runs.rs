@@ -10,7 +10,7 @@ use crate::harness::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_runs_and_its_output_is_kept_line_by_line() {
+async fn job_output_is_stored_line_by_line() {
     let script = "echo one; echo two >&2; printf 'caf\\351\\nlast'";
     let (cluster, worker) = TestCluster::with(&[("talk", script)]).await;
     let job = submit(&cluster.replica, spec("talk"), 0).await;
@@ -62,7 +62,7 @@ async fn a_process_gets_a_clean_environment() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failure_is_an_error_and_is_retried() {
+async fn a_failed_job_is_retried() {
     let (cluster, worker) = TestCluster::with(&[("fail", "exit 3"), ("die", "kill -9 $$")]).await;
     let first = submit(&cluster.replica, spec("fail"), 1).await;
     let first = finished(&cluster.replica, first).await;
@@ -181,7 +181,7 @@ async fn a_chatty_job_loses_no_line() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn too_much_output_ends_in_a_note() {
+async fn excess_output_is_truncated_with_a_note() {
     let cluster = TestCluster::new().await;
     let mut config = cluster.node.config(&[]);
     let mut count = shell("seq 1 1000");

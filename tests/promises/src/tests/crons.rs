@@ -122,7 +122,7 @@ fn wrong_tick_count_is_detected() {
 }
 
 #[test]
-fn stale_heartbeat_is_detected() {
+fn heartbeat_from_an_older_lease_is_detected() {
     let beats = |all: &[u64]| check_beats(&all.iter().copied().map(LeaseId).collect::<Vec<_>>());
     assert_eq!(beats(&[1, 1, 2, 2, 5]), Vec::<String>::new());
     assert_eq!(beats(&[1, 2, 1, 2]).len(), 1);

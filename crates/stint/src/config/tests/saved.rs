@@ -96,9 +96,9 @@ fn unrunnable_actions_are_reported_with_their_line() {
         let (missing, warnings) = found(&format!("{before}{actions}"));
         let line = before.matches('\n').count();
         for (at, words) in [
-            (3, "actions.a.user: there is no user"),
-            (5, "actions.b.command: there is no program /no/such"),
-            (6, "actions.b.working_dir: there is no directory"),
+            (3, "actions.a.user: user not found"),
+            (5, "actions.b.command: program not found: /no/such"),
+            (6, "actions.b.working_dir: directory not found"),
         ] {
             let place = format!("stint.toml:{}:", line + at);
             let is_reported = missing.lines().any(|it| it.contains(&place) && it.contains(words));
