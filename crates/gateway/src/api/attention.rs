@@ -140,7 +140,11 @@ impl Attention {
             let late = overdue.late.remove(&stuck.action);
             self.add(ProblemKind::Stuck, || {
                 let reason = notifiers::unrunnable_reason(state, &stuck.action);
-                let reason = reason.unwrap_or_else(|| stuck.reason.to_string());
+                // Only the wait reason knows why a worker refuses an action of its own file.
+                let is_own_refusal = matches!(stuck.reason, WaitReason::Refused { .. })
+                    && state.declared_action(&stuck.action).is_none();
+                let reason =
+                    reason.filter(|_| !is_own_refusal).unwrap_or_else(|| stuck.reason.to_string());
                 let late = late.map_or_else(String::new, |late| format!(" ({} late)", late.count));
                 let description =
                     format!("has {} that cannot run{late}: {reason}", jobs(stuck.count));
