@@ -116,7 +116,7 @@ fn an_unprivileged_worker_leaves_privileged_jobs() {
     );
     submit_blocked(&cluster, "other", "cannot switch users");
     submit_blocked(&cluster, "stranger", "user not found: \"no-such\"");
-    submit_blocked(&cluster, "private", "cannot make a PID namespace");
+    submit_blocked(&cluster, "private", "cannot create a PID namespace");
     submit_blocked(&cluster, "contained", "cannot fence containers");
 }
 
