@@ -1,7 +1,7 @@
 //! The deterministic state machine of a stint cluster.
 //!
 //! Commands from the log go in, and replies, refusals and events come out. The crate has no clock,
-//! randomness, I/O or async code: the caller supplies timestamps and ids. Replicas that apply the same
+//! randomness, I/O or futures: the caller supplies timestamps and ids. Replicas that apply the same
 //! commands hold the same state, byte for byte.
 //!
 //! # Job lifecycle

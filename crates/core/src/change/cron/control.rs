@@ -49,7 +49,7 @@ pub(crate) fn run(
     submit::admit(state, events, new, Some(link)).map(Reply::Submitted)
 }
 
-/// Atomically creates one job for each available worker. The first job gets the requested id and is returned.
+/// Creates one job for each available worker, all or none. The first job gets the requested id and is returned.
 fn run_everywhere(state: &mut State, events: &mut Events, new: &NewJob, link: CronLink) -> Answer {
     let workers = everywhere::workers(state, &new.spec.action).into_iter();
     let jobs = workers.filter(|(_, reason)| reason.is_none()).map(|(worker, _)| {
