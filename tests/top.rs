@@ -178,7 +178,7 @@ fn keys_cancel_a_job_and_the_view_survives_failover() {
     terminal.wait_for_text("lines; complete");
     let notes = terminal.seen().notes.clone();
     assert!(notes.iter().any(|note| note.contains("is not responding,")), "{notes:?}");
-    assert!(notes.iter().any(|note| note.contains("is now the leader")), "{notes:?}");
+    assert!(notes.iter().any(|note| note.contains("leader is now ")), "{notes:?}");
 
     terminal.press("\u{1b}");
     let after = cluster.submit((leader + 1) % 3, r#"{"action":"noop"}"#);

@@ -150,16 +150,13 @@ fn changed(before: &ClusterReport, after: &ClusterReport) -> Option<String> {
     let (old, new) = (&before.status.leader, &after.status.leader);
     let mut messages = Vec::new();
     if before.responder != after.responder {
-        messages.push(format!(
-            "{} is not responding, switched to {}",
-            before.responder, after.responder
-        ));
+        messages.push(format!("{} is not responding, using {}", before.responder, after.responder));
     }
     if old != new {
         messages.push(if new.is_empty() {
             format!("{old} is no longer the leader; waiting for an election")
         } else {
-            format!("{new} is now the leader")
+            format!("leader is now {new}")
         });
     }
     (!messages.is_empty()).then(|| messages.join("; "))

@@ -390,8 +390,7 @@ fn cluster_problems_are_reported() {
     let mut app = app(true);
     app.apply(Update::Cluster(Box::new(report("000000000003", "000000000002"))));
     assert!(
-        shown(&mut app, 80, 24)[22]
-            .contains("000000000001 is not responding, switched to 000000000003")
+        shown(&mut app, 80, 24)[22].contains("000000000001 is not responding, using 000000000003")
     );
     app.apply(Update::Cluster(Box::new(report("000000000003", ""))));
     let lines = shown(&mut app, 80, 24);
@@ -400,7 +399,7 @@ fn cluster_problems_are_reported() {
         "{lines:?}"
     );
     app.apply(Update::Cluster(Box::new(report("000000000003", "000000000001"))));
-    assert!(shown(&mut app, 80, 24)[22].contains("000000000001 is now the leader"));
+    assert!(shown(&mut app, 80, 24)[22].contains("leader is now 000000000001"));
     let mut warned = report("000000000003", "000000000001");
     warned.status.cluster_warnings =
         vec!["one more loss stops all writes".into(), "another".into()];
