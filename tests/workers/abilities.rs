@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::chown;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use rustix::process::geteuid;
 use serde_json::{Value, json};
@@ -11,8 +12,11 @@ use crate::actions::scripts::wait_for_finish;
 use crate::harness::remote::RemoteWorker;
 use crate::harness::{Cluster, wait_for};
 
-/// A user that nothing else on the machine runs as.
+/// An ID that nothing else on the machine runs as.
 const UNPRIVILEGED: u32 = 54_329;
+
+/// Each worker gets its own user, because without cgroups `pids` counts all processes of the user.
+static NEXT_USER: AtomicU32 = AtomicU32::new(UNPRIVILEGED);
 
 const ACCEPTS_ALL: &str = "[worker]\ndeclared_actions = true\n";
 
@@ -21,8 +25,9 @@ const ACCEPTS_ALL: &str = "[worker]\ndeclared_actions = true\n";
 pub(crate) fn unprivileged(cluster: &Cluster, config: &str, group: u32) -> RemoteWorker {
     let mut remote = RemoteWorker::new(cluster, config);
     if geteuid().is_root() {
+        let user = NEXT_USER.fetch_add(1, Ordering::Relaxed);
         let script = format!(
-            "#!/bin/sh\nexec setpriv --reuid={UNPRIVILEGED} --regid={group} --clear-groups \
+            "#!/bin/sh\nexec setpriv --reuid={user} --regid={group} --clear-groups \
              --inh-caps=+dac_read_search --ambient-caps=+dac_read_search '{}' \"$@\"\n",
             remote.program.display()
         );
@@ -32,7 +37,7 @@ pub(crate) fn unprivileged(cluster: &Cluster, config: &str, group: u32) -> Remot
         let installed = install.args([remote.file("source"), remote.file("stint")]).status();
         assert!(installed.expect("spawn failed").success());
         remote.program = remote.file("stint");
-        chown(remote.file(""), Some(UNPRIVILEGED), None).expect("I/O error");
+        chown(remote.file(""), Some(user), None).expect("I/O error");
     }
     remote.start(cluster)
 }
