@@ -27,6 +27,7 @@ pub mod limits;
 mod lines;
 mod members;
 mod notification;
+mod options;
 mod outcome;
 mod parameters;
 mod pause;
@@ -44,9 +45,7 @@ mod time;
 mod token;
 mod worker;
 
-pub use action::{
-    ActionConfig, ActionOffer, ActionTraits, BUILT_IN_ACTIONS, Defaults, OnWorkerLoss,
-};
+pub use action::{ActionConfig, ActionOffer, ActionTraits, BUILT_IN_ACTIONS, OnWorkerLoss};
 pub use alert::{
     Alerts, ClusterAlerts, Notifier, Notify, Occasion, SENDER_EXIT_REFUSED, SENDER_PREFIX, Subject,
 };
@@ -81,6 +80,7 @@ pub use level::{LEVELS, Level};
 pub use lines::{Line, Stream};
 pub use members::{Invitation, Joiner, MembersChange, MembersRefusal};
 pub use notification::{Notification, Storm};
+pub use options::JobOptions;
 pub use outcome::{Accepted, Outcome, Refusal, Reply};
 pub(crate) use outcome::{Answer, Events};
 pub use parameters::{Names, Parameters};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use stint_core::{
-    ActionOffer, ActionTraits, BUILT_IN_ACTIONS, Backoff, Declarations, Defaults, Placement,
+    ActionOffer, ActionTraits, BUILT_IN_ACTIONS, Backoff, Declarations, JobOptions, Placement,
     limits as core_limits,
 };
 
@@ -41,7 +41,7 @@ pub struct Action {
     /// process inherits nothing from the worker's environment.
     pub environment: BTreeMap<String, String>,
     /// The values that a job gets if its submission does not set them.
-    pub defaults: Defaults,
+    pub defaults: JobOptions,
     /// The explicit parameter rules. A parameter that the command line uses is required unless it has a
     /// default, even if it is not listed here.
     pub declarations: Declarations,
@@ -85,7 +85,7 @@ impl Action {
             command,
             working_dir: None,
             environment: BTreeMap::new(),
-            defaults: Defaults::default(),
+            defaults: JobOptions::default(),
             declarations: Declarations::default(),
             traits: ActionTraits { backoff: Backoff::DEFAULT, ..ActionTraits::default() },
             output: OutputLimits::default(),

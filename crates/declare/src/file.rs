@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::NaiveDate;
-use stint_core::{
-    CapacityMap, CronKey, CronPolicy, Level, Parameters, Rule, RuleKey, SET_DEFAULT, Timeout,
-};
+use stint_core::{CronKey, CronPolicy, JobOptions, Level, Parameters, Rule, RuleKey, SET_DEFAULT};
 
 use crate::{Action, Sender};
 
@@ -70,14 +68,7 @@ pub struct Schedule {
     /// The IANA time zone of the schedule. `None` means UTC.
     pub time_zone: Option<String>,
     pub parameters: Parameters,
-    /// The worker capacity that each job needs.
-    pub capacity: Option<CapacityMap>,
-    /// The number of retries for each job. `None` uses the action's default.
-    pub retries: Option<u32>,
-    /// The time from the start of a job's process to SIGTERM.
-    pub deadline: Option<Timeout>,
-    /// The time from SIGTERM to SIGKILL.
-    pub stop_timeout: Option<Timeout>,
+    pub options: JobOptions,
     /// The policies for missed ticks, overlap and calendars. The calendars may be declared elsewhere.
     pub policy: CronPolicy,
     /// Whether the schedule is paused. `None` keeps the current state, and a new schedule starts unpaused.

@@ -8,7 +8,8 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 use stint_core::{
-    ActionOffer, ActionTraits, Backoff, Defaults, OnWorkerLoss, Placement, Selector, Span, Timeout,
+    ActionOffer, ActionTraits, Backoff, JobOptions, OnWorkerLoss, Placement, Selector, Span,
+    Timeout,
 };
 
 use crate::error::KeyError;
@@ -190,10 +191,10 @@ impl Sender {
             },
             placement: Placement::of(self.selector.clone(), None),
             description: format!("Sends notifications {way}."),
-            defaults: Defaults {
+            defaults: JobOptions {
                 deadline: Some(self.deadline.clone()),
-                retries: self.retries,
-                ..Defaults::default()
+                retries: Some(self.retries).filter(|count| *count > 0),
+                ..JobOptions::default()
             },
             ..ActionOffer::default()
         }

@@ -7,7 +7,7 @@ use proptest::option::of;
 use proptest::prelude::*;
 use proptest::sample::select;
 use stint_core::{
-    ActionTraits, Backoff, CapacityMap, CronPolicy, Declaration, Declarations, Defaults, Missed,
+    ActionTraits, Backoff, CapacityMap, CronPolicy, Declaration, Declarations, JobOptions, Missed,
     OnWorkerLoss, Overlap, Parameters, Span, Timeout,
 };
 use stint_declare::{
@@ -96,8 +96,8 @@ fn backoff() -> impl Strategy<Value = Backoff> {
 }
 
 fn action() -> impl Strategy<Value = Action> {
-    let defaults = (of(time()), of(time()), 0_u32..1_000, of(capacity())).prop_map(
-        |(deadline, stop_timeout, retries, capacity_map)| Defaults {
+    let defaults = (of(time()), of(time()), of(1_u32..1_000), of(capacity())).prop_map(
+        |(deadline, stop_timeout, retries, capacity_map)| JobOptions {
             deadline,
             stop_timeout,
             retries,
@@ -158,10 +158,12 @@ fn schedules() -> impl Strategy<Value = BTreeMap<Key, Schedule>> {
                 schedule,
                 time_zone,
                 parameters: Parameters::new(),
-                capacity,
-                retries,
-                deadline,
-                stop_timeout: None,
+                options: JobOptions {
+                    capacity_map: capacity,
+                    deadline,
+                    stop_timeout: None,
+                    retries,
+                },
                 policy: CronPolicy {
                     missed,
                     overlap,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionConfig, ActionOffer, Attempt, AttemptEnd, CapacityMap, Cron, CronKey, CronPolicy,
-    Declaration, DeclaredOffer, Defaults, Event, Job, JobExtra, JobResult, JobSpec, Labels,
+    Declaration, DeclaredOffer, Event, Job, JobExtra, JobOptions, JobResult, JobSpec, Labels,
     Parameters, Placement, Policy, Profile, RemoteIdentity, Settings, TickRecord, Ticked, Timeout,
     Token, Worker,
 };
@@ -225,7 +225,7 @@ fn of_worker(worker: &Worker) -> usize {
 
 fn of_offer(offer: &ActionOffer) -> usize {
     let ActionOffer { traits: _, description, defaults, declarations, placement } = offer;
-    let Defaults { deadline, stop_timeout, retries: _, capacity_map } = defaults;
+    let JobOptions { deadline, stop_timeout, retries: _, capacity_map } = defaults;
     size_of::<ActionOffer>()
         + description.len()
         + of_timeouts([deadline, stop_timeout])

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use stint_core::{
-    ActionOffer, ActionTraits, Backoff, Declaration, Declarations, Defaults, OnWorkerLoss, Span,
+    ActionOffer, ActionTraits, Backoff, Declaration, Declarations, JobOptions, OnWorkerLoss, Span,
     Timeout,
 };
 use stint_proto::log::v1 as pb;
@@ -57,7 +57,7 @@ fn to_wire(offer: &ActionOffer) -> pb::ActionOffer {
         description: offer.description.clone(),
         deadline: text(&offer.defaults.deadline).unwrap_or_default(),
         stop_timeout: text(&offer.defaults.stop_timeout).unwrap_or_default(),
-        retries: offer.defaults.retries,
+        retries: offer.defaults.retries.unwrap_or(0),
         capacity_map: offer.defaults.capacity_map.as_ref().map(capacity),
         parameters: declared.map(|(name, one)| (name.clone(), declaration(one))).collect(),
         is_closed: offer.declarations.is_closed,
@@ -71,10 +71,10 @@ fn from_wire(traits: pb::ActionTraits, more: pb::ActionOffer) -> Decoded<ActionO
         traits: traits_of(traits)?,
         description: more.description,
         placement: more.placement.as_ref().map(placement_of).transpose()?,
-        defaults: Defaults {
+        defaults: JobOptions {
             deadline: timeout_of(&more.deadline)?,
             stop_timeout: timeout_of(&more.stop_timeout)?,
-            retries: more.retries,
+            retries: Some(more.retries).filter(|retries| *retries > 0),
             capacity_map: more.capacity_map.map(capacity_of),
         },
         declarations: Declarations {

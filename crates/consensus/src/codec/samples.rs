@@ -14,11 +14,11 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionOffer, ActionTraits, Attempt, AttemptEnd, Backoff, Bulk, CapacityMap, Change, Children,
-    Command, Compaction, CronId, CronLink, Declaration, Declarations, DefaultedField, Defaults,
-    Draining, Ending, Epoch, Exit, ExitCause, Finished, Incarnation, Job, JobExtra, JobId, JobSpec,
-    LeaseId, Level, Line, ListKey, MembersChange, NewJob, NewToken, Offer, OnWorkerLoss, Parent,
-    Parts, Policy, Priority, Registration, Retention, Role, SettingsChange, Span, Status, Stream,
-    Timeout, Timestamp, TokenHash, TokenId, Worker, WorkerId, WorkerStatus,
+    Command, Compaction, CronId, CronLink, Declaration, Declarations, DefaultedField, Draining,
+    Ending, Epoch, Exit, ExitCause, Finished, Incarnation, Job, JobExtra, JobId, JobOptions,
+    JobSpec, LeaseId, Level, Line, ListKey, MembersChange, NewJob, NewToken, Offer, OnWorkerLoss,
+    Parent, Parts, Policy, Priority, Registration, Retention, Role, SettingsChange, Span, Status,
+    Stream, Timeout, Timestamp, TokenHash, TokenId, Worker, WorkerId, WorkerStatus,
 };
 
 pub(crate) use configuration::cron_policy;
@@ -88,10 +88,10 @@ fn full_offer() -> ActionOffer {
     ActionOffer {
         traits: ActionTraits { backoff, ..traits() },
         description: "encodes".to_owned(),
-        defaults: Defaults {
+        defaults: JobOptions {
             deadline: Timeout::parse("1h").expect("a duration"),
             stop_timeout: Timeout::parse("5s").expect("a duration"),
-            retries: 3,
+            retries: Some(3),
             capacity_map: Some(capacity()),
         },
         declarations: Declarations {

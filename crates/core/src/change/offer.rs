@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use crate::change::{action_config, lease};
 use crate::record::bounds::{refused_within_limits, truncate_profile};
 use crate::record::{
-    ActionOffer, Answer, BUILT_IN_ACTIONS, DefaultedField, DefaultedFields, Defaults, Events,
+    ActionOffer, Answer, BUILT_IN_ACTIONS, DefaultedField, DefaultedFields, Events, JobOptions,
     JobSpec, Level, Mismatch, Offer, Parameters, Refusal, Reply, check_environment,
     offers_within_limits,
 };
@@ -60,13 +60,12 @@ pub(crate) fn complete(
     };
     if let Some(offer) = state.offer(&spec.action).or_else(removed) {
         default_parameters(offer, spec, &mut given.parameters);
-        let Defaults { deadline, stop_timeout, capacity_map, retries: default } = &offer.defaults;
-        let default = (*default > 0).then_some(default);
+        let JobOptions { deadline, stop_timeout, capacity_map, retries: default } = &offer.defaults;
         let defaulted = &mut given.defaulted;
         fill(&mut spec.deadline, deadline.as_ref(), DefaultedField::Deadline, defaulted);
         fill(&mut spec.stop_timeout, stop_timeout.as_ref(), DefaultedField::StopTimeout, defaulted);
         fill(&mut spec.capacity_map, capacity_map.as_ref(), DefaultedField::CapacityMap, defaulted);
-        fill(&mut retries, default, DefaultedField::Retries, defaulted);
+        fill(&mut retries, default.as_ref(), DefaultedField::Retries, defaulted);
     }
     (retries.unwrap_or(0), given)
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfigId, Backoff, COMPACTION_ACTION, CapacityMap, Declarations, Parameters, Placement,
-    Selector, Span, Timeout, Worker,
+    ActionConfigId, Backoff, COMPACTION_ACTION, Declarations, JobOptions, Parameters, Placement,
+    Selector, Span, Worker,
 };
 
 /// The actions that every replica has without configuration.
@@ -17,7 +17,8 @@ pub struct ActionOffer {
     pub traits: ActionTraits,
     /// The operator's description of the action.
     pub description: String,
-    pub defaults: Defaults,
+    /// The options that a job gets if its submission does not set them.
+    pub defaults: JobOptions,
     /// The rules for its parameters.
     pub declarations: Declarations,
     /// The constraints on where its jobs run. A change also applies to jobs that are already queued.
@@ -63,19 +64,6 @@ pub enum OnWorkerLoss {
     Reclaim,
     /// The job ends: it runs at most once.
     Abandon,
-}
-
-/// The values that a job gets if its submission does not set them.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Defaults {
-    /// The time from the start of the process to SIGTERM.
-    pub deadline: Option<Timeout>,
-    /// The time from SIGTERM to SIGKILL.
-    pub stop_timeout: Option<Timeout>,
-    /// The number of retries after a failure.
-    pub retries: u32,
-    /// The worker capacity that the job needs.
-    pub capacity_map: Option<CapacityMap>,
 }
 
 /// Extra parameters that an operator sets for every job of an action.

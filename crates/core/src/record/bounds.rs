@@ -173,7 +173,8 @@ fn offer_within_limits(offer: &ActionOffer) -> Result<(), Refusal> {
     at_most("number of parameters", count(declared.len()), count(limits::DECLARATIONS_MAX))?;
     let longest = declared.keys().map(String::len).max().unwrap_or(0);
     at_most("length of a parameter name", count(longest), count(limits::NAME_BYTES_MAX))?;
-    at_most("retries", u64::from(offer.defaults.retries), u64::from(limits::RETRIES_MAX))?;
+    let retries = offer.defaults.retries.unwrap_or(0);
+    at_most("retries", u64::from(retries), u64::from(limits::RETRIES_MAX))?;
     let timeout = offer.traits.disconnect_timeout.unwrap_or_default().as_ms();
     at_most("disconnect_timeout in milliseconds", timeout, DISCONNECT_TIMEOUT_MAX.as_ms())?;
     let backoff = offer.traits.backoff;

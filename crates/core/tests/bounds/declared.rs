@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stint_core::invariant::Violation;
 use stint_core::{
     ActionConfig, ActionConfigId, ActionOffer, Backoff, Command, Declare, DeclaredChange,
-    DeclaredOffer, Defaults, Epoch, Event, Job, JobSpec, Level, NewJob, Offer, Refusal, Reply,
+    DeclaredOffer, Epoch, Event, Job, JobOptions, JobSpec, Level, NewJob, Offer, Refusal, Reply,
     Span, Timeout, WaitReason, limits,
 };
 
@@ -153,7 +153,8 @@ fn refused_and_local_actions_override_declared_ones() {
 fn a_declared_action_provides_job_defaults() {
     let mut cluster = cluster();
     let deadline = Timeout::parse("2h").expect("a duration");
-    let defaults = Defaults { deadline: deadline.clone(), retries: 2, ..Defaults::default() };
+    let defaults =
+        JobOptions { deadline: deadline.clone(), retries: Some(2), ..JobOptions::default() };
     let offer = ActionOffer { defaults, ..ActionOffer::default() };
     declared(&mut cluster, vec![put_offering(BACKUP, "one", offer)]);
     let job = cluster.submit(of(1, BACKUP));

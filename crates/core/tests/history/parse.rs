@@ -193,7 +193,7 @@ fn action(text: &str) -> Result<(String, ActionOffer), String> {
             "jitter" => offer.traits.backoff.jitter_percent = small(how)?,
             "deadline" => offer.defaults.deadline = timeout(how)?,
             "stop" => offer.defaults.stop_timeout = timeout(how)?,
-            "retries" => offer.defaults.retries = small(how)?,
+            "retries" => offer.defaults.retries = Some(small(how)?).filter(|count| *count > 0),
             "needs" => offer.defaults.capacity_map = Some(amounts(how)?),
             "closed" => offer.declarations.is_closed = true,
             "require" => of_parameter(&mut offer, &|declared, _| declared.is_required = true),

@@ -58,7 +58,7 @@ impl Action {
         keys.add_some("private_pids", confinement.private_pids, |flag| flag.to_string());
         keys.add_some("deadline", defaults.deadline.as_ref(), |time| line(time.text()));
         keys.add_some("stop_timeout", defaults.stop_timeout.as_ref(), |time| line(time.text()));
-        keys.add_if(defaults.retries > 0, "retries", || defaults.retries.to_string());
+        keys.add_some("retries", defaults.retries, |count| count.to_string());
         keys.add_some("capacity", defaults.capacity_map.as_ref(), toml_text::amounts);
         let is_abandoned = traits.on_worker_loss == OnWorkerLoss::Abandon;
         keys.add_if(is_abandoned, "on_worker_loss", || line("abandon"));

@@ -6,8 +6,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use stint_core::{
-    ActionTraits, Backoff, DISCONNECT_TIMEOUT_MAX, Declaration, Declarations, Defaults, Placement,
-    Span, limits,
+    ActionTraits, Backoff, DISCONNECT_TIMEOUT_MAX, Declaration, Declarations, JobOptions,
+    Placement, Span, limits,
 };
 use toml::Spanned;
 
@@ -71,8 +71,7 @@ pub fn action(name: &str, raw: Spanned<Raw>) -> Result<Action, Vec<KeyError>> {
     let backoff =
         raw.backoff.map(|raw| backoff(*raw.get_ref(), |what| reader.report(&raw, "backoff", what)));
     let environment = environment(&mut reader, raw.environment);
-    let retries =
-        reader.in_range("retries", raw.retries.as_ref(), 0..=limits::RETRIES_MAX).unwrap_or(0);
+    let retries = reader.in_range("retries", raw.retries.as_ref(), 0..=limits::RETRIES_MAX);
     let capacity_map = raw
         .capacity
         .map(|given| reader.or_report(capacity(&format!("actions.{name}.capacity"), given)));
@@ -86,10 +85,10 @@ pub fn action(name: &str, raw: Spanned<Raw>) -> Result<Action, Vec<KeyError>> {
         command,
         working_dir: raw.working_dir.map(Spanned::into_inner),
         environment,
-        defaults: Defaults {
+        defaults: JobOptions {
             deadline: raw.deadline.map(|deadline| deadline.into_inner().0),
             stop_timeout: raw.stop_timeout.map(|timeout| timeout.into_inner().0),
-            retries,
+            retries: retries.filter(|count| *count > 0),
             capacity_map: capacity_map.flatten(),
         },
         declarations: Declarations { parameters, is_closed: raw.only_declared },

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer};
-use stint_core::{Alerts, CronPolicy, Missed, Overlap, Span, Timeout, limits};
+use stint_core::{Alerts, CronPolicy, JobOptions, Missed, Overlap, Span, Timeout, limits};
 use stint_schedule::ScheduleError;
 use toml::Spanned;
 
@@ -166,10 +166,12 @@ pub(super) fn schedule(
         schedule,
         time_zone,
         parameters: raw.parameters.into_iter().map(|(name, value)| (name, value.0)).collect(),
-        capacity: capacity.flatten(),
-        retries: raw.retries.map(Spanned::into_inner),
-        deadline: raw.deadline.map(|time| time.0),
-        stop_timeout: raw.stop_timeout.map(|time| time.0),
+        options: JobOptions {
+            capacity_map: capacity.flatten(),
+            retries: raw.retries.map(Spanned::into_inner),
+            deadline: raw.deadline.map(|time| time.0),
+            stop_timeout: raw.stop_timeout.map(|time| time.0),
+        },
         policy: CronPolicy {
             missed: raw.missed.into(),
             window,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use stint_core::{CronKey, Missed, Overlap, Rule, RuleKey, Subject};
+use stint_core::{CronKey, JobOptions, Missed, Overlap, Rule, RuleKey, Subject};
 
 use super::{File, Schedule, rules};
 use crate::Sender;
@@ -110,10 +110,7 @@ impl Schedule {
             schedule,
             time_zone,
             parameters: values,
-            capacity,
-            retries,
-            deadline,
-            stop_timeout,
+            options: JobOptions { capacity_map: capacity, deadline, stop_timeout, retries },
             policy,
             paused: _,
         } = self;

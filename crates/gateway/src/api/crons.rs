@@ -339,7 +339,7 @@ impl Api {
 fn can_use_default_retries(state: &State, action: &str, retries: Option<u32>) -> bool {
     state.level() < Level::SECOND
         && retries == Some(0)
-        && state.offer(action).is_none_or(|offer| offer.defaults.retries == 0)
+        && state.offer(action).is_none_or(|offer| offer.defaults.retries.is_none())
 }
 
 /// Rejects action names that are too long to exist, to keep them out of the log.

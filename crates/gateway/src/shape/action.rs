@@ -28,7 +28,7 @@ pub(crate) fn action(view: ActionView) -> v0::Action {
         }),
         deadline: text(offer.defaults.deadline),
         stop_timeout: text(offer.defaults.stop_timeout),
-        retries: offer.defaults.retries,
+        retries: offer.defaults.retries.unwrap_or(0),
         capacity_map: offer.defaults.capacity_map.as_ref().map(amounts),
         parameters: offer.declarations.parameters.into_iter().map(parameter).collect(),
         only_declared: offer.declarations.is_closed,

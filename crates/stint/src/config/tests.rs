@@ -436,7 +436,7 @@ fn example_action_sets_every_option() {
         jitter_percent: 50,
     };
     assert_eq!(scan.traits.backoff, expected);
-    assert_eq!((scan.defaults.retries, scan.declarations.is_closed), (2, true));
+    assert_eq!((scan.defaults.retries, scan.declarations.is_closed), (Some(2), true));
     assert_eq!(scan.defaults.capacity_map.as_ref().unwrap().amount("scan"), 1);
     let confinement = &scan.confinement;
     assert_eq!(confinement.user.as_deref(), Some("scan"));

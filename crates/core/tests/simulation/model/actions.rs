@@ -70,7 +70,7 @@ impl Model {
                 DefaultedField::CapacityMap,
                 spec.capacity_map.is_none() && offer.defaults.capacity_map.is_some(),
             ),
-            (DefaultedField::Retries, new.retries.is_none() && offer.defaults.retries > 0),
+            (DefaultedField::Retries, new.retries.is_none() && offer.defaults.retries.is_some()),
         ] {
             if is_missing {
                 defaulted.insert(what);
@@ -80,7 +80,7 @@ impl Model {
         spec.deadline = spec.deadline.or(defaults.deadline);
         spec.stop_timeout = spec.stop_timeout.or(defaults.stop_timeout);
         spec.capacity_map = spec.capacity_map.or(defaults.capacity_map);
-        Ok((spec, new.retries.unwrap_or(defaults.retries), from_config, defaulted))
+        Ok((spec, new.retries.or(defaults.retries).unwrap_or(0), from_config, defaulted))
     }
 
     /// Checks the kinds of parameter declarations that the simulation uses.

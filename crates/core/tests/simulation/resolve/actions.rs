@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use stint_core::{
-    ActionOffer, ActionTraits, Backoff, Declaration, Declarations, Defaults, OnWorkerLoss, Span,
+    ActionOffer, ActionTraits, Backoff, Declaration, Declarations, JobOptions, OnWorkerLoss, Span,
     Timeout,
 };
 
@@ -45,10 +45,10 @@ fn tuned() -> ActionOffer {
     ActionOffer {
         traits: ActionTraits { backoff: growing(), ..Default::default() },
         description: "takes its time".to_owned(),
-        defaults: Defaults {
+        defaults: JobOptions {
             deadline: Timeout::parse("20s").expect("a duration"),
             stop_timeout: Timeout::parse("2s").expect("a duration"),
-            retries: 1,
+            retries: Some(1),
             capacity_map: Some(amounts(&[("cpu", 1)])),
         },
         declarations: Declarations {

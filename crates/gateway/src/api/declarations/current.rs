@@ -301,10 +301,7 @@ fn schedule(cron: &Cron) -> Schedule {
         schedule: cron.schedule.clone(),
         time_zone: cron.time_zone.clone(),
         parameters: spec.parameters.clone().unwrap_or_default(),
-        capacity: spec.capacity_map.clone(),
-        retries: cron.retries,
-        deadline: spec.deadline.clone(),
-        stop_timeout: spec.stop_timeout.clone(),
+        options: spec.options(cron.retries),
         policy: cron.policy.clone(),
         paused: Some(cron.is_paused()),
     }

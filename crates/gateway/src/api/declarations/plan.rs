@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest as _, Sha256};
 use stint_core::{
-    ActionConfig, ActionConfigId, Cron, CronId, CronKey, DeclaredChange, Firing, JobSpec, NewCron,
+    ActionConfig, ActionConfigId, Cron, CronId, CronKey, DeclaredChange, Firing, NewCron,
     SENDER_PREFIX, Timestamp,
 };
 use stint_declare::{File, Schedule, Source, Subject, differences};
@@ -301,20 +301,16 @@ fn new_cron(
     })?;
     let is_other =
         |cron: &&Cron| cron.schedule != wanted.schedule || cron.time_zone.as_deref() != zone;
+    let parameters = Some(wanted.parameters.clone()).filter(|parameters| !parameters.is_empty());
+    let (spec, retries) = wanted.options.clone().into_spec(wanted.action.clone(), parameters);
     Ok(NewCron {
         id: CronId::from_bytes(Uuid::now_v7().into_bytes()),
         name: wanted.name.clone(),
         // The state machine takes the set from the enclosing command.
         set: None,
         paused: wanted.paused,
-        spec: JobSpec {
-            action: wanted.action.clone(),
-            parameters: Some(wanted.parameters.clone()).filter(|parameters| !parameters.is_empty()),
-            capacity_map: wanted.capacity.clone(),
-            deadline: wanted.deadline.clone(),
-            stop_timeout: wanted.stop_timeout.clone(),
-        },
-        retries: wanted.retries,
+        spec,
+        retries,
         schedule: wanted.schedule.clone(),
         time_zone: wanted.time_zone.clone(),
         policy: wanted.policy.clone(),
