@@ -8,39 +8,47 @@
     reason = "an index out of bounds should fail the test"
 )]
 
-mod access;
-mod actions;
-mod alarms;
-mod alike;
-mod api_v0;
-mod batches;
-mod bench;
-mod cli;
-mod cluster;
-mod containers;
-mod crons;
-mod declarations;
-mod disaster;
-mod disconnect;
-mod disk;
-mod failover;
-mod failpoints;
-mod fencing;
-mod figures;
-mod harness;
-mod hostile;
-mod life;
-mod lists;
-mod members;
-mod nemesis;
-mod notifications;
-mod operations;
-mod overload;
-mod placement;
-mod policies;
-mod power;
-mod results;
-mod retention;
-mod top;
-mod upgrade;
-mod workers;
+mod benchmarks;
+mod support;
+
+/// Guarantees that hold when processes, disks, clocks and networks fail.
+mod faults {
+    pub(crate) mod crons;
+    mod disaster;
+    mod disconnect;
+    mod disk;
+    mod failover;
+    mod failpoints;
+    pub(crate) mod fencing;
+    mod nemesis;
+    mod power_loss;
+}
+
+/// Features, as clients and operators use them.
+mod integration {
+    mod access;
+    pub(crate) mod actions;
+    mod alarms;
+    mod api_v0;
+    mod bad_input;
+    mod batches;
+    mod bench;
+    mod cli;
+    mod cluster;
+    mod containers;
+    mod declarations;
+    mod lifecycle;
+    mod lists;
+    pub(crate) mod members;
+    pub(crate) mod notifications;
+    mod operations;
+    mod overload;
+    mod parity;
+    mod placement;
+    mod policies;
+    mod results;
+    mod retention;
+    mod top;
+    pub(crate) mod upgrade;
+    mod workers;
+}

@@ -40,8 +40,8 @@ use simulation::coverage::Coverage;
 use simulation::play::{Start, play};
 use simulation::script::history;
 use simulation::shrink::shrink;
+use stint_checkers::table;
 use stint_core::Status;
-use stint_promises::table;
 
 /// Enough seeds to cover every path in a few seconds.
 const SEEDS: u64 = 600;

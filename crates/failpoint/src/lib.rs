@@ -2,7 +2,7 @@
 //!
 //! A failpoint is one expression, `failpoint!("crate::step::moment")`. It evaluates to `Ok` unless a test
 //! injects an error, which the surrounding code handles. Without the `failpoints` feature it is the constant
-//! `Ok(())`, and not even its name is in the binary. Start at [`failpoint!`]. `tests/failpoints` lists all
+//! `Ok(())`, and not even its name is in the binary. Start at [`failpoint!`]. `tests/faults/failpoints` lists all
 //! failpoints and triggers each one.
 #![deny(missing_docs)]
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use http::{Method, StatusCode};
 use serde_json::Value;
+use stint_checkers::{FinalJob, KEY};
 use stint_core::JobId;
-use stint_promises::{FinalJob, KEY};
 
 use crate::client::{ask, instant};
 use crate::replica::{CRONS, Outcome};

@@ -7,8 +7,8 @@ use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
+use stint_checkers::{Answer, Ask, Call, JobResponse, KEY};
 use stint_core::{JobId, Timestamp};
-use stint_promises::{Answer, Ask, Call, JobResponse, KEY};
 use turmoil::net::TcpStream;
 
 use crate::replica::{ACTION, CAPACITY, CLIENTS, CRONS};

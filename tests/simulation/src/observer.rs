@@ -5,9 +5,9 @@ use std::fmt::{self, Debug, Write as _};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use stint_checkers::{Entry, JobSnapshot, Sizes, difference};
 use stint_consensus as consensus;
 use stint_core::{Job, JobId, State};
-use stint_promises::{Entry, JobSnapshot, Sizes, difference};
 
 use crate::replica::HighestApplied;
 use crate::trace::{Trace, brief, now};

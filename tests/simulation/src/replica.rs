@@ -9,13 +9,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use prost::Message as _;
+use stint_checkers::Run;
 use stint_consensus::{
     Config, JoinConfig, LogRetention, Member, Replica, Timing, WallClock, join_via,
 };
 use stint_core::{Attempt, Job, WorkerId};
 use stint_dispatch::Dispatcher;
 use stint_gateway::Gateway;
-use stint_promises::Run;
 use stint_proto::log::v1 as pb;
 use stint_storage::{Identity, Store};
 use stint_tls::BoundListener;

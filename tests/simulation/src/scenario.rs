@@ -108,7 +108,7 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
     );
     step_through(plan, &mut sim, &mut injector, &mut remote_workers, &trace)?;
     drop(sim);
-    let wrong = stint_promises::judge(&trace.seen(), &stint_promises::ALL);
+    let wrong = stint_checkers::judge(&trace.seen(), &stint_checkers::ALL);
     for what in wrong {
         trace.violation(what);
     }

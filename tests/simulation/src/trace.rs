@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
+use stint_checkers::History;
 use stint_core::Event;
-use stint_promises::History;
 
 use crate::fault::KINDS;
 

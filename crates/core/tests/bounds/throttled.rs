@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use stint_checkers::{Entry, Limits, PendingNotifications};
 use stint_core::{
     ActionLimits, ActionOffer, Command, DeclaredChange, Event, Finished, Incarnation, Job, JobSpec,
     KeyPart, Limit, NewJob, Occasion, PerKey, Policy, Priority, Rate, Registration, Rule, RuleKey,
     Span, WaitReason,
 };
-use stint_promises::{Entry, Limits, PendingNotifications};
 
 use super::cluster::{ACTION, Cluster, amounts, exit, new_job, number, registration, worker};
 use super::rules::{action, by, nonzero, notify_rule, put};

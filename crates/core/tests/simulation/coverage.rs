@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Write};
 
+use stint_checkers::table;
 use stint_core::{
     Command, Event, ExitCause, Job, Outcome, Refusal, Reply, Status, TickOutcome, WaitReason,
 };
-use stint_promises::table;
 
 #[derive(Debug, Default)]
 pub(crate) struct Coverage {

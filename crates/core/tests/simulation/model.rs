@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use stint_checkers::table;
 use stint_core::{
     CapacityMap, Command, DefaultedField, DefaultedFields, Ending, Event, Job, JobId, JobSpec,
     LazyExtra, LeaseId, Names, NewJob, Outcome, Parts, Policy, QueuePause, Refusal, Reply,
     RetryChain, Status, Timestamp, Worker, limits,
 };
-use stint_promises::table;
 
 use self::configuration::Configuration;
 use self::declared::Declared;

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stint_checkers::table::Statuses;
+use stint_checkers::{Capacities, Entry, JobSnapshot, Leases, check_jobs};
 use stint_core::{
     Command, CronKey, Event, Generation, Job, JobId, Level, Outcome, State, Status, Timestamp,
     WorkerStatus,
 };
-use stint_promises::table::Statuses;
-use stint_promises::{Capacities, Entry, JobSnapshot, Leases, check_jobs};
 
 /// Observes a history from its start.
 #[derive(Default)]

@@ -1,0 +1,64 @@
+"""Runs the tests of the page, in their order: main.py STINT SHOTS WORK [words of tests to run]."""
+
+import pathlib
+import sys
+import time
+import traceback
+
+import attention
+import declarations
+import operations
+import forgery
+import forms
+import lists
+import logs
+import failover
+import remote_workers
+import roles_and_layout
+import performance
+from browser import Browser, Chromium
+from cluster import Cluster, until
+
+TESTS = [*attention.FIRST, *roles_and_layout.TESTS, *lists.TESTS, *forms.TESTS, *declarations.TESTS, *operations.TESTS, *logs.TESTS, *forgery.TESTS, *performance.TESTS, *failover.TESTS, *remote_workers.TESTS, *operations.LAST]
+
+
+def main():
+    stint, shots, work, *words = sys.argv[1:]
+    cluster = Cluster(stint, work)
+    failed = []
+    chromium = None
+    try:
+        secrets = {"admin": cluster.admin}
+        for role in ("viewer", "operator"):
+            secrets[role] = cluster.give(role, role)["secret"]
+        cluster.secrets = secrets
+        chromium = Chromium(pathlib.Path(shots), cluster.host)
+        until("the newest feature level", lambda: (it := cluster.call("GET", "/meta/cluster_status"))["featureLevel"] == it["newestFeatureLevel"])
+        for test in TESTS:
+            name = test.__name__
+            if words and not any(word in name for word in words):
+                continue
+            browser, began = Browser(chromium), time.monotonic()
+            try:
+                test(cluster, browser)
+                problems = browser.problems()
+                assert not problems, f"the console says {problems}"
+                print(f"ok      {name}  ({time.monotonic() - began:.1f} s)", flush=True)
+            except Exception:
+                browser.shot(f"failed-{name}")
+                failed.append(f"{name}\n{traceback.format_exc()[-1500:]}")
+                print(f"FAILED  {name}\n{traceback.format_exc()}\nat {browser.path()}:\n{browser.text()[:1500]}", flush=True)
+            finally:
+                browser.quit()
+    finally:
+        if chromium:
+            chromium.quit()
+        if failed:
+            for i in range(3):
+                print(cluster.tail(i))
+        cluster.stop()
+    if failed:
+        sys.exit("".join(f"failed: {it}" for it in failed))
+
+
+main()

@@ -1,0 +1,133 @@
+//! When the clocks of a majority jump together, cluster time follows them, and every tick is still accounted
+//! for.
+
+use serde_json::{Value, json};
+
+use super::counted::{check_counters, ticks_of};
+use super::plan;
+use super::recorder::TickRecorder;
+use super::{faults, verdict};
+use crate::support::records::{ms_of, now_ms};
+use crate::support::{Cluster, Options, http, wait_for};
+
+/// Size of the jump in seconds, chosen so that cluster time can be seen to stand still and then resume.
+const AHEAD: i64 = 35;
+
+/// Maximum number of missed ticks that a cron catches up on.
+const CAUGHT_UP_MAX: u64 = 1_000;
+
+fn set_clocks(cluster: &Cluster, replicas: [usize; 2], off_seconds: i64) {
+    for i in replicas {
+        cluster.hosts().set_clock(i, off_seconds);
+    }
+}
+
+/// Waits until a tick was decided at or after this cluster time.
+fn wait_for_log_time(recorder: &TickRecorder, at_ms: u64) {
+    wait_for("cluster time to advance", || {
+        let latest = recorder.events().iter().map(|event| event.record.at.as_ms()).max();
+        if latest >= Some(at_ms) { Ok(()) } else { Err((latest, at_ms)) }
+    });
+}
+
+#[test]
+#[ignore = "takes 90 s; needs root, libfaketime and iproute2; run by .ci/run"]
+fn each_tick_is_accounted_for_when_most_clocks_jump() {
+    let out = tempfile::TempDir::new().expect("no temp dir");
+    let crons = plan::crons();
+    let mut cluster = Cluster::start(&Options {
+        actions: Box::leak(plan::actions(&crons, out.path()).into_boxed_str()),
+        lease_ttl: "5s",
+        has_hosts: true,
+        ..Options::default()
+    });
+    let recorder = TickRecorder::watch(&cluster.addresses());
+    let put: Vec<_> = crons.iter().map(|cron| cron.put(&cluster)).collect();
+    faults::sleep_seconds(4);
+
+    set_clocks(&cluster, [0, 1], AHEAD);
+    let ahead_ms = u64::try_from(AHEAD * 1_000).expect("out of range");
+    wait_for_log_time(&recorder, now_ms() + ahead_ms);
+    faults::sleep_seconds(4);
+    set_clocks(&cluster, [0, 1], 0);
+    // Replicas compare their clocks every two seconds.
+    faults::sleep_seconds(5);
+    let latest =
+        || recorder.events().iter().map(|event| event.record.at.as_ms()).max().unwrap_or(0);
+    let peak_ms = latest();
+    // Now set a majority behind and change the leader. Cluster time must stand still, never go back.
+    set_clocks(&cluster, [1, 2], -AHEAD);
+    let leader = cluster.leader();
+    cluster.kill(leader);
+    faults::sleep_seconds(4);
+    cluster.spawn(leader);
+    set_clocks(&cluster, [1, 2], 0);
+    cluster.wait_until_healthy();
+    let (latest_ms, end_ms) = (latest(), peak_ms.max(now_ms() + 1_000));
+    assert!(latest_ms <= end_ms, "cluster time advanced to {latest_ms}, beyond {end_ms}");
+    wait_for_log_time(&recorder, peak_ms + 5_000);
+
+    let verdict = verdict::verify(&cluster, &put, recorder, out.path(), ahead_ms + 1_000);
+    assert!(verdict.skipped.contains_key("missed"), "{:?}", verdict.skipped);
+    let has_seen = |what| (0..3).any(|i| cluster.log(i).contains(what));
+    assert!(has_seen("differs from cluster time"), "no clock skew was detected");
+}
+
+/// Retries a request until it returns this status.
+fn send(status: u16, send: impl Fn() -> Result<http::Response, String>) -> Value {
+    wait_for("the expected status", || {
+        let response = send()?;
+        if response.status == status { Ok(response.json()) } else { Err(format!("{response:?}")) }
+    })
+}
+
+fn cron(cluster: &Cluster, name: &str) -> Value {
+    send(200, || cluster.get(0, &format!("/api/v0/crons/{name}")))
+}
+
+#[test]
+#[ignore = "needs root, libfaketime and iproute2; run by .ci/run"]
+fn ticks_lost_to_a_clock_jump_follow_the_missed_policy() {
+    let names = ["skip", "one", "all"];
+    let action = |name| format!("[actions.{name}]\ncommand = [\"true\"]\n");
+    let cluster = Cluster::start(&Options {
+        actions: Box::leak(names.map(action).concat().into_boxed_str()),
+        has_hosts: true,
+        lease_ttl: "2s",
+        ..Options::default()
+    });
+    for name in names {
+        // No worker has this capacity, because only the ticks matter.
+        let cron = json!({ "action": name, "schedule": "* * * * * *", "missed": name, "capacityMap": { "none": 1 } });
+        send(202, || cluster.post(0, "/api/v0/crons", &cron.to_string()));
+    }
+    wait_for("two ticks of each cron", || {
+        let all = names.map(|name| cron(&cluster, name)["fired"].as_u64());
+        if all.iter().all(|fired| *fired >= Some(2)) { Ok(()) } else { Err(all) }
+    });
+    // Two hours have more ticks than the catch-up limit.
+    let leap_seconds = 7_200;
+    set_clocks(&cluster, [1, 2], leap_seconds);
+    let leap = u64::try_from(leap_seconds).expect("out of range");
+    let after_ms = now_ms() + leap * 1_000;
+    for name in names {
+        wait_for(&format!("{name}: ticks after the leap"), || {
+            let cron = cron(&cluster, name);
+            let last = cron["lastTick"].as_str().map(ms_of);
+            if last >= Some(after_ms) { Ok(()) } else { Err(cron) }
+        });
+        send(202, || cluster.post(0, &format!("/api/v0/crons/{name}/pause"), ""));
+    }
+    // The default window is 10 s. Ticks that are later than that count as missed.
+    for (name, reason, caught_up) in
+        [("skip", "missed", 0), ("one", "missed", 0), ("all", "too_many", CAUGHT_UP_MAX)]
+    {
+        let cron = cron(&cluster, name);
+        // Every second was a tick, and each has exactly one outcome.
+        let ticks = ticks_of(&cluster, &cron).expect("no list");
+        let first = ticks.first().copied().expect("no job");
+        assert_eq!(check_counters(&cron, first, &ticks), Ok(()), "{cron}");
+        let in_leap = cron["skipped"][reason].as_u64().unwrap_or(0) + caught_up;
+        assert!(in_leap + 60 >= leap, "only {in_leap} ticks were missed: {cron}");
+    }
+}

@@ -1,0 +1,111 @@
+//! The `stint cron` commands, from scripts and from an interactive terminal.
+
+use std::io::{Read as _, Write as _};
+
+use pty_process::blocking::Command;
+
+use crate::support::program::{STINT, stint};
+use crate::support::{Cluster, Options, wait_for};
+
+const ACTIONS: &str =
+    "[actions.say]\ncommand = [\"sh\", \"-c\", \"echo said; exit $1\", \"--\", \"{param:CODE}\"]\n";
+
+/// Runs a command on a terminal and types `answer`. Returns the terminal's output and the exit code.
+fn run_on_terminal(args: &[&str], response: &str) -> (String, Option<i32>) {
+    let (mut pty, pts) = pty_process::blocking::open().expect("no pty");
+    let mut child = Command::new(STINT).args(args).spawn(pts).expect("spawn failed");
+    pty.write_all(response.as_bytes()).expect("I/O error");
+    let mut shown = Vec::new();
+    // Reading fails when the last process closes the terminal.
+    drop(pty.read_to_end(&mut shown));
+    let code = child.wait().expect("wait failed").code();
+    (String::from_utf8_lossy(&shown).into_owned(), code)
+}
+
+#[test]
+fn changing_a_cron_prompts_only_on_a_terminal() {
+    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    let addresses = cluster.addresses();
+    let with = |args: &[&'static str]| [&["--address", addresses.as_str()], args].concat();
+    let schedule = || stint(&with(&["cron", "get", "noop"])).out;
+    let first = stint(&with(&["cron", "set", "noop", "0 3 * * *", "--overlap", "skip"]));
+    assert_eq!((first.code, first.err.as_str()), (Some(0), ""), "{first:?}");
+
+    let change = with(&["cron", "set", "noop", "0 4 * * *"]);
+    let (shown, code) = run_on_terminal(&change, "no\n");
+    assert!(shown.contains("overlap: skip becomes allow"), "{shown}");
+    assert_eq!(code, Some(1), "{shown}");
+    assert!(schedule().contains("0 3 * * *"), "{}", schedule());
+    let (shown, code) = run_on_terminal(&change, "yes\n");
+    assert_eq!(code, Some(0), "{shown}");
+    assert!(schedule().contains("0 4 * * *"), "{}", schedule());
+    // An unchanged cron needs no confirmation.
+    let (shown, code) = run_on_terminal(&change, "");
+    assert!(shown.contains("this cron already"), "{shown}");
+    assert_eq!(code, Some(0), "{shown}");
+
+    let script = stint(&with(&["cron", "set", "noop", "0 5 * * *", "--tz", "Asia/Tokyo"]));
+    assert_eq!(script.code, Some(0), "{script:?}");
+    assert!(script.err.contains("schedule: 0 4 * * * becomes 0 5 * * *"), "{script:?}");
+    assert!(script.err.contains("time zone: UTC becomes Asia/Tokyo"), "{script:?}");
+}
+
+#[test]
+fn crons_show_the_status_of_their_last_run() {
+    let cluster = Cluster::start(&Options { replicas: 1, actions: ACTIONS, ..Options::default() });
+    let addresses = cluster.addresses();
+    let run = |args: &[&str]| {
+        let run = stint(&[&["--address", addresses.as_str()], args].concat());
+        assert_eq!(run.code, Some(0), "{args:?}: {run:?}");
+        run.out
+    };
+    for (code, status) in [("0", "done"), ("3", "error")] {
+        let parameter = format!("CODE={code}");
+        run(&["cron", "set", "say", "* * * * * *", "-p", &parameter]);
+        for call in ["list", "get", "history"] {
+            wait_for("a finished run", || {
+                let args =
+                    if call == "list" { vec!["cron", call] } else { vec!["cron", call, "say"] };
+                let shown = run(&args);
+                if shown.contains(status) { Ok(()) } else { Err(shown) }
+            });
+        }
+    }
+    let followed = stint(&["--address", &addresses, "cron", "run", "say", "--follow"]);
+    assert_eq!((followed.code, followed.out.as_str()), (Some(1), "said\n"), "{followed:?}");
+
+    // British Columbia has been on permanent summer time since 2026.
+    let next = run(&["cron", "next", "0 9 * * MON#1", "-n", "12", "--tz", "America/Vancouver"]);
+    let ticks: Vec<_> = next.lines().filter(|line| line.ends_with("T16:00:00Z")).collect();
+    assert_eq!(ticks.len(), 12, "{next}");
+}
+
+#[test]
+fn an_action_can_have_several_named_crons() {
+    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    let addresses = cluster.addresses();
+    let run = |args: &[&str]| {
+        let run = stint(&[&["--address", addresses.as_str(), "cron"], args].concat());
+        assert_eq!(run.code, Some(0), "{run:?}");
+        run.out
+    };
+    run(&["set", "noop", "0 3 * * *"]);
+    wait_for("the cluster to support named crons", || {
+        let set = ["--address", &addresses, "cron", "set", "noop", "0 9 * * MON"];
+        let run = stint(&[&set[..], &["--name", "weekly", "--paused"]].concat());
+        if run.code == Some(0) { Ok(()) } else { Err(format!("{run:?}")) }
+    });
+    let list = run(&["list"]);
+    let lines: Vec<_> = list.lines().map(str::to_owned).collect();
+    assert!(
+        matches!(lines.as_slice(), [.., first, weekly]
+        if first.contains("0 3 * * *") && weekly.contains("weekly") && weekly.contains("paused")),
+        "{list}"
+    );
+    assert!(run(&["resume", "noop", "--name", "weekly"]).contains("weekly"));
+    run(&["run", "noop", "--name", "weekly"]);
+    run(&["next", "noop", "--name", "weekly", "-n", "1"]);
+    run(&["history", "noop", "--name", "weekly"]);
+    run(&["delete", "noop", "--name", "weekly"]);
+    assert!(run(&["get", "noop"]).contains("0 3 * * *"), "the unnamed cron should remain");
+}

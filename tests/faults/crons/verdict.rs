@@ -1,0 +1,155 @@
+//! Compares the due ticks with the cluster's tick events, its jobs and the files that those jobs wrote.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use serde_json::Value;
+use stint_checkers::{ObservedCron, TickJob};
+use stint_core::{JobId, TickOutcome, TickRecord, Timestamp};
+
+use super::plan::CreatedCron;
+use super::recorder::{TickEvent, TickRecorder};
+use crate::support::cluster::Cluster;
+use crate::support::records::{id, id_of, now_ms, time};
+use crate::support::wait_for;
+
+/// The statuses of unfinished jobs.
+const LIVE: &str = "waiting,running,cancel_request,worker_dead,worker_shutdown,worker_resurrection";
+
+/// A summary of the checked ticks.
+pub(crate) struct Verdict {
+    /// The number of skipped ticks by reason.
+    pub(crate) skipped: BTreeMap<String, u64>,
+    /// The decision delay of each tick that created a job, in milliseconds.
+    pub(crate) late_ms: Vec<u64>,
+}
+
+/// Waits until all ticks so far are decided and their jobs have finished, then checks them. `ahead_ms` is how
+/// far the majority's clocks were ever ahead of the test's clock.
+pub(crate) fn verify(
+    cluster: &Cluster,
+    crons: &[CreatedCron],
+    recorder: TickRecorder,
+    out: &Path,
+    ahead_ms: u64,
+) -> Verdict {
+    let end_ms = now_ms();
+    for put in crons {
+        let Some(last) = put.due(end_ms).last().copied() else { continue };
+        wait_for(&format!("{}: its ticks to be decided", put.action), || {
+            let latest =
+                records_of(&recorder.events(), put).map(|record| record.last.as_ms()).max();
+            if latest >= Some(last) { Ok(()) } else { Err((latest, last)) }
+        });
+    }
+    wait_for("the jobs of these ticks to finish", || {
+        let jobs = cluster.list(0, &format!("status={LIVE}"))?;
+        let until = Some(Timestamp::from_ms(end_ms));
+        let left = jobs.iter().filter(|job| time(&job["cronTick"]) <= until).count();
+        if left == 0 { Ok(()) } else { Err(format!("{left} are unfinished")) }
+    });
+    let ticks = recorder.events();
+    recorder.end();
+    let mut errors = Vec::new();
+    let report = &mut |what| errors.push(what);
+    let (mut decided, mut started) = (Vec::new(), Vec::new());
+    let (mut due, mut skipped) = (0, BTreeMap::<String, u64>::new());
+    for put in crons {
+        due += put.due(end_ms).len();
+        // The crons keep firing. Read the runs before the jobs, so that every run has its job.
+        let runs = runs_of(out, &put.action);
+        let mut found = ObservedCron {
+            sequence: put.sequence(),
+            window_ms: put.window_ms,
+            records: records_of(&ticks, put).collect(),
+            jobs: jobs_of(cluster, put, &runs),
+            runs,
+        };
+        for record in &found.records {
+            let due_ms = record.first.as_ms() + put.delay_ms;
+            match record.fate {
+                TickOutcome::Fired(job) => {
+                    decided.push(record.at.as_ms().saturating_sub(due_ms));
+                    let first = found.runs.get(&job).and_then(|runs| runs.iter().min());
+                    started.extend(first.map(|first| first.as_ms().saturating_sub(due_ms)));
+                }
+                TickOutcome::Skipped(skip) => {
+                    *skipped.entry(skip.reason.name().to_owned()).or_default() += record.count;
+                }
+            }
+        }
+        found.check(Timestamp::from_ms(end_ms), ahead_ms, report);
+        for i in 0..cluster.replicas.len() {
+            let cron = wait_for("a cron", || {
+                let reply = cluster.get(i, &format!("/api/v0/crons/{}", put.action))?;
+                if reply.status == 200 { Ok(reply.json()) } else { Err(format!("{reply:?}")) }
+            });
+            put.sequence().check_next(time(&cron["lastTick"]), time(&cron["nextRun"]), report);
+        }
+    }
+    let (fired, late) = (decided.len(), quantiles(&mut decided));
+    #[expect(clippy::print_stderr, reason = "a long test prints a summary")]
+    {
+        eprintln!(
+            "{due} ticks were due, {fired} became jobs, {skipped:?} were skipped; {} are wrong\n\
+             decided late by: {late}\nstarted late by: {}",
+            errors.len(),
+            quantiles(&mut started)
+        );
+    }
+    let shown: Vec<_> = errors.iter().take(40).map(String::as_str).collect();
+    assert!(errors.is_empty(), "{} ticks are wrong:\n{}", errors.len(), shown.join("\n"));
+    assert!(fired > 0 && due > 0, "nothing was tested");
+    Verdict { skipped, late_ms: decided }
+}
+
+fn records_of(ticks: &[TickEvent], put: &CreatedCron) -> impl Iterator<Item = TickRecord> {
+    ticks.iter().filter(|event| event.action == put.action).map(|event| event.record)
+}
+
+/// Returns the jobs of a cron's action, once the replica knows the job of every run.
+fn jobs_of(
+    cluster: &Cluster,
+    put: &CreatedCron,
+    runs: &BTreeMap<JobId, Vec<Timestamp>>,
+) -> BTreeMap<JobId, TickJob> {
+    let jobs = wait_for("the jobs of all runs", || {
+        let jobs = cluster.list(0, &format!("action={}", put.action))?;
+        match runs.keys().find(|run| jobs.iter().all(|job| id_of(job) != **run)) {
+            Some(run) => Err(format!("job {run} ran but does not exist")),
+            None => Ok(jobs),
+        }
+    });
+    let of = |job: &Value| TickJob {
+        is_own: job["retryFromID"] == job["id"] && job["cronID"] == put.id.as_str(),
+        tick: time(&job["cronTick"]),
+        ended: time(&job["lastUpdated"])
+            .filter(|_| !LIVE.split(',').any(|live| job["status"] == live)),
+        is_done: job["status"] == "done",
+        attempts: usize::try_from(job["attempt"].as_u64().unwrap_or(0)).unwrap_or(0),
+    };
+    jobs.iter().map(|job| (id_of(job), of(job))).collect()
+}
+
+/// Reads the start time of every run of this action from the trace files.
+fn runs_of(out: &Path, action: &str) -> BTreeMap<JobId, Vec<Timestamp>> {
+    let files = fs::read_dir(out).expect("I/O error");
+    let own = files.filter_map(|file| {
+        let file = file.expect("I/O error");
+        let name = file.file_name().to_string_lossy().into_owned();
+        let job = name.strip_prefix(action)?.strip_prefix('.')?;
+        let text = fs::read_to_string(file.path()).expect("I/O error");
+        let times = text.lines().map(|line| line.parse().expect("invalid number"));
+        Some((id(job), times.map(Timestamp::from_ms).collect()))
+    });
+    own.collect()
+}
+
+fn quantiles(all: &mut [u64]) -> String {
+    all.sort_unstable();
+    let at = |percent: usize| {
+        all.get((all.len() * percent / 100).min(all.len().saturating_sub(1))).copied().unwrap_or(0)
+    };
+    format!("p50 {} ms, p99 {} ms, at most {} ms", at(50), at(99), at(100))
+}

@@ -1,0 +1,38 @@
+//! Disaster recovery: taking backups, restoring them and repairing a cluster from a surviving replica.
+
+mod backup;
+mod damaged;
+mod memory;
+mod repair;
+mod rollback;
+mod state;
+
+use std::path::Path;
+
+use crate::support::{Cluster, Options};
+
+/// Options for a cluster that requires tokens, with an action that prints and one that runs for a long time.
+fn options() -> Options {
+    Options {
+        requires_token: true,
+        capacity: "{ slot = 4 }",
+        actions: "[actions.say]\ncommand = [\"seq\", \"1\", \"{param:LINES}\"]\n\
+                  parameters.LINES = { default = \"3\" }\n\
+                  [actions.long]\ncommand = [\"sleep\", \"3600\"]\n",
+        ..Options::default()
+    }
+}
+
+fn text(path: &Path) -> &str {
+    path.to_str().expect("invalid path")
+}
+
+/// Takes a backup with the CLI.
+fn back_up(cluster: &Cluster, file: &Path) {
+    let addresses = cluster.addresses();
+    let mut args = vec!["--address", &addresses, "backup", text(file)];
+    args.extend(cluster.admin.iter().flat_map(|token| ["--token", token]));
+    let run = crate::support::program::stint(&args);
+    assert_eq!(run.code, Some(0), "{run:?}");
+    assert!(run.out.contains("all checksums match"), "{run:?}");
+}

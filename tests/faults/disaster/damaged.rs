@@ -1,0 +1,95 @@
+//! `stint restore` validates the whole backup before it writes anything, and rejects unusable input.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::{back_up, options, text};
+use crate::support::program::stint;
+use crate::support::{Cluster, Options};
+
+/// Returns a cluster, a backup of it, and a configuration for restoring that backup.
+fn backup() -> (Cluster, PathBuf, PathBuf) {
+    let cluster = Cluster::start(&Options { replicas: 1, ..options() });
+    let job = cluster.submit(0, r#"{"action":"say","parameters":{"LINES":"5000"}}"#);
+    cluster.wait_for_status(0, &job, "done");
+    let file = cluster.dir().join("stint.backup");
+    back_up(&cluster, &file);
+    let config = fs::read_to_string(&cluster.replicas[0].config).expect("config I/O failed");
+    let (data_dir, new) = (cluster.replicas[0].data_dir.display().to_string(), "new");
+    let config = config.replace(&data_dir, &format!("{}/{new}", cluster.dir().display()));
+    let config = config.replace("000102030405060708090a0b0c0d0e0f", &"ab".repeat(16));
+    let path = cluster.dir().join("new.toml");
+    fs::write(&path, config).expect("config I/O failed");
+    (cluster, file, path)
+}
+
+/// Asserts that a restore fails without creating a data directory, and returns its stderr.
+fn refused(config: &Path, file: &Path) -> String {
+    let run = stint(&["restore", "--config", text(config), text(file)]);
+    assert_eq!(run.code, Some(1), "{run:?}");
+    assert!(!config.with_file_name("new").join("format.toml").exists(), "{run:?}");
+    run.err
+}
+
+#[test]
+fn damaged_or_newer_backup_is_rejected_before_writing() {
+    let (cluster, file, config) = backup();
+    let whole = fs::read(&file).expect("I/O error");
+    let other = cluster.dir().join("other");
+    let mut flipped = whole.clone();
+    let middle = whole.len() / 2;
+    flipped[middle] ^= 1;
+    let mut newer = b"STINTBAK\x63\0\0\0".to_vec();
+    // Give the header for format 99 a valid checksum, so that only the format is wrong.
+    newer.extend_from_slice(&crc32fast::hash(&newer).to_le_bytes());
+    newer.extend_from_slice(&whole[16..]);
+    for (bytes, words) in [
+        (flipped, "does not match its checksum"),
+        (whole[..whole.len() - 1].to_vec(), "truncated"),
+        (whole[..middle].to_vec(), "truncated"),
+        (newer, "format 99, newer than 1"),
+        (b"no backup at all".to_vec(), "is not a stint backup"),
+    ] {
+        fs::write(&other, bytes).expect("I/O error");
+        let output = refused(&config, &other);
+        assert!(output.contains(words), "{output}");
+        assert!(!config.with_file_name("new").exists(), "no directory should be created");
+    }
+    let output = refused(&config, &cluster.dir().join("nowhere"));
+    assert!(output.contains("No such file"), "{output}");
+}
+
+#[test]
+fn restore_rejects_a_used_directory_or_the_old_id() {
+    let (cluster, file, config) = backup();
+    let dir = config.with_file_name("new");
+    fs::create_dir(&dir).expect("I/O error");
+    fs::write(dir.join("notes.txt"), "mine").expect("I/O error");
+    let output = refused(&config, &file);
+    assert!(output.contains("not empty") && output.contains("notes.txt"), "{output}");
+    fs::remove_file(dir.join("notes.txt")).expect("I/O error");
+
+    let same = fs::read_to_string(&config).expect("config I/O failed");
+    let same = same.replace(&"ab".repeat(16), "000102030405060708090a0b0c0d0e0f");
+    let same_config = cluster.dir().join("same.toml");
+    fs::write(&same_config, same).expect("config I/O failed");
+    let output = refused(&same_config, &file);
+    assert!(output.contains("put a new id"), "{output}");
+
+    // An empty directory is accepted, because it may be a mount point.
+    let run = stint(&["restore", "--config", text(&config), text(&file)]);
+    assert_eq!(run.code, Some(0), "{run:?}");
+    let output = stint(&["restore", "--config", text(&config), text(&file)]).err;
+    assert!(output.contains("not empty"), "{output}");
+}
+
+#[test]
+fn backup_never_overwrites_a_file() {
+    let (cluster, file, _) = backup();
+    let before = fs::read(&file).expect("I/O error");
+    let (addresses, token) = (cluster.addresses(), cluster.admin.clone().expect("no token"));
+    let run = stint(&["--address", &addresses, "--token", &token, "backup", text(&file)]);
+    assert_eq!(run.code, Some(1), "{run:?}");
+    assert!(run.err.contains("file already exists"), "{run:?}");
+    assert_eq!(fs::read(&file).expect("I/O error"), before);
+}

@@ -1,0 +1,130 @@
+//! Backing up and restoring gigabytes takes a bounded amount of memory.
+
+use std::fs;
+use std::process::{Child, Command, Stdio};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::text;
+use crate::integration::members::snapshot::fill;
+use crate::support::memory::anonymous_kib;
+use crate::support::program::STINT;
+use crate::support::{Cluster, Options, number};
+
+/// Memory that each process may use above its idle level.
+const ABOVE_IDLE_MIB: u64 = 150;
+
+/// Size of each job's parameters.
+const JOB_KIB: usize = 32;
+
+/// Output size of each printing job, in lines of 1,000 bytes.
+const OUTPUT_MIB: usize = 4;
+
+/// Timeout of each step per 100 MiB, sized for a slow machine.
+const TIMEOUT: Duration = Duration::from_mins(2);
+
+#[test]
+#[ignore = "takes minutes and needs gigabytes of disk; see tests/README.md"]
+#[expect(clippy::print_stderr, reason = "prints the measurements")]
+fn backup_and_restore_use_bounded_memory() {
+    let size_mib: usize = number("STINT_BACKUP_MIB", 1_024);
+    let options = Options {
+        replicas: 1,
+        actions: "[actions.print]\ncommand = [\"sh\", \"-c\", \"yes \\\"$(printf %999s | tr ' ' x)\\\" | head -n 4096\"]\n",
+        ..Options::default()
+    };
+    let cluster = Cluster::start(&options);
+    let memory_mib = |cluster: &Cluster| anonymous_kib(cluster.pid(0)).expect("not running") / 1024;
+    let idle = memory_mib(&cluster);
+    let began = Instant::now();
+    let output_mib = size_mib / 4;
+    let printed: Vec<_> = (0..output_mib.div_ceil(OUTPUT_MIB))
+        .map(|_| cluster.submit(0, r#"{"action":"print"}"#))
+        .collect();
+    let ids = fill(&cluster, (size_mib - output_mib) * 1024 / JOB_KIB, JOB_KIB);
+    for id in &printed {
+        cluster.wait_for_status(0, id, "done");
+    }
+    eprintln!("{size_mib} MiB were written in {:?}; idle is {idle} MiB", began.elapsed());
+
+    let before = memory_mib(&cluster);
+    assert!(before < idle + ABOVE_IDLE_MIB, "the filled replica used {before} MiB");
+    let file = cluster.dir().join("stint.backup");
+    let timeout = TIMEOUT * u32::try_from(1 + size_mib / 100).expect("out of range");
+    let address = &cluster.replicas[0].address;
+    let began = Instant::now();
+    let taking = start(&["backup", "--address", address, text(&file)]);
+    let (client_mib, replica_mib) = peak_memory(taking, Some(cluster.pid(0)), timeout);
+    let bytes = fs::metadata(&file).expect("I/O error").len();
+    eprintln!(
+        "backed up {} MiB in {:?}; peak memory in MiB: client {client_mib}, replica {replica_mib}, up from \
+         {before}",
+        bytes >> 20,
+        began.elapsed()
+    );
+    assert!(
+        bytes >> 20 >= u64::try_from(size_mib).expect("out of range") * 9 / 10,
+        "{bytes} bytes only"
+    );
+    assert!(client_mib < ABOVE_IDLE_MIB, "the client used {client_mib} MiB");
+    assert!(replica_mib < idle + ABOVE_IDLE_MIB, "the replica had {replica_mib} MiB");
+
+    let config = restore_config(&cluster);
+    let began = Instant::now();
+    let restoring = start(&["restore", "--config", text(&config), text(&file)]);
+    let (restore_mib, _) = peak_memory(restoring, None, timeout);
+    eprintln!("restored in {:?}, with at most {restore_mib} MiB", began.elapsed());
+    assert!(restore_mib < ABOVE_IDLE_MIB, "the restore used {restore_mib} MiB");
+
+    // The restored replica uses the same address, so stop the old one first.
+    let mut cluster = cluster;
+    cluster.kill(0);
+    cluster.replicas[0].data_dir = config.with_extension("");
+    cluster.replicas[0].config = config;
+    cluster.spawn(0);
+    cluster.wait_until_healthy();
+    let restored = memory_mib(&cluster);
+    eprintln!("the restored replica has {restored} MiB");
+    assert!(restored < idle + ABOVE_IDLE_MIB, "the restored replica had {restored} MiB");
+    for id in ids.iter().step_by(97) {
+        assert_eq!(cluster.job(0, id)["status"], "done", "{id}");
+    }
+    for id in &printed {
+        assert_eq!(cluster.job(0, id)["lineCount"], 4_096, "{id}");
+    }
+}
+
+/// Writes the configuration of a new cluster at the same address.
+fn restore_config(cluster: &Cluster) -> std::path::PathBuf {
+    let replica = &cluster.replicas[0];
+    let config = fs::read_to_string(&replica.config).expect("config I/O failed");
+    let path = cluster.dir().join("restored.toml");
+    let (from, to) = (replica.data_dir.display(), path.with_extension(""));
+    let config = config.replace(&format!("\"{from}\""), &format!("\"{}\"", to.display()));
+    let config = config.replace("000102030405060708090a0b0c0d0e0f", &"ab".repeat(16));
+    fs::write(&path, config).expect("config I/O failed");
+    path
+}
+
+fn start(args: &[&str]) -> Child {
+    let mut command = Command::new(STINT);
+    command.args(args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::inherit());
+    command.spawn().expect("spawn failed")
+}
+
+/// Waits for `child` to exit, and returns its peak memory and that of the process `other`.
+fn peak_memory(mut child: Child, other: Option<u32>, timeout: Duration) -> (u64, u64) {
+    let began = Instant::now();
+    let (mut peak, mut other_peak) = (0, 0);
+    loop {
+        peak = peak.max(anonymous_kib(child.id()).unwrap_or(0) / 1024);
+        other_peak =
+            other_peak.max(other.map_or(0, |pid| anonymous_kib(pid).expect("not running") / 1024));
+        if let Some(status) = child.try_wait().expect("wait failed") {
+            assert!(status.success(), "{status}");
+            return (peak, other_peak);
+        }
+        assert!(began.elapsed() < timeout, "the process did not exit in time");
+        thread::sleep(Duration::from_millis(20));
+    }
+}

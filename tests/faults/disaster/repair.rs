@@ -1,0 +1,154 @@
+//! After two of three replicas are lost for good, the survivor continues once an operator confirms the
+//! repair.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
+
+use super::{options, text};
+use crate::support::program::{stint, stint_with_stdin};
+use crate::support::{Cluster, wait_for};
+
+/// Returns a stopped cluster and a finished job. Replica 0 is up to date, replica 1 has older data and
+/// replica 2 has none.
+fn broken_cluster() -> (Cluster, String) {
+    let mut cluster = Cluster::start(&options());
+    cluster.kill(1);
+    let done = cluster.submit(0, r#"{"action":"say"}"#);
+    cluster.wait_for_status(0, &done, "done");
+    cluster.kill(0);
+    cluster.kill(2);
+    fs::remove_dir_all(&cluster.replicas[2].data_dir).expect("I/O error");
+    (cluster, done)
+}
+
+/// Extracts the last log index from the output of `stint repair --look`.
+fn last_entry(output: &str) -> String {
+    let (_, rest) = output.split_once("its last entry is ").expect("no last entry");
+    rest.split(' ').next().expect("no index").to_owned()
+}
+
+#[test]
+fn lone_survivor_continues_only_after_a_repair() {
+    let (mut cluster, done) = broken_cluster();
+    let config = cluster.replicas[0].config.clone();
+    let older = cluster.replicas[1].data_dir.clone();
+
+    let inspected = stint(&["repair", "--look", "--config", text(&config), "--also", text(&older)]);
+    assert_eq!(inspected.code, Some(0), "{inspected:?}");
+    assert!(inspected.out.contains("the newest is the first one listed"), "{inspected:?}");
+    let last = last_entry(&inspected.out);
+
+    // Without the right confirmation, nothing changes.
+    for input in ["", "yes\n", "0\n"] {
+        let run = stint_with_stdin(&["repair", "--config", text(&config)], input);
+        assert_eq!(run.code, Some(1), "{run:?}");
+        assert!(run.out.contains("What may be lost"), "{run:?}");
+        assert!(run.err.contains("nothing was changed"), "{run:?}");
+    }
+    let again = stint(&["repair", "--look", "--config", text(&config)]);
+    assert_eq!(last_entry(&again.out), last, "{again:?}");
+
+    // The other surviving replica is behind.
+    let other = cluster.replicas[1].config.clone();
+    let newest = cluster.replicas[0].data_dir.clone();
+    let run =
+        stint(&["repair", "--config", text(&other), "--also", text(&newest), "--confirm", "1"]);
+    assert_eq!(run.code, Some(1), "{run:?}");
+    assert!(run.err.contains("has newer entries: repair that one"), "{run:?}");
+
+    let run = stint_with_stdin(&["repair", "--config", text(&config)], &format!("{last}\n"));
+    assert_eq!(run.code, Some(0), "{run:?}");
+    let copies = fs::read_dir(cluster.dir()).expect("I/O error").filter_map(Result::ok);
+    let copies: Vec<_> = copies
+        .filter(|entry| entry.file_name().to_string_lossy().contains("before-repair"))
+        .collect();
+    assert_eq!(copies.len(), 1, "{copies:?}");
+    for name in ["log/0000000001.seg", "state.redb", "format.toml"] {
+        assert!(copies[0].path().join(name).is_file(), "{name} in {copies:?}");
+    }
+    let mode = copies[0].metadata().expect("I/O error").permissions().mode();
+    assert_eq!(mode & 0o777, 0o700, "the copy must be private");
+
+    cluster.spawn(0);
+    cluster.wait_until_healthy();
+    assert_eq!(cluster.job(0, &done)["status"], "done");
+    let job = cluster.submit(0, r#"{"action":"say"}"#);
+    cluster.wait_for_status(0, &job, "done");
+    let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
+    assert_eq!(status["members"].as_array().map(Vec::len), Some(1), "{status}");
+
+    // A lost replica that returns with its old data is rejected.
+    cluster.spawn(1);
+    wait_for("the returning replica to be rejected", || {
+        let log = cluster.log(1);
+        if log.contains("another cluster") { Ok(()) } else { Err(log) }
+    });
+    let job = cluster.submit(0, r#"{"action":"say"}"#);
+    cluster.wait_for_status(0, &job, "done");
+    let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
+    assert_eq!(status["leaderID"], cluster.replicas[0].id.as_str(), "{status}");
+
+    cluster.kill(0);
+    cluster.spawn(0);
+    wait_for("the replica to serve after a restart", || {
+        let response = cluster.get(0, &format!("/api/v0/jobs/{job}"))?;
+        if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
+    });
+
+    // New replicas join with the original cluster ID. After that, the cluster can lose the survivor.
+    let one = cluster.add_replica(0, 4, &options());
+    let other = cluster.add_replica(one, 5, &options());
+    cluster.kill(0);
+    cluster.wait_for_status(other, &done, "done");
+    let job = cluster.submit(one, r#"{"action":"say"}"#);
+    cluster.wait_for_status(other, &job, "done");
+}
+
+#[test]
+fn running_replica_cannot_be_repaired() {
+    let cluster = Cluster::start(&options());
+    let run = stint(&["repair", "--look", "--config", text(&cluster.replicas[0].config)]);
+    assert_eq!(run.code, Some(1), "{run:?}");
+    assert!(run.err.contains("in use by another process"), "{run:?}");
+}
+
+#[test]
+fn repair_restarts_runs_under_fresh_leases() {
+    let mut cluster = Cluster::start(&options());
+    let id = cluster.submit(0, r#"{"action":"long","capacityMap":{"slot":1}}"#);
+    let job = cluster.wait_for_status(0, &id, "running");
+    let lease = job["attempts"][0]["lease"].as_u64().expect("no lease");
+    for i in 0..3 {
+        cluster.kill(i);
+    }
+    // Every replica has the job, because it was reported as running.
+    let config = cluster.replicas[0].config.clone();
+    let inspected = stint(&["repair", "--look", "--config", text(&config)]);
+    let last = last_entry(&inspected.out);
+    let repair = ["repair", "--config", text(&config), "--confirm", &last, "--copy-to"];
+    // The copy's destination must exist and be outside the data directory.
+    let inside = cluster.replicas[0].data_dir.join("output");
+    for (destination, why) in
+        [(inside, "inside the data directory"), (PathBuf::from("/not/there"), "No such")]
+    {
+        let run = stint(&[&repair[..], &[text(&destination)]].concat());
+        assert_eq!(run.code, Some(1), "{run:?}");
+        assert!(run.err.contains(why) && run.err.contains("nothing was changed"), "{run:?}");
+    }
+    let destination = tempfile::tempdir().expect("no temp dir");
+    let run = stint(&[&repair[..], &[text(destination.path())]].concat());
+    assert_eq!(run.code, Some(0), "{run:?}");
+    let copies: Vec<_> =
+        fs::read_dir(destination.path()).expect("I/O error").filter_map(Result::ok).collect();
+    assert!(copies.len() == 1 && copies[0].path().join("log").is_dir(), "{copies:?}");
+    cluster.spawn(0);
+    cluster.wait_until_healthy();
+    let job = wait_for("the job to run again", || {
+        let job = cluster.job(0, &id);
+        if job["status"] == "running" && job["attempt"] == 2 { Ok(job) } else { Err(job) }
+    });
+    assert_eq!(job["attempts"][0]["end"], "worker_dead", "{job}");
+    let again = job["attempts"][1]["lease"].as_u64().expect("no lease");
+    assert!(again > lease + (1 << 40), "lease {again} after {lease}");
+}

@@ -1,0 +1,100 @@
+//! An old copy of a replica's disk replaces the current one, or runs alongside it.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use super::{options, text};
+use crate::support::disk::copy;
+use crate::support::program::STINT;
+use crate::support::{Cluster, Options};
+
+/// Stops a replica, copies its data directory, and starts it again.
+fn copy_disk(cluster: &mut Cluster, i: usize) -> PathBuf {
+    assert_eq!(cluster.stop(i), Some(0));
+    let data = &cluster.replicas[i].data_dir;
+    let old_copy = data.with_extension("yesterday");
+    copy(data, &old_copy);
+    cluster.spawn(i);
+    cluster.wait_until_healthy();
+    old_copy
+}
+
+/// Jobs accepted while one replica was down are on two disks. One of those is rolled back, then the other
+/// one's machine is lost. The remaining replicas must still have the jobs.
+#[test]
+fn jobs_survive_a_disk_rollback_and_a_leader_loss() {
+    let mut cluster = Cluster::start(&options());
+    let leader = cluster.leader();
+    let (victim, away) = ((leader + 1) % 3, (leader + 2) % 3);
+    let old_copy = copy_disk(&mut cluster, victim);
+    assert_eq!(cluster.leader(), leader, "the leader should not have changed");
+    cluster.kill(away);
+    let jobs: Vec<_> = (0..20).map(|_| cluster.submit(leader, r#"{"action":"say"}"#)).collect();
+    for job in &jobs {
+        cluster.wait_for_status(victim, job, "done");
+    }
+
+    cluster.kill(victim);
+    copy(&old_copy, &cluster.replicas[victim].data_dir);
+    cluster.spawn(victim);
+    cluster.wait_until_ready(victim);
+    let log = cluster.log(victim);
+    assert!(log.contains("the disk of this replica was rolled back"), "{log}");
+    assert!(!cluster.has_ended(leader), "the leader should keep running: {}", cluster.log(leader));
+
+    cluster.kill(leader);
+    cluster.spawn(away);
+    for job in &jobs {
+        for i in [victim, away] {
+            cluster.wait_for_status(i, job, "done");
+        }
+    }
+    cluster.spawn(leader);
+    cluster.wait_until_healthy();
+}
+
+#[test]
+fn cloned_replica_exits_with_an_error() {
+    run_copy(&options());
+}
+
+#[test]
+fn cloned_tls_replica_exits_with_an_error() {
+    run_copy(&Options { tls: true, ..options() });
+}
+
+/// Simulates cloning a replica's machine to another address.
+fn run_copy(options: &Options) {
+    let mut cluster = Cluster::start(options);
+    let original = (cluster.leader() + 1) % 3;
+    let old_copy = copy_disk(&mut cluster, original);
+    let replica = &cluster.replicas[original];
+    let host = replica.address.strip_suffix(":7400").expect("no port");
+    let elsewhere = format!("{host}9");
+    let config = fs::read_to_string(&replica.config).expect("config I/O failed");
+    let (own, members) = config.split_once("[[cluster.members]]").expect("no members");
+    let own = own.replace(host, &elsewhere);
+    let quoted = |path| format!("{:?}", text(path));
+    let own = own.replace(&quoted(&replica.data_dir), &quoted(&old_copy));
+    let file = cluster.dir().join("twin.toml");
+    fs::write(&file, format!("{own}[[cluster.members]]{members}")).expect("I/O error");
+
+    let mut twin = Command::new(STINT)
+        .args(["serve", "--stop-on-stdin-eof", "--config", text(&file)])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("spawn failed");
+    let id = replica.id.clone();
+    let stdin = twin.stdin.take();
+    let ended = twin.wait_with_output().expect("wait failed");
+    drop(stdin);
+    let output = String::from_utf8_lossy(&ended.stderr).into_owned();
+    assert!(!ended.status.success(), "{output}");
+    assert!(output.contains(&format!("replica {id} runs twice")), "{output}");
+    let job = cluster.submit(original, r#"{"action":"say"}"#);
+    cluster.wait_for_status(original, &job, "done");
+    assert!(!cluster.has_ended(original), "{}", cluster.log(original));
+}

@@ -1,0 +1,67 @@
+//! One replica's state file is damaged while the others work. The command that its error suggests repairs it.
+
+use std::fs::{self, OpenOptions};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use super::{options, text};
+use crate::support::program::stint;
+use crate::support::{Cluster, Options, wait_for};
+
+/// Overwrites all pages of a file except its header.
+fn garble(path: &Path) {
+    let file = OpenOptions::new().write(true).open(path).expect("I/O error");
+    let len = file.metadata().expect("I/O error").len();
+    for offset in (1 << 13..len).step_by(1 << 12) {
+        file.write_all_at(&[0xa5; 1 << 12], offset).expect("page failed");
+    }
+    file.sync_all().expect("I/O error");
+}
+
+#[test]
+fn damaged_state_is_repaired_from_peers() {
+    let mut cluster = Cluster::start(&Options { tls: true, ..options() });
+    let finished = cluster.submit(0, r#"{"action":"say","parameters":{"LINES":"700"}}"#);
+    cluster.wait_for_status(0, &finished, "done");
+    let logs = format!("/api/v0/jobs/{finished}/logs");
+    for is_missing in [false, true] {
+        let i = (cluster.leader() + 1) % 3;
+        let other = (i + 1) % 3;
+        assert_eq!(cluster.stop(i), Some(0));
+        let state = cluster.replicas[i].data_dir.join("state.redb");
+        if is_missing {
+            fs::remove_file(&state).expect("I/O error");
+        } else {
+            garble(&state);
+        }
+        cluster.spawn(i);
+        assert_eq!(cluster.wait_for_exit(i), Some(1), "{}", cluster.log_tail(i));
+        let output = cluster.log_tail(i);
+        let id = cluster.replicas[i].id.clone();
+        let words = format!(
+            "Stop replica {id} if it is running, run `stint repair --from-peers \
+             --config FILE`, then start it again"
+        );
+        assert!(output.contains("state.redb") && output.contains(&words), "{output}");
+        let meanwhile = cluster.submit(other, r#"{"action":"say"}"#);
+
+        let config = cluster.replicas[i].config.clone();
+        let run = stint(&["repair", "--from-peers", "--config", text(&config)]);
+        assert_eq!(run.code, Some(0), "{run:?}");
+        assert!(run.err.contains("has state and history from replica"), "{run:?}");
+        cluster.spawn(i);
+        cluster.wait_until_healthy();
+        assert_eq!(cluster.job(i, &finished), cluster.job(other, &finished));
+        let lines = |at: usize| cluster.get(at, &logs).expect("request failed").body;
+        assert_eq!(lines(i), lines(other));
+        cluster.wait_for_status(i, &meanwhile, "done");
+        let members = cluster.members(i).expect("request failed");
+        assert_eq!(members.len(), 3, "the replica should keep its identity: {members:?}");
+        wait_for("the repaired replica to become leader", || {
+            let transfer = format!("/api/v0/meta/members/{id}/lead");
+            let response = cluster.post(other, &transfer, "")?;
+            if response.status == 204 { Ok(()) } else { Err(format!("{response:?}")) }
+        });
+        cluster.wait_for_status(i, &cluster.submit(i, r#"{"action":"say"}"#), "done");
+    }
+}

@@ -1,0 +1,278 @@
+//! Failing disks and damaged or missing files. A replica that cannot guarantee durability stops with an
+//! explanation, and never starts from scratch by itself.
+
+use std::collections::BTreeSet;
+use std::fs::{self, OpenOptions};
+use std::os::unix::fs::FileExt as _;
+
+use super::DiskCluster;
+use crate::support::disk::corrupt_occurrences;
+use crate::support::program::stint;
+use crate::support::{Options, wait_for};
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn failed_sync_stops_the_replica_until_a_restart() {
+    let mut setup = DiskCluster::start(1);
+    setup.make_leader(0);
+    setup.assert_runs_job(0);
+    setup.disks[0].fail();
+    let output = setup.wait_for_failure(0);
+    assert!(output.contains("fix the disk, then restart the replica"), "{output}");
+    assert!(!output.contains("has failed: this replica has failed"), "{output}");
+    setup.assert_runs_job(1);
+
+    // The disk works again, with the data that reached it.
+    setup.disks[0].unmount();
+    setup.disks[0].mount();
+    setup.cluster.spawn(0);
+    setup.assert_runs_job(0);
+}
+
+/// Number of clients that submit while the disk fails, and jobs per client. No client finishes before the
+/// failure.
+const CLIENTS: usize = 8;
+const JOBS: usize = 100_000;
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn uncertain_writes_are_reported_as_unknown() {
+    let mut setup = DiskCluster::start(1);
+    setup.make_leader(0);
+    let cluster = &setup.cluster;
+    let submit = |marker: String| {
+        let later = r#""scheduledAt":"2099-01-01T00:00:00Z""#;
+        let body = format!(r#"{{"action":"noop",{later},"parameters":{{"MARK":"{marker}"}}}}"#);
+        (marker, cluster.post(0, "/api/v0/jobs", &body))
+    };
+    let responses = std::thread::scope(|scope| {
+        let client = |client: usize| {
+            scope.spawn(move || {
+                let mine = (0..JOBS).map(|job| submit(format!("{client}-{job}")));
+                let mut all = Vec::new();
+                for (marker, response) in mine {
+                    // Requests fail once the replica has exited.
+                    let is_finished = response.is_err();
+                    all.push((marker, response));
+                    if is_finished {
+                        break;
+                    }
+                }
+                all
+            })
+        };
+        let clients: Vec<_> = (0..CLIENTS).map(client).collect();
+        wait_for("some jobs to be accepted", || {
+            let listed = cluster.get(1, "/api/v0/jobs?limit=100")?.json();
+            let count = listed["jobs"].as_array().map_or(0, Vec::len);
+            if count >= 50 { Ok(()) } else { Err(format!("{count} jobs")) }
+        });
+        setup.disks[0].fail();
+        let all = clients.into_iter().flat_map(|client| client.join().expect("client failed"));
+        all.collect::<Vec<_>>()
+    });
+    setup.wait_for_failure(0);
+    setup.assert_runs_job(1);
+    let jobs = wait_for("all jobs", || setup.cluster.list(1, "action=noop"));
+    let listed: BTreeSet<_> =
+        jobs.iter().filter_map(|job| job["parameters"]["MARK"].as_str()).collect();
+    let mut refused = 0;
+    for (marker, response) in responses {
+        let Ok(response) = response else { continue };
+        let exists = listed.contains(marker.as_str());
+        match response.status {
+            202 => assert!(exists, "{marker} was accepted but is missing"),
+            _ if response.body.contains(r#""outcome":"unknown""#) => {
+                assert_eq!(response.status, 503, "{response:?}");
+                refused += 1;
+            }
+            _ => {
+                assert!(!exists, "{marker} was rejected but exists: {response:?}");
+                refused += 1;
+            }
+        }
+    }
+    assert!(refused > 0, "no request was in flight when the disk failed");
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn read_only_disk_stops_only_its_replica() {
+    let mut setup = DiskCluster::start(1);
+    setup.assert_runs_job(0);
+    setup.cluster.stop(0);
+    setup.disks[0].make_read_only();
+    setup.cluster.spawn(0);
+    let output = setup.wait_for_failure(0);
+    assert!(output.contains("Read-only file system"), "{output}");
+    assert!(output.contains(&setup.disks[0].mount.display().to_string()), "{output}");
+    setup.assert_runs_job(1);
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn leader_stops_when_its_disk_turns_read_only() {
+    let mut setup = DiskCluster::start(1);
+    setup.make_leader(0);
+    setup.assert_runs_job(0);
+    setup.disks[0].trigger_fs_error();
+    // The worker renews its lease at least every second, which causes a write.
+    let output = setup.wait_for_failure(0);
+    assert!(output.contains("Read-only file system"), "{output}");
+    assert!(output.contains("fix the disk, then restart the replica"), "{output}");
+    setup.assert_runs_job(1);
+    // The replica does not start on a read-only disk either.
+    setup.cluster.spawn(0);
+    let output = setup.wait_for_failure(0);
+    assert!(output.contains("Read-only file system"), "{output}");
+
+    setup.disks[0].unmount();
+    setup.disks[0].mount();
+    setup.cluster.spawn(0);
+    setup.assert_runs_job(0);
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn missing_file_is_reported_and_not_recreated() {
+    for name in ["log", "state.redb", "format.toml"] {
+        let mut setup = DiskCluster::start(1);
+        setup.assert_runs_job(0);
+        setup.cluster.stop(0);
+        let path = setup.cluster.replicas[0].data_dir.join(name);
+        fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)).expect("I/O error");
+        setup.cluster.spawn(0);
+        let output = setup.wait_for_failure(0);
+        let expected = match name {
+            "format.toml" => "there is no data of replica",
+            _ => "missing; the data directory is damaged",
+        };
+        assert!(output.contains(expected), "{name}: {output}");
+        assert!(!path.exists(), "{name} was recreated");
+        setup.assert_runs_job(1);
+        if name == "format.toml" {
+            let config =
+                setup.cluster.replicas[0].config.to_str().expect("invalid UTF-8").to_owned();
+            let run = stint(&["init", "--config", &config]);
+            assert_eq!(run.code, Some(1), "{run:?}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn damaged_log_is_detected_and_never_used() {
+    let mut setup = DiskCluster::start(1);
+    for _ in 0..20 {
+        setup.assert_runs_job(0);
+    }
+    setup.cluster.stop(0);
+    let path = setup.cluster.replicas[0].data_dir.join("log/0000000001.seg");
+    let file = OpenOptions::new().write(true).open(&path).expect("I/O error");
+    let len = file.metadata().expect("I/O error").len();
+    // Overwrite everything except the file header.
+    let garbage = vec![0xa5; 1 << 12];
+    for offset in (1 << 13..len).step_by(1 << 12) {
+        file.write_all_at(&garbage, offset).expect("page failed");
+    }
+    file.sync_all().expect("I/O error");
+    setup.cluster.spawn(0);
+    let output = setup.wait_for_failure(0);
+    assert!(output.contains("0000000001.seg") && output.contains("damaged"), "{output}");
+    assert!(output.contains("stint cluster remove 000000000001"), "{output}");
+    setup.assert_runs_job(1);
+}
+
+/// Runs a job with a parameter that can be searched for on disk.
+fn run_marked_job(setup: &DiskCluster, marker: &str) -> String {
+    let body = format!(r#"{{"action":"say","parameters":{{"MARK":"{marker}"}}}}"#);
+    let id = setup.cluster.submit(0, &body);
+    setup.cluster.wait_for_status(0, &id, "done");
+    id
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn replica_with_one_damaged_entry_can_be_replaced() {
+    let mut setup = DiskCluster::start(1);
+    setup.assert_runs_job(0);
+    // Write the marker twice, because one copy may straddle a sector boundary.
+    run_marked_job(&setup, "tango-in-the-log, tango-in-the-log");
+    for _ in 0..20 {
+        setup.assert_runs_job(0);
+    }
+    setup.cluster.stop(0);
+    let data_dir = setup.cluster.replicas[0].data_dir.clone();
+    assert!(corrupt_occurrences(&data_dir.join("log"), "tango-in-the-log") > 0);
+    setup.cluster.spawn(0);
+    let output = setup.wait_for_failure(0);
+    assert!(output.contains(".seg: damaged: the checksum at byte"), "{output}");
+    assert!(output.contains("stint cluster remove 000000000001"), "{output}");
+    setup.assert_runs_job(1);
+
+    // The suggested command works.
+    let run = stint(&[
+        "cluster",
+        "remove",
+        "000000000001",
+        "--address",
+        &setup.cluster.replicas[1].address,
+    ]);
+    assert_eq!(run.code, Some(0), "{run:?}");
+    setup.cluster.add_replica(1, 4, &Options::default());
+    setup.assert_runs_job(3);
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn damaged_history_is_hidden_and_repaired_from_peers() {
+    let mut setup = DiskCluster::start(1);
+    let id = run_marked_job(&setup, "tango-in-history");
+    let other = run_marked_job(&setup, "another");
+    setup.assert_runs_job(0);
+    setup.cluster.stop(0);
+    let path = setup.cluster.replicas[0].data_dir.join("state.redb");
+    assert!(
+        corrupt_occurrences(&path, "tango-in-history") > 0,
+        "stopping the replica should write the record"
+    );
+    setup.cluster.spawn(0);
+    // The replica serves replayed jobs from its log until it persists them, which a deletion forces.
+    wait_for("another job to be deleted", || {
+        let response = setup.cluster.delete(1, &format!("/api/v0/jobs/{other}"))?;
+        if response.status == 204 { Ok(()) } else { Err(format!("{response:?}")) }
+    });
+    // The replica either refuses to start or reports the damage in its response.
+    let (output, has_ended) = wait_for("the replica to report the damage", || {
+        if setup.cluster.has_ended(0) {
+            return Ok((setup.cluster.log_tail(0), true));
+        }
+        let response = setup.cluster.get(0, &format!("/api/v0/jobs/{id}"))?;
+        if response.status == 200 {
+            assert_eq!(response.json()["parameters"]["MARK"], "tango-in-history", "{response:?}");
+        }
+        assert_ne!(response.status, 404, "{response:?}");
+        if response.body.contains("damaged") {
+            Ok((response.body, false))
+        } else {
+            Err(response.body)
+        }
+    });
+    assert!(output.contains("state.redb") && output.contains("damaged"), "{output}");
+    assert!(output.contains("stint repair --from-peers --config FILE"), "{output}");
+    let job = setup.cluster.job(1, &id);
+    assert_eq!(job["parameters"]["MARK"], "tango-in-history", "{job}");
+    setup.assert_runs_job(1);
+
+    // The suggested command works, and the replica keeps its identity.
+    if !has_ended {
+        setup.cluster.stop(0);
+    }
+    let config = setup.cluster.replicas[0].config.to_str().expect("invalid UTF-8").to_owned();
+    let run = stint(&["repair", "--from-peers", "--config", &config]);
+    assert_eq!(run.code, Some(0), "{run:?}");
+    setup.cluster.spawn(0);
+    setup.cluster.wait_until_healthy();
+    assert_eq!(setup.cluster.job(0, &id), job);
+    setup.assert_runs_job(0);
+}

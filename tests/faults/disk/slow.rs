@@ -1,0 +1,98 @@
+//! When a disk hangs, its replica waits for it, but the cluster does not wait for the replica.
+
+use std::time::{Duration, Instant};
+
+use super::DiskCluster;
+use crate::support::disk::Disk;
+use crate::support::{http, wait_for};
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn follower_is_not_ready_while_its_disk_hangs() {
+    let mut setup = DiskCluster::start(1);
+    setup.make_leader(1);
+    let address = setup.cluster.replicas[0].address.clone();
+    let wait_for_readyz = |expected: (u16, &str)| {
+        wait_for(&format!("replica 0 to respond with {expected:?}"), || {
+            let response = http::get(&address, "/readyz")?;
+            let output = (response.status, response.body.trim());
+            if output == expected { Ok(()) } else { Err(format!("{output:?}")) }
+        });
+    };
+    wait_for_readyz((200, "ready"));
+    setup.disks[0].freeze();
+    setup.assert_runs_job(1);
+    wait_for_readyz((503, "this replica did not catch up with its leader within 1 s"));
+    setup.disks[0].thaw();
+    wait_for_readyz((200, "ready"));
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn leader_with_a_hung_disk_steps_down_and_recovers() {
+    let mut setup = DiskCluster::start(1);
+    setup.make_leader(0);
+    setup.assert_runs_job(1);
+    setup.disks[0].freeze();
+    wait_for("another leader", || {
+        let status = setup.status(1)?;
+        let leader = status["leaderID"].as_str().unwrap_or_default().to_owned();
+        if leader.is_empty() || leader == setup.cluster.replicas[0].id {
+            Err(leader)
+        } else {
+            Ok(())
+        }
+    });
+    setup.assert_runs_job(1);
+    setup.assert_runs_job(2);
+    setup.wait_for_warning(0, "the disk hangs or is overloaded");
+    setup.disks[0].thaw();
+    setup.assert_runs_job(0);
+    let status = setup.status(0).expect("no status");
+    assert!(!status["warnings"].to_string().contains("hangs"), "{status}");
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn hung_follower_stays_alive_while_a_member_starts() {
+    let mut setup = DiskCluster::without_third();
+    setup.disks[0].freeze();
+    setup.cluster.spawn(2);
+    setup.cluster.wait_until_ready(2);
+    // The third replica polls the first one's status every two seconds. Regression test: each poll used to
+    // block another thread.
+    let began = Instant::now();
+    while began.elapsed() < Duration::from_secs(6) {
+        let alive = setup.cluster.get(0, "/healthz").expect("request failed");
+        assert_eq!(alive.status, 200, "{alive:?}");
+        setup.status(0).expect("request failed");
+        std::thread::sleep(Duration::from_millis(200));
+    }
+    setup.wait_for_warning(0, "the disk hangs or is overloaded");
+    setup.disks[0].thaw();
+    setup.assert_runs_job(0);
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn a_stall_of_all_disks_causes_no_election() {
+    let mut setup = DiskCluster::with_lease_ttl(3, "10s");
+    setup.make_leader(0);
+    setup.assert_runs_job(1);
+    let term = setup.status(0).expect("no status")["term"].clone();
+    setup.disks.iter_mut().for_each(Disk::freeze);
+    let address = setup.cluster.replicas[0].address.clone();
+    // This write leaves a sync pending on every replica.
+    let write = std::thread::spawn(move || {
+        http::post(&address, "/api/v0/jobs", r#"{"action":"say"}"#).map(|response| response.status)
+    });
+    setup.wait_for_warning(0, "the disk hangs or is overloaded");
+    for replica in 0..3 {
+        let read = setup.cluster.get(replica, "/api/v0/workers").expect("request failed");
+        assert_eq!(read.status, 200, "{read:?}");
+    }
+    setup.disks.iter_mut().for_each(Disk::thaw);
+    assert_eq!(write.join().expect("thread panicked"), Ok(202));
+    setup.assert_runs_job(1);
+    assert_eq!(setup.status(0).expect("no status")["term"], term);
+}

@@ -1,0 +1,112 @@
+//! After a restart, a replica's event buffer starts at its last checkpoint. The other replicas still have
+//! older events.
+
+use stint_client::v0;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::{client, until_ended, watch};
+use crate::support::{Cluster, Options, TIMEOUT, wait_for};
+
+/// Slightly more entries than trigger a checkpoint.
+const ENTRIES: usize = 51_000;
+
+/// Number of concurrent requests.
+const CONCURRENCY: usize = 128;
+
+const NOOP: &str = r#"{"action":"noop"}"#;
+
+/// Fills the log with entries that produce no watch events.
+async fn fill(addresses: &[String]) {
+    let mut changes = JoinSet::new();
+    for i in 0..CONCURRENCY {
+        let client = client(&addresses[i % addresses.len()..][..1]);
+        changes.spawn(async move {
+            for n in 0..ENTRIES.div_ceil(CONCURRENCY) {
+                let job_history_to_keep = Some(u64::try_from(1_000 + n).expect("invalid number"));
+                let change =
+                    v0::ChangeSettingsRequest { job_history_to_keep, ..Default::default() };
+                client.change_settings(change).await.expect("request failed");
+            }
+        });
+    }
+    while let Some(outcome) = changes.join_next().await {
+        outcome.expect("thread panicked");
+    }
+}
+
+/// Returns the last log index in this replica's checkpoint.
+fn checkpoint(cluster: &Cluster, i: usize) -> u64 {
+    let page = cluster.get(i, "/metrics").expect("request failed").body;
+    let line = page.lines().find(|line| line.starts_with("stint_log_checkpoint_index "));
+    let number = line.and_then(|line| line.split(' ').nth(1)).expect("no metric");
+    // Metric values may have a fractional part.
+    number.trim_end_matches(".0").parse().unwrap_or_else(|error| panic!("{number}: {error}"))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "writes 51,000 entries: takes 30 s, or two minutes without optimization"]
+async fn watch_resumes_on_a_replica_that_has_the_events() {
+    let mut cluster = Cluster::start(&Options::default());
+    let addresses = cluster.endpoints();
+    for _ in 0..20 {
+        cluster.submit(0, NOOP);
+    }
+    let mut watched = watch(&addresses, 0);
+    let mut seen = until_ended(&mut watched, 5).await;
+    let from = watched.next_index().expect("no index");
+    // The remaining events are still unread when the replica forgets them.
+    drop(watched);
+    fill(&addresses).await;
+    let victim = (cluster.leader() + 1) % 3;
+    wait_for("a checkpoint", || {
+        let index = checkpoint(&cluster, victim);
+        if index > from + 100 { Ok(()) } else { Err(index) }
+    });
+    cluster.kill(victim);
+    cluster.spawn(victim);
+    cluster.wait_until_healthy();
+
+    let path = format!("/api/v0/watch?from={from}&kinds=jobs");
+    let response = cluster.get(victim, &path).expect("request failed");
+    assert_eq!(
+        (response.status, response.error_code().as_str()),
+        (410, "COMPACTED"),
+        "{response:?}"
+    );
+    let oldest = response.json()["errors"][0]["detail"]["oldest"].as_str().map(str::parse::<u64>);
+    assert!(oldest.is_some_and(|oldest| oldest.is_ok_and(|at| at > from)), "{response:?}");
+    // Try the restarted replica first.
+    let order = [&addresses[victim..], &addresses[..victim]].concat();
+    let mut watched = watch(&order, from);
+    seen.extend(until_ended(&mut watched, 15).await);
+    for _ in 0..5 {
+        cluster.submit(victim, NOOP);
+    }
+    seen.extend(until_ended(&mut watched, 5).await);
+    let positions: Vec<_> = seen.iter().map(|event| (event.index, event.number)).collect();
+    assert!(
+        positions.is_sorted_by(|a, b| a < b),
+        "events must be ordered and unique: {positions:?}"
+    );
+    let other = &addresses[(victim + 1) % 3..][..1];
+    assert_eq!(seen, until_ended(&mut watch(other, 0), 25).await);
+    // After all three restart, none has the events, and the error tells the client where it can resume.
+    for i in 0..3 {
+        wait_for("a checkpoint", || {
+            let index = checkpoint(&cluster, i);
+            if index > from + 100 { Ok(()) } else { Err(index) }
+        });
+    }
+    cluster.restart_all();
+    let error = loop {
+        match timeout(TIMEOUT, watch(&order, from).next()).await.expect("request failed") {
+            Ok(event) => panic!("{event:?}"),
+            Err(error) if error.to_string().contains("no longer available") => break error,
+            // Retry until all replicas have a leader.
+            Err(stint_client::Error::Unreachable { .. }) => {}
+            Err(error) => panic!("{error}"),
+        }
+    };
+    assert!(error.to_string().contains("watch from its index"), "{error}");
+}

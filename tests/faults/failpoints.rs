@@ -1,0 +1,208 @@
+//! Makes a replica pause, fail and crash at every failpoint, and checks that accepted jobs are kept and run.
+//!
+//! `tests/integration/upgrade/build` builds the program with failpoints. `catalog.rs` lists them.
+
+mod catalog;
+mod driver;
+mod load;
+mod newcomer;
+mod offline;
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::support::program::{STINT, run_program};
+use crate::support::{Cluster, Options};
+
+use catalog::{FAILPOINTS, Failpoint, Group, JOIN_FAILPOINT, LEVEL_FAILPOINTS, RESTORE_FAILPOINTS};
+use driver::Driver;
+
+/// Returns the program with failpoints. If it is missing, the test fails instead of being skipped.
+fn failpoint_program() -> PathBuf {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/next-level/stint");
+    assert!(path.is_file(), "{}: run tests/integration/upgrade/build first", path.display());
+    path.canonicalize().expect("invalid path")
+}
+
+/// Returns the name of every failpoint in the source code, once per occurrence.
+fn names_in_code() -> Vec<String> {
+    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates");
+    let mut names = Vec::new();
+    let mut left = vec![crates];
+    while let Some(dir) = left.pop() {
+        for entry in fs::read_dir(&dir).expect("I/O error") {
+            let path = entry.expect("I/O error").path();
+            if path.is_dir() && !path.ends_with("failpoint") {
+                left.push(path);
+            } else if path.extension().is_some_and(|extension| extension == "rs") {
+                let text = fs::read_to_string(&path).expect("I/O error");
+                let found = text.split("failpoint!(\"").skip(1);
+                names.extend(found.filter_map(|rest| Some(rest.split_once('"')?.0.to_owned())));
+            }
+        }
+    }
+    names
+}
+
+/// Returns the names of all listed failpoints.
+fn names_in_list() -> Vec<&'static str> {
+    let names = FAILPOINTS.iter().map(|failpoint| failpoint.name);
+    names
+        .chain(RESTORE_FAILPOINTS.iter().copied())
+        .chain(LEVEL_FAILPOINTS)
+        .chain([JOIN_FAILPOINT])
+        .collect()
+}
+
+#[test]
+fn list_matches_the_failpoints_in_the_code() {
+    let in_code = names_in_code();
+    let in_list = names_in_list();
+    let code: BTreeSet<&str> = in_code.iter().map(String::as_str).collect();
+    let list: BTreeSet<&str> = in_list.iter().copied().collect();
+    assert_eq!(code, list);
+    assert_eq!(
+        (in_code.len(), in_list.len()),
+        (code.len(), list.len()),
+        "duplicate failpoint name"
+    );
+    assert!(list.len() >= 45, "only {} failpoints", list.len());
+    for name in list {
+        let crate_name = name.split("::").next().unwrap_or_default();
+        let is_crate = ["storage", "consensus", "worker", "gateway", "stint"].contains(&crate_name);
+        assert!(is_crate && name.split("::").count() == 3, "{name} is not crate::step::moment");
+    }
+}
+
+/// Returns the failpoint names, and the name of their environment variable, that occur in an executable.
+/// Matches prefixed with `stint_` are function symbols that only look like failpoints.
+fn names_in(program: &Path) -> BTreeSet<String> {
+    let names = format!("(stint_)?({}|STINT_FAILPOINTS_FILE)", names_in_list().join("|"));
+    let grep =
+        Command::new("grep").env("LC_ALL", "C").args(["-aohE", &names]).arg(program).output();
+    let grep = grep.expect("grep failed");
+    assert!(grep.stderr.is_empty(), "{grep:?}");
+    let found = String::from_utf8_lossy(&grep.stdout);
+    assert!(!found.is_empty(), "the search found no symbols at all in {}", program.display());
+    found.lines().filter(|name| !name.starts_with("stint_")).map(str::to_owned).collect()
+}
+
+#[test]
+fn normal_build_has_no_failpoints() {
+    assert_eq!(names_in(Path::new(STINT)), BTreeSet::new());
+}
+
+#[test]
+#[ignore = "needs the program from tests/integration/upgrade/build"]
+fn failpoint_build_has_all_failpoints() {
+    let found = names_in(&failpoint_program());
+    for name in names_in_list() {
+        assert!(found.contains(name), "{name} is not in the program with failpoints");
+    }
+}
+
+/// Actions in addition to the built-in ones.
+const ACTIONS: &str = "\
+    [actions.say]\ncommand = [\"sh\", \"-c\", \"echo one; echo two\"]\n\
+    [actions.tick]\ncommand = [\"true\"]\n";
+
+fn options() -> Options {
+    Options { actions: ACTIONS, lease_ttl: "2s", ..Options::default() }
+}
+
+/// Triggers every action at every failpoint of this group, on one cluster under load.
+fn exercise_all(group: Group) {
+    let mut driver = Driver::start(options());
+    let load = load::start(&driver.cluster);
+    for failpoint in failpoints_of(group) {
+        driver.exercise(failpoint);
+        driver.assert_runs_jobs();
+    }
+    load::end(load, &driver.cluster);
+}
+
+fn failpoints_of(group: Group) -> impl Iterator<Item = &'static Failpoint> {
+    // For debugging a single failpoint. CI does not set this variable.
+    let only = std::env::var("STINT_FAILPOINT").unwrap_or_default();
+    FAILPOINTS
+        .iter()
+        .filter(move |failpoint| failpoint.group == group && failpoint.name.contains(&only))
+}
+
+#[test]
+#[ignore = "needs the program from tests/integration/upgrade/build"]
+fn storage_log_failures_lose_nothing() {
+    exercise_all(Group::Log);
+}
+
+#[test]
+#[ignore = "needs the program from tests/integration/upgrade/build"]
+fn storage_state_and_output_failures_lose_nothing() {
+    exercise_all(Group::State);
+}
+
+#[test]
+#[ignore = "needs the program from tests/integration/upgrade/build"]
+fn consensus_failures_lose_nothing() {
+    exercise_all(Group::Consensus);
+}
+
+#[test]
+#[ignore = "needs the program from tests/integration/upgrade/build"]
+fn worker_and_gateway_failures_lose_nothing() {
+    exercise_all(Group::Edge);
+}
+
+#[test]
+#[ignore = "needs the program from tests/integration/upgrade/build"]
+fn snapshot_failures_lose_nothing() {
+    exercise_all(Group::Snapshot);
+}
+
+#[test]
+#[ignore = "needs the program from tests/integration/upgrade/build"]
+fn membership_change_failures_lose_nothing() {
+    exercise_all(Group::Members);
+}
+
+#[test]
+#[ignore = "needs the program from tests/integration/upgrade/build"]
+fn failed_restore_or_join_leaves_no_partial_replica() {
+    let mut cluster = Cluster::start(&options());
+    for _ in 0..5 {
+        let id = cluster.submit(0, r#"{"action":"say"}"#);
+        cluster.wait_for_status(0, &id, "done");
+    }
+    let file = cluster.dir().join("stint.backup");
+    let name = file.to_str().expect("invalid name");
+    let run = run_program(
+        &failpoint_program(),
+        &["backup", name, "--address", &cluster.replicas[0].address],
+    );
+    assert_eq!(run.code, Some(0), "{run:?}");
+    for failpoint in RESTORE_FAILPOINTS {
+        offline::restore(&cluster, &file, failpoint);
+    }
+    for replica in &mut cluster.replicas {
+        replica.program = failpoint_program();
+    }
+    offline::join(&mut cluster, &options());
+}
+
+#[test]
+#[ignore = "needs the program from tests/integration/upgrade/build"]
+fn compaction_failures_stop_no_replica() {
+    let mut driver = Driver::start(options());
+    for failpoint in failpoints_of(Group::Sweep) {
+        driver.exercise(failpoint);
+        driver.assert_runs_jobs();
+    }
+}
+
+#[test]
+#[ignore = "needs the program from tests/integration/upgrade/build"]
+fn failed_feature_level_rise_is_retried() {
+    Driver::prepare(options()).exercise_level_rise(LEVEL_FAILPOINTS);
+}

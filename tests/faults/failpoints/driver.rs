@@ -1,0 +1,480 @@
+//! Drives one replica to a failpoint and checks the outcome.
+
+use std::fs;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use crate::support::{Cluster, Options, TIMEOUT, wait_for};
+
+use super::catalog::{Failpoint, OnError, Target, Trigger};
+use super::failpoint_program;
+use super::newcomer::Newcomer;
+
+/// How often the action that leads to the failpoint is repeated.
+const TRIGGER_INTERVAL: Duration = Duration::from_millis(300);
+
+/// How long to wait for a slow trigger before restarting it.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The failpoint actions, in the order in which they are tried.
+const FAIL_ACTIONS: [&str; 3] = ["pause", "error", "crash"];
+
+/// Forces a checkpoint, however little was written.
+const CHECKPOINT: &str = "consensus::upkeep::checkpoint=return(error)\n";
+/// Forces a purge of the log up to the last checkpoint.
+const PURGE: &str = "consensus::upkeep::purge=return(error)\n";
+
+/// A cluster in which one replica at a time hits failpoints.
+pub(super) struct Driver {
+    pub(super) cluster: Cluster,
+    pub(super) options: Options,
+    triggered_at: Option<Instant>,
+    begun: Option<Instant>,
+    /// Whether SIGTERM was sent. A second one would end the replica immediately.
+    is_stopping: bool,
+    silent: Option<usize>,
+    backup: Option<Child>,
+    count: usize,
+    pub(super) newcomer: Option<Newcomer>,
+    pub(super) numbers: usize,
+}
+
+impl Drop for Driver {
+    fn drop(&mut self) {
+        self.kill_backup();
+    }
+}
+
+impl Driver {
+    /// Prepares a cluster of the failpoint program without starting it.
+    pub(super) fn prepare(options: Options) -> Self {
+        let mut cluster = Cluster::prepare(&options);
+        for replica in &mut cluster.replicas {
+            replica.program = failpoint_program();
+        }
+        Self {
+            cluster,
+            options,
+            triggered_at: None,
+            begun: None,
+            is_stopping: false,
+            silent: None,
+            backup: None,
+            count: 0,
+            newcomer: None,
+            numbers: 3,
+        }
+    }
+
+    /// Prepares and starts the cluster.
+    pub(super) fn start(options: Options) -> Self {
+        let mut driver = Self::prepare(options);
+        for i in 0..3 {
+            driver.cluster.spawn(i);
+        }
+        driver.cluster.wait_until_healthy();
+        driver
+    }
+
+    /// Starts the cluster, which raises its feature level. That happens only once, so each replica gets a
+    /// different action.
+    pub(super) fn exercise_level_rise(mut self, [raised, proposed]: [&str; 2]) {
+        // Pause comes last, because after a pause the level rises and the failpoint is never reached again.
+        let first = format!("{proposed}=1*return(error)->1*return(crash)\n");
+        let proposes_last = format!("{proposed}=1*return(pause)\n");
+        for (i, action) in FAIL_ACTIONS.iter().enumerate() {
+            self.set_failpoints(i, &format!("{first}{raised}=1*return({action})\n"));
+            self.cluster.spawn(i);
+        }
+        let end = Instant::now() + TIMEOUT;
+        let has = |log: &str, failpoint: &str, action: &str| {
+            log.contains(&format!("failpoint {failpoint}: {action}"))
+        };
+        let mut ends = [0; 3];
+        loop {
+            for (i, ends) in ends.iter_mut().enumerate() {
+                let Some(ended) = self.cluster.try_wait(i) else { continue };
+                *ends += 1;
+                let log = self.cluster.log(i);
+                let crashed = has(&log, proposed, "crash") || has(&log, raised, "crash");
+                let failed = has(&log, raised, "error") && !ended.success();
+                assert!(crashed || failed, "replica {i} ended with {ended}: {log}");
+                // The replica may have crashed as the leader, before it applied the new level.
+                let is_met = has(&log, raised, FAIL_ACTIONS[i]);
+                let left = format!("{raised}=1*return({})\n", FAIL_ACTIONS[i]);
+                let left = if is_met { "" } else { left.as_str() };
+                self.set_failpoints(i, &format!("{proposes_last}{left}"));
+                self.cluster.spawn(i);
+            }
+            let logs: Vec<_> = (0..3).map(|i| self.cluster.log(i)).collect();
+            let met = logs.iter().zip(FAIL_ACTIONS).all(|(log, action)| has(log, raised, action));
+            let led =
+                FAIL_ACTIONS.iter().all(|action| logs.iter().any(|log| has(log, proposed, action)));
+            if met && led && ends[1] > 0 && ends[2] > 0 {
+                break;
+            }
+            assert!(Instant::now() < end, "{met} {led} {ends:?}: {logs:#?}");
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        for i in 0..3 {
+            self.set_failpoints(i, "");
+            wait_for("the replica to be ready", || {
+                // A failed replica may take a moment to exit.
+                if self.cluster.try_wait(i).is_some() {
+                    self.cluster.spawn(i);
+                }
+                self.cluster.is_ready(i)
+            });
+        }
+        for i in 0..3 {
+            wait_for("the newest feature level", || {
+                let status = self.cluster.get(i, "/api/v0/meta/cluster_status")?;
+                if status.json()["featureLevel"] == status.json()["newestFeatureLevel"] {
+                    Ok(())
+                } else {
+                    Err(status.body)
+                }
+            });
+        }
+        self.assert_runs_jobs();
+    }
+
+    /// Makes a replica pause, fail and crash at the failpoint, in this order.
+    pub(super) fn exercise(&mut self, failpoint: &Failpoint) {
+        let target = match failpoint.at {
+            Target::Leader => self.cluster.leader().min(2),
+            Target::Follower => (self.cluster.leader() + 1) % 3,
+            Target::First => 0,
+        };
+        let log_offset = self.cluster.log(target).len();
+        let rounds: &[&[&str]] = match failpoint.error {
+            OnError::Continues => &[&FAIL_ACTIONS],
+            // Use separate rounds, or the replica might crash before the error stops it.
+            OnError::Stops | OnError::Either => &[&["pause", "error"], &["crash"]],
+        };
+        let mut wanted = 0;
+        for round in rounds {
+            if wanted > 0 && failpoint.error == OnError::Either {
+                // The replica may or may not be about to exit, so use a new process for the next round.
+                self.cluster.kill(target);
+                self.set_failpoints(target, "");
+                self.cluster.spawn(target);
+            }
+            wanted += round.len();
+            self.round(failpoint, target, log_offset, wanted);
+        }
+        self.set_failpoints(target, "");
+        self.settle(failpoint);
+        self.cluster.wait_until_ready(target);
+    }
+
+    /// Triggers the failpoint until `wanted` actions have happened.
+    fn round(&mut self, failpoint: &Failpoint, target: usize, log_offset: usize, wanted: usize) {
+        let end = Instant::now() + TIMEOUT;
+        (self.triggered_at, self.begun, self.is_stopping) = (None, None, false);
+        let mut has_stopped = false;
+        self.arm(target, failpoint, log_offset, wanted);
+        loop {
+            if let Some(ended) = self.cluster.try_wait(target) {
+                let hits = self.hits(target, failpoint, log_offset);
+                has_stopped =
+                    self.check_exit(failpoint, target, ended.code(), hits) && hits >= wanted;
+                self.arm(target, failpoint, log_offset, wanted);
+                self.cluster.spawn(target);
+                self.is_stopping = false;
+            }
+            let hits = self.hits(target, failpoint, log_offset);
+            let last = FAIL_ACTIONS[wanted - 1];
+            let should_exit =
+                last == "crash" || (last == "error" && failpoint.error == OnError::Stops);
+            if hits >= wanted
+                && (!should_exit
+                    || has_stopped
+                    || self.has_restarted(target, failpoint, log_offset))
+            {
+                return;
+            }
+            assert!(
+                Instant::now() < end,
+                "{}: {hits} of {wanted} actions happened: {}",
+                failpoint.name,
+                self.cluster.log_tail(target)
+            );
+            if self.triggered_at.is_none_or(|at| at.elapsed() >= TRIGGER_INTERVAL) {
+                self.trigger(failpoint, target, log_offset, wanted);
+                self.triggered_at = Some(Instant::now());
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+
+    /// Asserts that the last action explains the replica's exit. Returns false for a clean exit on SIGTERM.
+    fn check_exit(
+        &self,
+        failpoint: &Failpoint,
+        target: usize,
+        code: Option<i32>,
+        hits: usize,
+    ) -> bool {
+        let last = hits.checked_sub(1).map(|last| FAIL_ACTIONS[last]);
+        let may = match (last, code) {
+            (Some("crash"), None) => true,
+            (Some("error"), Some(code)) if code != 0 => failpoint.error != OnError::Continues,
+            (_, Some(0)) if failpoint.by == Trigger::Stop => return false,
+            _ => false,
+        };
+        let (name, tail) = (failpoint.name, self.cluster.log_tail(target));
+        assert!(may, "{name}: after {last:?} the replica ended with {code:?}: {tail}");
+        true
+    }
+
+    /// Configures the remaining actions of the failpoint, and any failpoints that lead to it.
+    fn arm(&self, target: usize, failpoint: &Failpoint, log_offset: usize, wanted: usize) {
+        let hits = self.hits(target, failpoint, log_offset);
+        let left: Vec<_> = FAIL_ACTIONS.get(hits..wanted).unwrap_or_default().to_vec();
+        let left: Vec<_> = left.iter().map(|action| format!("1*return({action})")).collect();
+        let mut text = format!("{}={}\n", failpoint.name, left.join("->"));
+        if left.is_empty() {
+            text.clear();
+        }
+        if matches!(failpoint.by, Trigger::Checkpoint | Trigger::Purge) {
+            text.push_str(CHECKPOINT);
+        }
+        if failpoint.by == Trigger::Purge {
+            text.push_str(PURGE);
+        }
+        self.set_failpoints(target, &text);
+    }
+
+    /// Replaces a replica's failpoint configuration.
+    pub(super) fn set_failpoints(&self, i: usize, text: &str) {
+        let path = self.cluster.replicas[i].config.with_extension("failpoints");
+        let temporary = path.with_extension("failpoints.new");
+        fs::write(&temporary, text).expect("I/O error");
+        fs::rename(&temporary, &path).expect("I/O error");
+    }
+
+    /// Counts the actions that have happened at the failpoint, in the configured order.
+    fn hits(&self, target: usize, failpoint: &Failpoint, log_offset: usize) -> usize {
+        let log = self.cluster.log(target);
+        let output = format!("failpoint {}: ", failpoint.name);
+        let lines = log[log_offset..].lines().filter_map(|line| line.split_once(&output));
+        let mut hits = 0;
+        for (_, action) in lines {
+            if FAIL_ACTIONS.get(hits) == Some(&action.trim()) {
+                hits += 1;
+            }
+        }
+        hits
+    }
+
+    /// Returns whether the replica has restarted since it last hit the failpoint. Forcing a snapshot restarts
+    /// replicas, possibly just when one exits by itself.
+    fn has_restarted(&self, target: usize, failpoint: &Failpoint, log_offset: usize) -> bool {
+        let log = self.cluster.log(target);
+        let since = log[log_offset..].rsplit_once(&format!("failpoint {}: ", failpoint.name));
+        since.is_some_and(|(_, since)| since.contains("stint::serve: starting"))
+    }
+
+    /// Performs the action that leads to the failpoint.
+    fn trigger(&mut self, failpoint: &Failpoint, target: usize, log_offset: usize, wanted: usize) {
+        if failpoint.at == Target::Leader && failpoint.by != Trigger::Transfer {
+            self.ensure_leader(target);
+        }
+        if failpoint.at == Target::Follower
+            && !matches!(failpoint.by, Trigger::Transfer | Trigger::Snapshot)
+        {
+            self.ensure_follower(target);
+        }
+        let is_time = self.begun.is_none_or(|begun| begun.elapsed() >= RETRY_INTERVAL);
+        match failpoint.by {
+            Trigger::Transfer => self.transfer(failpoint, target),
+            Trigger::Silence => self.silence(target, is_time),
+            Trigger::Backup => self.back_up(target),
+            Trigger::Compaction if is_time => {
+                self.begun = Some(Instant::now());
+                self.compact((target + 1) % 3);
+            }
+            Trigger::HangUp => self.cluster.send_sighup(target),
+            Trigger::Stop if !self.is_stopping && self.cluster.is_ready(target).is_ok() => {
+                self.is_stopping = true;
+                self.cluster.send_sigterm(target);
+            }
+            Trigger::Snapshot if is_time => {
+                self.force_snapshot(failpoint, target, log_offset, wanted);
+                self.begun = Some(Instant::now());
+            }
+            Trigger::Load
+            | Trigger::Checkpoint
+            | Trigger::Purge
+            | Trigger::Compaction
+            | Trigger::Stop
+            | Trigger::Snapshot => {}
+            Trigger::Join => self.step_newcomer(target),
+        }
+    }
+
+    /// Asks replica `by` to transfer leadership to replica `to`. Errors are ignored, because either may be
+    /// down.
+    fn request_transfer(&self, by: usize, to: usize) {
+        let id = &self.cluster.replicas[to].id;
+        drop(self.cluster.post(by, &format!("/api/v0/meta/members/{id}/lead"), ""));
+    }
+
+    fn ensure_leader(&self, target: usize) {
+        if let Some(leader) = self.known_leader()
+            && leader != target
+        {
+            self.request_transfer(leader, target);
+        }
+    }
+
+    fn ensure_follower(&self, target: usize) {
+        if self.known_leader() == Some(target) {
+            self.request_transfer((target + 1) % 3, (target + 2) % 3);
+        }
+    }
+
+    fn known_leader(&self) -> Option<usize> {
+        let replicas = self.cluster.replicas.iter().enumerate();
+        // Skip the paused replica, which would accept the request but not respond.
+        let mut request =
+            replicas.filter(|(i, replica)| replica.is_running() && self.silent != Some(*i));
+        request.find_map(|(i, replica)| {
+            let response = self.cluster.get(i, "/api/v0/meta/cluster_status").ok()?;
+            (response.status == 200 && response.json()["leaderID"] == replica.id.as_str())
+                .then_some(i)
+        })
+    }
+
+    fn transfer(&self, failpoint: &Failpoint, target: usize) {
+        let Some(leader) = self.known_leader() else { return };
+        let other = (0..3).find(|i| *i != leader && *i != target);
+        if failpoint.at == Target::Leader && leader != target {
+            self.request_transfer(leader, target);
+        } else {
+            self.request_transfer(leader, other.unwrap_or((leader + 1) % 3));
+        }
+    }
+
+    /// Alternately pauses another replica for longer than its worker's lease, and resumes it.
+    fn silence(&mut self, target: usize, is_time: bool) {
+        if !is_time {
+            return;
+        }
+        self.begun = Some(Instant::now());
+        if let Some(silent) = self.silent.take() {
+            self.cluster.resume(silent);
+        } else {
+            let silent = (target + 1) % 3;
+            self.cluster.pause(silent);
+            self.silent = Some(silent);
+        }
+    }
+
+    fn back_up(&mut self, target: usize) {
+        let is_busy = |child: &mut Child| matches!(child.try_wait(), Ok(None));
+        if self.backup.as_mut().is_some_and(is_busy) {
+            return;
+        }
+        self.count += 1;
+        let file = self.cluster.dir().join(format!("{}.backup", self.count));
+        let child = Command::new(failpoint_program())
+            .arg("backup")
+            .arg(file)
+            .args(["--address", &self.cluster.replicas[target].address])
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn();
+        self.backup = Some(child.expect("spawn failed"));
+    }
+
+    fn kill_backup(&mut self) {
+        if let Some(mut child) = self.backup.take() {
+            // The backup has finished or is no longer needed.
+            child.kill().ok();
+            child.wait().ok();
+        }
+    }
+
+    /// Runs some jobs, then compacts the history.
+    fn compact(&self, by: usize) {
+        for _ in 0..8 {
+            drop(self.cluster.post(by, "/api/v0/jobs", r#"{"action":"say","retries":5}"#));
+        }
+        let settings = r#"{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":3}"#;
+        drop(self.cluster.post(by, "/api/v0/meta/settings", settings));
+        std::thread::sleep(TRIGGER_INTERVAL);
+        drop(self.cluster.post(by, "/api/v0/jobs", r#"{"action":"onlinegc_joblogs"}"#));
+    }
+
+    /// Keeps a follower down until the others have purged entries that it needs, then restarts it.
+    fn force_snapshot(
+        &mut self,
+        failpoint: &Failpoint,
+        target: usize,
+        log_offset: usize,
+        wanted: usize,
+    ) {
+        let behind = if failpoint.at == Target::Follower {
+            target
+        } else {
+            (0..3).find(|i| *i != target && self.known_leader() != Some(*i)).unwrap_or(0)
+        };
+        let others: Vec<_> = (0..3).filter(|i| *i != behind).collect();
+        if self.cluster.has_exited(behind) {
+            // It exited at the failpoint, and the caller handles that exit.
+            return;
+        }
+        self.cluster.kill(behind);
+        let index = |i: usize, name: &str| {
+            let page = self.cluster.get(i, "/metrics")?.body;
+            let value = page.lines().find_map(|line| line.strip_prefix(name)?.parse().ok());
+            value.ok_or(page)
+        };
+        let missed: f64 = wait_for("an index that the follower lacks", || {
+            let ends = others.iter().map(|i| index(*i, "stint_log_last_index "));
+            ends.collect::<Result<Vec<f64>, String>>().map(|ends| ends[0].max(ends[1]) + 1.0)
+        });
+        for i in &others {
+            self.set_failpoints(*i, &format!("{CHECKPOINT}{PURGE}"));
+        }
+        for i in &others {
+            wait_for("the log to be purged", || match index(*i, "stint_log_purged_index ") {
+                Ok(purged) if purged >= missed => Ok(()),
+                other => Err(format!("{other:?} of {missed}")),
+            });
+            self.set_failpoints(*i, "");
+        }
+        self.arm(target, failpoint, log_offset, wanted);
+        self.cluster.spawn(behind);
+    }
+
+    /// Undoes the actions that led to the failpoint.
+    fn settle(&mut self, failpoint: &Failpoint) {
+        if let Some(silent) = self.silent.take() {
+            self.cluster.resume(silent);
+        }
+        self.kill_backup();
+        if failpoint.by == Trigger::Join {
+            self.remove_newcomer();
+        }
+    }
+
+    /// Asserts that each replica accepts a job and that the job finishes.
+    pub(super) fn assert_runs_jobs(&self) {
+        for i in 0..3 {
+            let id = wait_for("a job to be accepted", || {
+                let body = r#"{"action":"noop","retries":5}"#;
+                match self.cluster.post(i, "/api/v0/jobs", body) {
+                    Ok(response) if response.status == 202 => {
+                        Ok(response.json()["id"].as_str().unwrap_or_default().to_owned())
+                    }
+                    other => Err(format!("{other:?}")),
+                }
+            });
+            self.cluster.wait_for_status((i + 1) % 3, &id, "done");
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Submits jobs while replicas fail, and checks the accepted ones afterwards.
+
+use std::time::{Duration, SystemTime};
+
+use chrono::{DateTime, SecondsFormat, Utc};
+
+use crate::support::load::{Clients, Load};
+use crate::support::{Cluster, records, wait_for};
+
+/// Number of jobs that may fail to start: one for each failpoint on the start path.
+const START_FAILURES_MAX: usize = 3;
+
+pub(super) fn start(cluster: &Cluster) -> Load {
+    let cron = r#"{"action":"tick","schedule":"@every 1s"}"#;
+    wait_for("a cron", || match cluster.post(0, "/api/v0/crons", cron) {
+        Ok(response) if response.status == 202 => Ok(()),
+        other => Err(other),
+    });
+    let addresses = cluster.endpoints();
+    let pace = Duration::from_millis(150);
+    Load::start(addresses, Clients { count: 2, pace, tolerate_errors: true, reads: true, body })
+}
+
+/// One job in four runs a process, and one is scheduled slightly in the future.
+fn body(_: &str, turn: u64) -> String {
+    let soon: DateTime<Utc> = (SystemTime::now() + Duration::from_millis(500)).into();
+    let soon = soon.to_rfc3339_opts(SecondsFormat::Millis, true);
+    match turn % 4 {
+        0 => r#"{"action":"say","retries":20}"#.to_owned(),
+        1 => format!(r#"{{"action":"noop","retries":20,"scheduledAt":"{soon}"}}"#),
+        _ => r#"{"action":"noop","retries":20}"#.to_owned(),
+    }
+}
+
+/// Stops the load, and asserts that every accepted job exists and has finished.
+pub(super) fn end(mut load: Load, cluster: &Cluster) {
+    let accepted = load.end();
+    assert!(accepted.len() > 8, "only {} jobs were accepted", accepted.len());
+    let ends = accepted.iter().enumerate().map(|(n, job)| {
+        wait_for(&format!("accepted job {} to finish", job.id), || {
+            let job = cluster.job(n % 3, &job.id);
+            if records::is_finished(&job) {
+                Ok(records::end("some replica", &job))
+            } else {
+                Err(job)
+            }
+        })
+    });
+    let ends: Vec<_> = ends.collect();
+    let failed = ends.iter().filter(|end| end.status.as_deref() == Some("error")).count();
+    let calls = accepted.iter().map(|job| records::accepted(&job.key, &job.id)).collect();
+    records::assert_jobs_kept(calls, ends, true);
+    // A job that could not start is retried as a new job.
+    assert!(failed <= START_FAILURES_MAX, "{failed} jobs have failed");
+}

@@ -1,0 +1,105 @@
+//! A job that shows when it is running: each attempt repeatedly appends its lease to one file.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+use stint_checkers::check_beats;
+use stint_core::LeaseId;
+
+use crate::support::{Cluster, wait_for};
+
+/// Each attempt writes a heartbeat every 100 ms from two processes: an ordinary one, and a hidden one that
+/// has left its process group, session and environment. The first attempt runs until it is killed, and later
+/// ones write only a few heartbeats. All processes of an attempt share a file lock, which the kernel releases
+/// when the last one exits. The next attempt can therefore tell from any namespace, before its first
+/// heartbeat, whether an earlier process is still alive.
+const SCRIPT: &str = r#"
+here="$1/$STINT_JOB_ID"
+exec 9>> "$here.lock"
+flock -n 9 || echo "lease $STINT_LEASE: a process of an earlier attempt is left" >> "$here.faults"
+(env -i PATH="$PATH" setsid sh -c '
+    while :; do echo "$2" >> "$1"; : >> "$1.hidden"; sleep 0.1; done
+' hidden "$here" "$STINT_LEASE" < /dev/null > /dev/null 2>&1 &)
+beats=100000
+[ "$STINT_ATTEMPT" -gt 1 ] && beats=5
+while [ "$beats" -gt 0 ]; do echo "$STINT_LEASE" >> "$here"; beats=$((beats - 1)); sleep 0.1; done
+"#;
+
+/// The directory that a cluster's jobs write their heartbeats to.
+pub(crate) struct Beats {
+    dir: PathBuf,
+}
+
+impl Beats {
+    pub(crate) fn new(dir: &Path) -> Self {
+        fs::write(dir.join("beat.sh"), SCRIPT).expect("I/O error");
+        Self { dir: dir.canonicalize().expect("I/O error") }
+    }
+
+    /// Returns the TOML table of the action `beat`.
+    pub(crate) fn action(&self) -> String {
+        let dir = self.dir.display();
+        format!("[actions.beat]\ncommand = [\"sh\", \"{dir}/beat.sh\", \"{dir}\"]\n")
+    }
+
+    /// Submits a job and waits for its heartbeats. Returns its ID and the index of the replica that runs it.
+    pub(crate) fn start(&self, cluster: &Cluster, body: &str) -> (String, usize) {
+        let id = cluster.submit(0, body);
+        let job = cluster.wait_for_status(0, &id, "running");
+        self.wait_for(&id);
+        (id, index_of(cluster, &job))
+    }
+
+    /// Waits for heartbeats from this job.
+    pub(crate) fn wait_for(&self, id: &str) {
+        wait_for("heartbeats from both processes", || {
+            let beats = self.leases(id).len();
+            let is_hidden = self.dir.join(format!("{id}.hidden")).exists();
+            if beats >= 4 && is_hidden { Ok(()) } else { Err((beats, is_hidden)) }
+        });
+    }
+
+    /// Returns the lease of each heartbeat, in the order written.
+    pub(crate) fn leases(&self, id: &str) -> Vec<LeaseId> {
+        let beats = self.read(id, "");
+        beats.lines().map(|line| LeaseId(line.parse().expect("no lease"))).collect()
+    }
+
+    /// Asserts that the job had several attempts and that they did not overlap.
+    pub(crate) fn assert_fenced(&self, job: &Value) {
+        let id = job["id"].as_str().expect("no ID");
+        self.assert_no_overlap(id);
+        let attempts: BTreeSet<_> = self.leases(id).into_iter().collect();
+        assert!(attempts.len() >= 2, "only {attempts:?} wrote heartbeats: {job}");
+    }
+
+    /// Asserts that no attempt wrote after a later one, or found a process of an earlier one.
+    pub(crate) fn assert_no_overlap(&self, id: &str) {
+        assert_eq!(check_beats(&self.leases(id)), Vec::<String>::new(), "{id}");
+        assert_eq!(self.read(id, ".faults"), "", "{id}");
+    }
+
+    /// Returns the live processes of all attempts.
+    pub(crate) fn alive(&self, id: &str) -> Vec<String> {
+        let lock = self.dir.join(format!("{id}.lock"));
+        let processes = fs::read_dir("/proc").expect("/proc").flatten().map(|entry| entry.path());
+        let holds_lock =
+            |dir: &PathBuf| fs::read_link(dir.join("fd/9")).is_ok_and(|file| file == lock);
+        processes
+            .filter(holds_lock)
+            .map(|dir| fs::read_to_string(dir.join("stat")).unwrap_or_default())
+            .collect()
+    }
+
+    fn read(&self, id: &str, suffix: &str) -> String {
+        fs::read_to_string(self.dir.join(format!("{id}{suffix}"))).unwrap_or_default()
+    }
+}
+
+/// Returns the index of the replica that runs the job, or last ran it.
+pub(crate) fn index_of(cluster: &Cluster, job: &Value) -> usize {
+    let worker = job["workerID"].as_str().expect("no worker");
+    cluster.replicas.iter().position(|replica| replica.id == worker).expect("unknown worker")
+}

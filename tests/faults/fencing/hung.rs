@@ -1,0 +1,68 @@
+//! Fencing when the disk that holds a worker's data and executables hangs.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::support::disk::Disk;
+use crate::support::program::STINT;
+use crate::support::stall::Stall;
+use crate::support::{Cluster, Options};
+
+use super::beats::Beats;
+
+/// Enough space for the large debug executables and the data.
+const BYTES: u64 = 1 << 30;
+
+/// Copies the executables to the disk, and returns the path of `stint`.
+fn install(disk: &Disk) -> PathBuf {
+    let program = disk.mount.join("stint");
+    fs::copy(STINT, &program).expect("I/O error");
+    fs::copy(format!("{STINT}-guardian"), disk.mount.join("stint-guardian")).expect("I/O error");
+    program
+}
+
+/// Sets a replica's `only` capacity, which controls where the job can run.
+fn allow(cluster: &Cluster, replica: usize, count: u64) {
+    let path = format!("/api/v0/workers/{}/capacity", cluster.replicas[replica].id);
+    let body = format!(r#"{{"capacityMap":{{"only":{count}}}}}"#);
+    let response = cluster.post(1, &path, &body).expect("request failed");
+    assert_eq!(response.status, 202, "{response:?}");
+}
+
+/// Starts a cluster whose first replica has its data and executables on the disk.
+fn cluster(disk: &Disk, stall: &Stall, dir: &Path, actions: &'static str) -> Cluster {
+    let data_dirs = vec![disk.mount.join("data")];
+    let mut cluster =
+        Cluster::prepare(&Options { actions, data_dirs, lease_ttl: "6s", ..Options::default() });
+    let program = dir.join("stalled");
+    stall.wrap(&install(disk), &program);
+    cluster.replicas[0].program = program;
+    (0..3).for_each(|i| cluster.spawn(i));
+    cluster.wait_until_healthy();
+    cluster
+}
+
+#[test]
+#[ignore = "needs root, loop devices and a cgroup I/O controller"]
+fn worker_with_a_hung_disk_is_fenced() {
+    let dir = tempfile::tempdir().expect("no temp dir");
+    let beats = Beats::new(dir.path());
+    let actions = Box::leak(beats.action().into_boxed_str());
+    let disk = Disk::of(BYTES);
+    let stall = Stall::of(&disk);
+    let cluster = cluster(&disk, &stall, dir.path(), actions);
+    for _ in 0..2 {
+        allow(&cluster, 0, 1);
+        allow(&cluster, 1, 0);
+        let (id, victim) = beats.start(&cluster, r#"{"action":"beat","capacityMap":{"only":1}}"#);
+        assert_eq!(victim, 0);
+        allow(&cluster, 1, 1);
+        let stalled = stall.begin();
+        let job = cluster.wait_for_status(1, &id, "done");
+        beats.assert_fenced(&job);
+        assert_eq!(job["attempts"][0]["end"], "worker_dead", "{job}");
+        assert_eq!(job["workerID"], cluster.replicas[1].id.as_str(), "{job}");
+        drop(stalled);
+        cluster.wait_until_healthy();
+    }
+}

@@ -1,0 +1,80 @@
+//! Repeats the fencing faults many times, on several clusters at once.
+
+use std::thread;
+
+use crate::support::{Cluster, Options};
+
+use super::beats::Beats;
+use super::faults::{Fault, check_fault};
+
+const CLUSTERS: usize = 4;
+const ROUNDS: usize = 25;
+
+const FAULTS: &[Fault] = &[
+    Fault::Killed,
+    Fault::Stopped,
+    Fault::Frozen(0),
+    Fault::Cut,
+    Fault::ClockJump,
+    Fault::Restarted,
+    Fault::Frozen(1),
+    Fault::KilledWithGuardians,
+    Fault::StoppedWithGuardians,
+];
+
+#[test]
+fn killed_restarted_or_paused_worker_is_fenced() {
+    let dir = tempfile::tempdir().expect("no temp dir");
+    let beats = Beats::new(dir.path());
+    let actions = Box::leak(beats.action().into_boxed_str());
+    let mut cluster = Cluster::start(&Options { actions, lease_ttl: "2s", ..Options::default() });
+    for fault in [Fault::Killed, Fault::Restarted, Fault::Stopped] {
+        check_fault(&mut cluster, &beats, fault);
+    }
+}
+
+#[test]
+fn run_ends_when_its_guardians_fail_with_the_worker() {
+    if !rustix::process::geteuid().is_root() {
+        // Only root can have the kernel kill all descendants of a process.
+        return;
+    }
+    let dir = tempfile::tempdir().expect("no temp dir");
+    let beats = Beats::new(dir.path());
+    let actions = Box::leak(beats.action().into_boxed_str());
+    let mut cluster = Cluster::start(&Options { actions, lease_ttl: "2s", ..Options::default() });
+    for fault in [Fault::KilledWithGuardians, Fault::StoppedWithGuardians] {
+        check_fault(&mut cluster, &beats, fault);
+    }
+}
+
+#[test]
+fn run_without_a_namespace_ends_when_all_are_paused() {
+    let dir = tempfile::tempdir().expect("no temp dir");
+    let beats = Beats::new(dir.path());
+    let actions = Box::leak(format!("{}private_pids = false\n", beats.action()).into_boxed_str());
+    let mut cluster = Cluster::start(&Options { actions, lease_ttl: "2s", ..Options::default() });
+    check_fault(&mut cluster, &beats, Fault::StoppedWithGuardians);
+}
+
+#[test]
+#[ignore = "takes minutes, and needs root, network namespaces, cgroups and libfaketime"]
+fn no_runs_overlap_across_a_hundred_lost_workers() {
+    let cluster = |number: usize| {
+        let dir = tempfile::tempdir().expect("no temp dir");
+        let beats = Beats::new(dir.path());
+        let actions = Box::leak(beats.action().into_boxed_str());
+        let options = Options { actions, has_hosts: true, lease_ttl: "2s", ..Options::default() };
+        let mut cluster = Cluster::start(&options);
+        for round in 0..ROUNDS {
+            check_fault(&mut cluster, &beats, FAULTS[(number + round) % FAULTS.len()]);
+        }
+    };
+    thread::scope(|scope| {
+        let clusters: Vec<_> =
+            (0..CLUSTERS).map(|number| scope.spawn(move || cluster(number))).collect();
+        for cluster in clusters {
+            cluster.join().expect("thread panicked");
+        }
+    });
+}

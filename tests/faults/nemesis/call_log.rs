@@ -1,0 +1,108 @@
+//! Records the clients' requests and responses, with their times.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use serde_json::Value;
+use stint_checkers::{Answer, Ask, Call};
+use stint_core::JobId;
+
+use crate::support::http;
+use crate::support::records::shown;
+
+/// The outcome of a request.
+#[derive(Debug, Clone)]
+pub(super) enum Outcome {
+    /// Success, with the returned record, if any.
+    Done(Value),
+    /// A definite failure that changed nothing: the status and error code.
+    Refused(u16, #[expect(dead_code, reason = "printed when a check fails")] String),
+    /// No response, or one that reports an unknown outcome.
+    Unknown(#[expect(dead_code, reason = "printed when a check fails")] String),
+}
+
+/// The requests and responses of all clients during one cell of the test matrix.
+#[derive(Debug, Default)]
+pub(super) struct CallLog {
+    calls: Mutex<Vec<Call>>,
+    /// The accepted jobs, which clients may cancel, delete and read.
+    known: Mutex<Vec<JobId>>,
+    /// The numbered output lines that a log stream delivered for each job.
+    lines: Mutex<BTreeMap<JobId, Vec<(u64, String)>>>,
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl CallLog {
+    pub(super) fn add(&self, call: Call) {
+        if let (Ask::Submit(_), Answer::Done(_), Some(job)) = (&call.ask, &call.answer, call.job) {
+            locked(&self.known).push(job);
+        }
+        locked(&self.calls).push(call);
+    }
+
+    pub(super) fn calls(&self) -> Vec<Call> {
+        locked(&self.calls).clone()
+    }
+
+    pub(super) fn known(&self) -> Vec<JobId> {
+        locked(&self.known).clone()
+    }
+
+    pub(super) fn followed(&self, id: JobId, lines: Vec<(u64, String)>) {
+        locked(&self.lines).insert(id, lines);
+    }
+
+    pub(super) fn lines(&self) -> BTreeMap<JobId, Vec<(u64, String)>> {
+        locked(&self.lines).clone()
+    }
+}
+
+impl Outcome {
+    pub(super) fn of(response: Result<http::Response, String>) -> Self {
+        let response = match response {
+            Ok(response) => response,
+            Err(error) => return Self::Unknown(error),
+        };
+        if matches!(response.status, 200..=202) {
+            return Self::Done(response.json());
+        }
+        if response.status == 204 {
+            return Self::Done(Value::Null);
+        }
+        let Ok(json) = serde_json::from_str::<Value>(&response.body) else {
+            return Self::Unknown(format!("{response:?}"));
+        };
+        // After an internal error, the request may or may not have taken effect.
+        if json["errors"][0]["detail"]["outcome"] == "unknown" || response.status == 500 {
+            return Self::Unknown(response.body);
+        }
+        Self::Refused(response.status, response.error_code())
+    }
+
+    /// Converts the outcome for the checkers.
+    pub(super) fn to_answer(&self) -> Answer {
+        match self {
+            Self::Done(job) => Answer::Done(shown(job)),
+            Self::Refused(404, _) => Answer::NotFound,
+            Self::Refused(status, _) => Answer::Refused(*status),
+            Self::Unknown(_) => Answer::Unknown,
+        }
+    }
+}
+
+/// Summarizes the outcomes and the slowest response time.
+pub(super) fn summary(calls: &[Call]) -> String {
+    let count = |is: fn(&Answer) -> bool| calls.iter().filter(|call| is(&call.answer)).count();
+    let longest = calls.iter().map(|call| call.ended.saturating_sub(call.began)).max();
+    format!(
+        "{} ok, {} refused, {} unknown, slowest {:.1} s",
+        count(|response| matches!(response, Answer::Done(_))),
+        count(|response| matches!(response, Answer::Refused(_) | Answer::NotFound)),
+        count(|response| *response == Answer::Unknown),
+        longest.unwrap_or(Duration::ZERO).as_secs_f32()
+    )
+}

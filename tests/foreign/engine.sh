@@ -1,6 +1,0 @@
-# An engine for one script. To be sourced in the root of the repository; sets $work (a directory that is removed in
-# the end) and DOCKER_HOST.
-work=$(mktemp -d)
-trap 'tests/foreign/engine stop "$work/engine"; rm -rf --one-file-system "$work"' EXIT
-DOCKER_HOST=$(tests/foreign/engine start "$work/engine")
-export DOCKER_HOST DOCKER_BUILDKIT=0

@@ -1,0 +1,89 @@
+//! The values of a job's secrets stay on its worker.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::scripts::{run, start_job, wait_for_finish};
+use super::wait_for_newest_level;
+use crate::integration::upgrade::installation::{Installation, upgrade};
+use crate::support::cluster::path;
+use crate::support::{Cluster, Options};
+
+const ACTIONS: &str = r#"
+[actions.sh]
+command = ["bash", "-c", "{param:script}", "{secret:key}"]
+environment.DB = "postgres://app:{secret:db}@db"
+children = true
+
+[actions.path]
+command = ["nothere"]
+environment.PATH = "{secret:db}"
+
+[actions.warm]
+shell = 'while echo "$$ $DB"; do echo 0 >&0; read -r next; case $next in *wrong*) echo "$DB" >&0; read -r next; esac; done'
+environment.DB = "{secret:db}"
+reuse = 5
+"#;
+
+fn start(installation: &Installation) -> Cluster {
+    let worker = "secrets_dir = '.'";
+    let options = Options { replicas: 1, worker, actions: ACTIONS, ..Options::default() };
+    let mut cluster = Cluster::prepare(&options);
+    fs::write(cluster.dir().join("db"), "it's-hunter2\n").expect("no secret");
+    fs::write(cluster.dir().join("key"), "first-line\nsecond-line\n").expect("no secret");
+    cluster.replicas[0].program = installation.program();
+    cluster.spawn(0);
+    cluster.wait_until_healthy();
+    wait_for_newest_level(&cluster);
+    cluster
+}
+
+#[test]
+fn secrets_are_masked_in_output_results_and_reasons() {
+    let installation = Installation::new();
+    let cluster = start(&installation);
+    let script = r#"echo "$0" | sed 's/^/> /'; echo "$STINT_TOKEN"; printf %s "$DB" > "$STINT_RESULT"
+        printf "it's"; set -x; : "$DB""#;
+    let done = run(&cluster, "sh", script);
+    assert_eq!(done.out.join("|").replace(r"\x..", ""), "> ***|> ***|***|it's", "{done:?}");
+    assert_eq!(done.rest, "+ : 'postgres://app:***@db'");
+    assert_eq!(done.job["result"], "postgres://app:***@db");
+
+    run(&cluster, "path", "").assert_failed("no such program in the PATH {secret:db}");
+
+    let first = run(&cluster, "warm", "").out;
+    assert!(first.concat().ends_with(" ***"), "{first:?}");
+    assert_eq!(run(&cluster, "warm", "").out, first, "the same process");
+    run(&cluster, "warm", "wrong").assert_failed(r#"answered "***\n""#);
+}
+
+#[test]
+fn a_secret_split_by_an_upgrade_is_masked() {
+    let installation = Installation::new();
+    let cluster = start(&installation);
+    let wait = installation.shell_wait("go");
+    let script = format!("printf %s \"${{DB:0:22}}\"; {wait}; echo \"${{DB:22}}\"");
+    let id = start_job(&cluster, &json!({"action": "sh", "parameters": {"script": script}}));
+    fs::write(cluster.dir().join("db"), "rotated").unwrap();
+    let upgraded = upgrade(cluster.pid(0));
+    assert_eq!(upgraded.code, Some(0), "{upgraded:?}");
+    installation.touch("go");
+    assert_eq!(wait_for_finish(&cluster, &id).out, [r"postgres://app:\x..", "***@db"]);
+}
+
+#[test]
+fn apply_warns_of_placeholders_in_shell() {
+    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    wait_for_newest_level(&cluster);
+    let file = cluster.dir().join("jobs.toml");
+    let text = "[actions]\na.shell = 'login {secret:db}'\nb.shell = 'scan {param:image}'\n\
+                c.shell = 'echo ${secret:-none} ${param:1}'\nd.command = ['sh', '-c', '{secret:db}']";
+    fs::write(&file, text).unwrap();
+    let applied = cluster.stint(&["apply", "--yes", path(&file)]);
+    assert_eq!(applied.code, Some(0), "{applied:?}");
+    let warnings: Vec<_> = applied.err.lines().filter(|line| line.contains("literal")).collect();
+    assert_eq!(warnings.len(), 2, "{applied:?}");
+    assert!(warnings[0].contains("action a: {secret:db} stays literal"), "{applied:?}");
+    assert!(warnings[1].contains("action b: {param:image} stays literal"), "{applied:?}");
+}

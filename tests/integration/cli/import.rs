@@ -1,0 +1,87 @@
+//! `stint import` on files and directories, and its output under `stint apply`.
+
+use std::fs;
+use std::path::Path;
+
+use crate::support::program::stint;
+use crate::support::{Cluster, Options};
+
+fn write(dir: &Path, name: &str, text: &str) -> String {
+    let file = dir.join(name);
+    fs::create_dir_all(file.parent().expect("I/O error")).expect("I/O error");
+    fs::write(&file, text).expect("I/O error");
+    file.to_str().expect("invalid UTF-8").to_owned()
+}
+
+#[test]
+fn a_crontab_is_tied_to_this_host_by_default() {
+    let dir = tempfile::tempdir().expect("I/O error");
+    let file = write(dir.path(), "old.cron", "0 3 * * * /opt/backup\n");
+    let host = fs::read_to_string("/proc/sys/kernel/hostname").expect("I/O error");
+    let here = stint(&["import", "crontab", &file]);
+    assert!(here.out.contains(&format!("where = \"host == {}\"", host.trim())), "{here:?}");
+    let anywhere = stint(&["import", "crontab", &file, "--anywhere"]);
+    assert!(anywhere.out.contains("[actions.backup]"), "{anywhere:?}");
+    assert!(!anywhere.out.contains("where ="), "{anywhere:?}");
+    assert!(anywhere.err.contains("warning: backup: Runs as the worker's user"), "{anywhere:?}");
+}
+
+#[test]
+fn each_skipped_file_of_a_directory_is_named() {
+    let dir = tempfile::tempdir().expect("I/O error");
+    for name in ["report", "report~", "sync.cron"] {
+        write(dir.path(), name, &format!("0 2 * * * root /opt/{name}\n"));
+    }
+    let import =
+        ["import", "crontab", dir.path().to_str().expect("invalid UTF-8"), "--host", "no-such"];
+    let debian = stint(&import);
+    for output in
+        ["warning: report~: not imported", "warning: sync.cron: not imported", "1 action "]
+    {
+        assert!(debian.err.contains(output), "{output}: {debian:?}");
+    }
+    let cronie = stint(&[&import[..], &["--cron", "cronie"]].concat());
+    assert!(
+        cronie.out.contains("/opt/sync.cron") && !cronie.out.contains("/opt/report~"),
+        "{cronie:?}"
+    );
+}
+
+#[test]
+fn drop_in_directories_are_read() {
+    let dir = tempfile::tempdir().expect("I/O error");
+    write(dir.path(), "a.timer", "[Timer]\nOnCalendar=daily\n");
+    write(dir.path(), "a.service", "[Service]\nExecStart=/opt/old\n");
+    write(dir.path(), "a.service.d/b.conf", "[Service]\nExecStart=\nExecStart=/opt/new\n");
+    let imported = stint(&["import", "systemd", dir.path().to_str().expect("invalid UTF-8")]);
+    assert!(imported.out.contains("command = [\"/opt/new\"]"), "{imported:?}");
+}
+
+#[test]
+fn apply_warns_of_an_earlier_import_of_the_same_job() {
+    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    crate::integration::actions::wait_for_newest_level(&cluster);
+    let (dir, address) = (tempfile::tempdir().expect("I/O error"), cluster.addresses());
+    let apply = |text: &str| {
+        let file = write(dir.path(), "jobs.toml", text);
+        let applied = stint(&["--address", &address, "apply", "--prune", &file]);
+        assert_eq!(applied.code, Some(0), "{applied:?}");
+        applied.err
+    };
+    let crontab = write(dir.path(), "old.cron", "0 3 1 1 * /no/such/backup.sh\n");
+    let [web, db] =
+        ["web", "db"].map(|host| stint(&["import", "crontab", &crontab, "--host", host]).out);
+
+    // This is what release 1b047b37 imported.
+    apply(
+        "[actions.backup]\nshell = '/no/such/backup.sh'\nschedules = [{ schedule = '0 3 1 1 *' }]",
+    );
+    let warned = apply(&web);
+    assert!(warned.contains("web-backup looks like the same job as backup"), "{warned}");
+
+    apply("set = 'default'");
+    let second_host = apply(&db);
+    assert!(!second_host.contains("WARNING"), "{second_host}");
+    let all = stint(&["--address", &address, "export"]).out;
+    assert!(all.contains("host == web") && all.contains("host == db"), "{all}");
+}

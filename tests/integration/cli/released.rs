@@ -1,0 +1,44 @@
+//! Commands whose behaviour changed between releases either keep working or explain the change.
+
+use std::process::Command;
+
+use crate::integration::actions::wait_for_newest_level;
+use crate::support::program::{stint, under_test};
+use crate::support::records::ms_of;
+use crate::support::{Cluster, Options};
+
+#[test]
+fn commands_that_changed_keep_working_or_say_so() {
+    let actions = "[actions.sync]\ncommand = ['true']\nretries = 3\n";
+    let cluster = Cluster::start(&Options { replicas: 1, actions, ..Options::default() });
+    wait_for_newest_level(&cluster);
+    let run = |args: &[&str]| {
+        let run = stint(&[&["--address", &cluster.addresses()], args].concat());
+        assert_eq!(run.code, Some(0), "{run:?}");
+        run
+    };
+    let next = run(&["cron", "next", "0 9 * * *", "-n", "3", "--tz", "Asia/Tokyo"]).out;
+    assert!(next.lines().all(|line| line.ends_with("T00:00:00Z")), "{next}");
+    assert_eq!(next.lines().map(ms_of).count(), 3, "{next}");
+
+    let shown = run(&["worker", "capacity", &cluster.replicas[0].id]);
+    assert!(shown.err.contains("nothing was changed"), "{shown:?}");
+
+    let put = |action| run(&["cron", "put", action, "@yearly", "--retries", "0"]).err;
+    assert!(put("sync").contains("turns retries off"));
+    assert_eq!(put("noop"), "");
+}
+
+#[test]
+fn a_missing_program_does_not_block_a_reload() {
+    let actions = "[actions.gone]\ncommand = ['/nonexistent/program']\n";
+    let cluster = Cluster::prepare(&Options { replicas: 1, actions, ..Options::default() });
+    for (variables, code) in [(&[][..], 2), (&[("MAINPID", "1")], 0)] {
+        let mut check = Command::new(under_test());
+        check.args(["config", "check", "--config"]).arg(&cluster.replicas[0].config);
+        let output = check.env_remove("MAINPID").envs(variables.iter().copied()).output();
+        let output = output.expect("not running");
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("/nonexistent/program"));
+    }
+}

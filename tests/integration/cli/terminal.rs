@@ -1,0 +1,81 @@
+//! Text from jobs and clients cannot control a terminal or reorder the text around it.
+
+use std::io::Read as _;
+
+use pty_process::Size;
+use pty_process::blocking::Command;
+use serde_json::json;
+
+use crate::integration::actions::wait_for_newest_level;
+use crate::support::program::{stint, under_test};
+use crate::support::{Cluster, Options};
+
+const ACTIONS: &str = r#"
+[actions.say]
+shell = """
+printf '%s\\n' "$STINT_PARAM_TEXT" | tee "$STINT_RESULT"
+exit "$STINT_PARAM_CODE"
+"""
+"#;
+
+/// Title, clipboard, clear screen, reset, a private mode that ends in `m`, bell, backspace, CSI as a C1 control,
+/// a right-to-left override, a colour that is never reset, and a sequence without an end.
+const HOSTILE: &str = "a\x1b]0;title\x07b\x1b]52;c;eA==\x1b\\c\x1b[2Jd\x1bce\x1b[>4;2mf\x07\x08g\u{9b}h\u{202e}i\
+                       \x1b[31mred\x1b]0;";
+const SHOWN: &str = "abcdefgh\u{fffd}i\x1b[31mred]0;\x1b[0m";
+
+/// Runs a command with a pseudo-terminal as its output and error, and returns what it wrote.
+fn on_a_terminal(cluster: &Cluster, args: &[&str]) -> String {
+    let (mut pty, pts) = pty_process::blocking::open().expect("no pty");
+    pty.resize(Size::new(24, 200)).expect("I/O error");
+    let command = Command::new(under_test()).args(["--address", &cluster.addresses()]).args(args);
+    let mut child = command.env("TZ", "UTC").env("NO_COLOR", "1").spawn(pts).expect("spawn failed");
+    let mut written = Vec::new();
+    // Reading ends with an error when the command has closed the terminal.
+    drop(pty.read_to_end(&mut written));
+    child.wait().expect("wait failed");
+    String::from_utf8(written).expect("invalid UTF-8")
+}
+
+#[test]
+fn a_terminal_gets_only_text_and_colours() {
+    let cluster = Cluster::start(&Options { replicas: 1, actions: ACTIONS, ..Options::default() });
+    wait_for_newest_level(&cluster);
+    let [done, failed] = [("0", "done"), ("1", "error")].map(|(code, status)| {
+        let job = json!({"action": "say", "parameters": {"TEXT": HOSTILE, "CODE": code}});
+        let id = cluster.submit(0, &job.to_string());
+        cluster.wait_for_status(0, &id, status);
+        id
+    });
+    let pause = json!({"reason": "left\u{202e}right"}).to_string();
+    assert!(
+        cluster.post(0, "/api/v0/queues/say/pause", &pause).expect("request failed").status < 300
+    );
+    for (args, expected) in [
+        (&["job", "logs", &done][..], SHOWN),
+        (&["job", "result", &done], SHOWN),
+        (&["job", "result", &failed], SHOWN),
+        (&["job", "get", &done], "h\u{fffd}i"),
+        (&["--output", "json", "job", "get", &done], r"g\u009bh\u202ei"),
+        (&["queue", "list"], "left\u{fffd}right"),
+        (&["top", "--once"], "right"),
+    ] {
+        let written = on_a_terminal(&cluster, args);
+        assert!(written.contains(expected), "{args:?}: {written:?}");
+        let is_control = |c: char| c == '\u{202e}' || c.is_control() && !"\r\n".contains(c);
+        assert!(!written.replace(SHOWN, "").contains(is_control), "{args:?}: {written:?}");
+    }
+    for command in ["logs", "result"] {
+        let piped = stint(&["--address", &cluster.addresses(), "job", command, &done]);
+        assert_eq!(piped.out, format!("{HOSTILE}\n"), "a pipe gets the original");
+    }
+}
+
+#[test]
+fn cron_next_shows_both_clocks_on_a_terminal() {
+    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    let next = on_a_terminal(&cluster, &["cron", "next", "0 9 * * MON", "--tz", "Asia/Tokyo"]);
+    let last = next.lines().last().expect("no line");
+    assert!(last.contains("00:00:00 +00:00") && last.contains("09:00:00 +09:00"), "{next}");
+    assert_eq!(last.matches("Mon ").count(), 2, "{next}");
+}

@@ -1,0 +1,39 @@
+//! A container with a `disconnect_timeout` outlives an outage of the cluster.
+
+use std::fs;
+
+use super::Engine;
+use crate::support::records::lines;
+use crate::support::{Options, wait_for};
+
+const ACTIONS: &str = r"
+[actions.backup]
+container = { image = '$IMAGE', volumes = ['$DIR:/shared'] }
+disconnect_timeout = '1h'
+shell = 'echo started; until [ -e /shared/go ]; do sleep 0.1; done; echo ended; touch /shared/ended'
+";
+
+#[test]
+#[ignore = "needs root and a container engine"]
+fn a_container_finishes_while_the_quorum_is_lost() {
+    let (engine, dir) = (Engine::shared("stint-test-outage"), tempfile::tempdir().unwrap());
+    let options = Options { actions: ACTIONS, lease_ttl: "5s", ..Options::default() };
+    let cluster = engine.cluster(dir.path(), &options);
+    let id = cluster.submit(0, r#"{"action":"backup"}"#);
+    wait_for("its output", || lines(&cluster, 0, &id).pop().ok_or("none"));
+    let own = crate::faults::fencing::beats::index_of(&cluster, &cluster.job(0, &id));
+    let others = || (0..3).filter(|i| *i != own);
+
+    others().for_each(|i| cluster.pause(i));
+    wait_for("a disconnect", || {
+        cluster.log(own).contains("is disconnected").then_some(()).ok_or(own)
+    });
+    fs::write(dir.path().join("go"), "").unwrap();
+    wait_for("the container to finish", || fs::metadata(dir.path().join("ended")));
+    others().for_each(|i| cluster.resume(i));
+
+    let job = cluster.wait_for_status(own, &id, "done");
+    assert_eq!(job["attempt"], 1, "{job}");
+    assert_eq!(lines(&cluster, own, &id), ["started", "ended"]);
+    engine.wait_until_empty();
+}

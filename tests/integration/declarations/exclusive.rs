@@ -1,0 +1,101 @@
+//! Name conflicts between declaration sets: `exclusive`, `--take-over`, and the warning when neither is used.
+
+use serde_json::json;
+
+use super::apply;
+use crate::integration::actions::wait_for_newest_level;
+use crate::support::program::{Run, stint};
+use crate::support::{Cluster, Options};
+
+fn cluster() -> Cluster {
+    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    wait_for_newest_level(&cluster);
+    cluster
+}
+
+/// A set with the action `backup`, whose command names the set.
+fn backup(set: &str, keys: &str) -> String {
+    format!("set = '{set}'\n{keys}\n[actions.backup]\nshell = 'backup {set}'\n")
+}
+
+fn applied(cluster: &Cluster, text: &str, options: &[&str]) -> Run {
+    let run = apply(cluster, text, options);
+    assert_eq!(run.code, Some(0), "{text}{run:?}");
+    run
+}
+
+fn export(cluster: &Cluster, set: &str) -> String {
+    stint(&["export", "--set", set, "--address", &cluster.addresses()]).out
+}
+
+#[test]
+fn an_exclusive_set_neither_takes_nor_is_taken_from() {
+    let mut cluster = cluster();
+    applied(&cluster, &backup("web", ""), &[]);
+    for options in [&[][..], &["--dry-run"]] {
+        let run = apply(&cluster, &backup("db", "exclusive = true"), options);
+        let words =
+            "jobs.toml:3:10: action backup belongs to the set \"web\", and the set \"db\" is";
+        assert!(run.code == Some(1) && run.err.contains(words), "{run:?}");
+    }
+    let taken = applied(&cluster, &backup("db", "exclusive = true"), &["--take-over"]);
+    assert!(taken.out.starts_with("~ set db\n    + exclusive = true\n"), "{taken:?}");
+
+    // The set stays exclusive even if a later file omits the `exclusive` key.
+    assert_eq!(cluster.stop(0), Some(0));
+    cluster.spawn(0);
+    cluster.wait_until_healthy();
+    assert_eq!(applied(&cluster, &backup("db", ""), &[]).out, "");
+    assert_eq!(applied(&cluster, &export(&cluster, "db"), &["--prune"]).out, "");
+    let post = |take_over: bool| {
+        let body = json!({"text": backup("web", ""), "takeOver": take_over});
+        cluster.post(0, "/api/v0/declarations", &body.to_string()).expect("request failed").status
+    };
+    assert_eq!(post(false), 400);
+    assert!(export(&cluster, "db").contains("backup db"));
+    assert_eq!(post(true), 200);
+    assert!(export(&cluster, "web").contains("backup web"));
+
+    for (keys, options) in [("exclusive = false", &[][..]), ("", &["--prune"])] {
+        applied(&cluster, "set = 'db'\nexclusive = true", &[]);
+        let run = applied(&cluster, &format!("set = 'db'\n{keys}"), options);
+        assert_eq!(run.out, "~ set db\n    - exclusive = true\n");
+        assert_eq!(export(&cluster, "db"), "set = \"db\"\n");
+    }
+}
+
+#[test]
+fn other_sets_take_over_with_a_warning() {
+    let cluster = cluster();
+    assert!(!applied(&cluster, &backup("web", ""), &[]).err.contains("WARNING"));
+    let run = applied(&cluster, &backup("db", ""), &[]);
+    let words = "WARNING: the set \"db\" takes over from the set \"web\"";
+    assert!(run.err.contains(words) && run.err.contains("action backup"), "{run:?}");
+    assert!(export(&cluster, "db").contains("backup db"));
+}
+
+#[test]
+fn exclusive_sets_share_only_what_is_identical() {
+    let cluster = cluster();
+    let shared = "exclusive = true\nlimits.lock.max_running = 1\ncalendars.off.dates = ['2030-01-01']\n\
+                  notifiers.chat.webhook.url = 'https://chat.invalid/a'\n";
+    let own = "checks.tape = {}\nactions.noop.max_running = 2\n\
+               [[actions.noop.schedules]]\nschedule = '@yearly'";
+    applied(&cluster, &format!("set = 'web'\n{shared}{own}"), &[]);
+    let before = export(&cluster, "web");
+    applied(&cluster, &backup("db", shared).replace("shell", "uses = 'lock'\nshell"), &[]);
+    assert_eq!(export(&cluster, "web"), before);
+
+    let other = shared.replace("= 1", "= 2").replace("01-01", "01-02").replace("/a", "/b");
+    let run = apply(&cluster, &format!("set = 'db'\n{other}{own}"), &[]);
+    for subject in [
+        "limit lock",
+        "calendar off",
+        "notifier chat",
+        "check tape",
+        "action noop",
+        "schedule of noop",
+    ] {
+        assert!(run.err.contains(&format!("{subject} belongs to")), "{subject}: {run:?}");
+    }
+}

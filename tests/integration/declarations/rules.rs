@@ -1,0 +1,164 @@
+//! Notifiers, limits and alarms in declaration files: across sets, in exports and during a confirmation
+//! prompt.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+
+use pty_process::blocking::Command;
+use serde_json::json;
+
+use super::apply;
+use crate::integration::actions::wait_for_newest_level;
+use crate::support::cluster::path;
+use crate::support::program::{STINT, stint};
+use crate::support::{Cluster, Options, wait_for};
+
+const BASE: &str = r#"set = "base"
+[notifiers.chat]
+webhook = { url = "{secret:chat}", form = "slack" }
+[notifiers.one]
+action = "page"
+[notifiers.two]
+action = "page"
+[limits.database]
+max_running = 5
+[actions.page]
+command = ["true", "{param:event}"]
+"#;
+
+const SHOP: &str = r#"set = "shop"
+[defaults]
+notify.success = "one"
+[checks.old]
+expect_every = "25h"
+[actions.sync]
+shell = "true"
+uses = "database"
+[[actions.sync.schedules]]
+schedule = "@every 1000h"
+late = "10m"
+"#;
+
+fn cluster() -> Cluster {
+    let worker = "declared_actions = true";
+    let cluster = Cluster::start(&Options { replicas: 1, worker, ..Options::default() });
+    wait_for_newest_level(&cluster);
+    apply_diff(&cluster, BASE, &[]);
+    apply_diff(&cluster, SHOP, &[]);
+    cluster
+}
+
+/// Applies a text and returns the printed diff.
+fn apply_diff(cluster: &Cluster, text: &str, options: &[&str]) -> String {
+    let run = apply(cluster, text, options);
+    assert_eq!(run.code, Some(0), "{text}{run:?}");
+    run.out
+}
+
+fn call(cluster: &Cluster, args: &[&str]) -> String {
+    let run = stint(&[&["--address", &cluster.addresses()], args].concat());
+    assert_eq!(run.code, Some(0), "{run:?}");
+    run.out
+}
+
+#[test]
+fn changes_to_rules_never_leave_dangling_references() {
+    let cluster = cluster();
+    for set in ["base", "shop"] {
+        let exported = call(&cluster, &["export", "--set", set]);
+        assert_eq!(apply_diff(&cluster, &exported, &["--prune"]), "");
+    }
+    for (text, words) in [
+        ("set = 'base'", "limit \"database\" would be removed, but is still needed by the action"),
+        ("set = 'base'\nnotifiers.one.action = 'page'", "jobs.toml:2:15: notifiers.one.action: "),
+        (&BASE.replace("param:event", "param:team"), "the parameter \"team\" is missing"),
+        ("[actions.page]\nshell = 'a'\nonly_declared = true", "\"one\" could never run \"page\""),
+        (&format!("{BASE}parameters.event.values = ['a']"), "\"event\" accepts none of failure"),
+        (&SHOP.replace("uses = \"database", "concurrency_key = \"{param:a}"), "cannot be filled"),
+    ] {
+        let run = apply(&cluster, text, &["--prune"]);
+        assert!(run.code == Some(1) && run.err.contains(words), "{words}: {run:?}");
+    }
+    let dir = cluster.dir().join("jobs");
+    fs::create_dir(&dir).expect("I/O error");
+    fs::write(dir.join("a.toml"), SHOP.replace("database", "db")).expect("I/O error");
+    let more = "[[actions.sync.schedules]]\nname = 'b'\nschedule = '@daily'\nnotify.late = 'who'";
+    fs::write(dir.join("b.toml"), more).expect("I/O error");
+    let output = stint(&["apply", path(&dir), "--address", &cluster.addresses()]).err;
+    for words in ["a.toml:8:1: actions.sync.uses: there is no [limits.db]", "b.toml:4:8: "] {
+        assert!(output.contains(words), "{output}");
+    }
+
+    // Removing a key deletes it, but keeps what another set declared for the same action.
+    apply_diff(&cluster, "set = 'night'\nactions.sync.slow = '1h'", &[]);
+    let fewer = apply_diff(&cluster, &SHOP.replace("uses", "# uses"), &[]);
+    assert_eq!(fewer, "~ action sync\n    - uses = [\"database\"]\n");
+    apply_diff(&cluster, "set = 'night'", &["--prune"]);
+
+    call(&cluster, &["cron", "delete", "sync"]);
+    assert!(call(&cluster, &["export"]).contains("#   late = \"10m\""));
+    let prune_one_action =
+        json!({"text": "set = 'shop'", "prune": true, "action": "sync"}).to_string();
+    assert_eq!(
+        cluster.post(0, "/api/v0/declarations", &prune_one_action).expect("request failed").status,
+        200
+    );
+    let left = call(&cluster, &["export", "--set", "shop"]);
+    assert!(!left.contains("sync") && left.contains("[defaults]") && left.contains("[checks.old]"));
+
+    assert!(
+        apply_diff(&cluster, BASE, &["--set", "shop"]).starts_with("~ notifier chat\n    - set")
+    );
+    assert_eq!(apply_diff(&cluster, "set = 'base'", &["--prune"]), "");
+    apply_diff(&cluster, "set = 'shop'", &["--prune"]);
+    assert_eq!(call(&cluster, &["export"]), "set = \"default\"\n");
+    assert!(!call(&cluster, &["queue", "list"]).contains("chat"));
+}
+
+#[test]
+fn export_of_several_sets_keeps_their_notifiers() {
+    let cluster = cluster();
+    let night = "set = 'night'\ndefaults.notify.success = 'two'\n\
+                 [[actions.sync.schedules]]\nname = 'night'\nschedule = '@every 1000h'";
+    apply_diff(&cluster, night, &[]);
+    apply_diff(&cluster, "defaults.notify.success = 'chat'", &[]);
+    for round in 1..=2 {
+        call(&cluster, &["cron", "run", "sync"]);
+        call(&cluster, &["cron", "run", "sync", "--name", "night"]);
+        wait_for("a notification of each schedule", || {
+            let jobs = cluster.list(0, "action=page")?;
+            let counts = [("", "one"), ("night", "two")].map(|(schedule, by)| {
+                let all = jobs.iter().map(|job| &job["parameters"]);
+                all.filter(|item| item["schedule"] == schedule && item["notifier"] == by).count()
+            });
+            if counts == [round; 2] { Ok(()) } else { Err(format!("{jobs:?}")) }
+        });
+        let taken = apply_diff(&cluster, &call(&cluster, &["export"]), &["--prune"]);
+        assert_eq!(taken.is_empty(), round == 2, "{taken}");
+    }
+}
+
+#[test]
+fn prompt_repeats_if_the_plan_grew_meanwhile() {
+    let cluster = cluster();
+    let file = cluster.dir().join("nothing.toml");
+    fs::write(&file, "set = 'shop'").expect("I/O error");
+    let (pty, pts) = pty_process::blocking::open().expect("no pty");
+    let args = ["apply", path(&file), "--prune", "--address", &cluster.addresses()];
+    let mut child = Command::new(STINT).args(args).spawn(pts).expect("spawn failed");
+    let mut lines = BufReader::new(&pty).lines().map_while(Result::ok);
+    let mut shown =
+        || lines.by_ref().take_while(|line| !line.contains("Type yes")).collect::<String>();
+    assert!(shown().contains("- check old"));
+
+    apply_diff(&cluster, "set = 'shop'\n[checks.new]", &[]);
+    (&pty).write_all(b"yes\n").expect("I/O error");
+    assert!(shown().contains("- check new"));
+    assert!(call(&cluster, &["export"]).contains("[checks.old]"), "nothing should be applied yet");
+
+    // An unrelated change does not cause another prompt.
+    apply_diff(&cluster, "set = 'other'\n[checks.other]", &[]);
+    (&pty).write_all(b"yes\n").expect("I/O error");
+    assert!(shown().contains("done: 0 new, 0 changed, 5 removed"));
+    assert!(child.wait().expect("wait failed").success());
+}

@@ -1,0 +1,62 @@
+//! Changing a worker's capacity while jobs use it.
+
+use serde_json::json;
+
+use super::{cli, ends, worker};
+use crate::support::{Cluster, Options, wait_for};
+
+const SLEEPER: &str = "[actions.sleeper]\ncommand = [\"sleep\", \"{param:SECONDS}\"]\n";
+
+fn sleeper(seconds: &str) -> String {
+    let parameters = format!(r#""parameters":{{"SECONDS":"{seconds}"}}"#);
+    format!(r#"{{"action":"sleeper","capacityMap":{{"scan":1}},{parameters}}}"#)
+}
+
+#[test]
+fn lowering_capacity_blocks_only_new_jobs() {
+    let options =
+        Options { replicas: 1, capacity: "{ scan = 3 }", actions: SLEEPER, ..Options::default() };
+    let cluster = Cluster::start(&options);
+    let id = cluster.replicas[0].id.clone();
+    let set = |amount: &str| {
+        let run = cli(&cluster, &["worker", "capacity", &id, amount]);
+        assert_eq!(run.code, Some(0), "{run:?}");
+    };
+    let running: Vec<_> = ["3", "600", "600"].map(|s| cluster.submit(0, &sleeper(s))).into();
+    for job in &running {
+        cluster.wait_for_status(0, job, "running");
+    }
+    set("scan=1");
+    let shown = worker(&cluster, 0, &id);
+    assert_eq!(
+        (&shown["capacityMap"], &shown["capacityInUse"]),
+        (&json!({"scan":1}), &json!({"scan":3}))
+    );
+    let next = cluster.submit(0, &sleeper("0"));
+    let waiting = cluster.job(0, &next);
+    let detail = &waiting["waitDetail"];
+    assert_eq!(detail["kind"], "capacity_in_use", "{waiting}");
+    assert_eq!(detail["capacityMap"], json!({"scan":1}), "{waiting}");
+    let mut holders = running.clone();
+    holders.sort();
+    assert_eq!(detail["jobIDs"], json!(holders), "{waiting}");
+    // Two jobs remain after one ends, which still exceeds the capacity.
+    cluster.wait_for_status(0, &running[0], "done");
+    assert_eq!(cluster.job(0, &next)["status"], "waiting");
+    set("scan=0");
+    let waiting = cluster.job(0, &next);
+    assert_eq!(waiting["waitDetail"]["kind"], "no_worker_has", "{waiting}");
+    for job in &running[1..] {
+        let job = cluster.job(0, job);
+        assert_eq!((&job["status"], ends(&job)), (&"running".into(), vec![""]), "{job}");
+    }
+    set("scan=3");
+    cluster.wait_for_status(0, &next, "done");
+    for job in &running[1..] {
+        cluster.delete(0, &format!("/api/v0/jobs/{job}")).expect("request failed");
+    }
+    wait_for("all capacity to be released", || {
+        let shown = worker(&cluster, 0, &id);
+        if shown["capacityInUse"] == json!({}) { Ok(()) } else { Err(shown) }
+    });
+}

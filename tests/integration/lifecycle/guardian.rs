@@ -1,0 +1,42 @@
+//! The guardian process of a real replica's runs.
+
+use super::lines;
+use crate::support::program::under_test;
+use crate::support::{Cluster, Options};
+
+const ACTIONS: &str = r#"
+[actions.look]
+command = ["sh", "-c", "readlink /proc/$PPID/exe; grep -E 'VmHWM|RssAnon' /proc/$PPID/status"]
+"#;
+
+/// Limit in KiB on a guardian's peak resident memory. It includes the mapped files that guardians lock in
+/// memory and share, which are largest in debug builds.
+const PEAK_KIB_MAX: u64 = 5 * 1024;
+/// Limit in KiB on a guardian's anonymous memory.
+const ANONYMOUS_KIB_MAX: u64 = 512;
+
+#[test]
+fn guardian_uses_under_half_a_mebibyte_of_private_memory() {
+    let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
+    for _ in 0..5 {
+        let id = cluster.submit(0, r#"{"action":"look"}"#);
+        cluster.wait_for_status(0, &id, "done");
+        let output = lines(&cluster, 0, &id);
+        assert_eq!(output[0], format!("{}-guardian", under_test().display()));
+        for (line, name, limit) in
+            [(&output[1], "VmHWM:", PEAK_KIB_MAX), (&output[2], "RssAnon:", ANONYMOUS_KIB_MAX)]
+        {
+            let mut words = line.split_ascii_whitespace();
+            assert_eq!(words.next(), Some(name), "{output:?}");
+            let size = words.next().and_then(|size| size.parse().ok());
+            assert!(size.is_some_and(|size: u64| size < limit), "{output:?}");
+        }
+    }
+    for i in 0..cluster.replicas.len() {
+        assert!(
+            !cluster.log(i).contains("cannot use the guardian executable"),
+            "{}",
+            cluster.log_tail(i)
+        );
+    }
+}

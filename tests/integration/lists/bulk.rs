@@ -1,0 +1,124 @@
+//! Bulk operations on many jobs.
+
+use std::collections::BTreeSet;
+use std::thread;
+
+use serde_json::{Value, json};
+
+use crate::support::program::stint;
+use crate::support::{Cluster, Options, wait_for};
+
+/// Ten times the number of jobs that one log entry changes.
+const JOBS: usize = 2_560;
+
+fn all(cluster: &Cluster, i: usize, query: &str) -> Vec<Value> {
+    cluster.list(i, query).expect("no list")
+}
+
+fn ids_of(jobs: &[Value], name: &str) -> BTreeSet<String> {
+    jobs.iter().map(|job| job[name].as_str().expect("no ID").to_owned()).collect()
+}
+
+#[test]
+fn bulk_operations_apply_once_across_a_leader_kill() {
+    let mut cluster = Cluster::start(&Options::default());
+    cluster.post(0, "/api/v0/queues/noop/pause", "").expect("request failed");
+    cluster.submit_many(JOBS, &json!({"action": "noop", "parameters": {"WHY": "the bulk"}}));
+    let kept = cluster.submit(0, r#"{"action":"noop","parameters":{"WHY":"another thing"}}"#);
+    let addresses = cluster.addresses();
+    let job_command = |args: &[&str]| {
+        let run = stint(&[&["--address", &addresses, "--output", "json", "job"], args].concat());
+        assert_eq!(run.code, Some(0), "{run:?}");
+        serde_json::from_str::<Value>(&run.out).expect("invalid JSON")
+    };
+    let filter = ["--action", "noop", "--text", "the bulk"];
+    let counted = job_command(&[&["cancel", "--dry-run"], &filter[..]].concat());
+    assert_eq!((&counted["matched"], &counted["changed"]), (&JOBS.into(), &0.into()), "{counted}");
+    assert_eq!(all(&cluster, 0, "status=waiting").len(), JOBS + 1, "a dry run changes nothing");
+
+    let done = job_command(&[&["cancel"], &filter[..]].concat());
+    assert_eq!((&done["matched"], &done["changed"]), (&JOBS.into(), &JOBS.into()), "{done}");
+    let canceled = all(&cluster, 1, "status=cancel");
+    assert_eq!(ids_of(&canceled, "id").len(), JOBS);
+
+    let leader = cluster.leader();
+    let survivor = (leader + 1) % 3;
+    let retry = thread::scope(|scope| {
+        let retry =
+            scope.spawn(|| job_command(&["retry", "--status", "cancel", "--action", "noop"]));
+        wait_for("some jobs to be retried", || {
+            let queues = cluster.get(survivor, "/api/v0/queues")?.json();
+            let queues = queues["queues"].as_array().cloned().unwrap_or_default();
+            let due = queues.iter().find(|queue| queue["action"] == "noop").map(|q| &q["due"]);
+            let due = due.and_then(Value::as_u64).unwrap_or_default();
+            if due > 500 { Ok(()) } else { Err(format!("{due} are due")) }
+        });
+        let pid = cluster.pid(leader).to_string();
+        let killed = std::process::Command::new("kill").args(["-9", &pid]).status();
+        assert!(killed.is_ok_and(|status| status.success()));
+        retry.join().expect("thread panicked")
+    });
+    cluster.kill(leader);
+    assert_eq!(retry["refused"], 0, "{retry}");
+    let waiting = all(&cluster, survivor, "status=waiting");
+    let retries: Vec<_> = waiting.into_iter().filter(|job| job["id"] != kept.as_str()).collect();
+    assert_eq!(retries.len(), JOBS, "{retry}");
+    assert_eq!(
+        ids_of(&retries, "retryFromID"),
+        ids_of(&canceled, "id"),
+        "each job should be retried once"
+    );
+    let originals = all(&cluster, survivor, "status=cancel");
+    assert_eq!(ids_of(&originals, "retriedByID"), ids_of(&retries, "id"));
+}
+
+#[test]
+fn permanently_failed_jobs_can_be_retried_in_bulk() {
+    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    let addresses = cluster.addresses();
+    let job_command = |args: &[&str]| {
+        let run = stint(&[&["--address", &addresses, "--output", "json", "job"], args].concat());
+        assert_eq!(run.code, Some(0), "{run:?}");
+        serde_json::from_str::<Value>(&run.out).expect("invalid JSON")
+    };
+    let body = r#"{"action":"false","retries":1}"#;
+    let first: BTreeSet<_> = (0..3).map(|_| cluster.submit(0, body)).collect();
+    let done = cluster.submit(0, r#"{"action":"noop"}"#);
+    cluster.wait_for_status(0, &done, "done");
+    let failed =
+        || job_command(&["list", "--failed"])["jobs"].as_array().cloned().expect("no jobs");
+    wait_for("the retries to fail", || if failed().len() == 3 { Ok(()) } else { Err(failed()) });
+    let last = failed();
+    assert!(
+        ids_of(&last, "id").is_disjoint(&first),
+        "a job that was retried has not failed permanently"
+    );
+    assert_eq!(ids_of(&last, "retryFromID"), first);
+    assert_eq!(
+        job_command(&["list", "--status", "error"])["jobs"].as_array().map(Vec::len),
+        Some(6)
+    );
+
+    let dry = job_command(&["retry", "--failed", "--dry-run"]);
+    assert_eq!((&dry["matched"], &dry["changed"]), (&3.into(), &0.into()), "{dry}");
+    let shown = dry["ids"].as_array().expect("no IDs").iter().map(|id| id.as_str().expect("no ID"));
+    assert_eq!(shown.map(str::to_owned).collect::<BTreeSet<_>>(), ids_of(&last, "id"));
+    let none = job_command(&["retry", "--failed", "--action", "noop"]);
+    assert_eq!(none["matched"], 0, "{none}");
+    let retried = job_command(&["retry", "--failed", "--action", "false"]);
+    assert_eq!((&retried["matched"], &retried["changed"]), (&3.into(), &3.into()), "{retried}");
+    wait_for("the new retries to fail", || {
+        let again: Vec<_> = failed();
+        let is_new = ids_of(&again, "id").is_disjoint(&ids_of(&last, "id"));
+        if again.len() == 3 && is_new { Ok(()) } else { Err(again) }
+    });
+
+    let one = job_command(&["retry", &done]);
+    assert_eq!(one["retryFromID"], done.as_str(), "{one}");
+    let gone = stint(&["--address", &addresses, "job", "delete", "--status", "error"]);
+    assert!(gone.code == Some(0) && gone.out.starts_with("delete: 12 of 12 jobs"), "{gone:?}");
+    assert_eq!(
+        job_command(&["list", "--action", "false"])["jobs"].as_array().map(Vec::len),
+        Some(0)
+    );
+}

@@ -1,0 +1,47 @@
+//! Pausing and resuming a queue.
+
+use crate::support::program::stint;
+use crate::support::{Cluster, Options, wait_for};
+
+#[test]
+fn queue_stays_paused_across_failover_until_resumed() {
+    let mut cluster = Cluster::start(&Options { requires_token: true, ..Options::default() });
+    let pause = r#"{"reason":"the disk is full"}"#;
+    let response = cluster.post(1, "/api/v0/queues/noop/pause", pause).expect("request failed");
+    assert_eq!(response.status, 200, "{response:?}");
+    let id = cluster.submit(2, r#"{"action":"noop"}"#);
+    let other = cluster.submit(0, r#"{"action":"false"}"#);
+    cluster.wait_for_status(0, &other, "error");
+
+    let dead = cluster.leader();
+    cluster.kill(dead);
+    let alive = (dead + 1) % 3;
+    wait_for("the new leader to report the pause", || {
+        let queues = cluster.get(alive, "/api/v0/queues")?.json();
+        let all = queues["queues"].as_array().cloned().unwrap_or_default();
+        let queue = all.iter().find(|queue| queue["action"] == "noop").cloned();
+        let queue = queue.ok_or_else(|| queues.to_string())?;
+        let output = (&queue["pausedBy"], &queue["pauseReason"], &queue["due"]);
+        if output == (&"admin".into(), &"the disk is full".into(), &1.into()) {
+            Ok(())
+        } else {
+            Err(queue.to_string())
+        }
+    });
+    let job = cluster.job(alive, &id);
+    assert_eq!((&job["status"], &job["attempt"]), (&"waiting".into(), &0.into()), "{job}");
+    assert_eq!(job["waitDetail"]["kind"], "paused", "{job}");
+    assert!(job["waitReason"].as_str().is_some_and(|why| why.contains("paused")), "{job}");
+
+    let addresses = cluster.addresses();
+    let token = cluster.admin.clone().expect("no token");
+    let cli =
+        |args: &[&str]| stint(&[&["--address", &addresses, "--token", &token], args].concat());
+    let shown = cli(&["queue", "list"]);
+    assert!(shown.out.contains("admin") && shown.out.contains("the disk is full"), "{shown:?}");
+    let resumed = cli(&["queue", "resume", "noop"]);
+    assert_eq!(resumed.code, Some(0), "{resumed:?}");
+    cluster.wait_for_status(alive, &id, "done");
+    let unknown = cli(&["queue", "pause", "nobodys"]);
+    assert_eq!(unknown.code, Some(7), "{unknown:?}");
+}

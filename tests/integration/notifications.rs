@@ -1,0 +1,77 @@
+//! Notifications from real workers to a real webhook receiver and a real mail server.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::integration::actions::wait_for_newest_level;
+use crate::support::cluster::path;
+use crate::support::program::{Run, stint};
+use crate::support::records::lines;
+use crate::support::{Cluster, Options, wait_for};
+
+mod checks;
+mod conditions;
+mod delivery;
+mod killed;
+mod limits;
+mod mail;
+mod pruned;
+pub(crate) mod servers;
+mod storms;
+mod webhook;
+
+/// Starts one replica for each `[worker]` fragment. All share one secrets directory.
+fn cluster(workers: &[&str]) -> Cluster {
+    let worker = "secrets_dir = \".\"";
+    let options = Options { replicas: workers.len(), worker, ..Options::default() };
+    let mut cluster = Cluster::prepare(&options);
+    for (i, more) in workers.iter().enumerate() {
+        let config = &cluster.replicas[i].config;
+        let text = fs::read_to_string(config).expect("config I/O failed");
+        fs::write(config, text + more).expect("I/O error");
+        cluster.spawn(i);
+    }
+    cluster.wait_until_healthy();
+    wait_for_newest_level(&cluster);
+    cluster
+}
+
+/// Writes a secret atomically.
+fn write_secret(cluster: &Cluster, name: &str, value: &str) {
+    let new = cluster.dir().join("new");
+    fs::write(&new, format!("{value}\n")).expect("I/O error");
+    fs::rename(new, cluster.dir().join(name)).expect("I/O error");
+}
+
+fn run(cluster: &Cluster, args: &[&str]) -> Run {
+    stint(&[&["--address", &cluster.addresses()], args].concat())
+}
+
+fn apply(cluster: &Cluster, text: &str) {
+    let file = cluster.dir().join("jobs.toml");
+    fs::write(&file, text).expect("I/O error");
+    let applied = run(cluster, &["apply", "--yes", path(&file)]);
+    assert_eq!(applied.code, Some(0), "{applied:?}");
+}
+
+fn submit(cluster: &Cluster, action: &str) -> String {
+    cluster.submit(0, &json!({"action": action}).to_string())
+}
+
+/// Waits until a notifier has `count` jobs with this status, and returns them.
+fn notifier_jobs(cluster: &Cluster, notifier: &str, status: &str, count: usize) -> Vec<Value> {
+    wait_for(&format!("{count} jobs of {notifier} that are {status}"), || {
+        let all = cluster.list(0, &format!("action=notify%20{notifier}"))?;
+        let jobs: Vec<_> = all.iter().filter(|job| job["status"] == status).cloned().collect();
+        if jobs.len() >= count { Ok(jobs) } else { Err(format!("{:?}", all.first())) }
+    })
+}
+
+fn output(cluster: &Cluster, job: &Value) -> String {
+    lines(cluster, 0, text(&job["id"])).join("\n")
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_else(|| panic!("{value} is not a string"))
+}

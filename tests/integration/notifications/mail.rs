@@ -1,0 +1,79 @@
+//! Mail to a real server is encrypted as configured or not sent at all, and is retried while the server is
+//! down.
+
+use serde_json::json;
+
+use super::servers::{MailServer, PASSWORD};
+use super::{apply, cluster, notifier_jobs, output, submit, text, write_secret};
+use crate::support::cluster::path;
+
+const TO: &str = "to = 'ops@example.org'";
+
+#[test]
+#[ignore = "needs python3-aiosmtpd"]
+fn mail_is_sent_as_configured_or_fails_with_a_reason() {
+    let cluster = cluster(&["declared_actions = true"]);
+    let [strict, implicit, plain] = [(2587, "starttls"), (2465, "implicit"), (2025, "none")]
+        .map(|(port, tls)| MailServer::new(&cluster, port, tls).start());
+    write_secret(&cluster, "right", PASSWORD);
+    write_secret(&cluster, "wrong", "battery staple");
+    let ca = |server: &MailServer| format!("{TO}, ca = '{}'", path(&server.ca));
+    let some = "to = ['gone@example.org', 'a@example.org', 'full@example.org', 'b@example.org']";
+    let cases = [
+        ("good", &strict, ca(&strict) + ", password = '{secret:right}'", "done", "250 OK"),
+        (
+            "wrong",
+            &strict,
+            ca(&strict) + ", password = '{secret:wrong}'",
+            "error",
+            "the server replied 535",
+        ),
+        ("stranger", &strict, ca(&implicit), "error", "UnknownIssuer"),
+        ("implicit", &implicit, ca(&implicit) + ", tls = 'implicit'", "done", "250 OK"),
+        ("stripped", &plain, TO.to_owned(), "error", "does not offer STARTTLS"),
+        ("some", &plain, format!("{some}, tls = 'none'"), "done", "gone@example.org was rejected"),
+    ];
+    let names = json!(cases.each_ref().map(|case| case.0));
+    let script = r"printf 'größer\n.\r\nQUIT\n%02000d' 0; exit 3";
+    let mut file =
+        format!("[actions.'prüfen']\nshell = '''{script}'''\nnotify.failure = {names}\n");
+    for (name, server, keys, ..) in &cases {
+        file += &(server.notifier(name, keys) + "retries = 1\nbackoff = '10ms'\n");
+    }
+    apply(&cluster, &file);
+    submit(&cluster, "prüfen");
+    for (name, _, _, status, words) in cases {
+        let message = output(&cluster, &notifier_jobs(&cluster, name, status, 1)[0]);
+        assert!(message.contains(words), "{name}: {message}");
+    }
+    for server in [&strict, &implicit, &plain] {
+        let [mail] = server.mails().try_into().expect("expected one mail");
+        assert_eq!(mail["subject"], "[stint] prüfen failed with exit code 3");
+        assert_eq!(mail["from"], "Zoë at stint <stint@example.org>");
+        assert!(text(&mail["text"]).contains("\n| größer\n| .\n| QUIT\n| 000"), "{mail}");
+    }
+    assert_eq!(plain.mails()[0]["to"], json!(["a@example.org", "b@example.org"]));
+}
+
+#[test]
+#[ignore = "needs python3-aiosmtpd"]
+fn mail_is_retried_until_its_retries_run_out() {
+    let cluster = cluster(&["declared_actions = true"]);
+    let server = MailServer::new(&cluster, 2025, "none");
+    let keys = format!("{TO}, tls = 'none'");
+    let [patient, hasty] = ["patient", "hasty"].map(|name| server.notifier(name, &keys));
+    let defaults = "defaults.notify.failure = ['patient', 'hasty']";
+    apply(&cluster, &format!("{defaults}\n{patient}{hasty}retries = 1\nbackoff = '10ms'"));
+    submit(&cluster, "false");
+    let why = output(&cluster, &notifier_jobs(&cluster, "hasty", "error", 2)[0]);
+    assert!(why.contains("Connection refused"), "{why}");
+    let tried = notifier_jobs(&cluster, "patient", "error", 1);
+
+    let server = server.start();
+    notifier_jobs(&cluster, "patient", "done", 1);
+    let [mail] = server.mails().try_into().expect("expected one mail");
+    let first = tried.iter().map(|job| text(&job["id"])).min().expect("no job");
+    assert_eq!(mail["message-id"], format!("<{first}@example.org>"));
+    let status = super::run(&cluster, &["status"]);
+    assert!(status.code == Some(1) && status.out.contains("hasty"), "{status:?}");
+}

@@ -1,0 +1,117 @@
+//! Webhook notifiers, and a notifier that runs an action.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::servers::Receiver;
+use super::{apply, cluster, notifier_jobs, output, run, submit, text, write_secret};
+use crate::support::cluster::path;
+use crate::support::wait_for;
+
+const FILE: &str = r#"
+[notifiers.chat]
+webhook = { url = "{secret:url}", headers.Authorization = "Bearer {secret:token}", sign = "{secret:token}" }
+backoff = "10ms"
+[notifiers.script]
+action = "page-me"
+[actions.page-me]
+command = ["printf", '%s\n', "{param:retry}", "{param:link}", "{param:output}"]
+[actions.backup]
+shell = 'seq 60; test -e DIR/mended || exit 3'
+retries = 1
+backoff = "10ms"
+notify = { failure = ["chat", "script"], recovery = "chat" }
+[actions.hang]
+command = ["sleep", "600"]
+slow = "1s"
+notify = { slow = "chat" }
+"#;
+
+#[test]
+fn failure_notifies_once_with_details_and_no_secrets() {
+    let cluster = cluster(&["declared_actions = true\nruns_max = 1"]);
+    let receiver = Receiver::start(1);
+    write_secret(&cluster, "token", "t0ken");
+    apply(&cluster, &FILE.replace("DIR", path(cluster.dir())));
+    let first = submit(&cluster, "backup");
+
+    // The message waits for its secret, and is retried with the same ID when the receiver rejects it.
+    notifier_jobs(&cluster, "chat", "waiting", 1);
+    wait_for("the notifier to report its missing secret", || {
+        let all = cluster.get(0, "/api/v0/notifiers")?.body;
+        if all.contains(r#"the secret \"url\" cannot be read"#) { Ok(()) } else { Err(all) }
+    });
+    write_secret(&cluster, "url", &format!("{}/hidd3n", receiver.url));
+    let done = &notifier_jobs(&cluster, "chat", "done", 1)[0];
+    let refused = &notifier_jobs(&cluster, "chat", "error", 1)[0];
+    let requests = receiver.requests(2);
+    for request in &requests {
+        assert_eq!(request.headers["idempotency-key"], text(&refused["id"]));
+        assert_eq!(request.headers["authorization"], "Bearer t0ken");
+        assert!(request.headers.contains_key("stint-signature"), "{request:?}");
+    }
+    let shown = [output(&cluster, refused), output(&cluster, done), cluster.log(0)].concat();
+    assert!(shown.starts_with("POST {secret:url}: 503"), "{shown}");
+    assert!(!shown.contains("hidd3n") && !shown.contains("t0ken"), "{shown}");
+
+    let message = &requests[1].body;
+    let failed = text(&message["job"]);
+    assert_ne!(failed, first, "the notification should be about the final retry");
+    let lines = (11..=60).map(|n| n.to_string()).collect::<Vec<_>>().join("\n");
+    let link = format!("http://{}/jobs/{failed}", cluster.replicas[0].address);
+    let retry = format!("stint job retry {failed}");
+    // The API omits trailing zeros in timestamps, but messages do not.
+    let instant = |time| chrono::DateTime::parse_from_rfc3339(text(time)).expect("invalid time");
+    let job = cluster.job(0, failed);
+    assert_eq!(instant(&message["at"]), instant(&job["attempts"][0]["endedAt"]));
+    let expected = json!({
+        "id": refused["id"], "notifier": "chat", "event": "failure", "failing": true, "folded": 0,
+        "title": "backup failed with exit code 3", "exit_code": 3, "detail": "exit code 3",
+        "action": "backup", "schedule": null, "check": null, "host": null, "job": failed,
+        "at": message["at"],
+        "output": lines, "link": link, "retry": retry,
+    });
+    assert_eq!((&requests[0].body, message), (&expected, &expected));
+    let script = wait_for("the action notifier to run", || {
+        cluster.list(0, "action=page-me&status=done")?.pop().ok_or_else(String::new)
+    });
+    assert_eq!(output(&cluster, &script), format!("{retry}\n{link}\n{lines}"));
+
+    fs::write(cluster.dir().join("mended"), "").expect("I/O error");
+    let retried = run(&cluster, &retry.split(' ').skip(1).collect::<Vec<_>>());
+    assert_eq!(retried.code, Some(0), "{retried:?}");
+    assert_eq!(receiver.requests(3)[2].body["title"], "backup has recovered");
+
+    // This job takes the only worker's only slot.
+    submit(&cluster, "hang");
+    assert_eq!(receiver.requests(4)[3].body["title"], "hang is slow");
+}
+
+#[test]
+fn restricted_worker_sends_only_to_allowed_hosts() {
+    let (allowed, other) = (Receiver::start(0), Receiver::start(0));
+    let allowed_address = allowed.url.trim_start_matches("http://");
+    let page = "page_url = 'https://stint.example.org/'";
+    let cluster =
+        cluster(&[&format!("notifiers = true\n{page}\n[webhook]\nallow = ['{allowed_address}']")]);
+    let file = format!(
+        "defaults.notify.failure = ['allowed', 'other', 'mail']\n\
+         notifiers.allowed.webhook.url = '{}'\nnotifiers.other.webhook.url = '{}'\n\
+         notifiers.mail.mail = {{ to = 'a@example.org', from = 'b@example.org', server = '{}' }}",
+        allowed.url,
+        other.url,
+        other.url.trim_start_matches("http://"),
+    );
+    apply(&cluster, &file);
+    let job = submit(&cluster, "false");
+    assert_eq!(
+        allowed.requests(1)[0].body["link"],
+        format!("https://stint.example.org/jobs/{job}")
+    );
+    for notifier in ["other", "mail"] {
+        let why = output(&cluster, &notifier_jobs(&cluster, notifier, "error", 1)[0]);
+        assert!(why.contains("add it to `allow` in the worker's [webhook]"), "{why}");
+    }
+    assert!(other.requests(0).is_empty());
+}

@@ -1,0 +1,126 @@
+//! A replica or worker can start with each configuration in deploy/, given the environment that its
+//! deployment sets.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use tempfile::TempDir;
+
+use crate::support::certificates::Authority;
+use crate::support::program::STINT;
+
+const HASH: &str = "0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a";
+const CLUSTER: &str = "000102030405060708090a0b0c0d0e0f";
+
+fn read(file: &str) -> String {
+    let path =
+        Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("no workspace root").join(file);
+    fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+/// Asserts that `stint config check` accepts this configuration and environment. Creates the replica's
+/// certificates where the configuration expects them.
+fn check(text: &str, variables: &[(String, String)], id: &str) {
+    let dir = TempDir::new().expect("I/O error");
+    let authority = Authority::new(dir.path());
+    authority.sign("localhost", &dir.path().join("client"));
+    authority.sign(&format!("{id}.{CLUSTER}.stint"), &dir.path().join("peer"));
+    let trusted = fs::read(&authority.certificate).expect("no certificate");
+    for name in ["ca.pem", "peer-ca.pem"] {
+        fs::write(dir.path().join(name), &trusted).expect("I/O error");
+    }
+    let at = |path: &str| path.replace("/etc/stint/tls/", &format!("{}/", dir.path().display()));
+    let text = text.replace("\"../tls/", &format!("\"{}/", dir.path().display()));
+    let file = dir.path().join("stint.toml");
+    fs::write(&file, text).expect("I/O error");
+    let run = Command::new(STINT)
+        .args(["config", "check"])
+        .env("STINT_CONFIG", &file)
+        .env("STINT_CLUSTER__ID", CLUSTER)
+        .env("STINT_CLUSTER__ADMIN_TOKEN_HASH", HASH)
+        .envs(variables.iter().map(|(name, value)| (name, at(value))))
+        .stdin(Stdio::null())
+        .output()
+        .expect("spawn failed");
+    let message = String::from_utf8_lossy(&run.stdout).into_owned();
+    assert!(message.contains(&format!("replica {id} can start")), "{id}: {run:?}");
+}
+
+#[test]
+fn compose_replicas_can_start() {
+    for id in ["00000000000a", "00000000000b", "00000000000c"] {
+        let variable = ("STINT_REPLICA__ID".to_owned(), id.to_owned());
+        check(&read("deploy/docker/config/stint.toml"), &[variable], id);
+    }
+}
+
+/// Extracts the literal environment variables of a manifest's first container, for pod `number`.
+fn variables(manifest: &str, number: usize) -> Vec<(String, String)> {
+    let lines = manifest.lines().filter_map(|line| {
+        let line = line.trim().strip_prefix("- { name: ")?.strip_suffix("\" }")?;
+        let (name, value) = line.split_once(", value: \"")?;
+        Some((name.to_owned(), value.replace("$(NUMBER)", &number.to_string())))
+    });
+    lines.collect()
+}
+
+#[test]
+fn kubernetes_replicas_can_start() {
+    let map = read("deploy/kubernetes/base/configuration.yaml");
+    let (_, text) = map.split_once("stint.toml: |\n").expect("config I/O failed");
+    let text: Vec<_> = text.lines().map(|line| line.strip_prefix("    ").unwrap_or(line)).collect();
+    for manifest in ["base/replicas.yaml", "found/prepare.yaml"] {
+        let manifest = read(&format!("deploy/kubernetes/{manifest}"));
+        for number in 0..3 {
+            let mut variables = variables(&manifest, number);
+            assert!(variables.len() >= 2, "{variables:?}");
+            for (_, value) in &mut variables {
+                *value = value.replace(&format!("peer-{number}."), "peer.");
+            }
+            check(&text.join("\n"), &variables, &format!("00000000001{number}"));
+        }
+    }
+}
+
+#[test]
+fn kubernetes_workers_can_start() {
+    let dir = TempDir::new().expect("I/O error");
+    let authority = Authority::new(dir.path());
+    for kind in ["workers", "nodes"] {
+        let file = dir.path().join("worker.toml");
+        let text = read(&format!("deploy/kubernetes/{kind}/worker.toml"));
+        // An invitation needs a running cluster, so leave it out.
+        fs::write(&file, text.replace("invitation_file", "# invitation_file")).expect("I/O error");
+        let manifest = read(&format!("deploy/kubernetes/{kind}/workers.yaml"));
+        let labels = manifest.lines().find_map(|line| line.trim().strip_prefix("value: "));
+        let labels = labels.expect("labels").trim_matches('\'').replace("$(NODE)", "n-1.example");
+        let run = Command::new(STINT)
+            .args(["config", "check"])
+            .env("STINT_CONFIG", &file)
+            .env("STINT_TLS__CA", &authority.certificate)
+            .env("STINT_MACHINE__DATA_DIR", dir.path().join("worker"))
+            .env("STINT_WORKER__LABELS", labels)
+            .output()
+            .expect("spawn failed");
+        assert!(String::from_utf8_lossy(&run.stdout).contains("a worker can start"), "{run:?}");
+    }
+}
+
+/// If a pod's limits exceed its requests, Kubernetes gives its processes nearly the same `oom_score_adj` as
+/// jobs. `tests/external/kubernetes-cluster` tests the effect.
+#[test]
+fn kubernetes_runs_jobs_only_in_guaranteed_worker_pods() {
+    let map = read("deploy/kubernetes/base/configuration.yaml");
+    let (_, text) = map.split_once("stint.toml: |\n").expect("config I/O failed");
+    let config: toml::Table = text.parse().expect("TOML");
+    assert_eq!(config["worker"]["enabled"].as_bool(), Some(false));
+    for kind in ["workers", "nodes"] {
+        let manifest = read(&format!("deploy/kubernetes/{kind}/workers.yaml"));
+        let value_of =
+            |key| manifest.lines().find_map(|line| line.trim().strip_prefix(key)).expect(key);
+        let limits = value_of("limits: ");
+        assert_eq!(value_of("requests: "), limits, "{kind}");
+        assert!(limits.contains("cpu") && limits.contains("memory"), "{kind}: {limits}");
+    }
+}

@@ -1,0 +1,117 @@
+//! `stint cluster status` shows each replica's own report.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::support::program::stint;
+use crate::support::{Cluster, Options, wait_for};
+
+#[test]
+fn status_shows_each_replica_and_its_problems() {
+    let mut cluster = Cluster::start(&Options::default());
+    let addresses = cluster.addresses();
+    let ids: Vec<_> = cluster.replicas.iter().map(|replica| replica.id.clone()).collect();
+    let show_status = |args: &[&str]| {
+        let run = stint(&[&["cluster", "status", "--address", &addresses], args].concat());
+        if run.code == Some(0) { Ok(run.out) } else { Err(run) }
+    };
+    let is_healthy =
+        |row: &str| row.contains(" OK ") && row.contains("GiB (") && row.contains("running");
+    let row = |shown: &str, id: &str| {
+        shown.lines().find(|line| line.starts_with(id)).unwrap_or_default().to_owned()
+    };
+    wait_for("all replicas to be healthy", || {
+        let shown = show_status(&[]).map_err(|run| format!("{run:?}"))?;
+        if ids.iter().all(|id| is_healthy(&row(&shown, id))) { Ok(()) } else { Err(shown) }
+    });
+    let json: Value =
+        serde_json::from_str(&show_status(&["--output", "json"]).expect("invalid JSON"))
+            .expect("invalid JSON");
+    assert!(json["disk"]["freeBytes"].as_u64().is_some_and(|free| free > 0), "{json}");
+    assert_eq!(json["warnings"], serde_json::json!([]), "{json}");
+
+    let dead = cluster.leader();
+    cluster.kill(dead);
+    wait_for("the dead replica to be reported", || {
+        let shown = show_status(&[]).map_err(|run| format!("{run:?}"))?;
+        let not_responding = format!("\n{}: not responding", ids[dead]);
+        // The new leader may have had contact with it before, so the rest of the line varies.
+        let since = format!("\nreplica {} has been unreachable ", ids[dead]);
+        let margin =
+            "only 2 of 3 voters are reachable and 2 are needed: one more loss stops all writes";
+        let others = ids.iter().enumerate().filter(|(i, _)| *i != dead);
+        let is_warned = shown.contains(&since) && shown.contains(margin);
+        let is_reported = is_warned
+            && shown.contains(&not_responding)
+            && row(&shown, &ids[dead]).contains("see below");
+        let others_healthy = others.map(|(_, id)| row(&shown, id)).all(|row| is_healthy(&row));
+        if is_reported && others_healthy { Ok(()) } else { Err(shown) }
+    });
+}
+
+#[test]
+fn blocked_work_causes_warnings_on_both_protocols() {
+    let options = Options {
+        replicas: 1,
+        capacity: "{ scan = 1 }",
+        actions: "[actions.say]\ncommand = [\"true\"]\n[actions.hush]\ncommand = [\"true\"]\n",
+        ..Options::default()
+    };
+    let cluster = Cluster::start(&options);
+    let warnings = || {
+        let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
+        let all = status["clusterWarnings"].as_array().expect("warnings").clone();
+        all.iter().map(|one| one.as_str().expect("not a string").to_owned()).collect::<Vec<_>>()
+    };
+    let alone = "the cluster has only one voter, so it tolerates no failure";
+    assert!(matches!(&*warnings(), [one] if one.starts_with(alone)), "{:?}", warnings());
+
+    cluster.submit(0, r#"{"action":"say","capacityMap":{"gpu":1}}"#);
+    let pause = r#"{"reason":"the disk is full"}"#;
+    assert_eq!(
+        cluster.post(0, "/api/v0/queues/hush/pause", pause).expect("request failed").status,
+        200
+    );
+    let worker = &cluster.replicas[0].id;
+    let drain = format!("/api/v0/workers/{worker}/drain");
+    assert_eq!(cluster.post(0, &drain, "").expect("request failed").status, 202);
+    let words = [
+        alone,
+        &format!("worker {worker} is draining and takes no jobs"),
+        "the queue of the action \"hush\" is paused (the disk is full): no new jobs start",
+        "1 job of the action \"say\" cannot run on any worker: no live worker has the capacity",
+    ];
+    let all = warnings();
+    assert_eq!(all.len(), words.len(), "{all:?}");
+    for (found, words) in all.iter().zip(words) {
+        assert!(found.starts_with(words), "{found}");
+    }
+    let run = stint(&["cluster", "status", "--address", &cluster.addresses()]);
+    for words in words {
+        assert!(run.out.contains(&format!("\n{words}")), "{words}: {run:?}");
+    }
+}
+
+#[test]
+fn cron_without_a_worker_for_its_action_causes_a_warning() {
+    let action = "[actions.report]\ncommand = [\"true\"]\n";
+    let cluster = Cluster::start(&Options { replicas: 1, actions: action, ..Options::default() });
+    let cron = r#"{"action":"report","schedule":"@yearly"}"#;
+    assert_eq!(cluster.post(0, "/api/v0/crons", cron).expect("request failed").status, 202);
+    let is_warned = || {
+        let status = cluster.get(0, "/api/v0/meta/cluster_status")?.json();
+        let words = "no live worker offers the action \\\"report\\\", so the jobs of its cron";
+        let all = status["clusterWarnings"].to_string();
+        Ok::<_, String>((all.contains(words), all))
+    };
+    assert!(!is_warned().expect("request failed").0);
+    let config = &cluster.replicas[0].config;
+    let text = fs::read_to_string(config).expect("config I/O failed");
+    fs::write(config, text.replace("[actions.report]", "[actions.other]")).expect("I/O error");
+    cluster.send_sighup(0);
+    wait_for("a warning", || match is_warned()? {
+        (true, _) => Ok(()),
+        (false, all) => Err(all),
+    });
+}

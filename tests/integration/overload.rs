@@ -1,0 +1,169 @@
+//! Bursts of ordinary jobs, with default settings.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+
+use crate::support::program::under_test;
+use crate::support::remote::RemoteWorker;
+use crate::support::{Cluster, Options, wait_for};
+
+/// `spin` computes for one second of CPU time. `fill` takes 100 MB and keeps it.
+const ACTIONS: &str = r#"
+[actions.spin]
+command = ["sh", "-c", "trap 'exit 0' XCPU; while :; do :; done"]
+cpu_time = "1s"
+[actions.doze]
+command = ["sleep", "600"]
+[actions.fill]
+command = ["sh", "-c", "dd if=/dev/zero bs=100M count=1 | sleep 600"]
+[actions.niceness]
+command = ["nice"]
+[actions.quick]
+command = ["true"]
+"#;
+
+/// The default of `runs_max`.
+const RUNS_MAX: usize = 256;
+
+fn one_replica() -> Options {
+    Options { replicas: 1, actions: ACTIONS, ..Options::default() }
+}
+
+fn jobs(cluster: &Cluster, action: &str, status: &str) -> Vec<Value> {
+    let path = format!("/api/v0/jobs?action={action}&status={status}&limit=1000");
+    wait_for("a list of jobs", || {
+        let response = cluster.get(0, &path)?;
+        response.json()["jobs"].as_array().cloned().ok_or(response.body)
+    })
+}
+
+/// Waits until a job of the action waits because workers are saturated, and returns that job.
+fn held_back(cluster: &Cluster, action: &str) -> Value {
+    wait_for("a job to be held back", || {
+        let job = jobs(cluster, action, "waiting").into_iter().next().unwrap_or_default();
+        if job["waitDetail"]["kind"] == "saturated" { Ok(job) } else { Err(job) }
+    })
+}
+
+/// Checks that the only worker runs few of a burst of `spin`, completes them, and keeps its lease.
+fn assert_survives_burst(cluster: &Cluster) -> Value {
+    cluster.submit_many(1_500, &json!({"action": "spin"}));
+    let waiting = held_back(cluster, "spin");
+    wait_for("jobs to be done", || {
+        let running = jobs(cluster, "spin", "running").len();
+        let cores = std::thread::available_parallelism().expect("cores").get();
+        assert!(running <= 4 * cores + 20, "{running} jobs run on {cores} cores");
+        let done = jobs(cluster, "spin", "done").len();
+        if done >= 2 { Ok(()) } else { Err(done) }
+    });
+    let workers = cluster.get(0, "/api/v0/workers").expect("request failed").json();
+    assert_eq!(workers["workers"][0]["epoch"], 1, "{workers}");
+    assert_eq!(waiting["waitDetail"]["workerIDs"], json!([workers["workers"][0]["id"]]));
+    waiting
+}
+
+#[test]
+fn a_burst_of_cpu_bound_jobs_is_held_back() {
+    let cluster = Cluster::start(&one_replica());
+    assert_survives_burst(&cluster);
+    wait_for("the status to list the worker", || {
+        let run = cluster.stint(&["status"]);
+        if run.out.lines().any(|line| line.starts_with("saturated ")) { Ok(()) } else { Err(run) }
+    });
+}
+
+#[test]
+fn a_remote_worker_holds_a_burst_back() {
+    let cluster =
+        Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started();
+    let _remote = RemoteWorker::new(&cluster, ACTIONS).start(&cluster);
+    assert_survives_burst(&cluster);
+}
+
+#[test]
+fn sleeping_jobs_run_up_to_runs_max() {
+    let cluster = Cluster::start(&one_replica());
+    cluster.submit_many(RUNS_MAX + 1, &json!({"action": "doze"}));
+    wait_for("all but one to run", || {
+        let running = jobs(&cluster, "doze", "running").len();
+        if running == RUNS_MAX { Ok(()) } else { Err(running) }
+    });
+}
+
+/// Starts one replica through a shell script, whose last command gets the program and its arguments.
+fn wrapped(script: &str) -> Cluster {
+    use std::os::unix::fs::PermissionsExt as _;
+    let mut cluster = Cluster::prepare(&one_replica());
+    let wrapper = cluster.dir().join("wrapper");
+    let script = format!("#!/bin/sh\n{script} '{}' \"$@\"\n", under_test().display());
+    fs::write(&wrapper, script).expect("I/O error");
+    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).expect("I/O error");
+    cluster.replicas[0].program = wrapper;
+    cluster.spawn(0);
+    cluster.wait_until_healthy();
+    cluster
+}
+
+#[test]
+#[ignore = "needs root to hide the cgroups"]
+fn without_cgroups_runs_beyond_32_are_niced() {
+    let hide = r#"exec unshare --mount sh -c 'umount -R /sys/fs/cgroup && exec "$@"' -"#;
+    let mut cluster = wrapped(hide);
+    let niceness = || cluster.cli_ok(&["job", "submit", "niceness", "--follow"]).trim().to_owned();
+    assert_ne!(niceness(), "19");
+    cluster.submit_many(40, &json!({"action": "doze"}));
+    wait_for("all to run", || {
+        let running = jobs(&cluster, "doze", "running").len();
+        if running == 40 { Ok(()) } else { Err(running) }
+    });
+    assert_eq!(niceness(), "19");
+    assert_eq!(cluster.stop(0), Some(0));
+}
+
+/// A cgroup that limits memory. It is removed, with the cgroups below it, when this is dropped.
+struct MemoryLimit(PathBuf);
+
+impl MemoryLimit {
+    fn new(limit: &str) -> Self {
+        let (root, file) = if Path::new("/sys/fs/cgroup/memory").is_dir() {
+            ("/sys/fs/cgroup/memory", "memory.limit_in_bytes")
+        } else {
+            ("/sys/fs/cgroup", "memory.max")
+        };
+        let dir = Path::new(root).join(format!("overload-{}", std::process::id()));
+        fs::create_dir(&dir).expect("needs root");
+        fs::write(dir.join(file), limit).expect("cannot limit memory");
+        Self(dir)
+    }
+}
+
+impl Drop for MemoryLimit {
+    fn drop(&mut self) {
+        fn remove(dir: &Path) {
+            fs::read_dir(dir).into_iter().flatten().flatten().for_each(|one| remove(&one.path()));
+            fs::remove_dir(dir).ok();
+        }
+        remove(&self.0);
+    }
+}
+
+#[test]
+#[ignore = "needs root and a cgroup that limits memory"]
+fn large_jobs_wait_for_memory_while_small_ones_run() {
+    let limit = MemoryLimit::new("1G");
+    let mut cluster = wrapped(&format!("echo $$ > '{}/cgroup.procs'; exec", limit.0.display()));
+
+    cluster.submit_many(100, &json!({"action": "fill"}));
+    wait_for("memory to be the bottleneck", || {
+        let job = held_back(&cluster, "fill");
+        if job["waitReason"].to_string().contains("low memory") { Ok(()) } else { Err(job) }
+    });
+    let small = cluster.submit(0, r#"{"action":"quick"}"#);
+    cluster.wait_for_status(0, &small, "done");
+    let running = jobs(&cluster, "fill", "running").len();
+    assert!((2..10).contains(&running), "{running} jobs of 100 MB run in 1 GB");
+    assert_eq!(jobs(&cluster, "fill", "waiting").len(), 100 - running, "no job should fail");
+    assert_eq!(cluster.stop(0), Some(0));
+}

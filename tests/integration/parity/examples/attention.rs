@@ -1,0 +1,61 @@
+//! Examples for checks, notifiers and attention items.
+
+use serde_json::json;
+
+use super::{Example, UNKNOWN_ID, about, plain, query, same};
+use crate::integration::actions::wait_for_newest_level;
+use crate::support::Cluster;
+
+const DECLARED: &str = "set = 'alarms'\n[notifiers.pager]\naction = 'sleep'\n\
+    [checks.backup]\nexpect_every = '25h'\nslow = '1h'\n[checks.old]\nexpect_every = '1h'\n\
+    [actions.false]\nnotify = { failure = 'pager' }\n";
+
+pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
+    wait_for_newest_level(cluster);
+    let declared = cluster.post(0, "/api/v0/declarations", &json!({"text": DECLARED}).to_string());
+    assert!(declared.as_ref().is_ok_and(|response| response.status == 200), "{declared:?}");
+    // Keep the notification jobs from changing between the two calls.
+    cluster.post(0, "/api/v0/queues/sleep/pause", "").expect("request failed");
+    let failed = cluster.submit(0, r#"{"action":"false"}"#);
+    cluster.wait_for_status(0, &failed, "error");
+    let report = |body| same(about("backup").with_body(body));
+    let times = &["at", "lastSuccess", "expectedBy", "startedAt", "failures"];
+    match operation {
+        // A warning may contain a changing number, such as the free disk space.
+        "GetAttention" => vec![same(plain()).ignoring(&["at", "description"])],
+        "ListChecks" => {
+            vec![same(plain()), same(query([("after", "backup")])), same(query([("limit", "1")]))]
+        }
+        "ReportCheck" => vec![
+            report(json!({"exitCode": 3, "output": "\u{20ac}".repeat(5_000)})).ignoring(times),
+            same(about("backup")).ignoring(times),
+            // Keep this after the other valid reports. Each protocol starts a run, and a later report would
+            // end only one of them.
+            report(json!({"event": "start"})).ignoring(times),
+            report(json!({"event": "end"})).refused("INVALID_PARAMETERS"),
+            report(json!({"exitCode": 256})).refused("INVALID_PARAMETERS"),
+            report(json!({"event": "success", "exitCode": 1})).refused("INVALID_PARAMETERS"),
+            same(about("x")).refused("NO_SUCH_CHECK"),
+        ],
+        "CreateCheckUrl" => {
+            vec![
+                same(about("backup")).ignoring(&["path"]),
+                same(about("x")).refused("NO_SUCH_CHECK"),
+            ]
+        }
+        "TestNotifier" => vec![
+            same(about("pager")).ignoring(&[
+                "id",
+                "retryFromID",
+                "lastUpdated",
+                "scheduledAt",
+                "at_ms",
+            ]),
+            same(about("x")).refused("NO_SUCH_NOTIFIER"),
+        ],
+        "ListJobNotifications" => {
+            vec![same(about(failed)), same(about(UNKNOWN_ID)).refused("NO_SUCH_JOB")]
+        }
+        _ => vec![same(plain())],
+    }
+}

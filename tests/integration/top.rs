@@ -1,0 +1,279 @@
+//! Drives `stint top` with key presses on a real pseudo-terminal, and reads its screen.
+
+use std::io::{Read as _, Write as _};
+use std::num::NonZeroU16;
+use std::process::Child;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
+
+use pty_process::Size;
+use pty_process::blocking::{Command, Pts, Pty};
+use rustix::termios::Termios;
+use vt100::{Color, Parser};
+
+use crate::support::program::{STINT, stint};
+use crate::support::{Cluster, Options, wait_for};
+
+const ROWS: u16 = 24;
+const COLUMNS: u16 = 80;
+const ACTIONS: &str = r#"
+[actions.say]
+command = ["sh", "-c", "for i in $(seq 0 $1); do echo word $i; sleep 0.05; done", "--", "{param:N}"]
+"#;
+
+/// A terminal that runs `stint top`.
+struct Terminal {
+    pty: Arc<Pty>,
+    /// Held open, so that the terminal's state can be inspected after the program exits.
+    _pts: Pts,
+    before: String,
+    child: Child,
+    seen: Arc<Mutex<ScreenState>>,
+    reader: Option<JoinHandle<()>>,
+}
+
+/// The screen, and every message that has appeared in its status line.
+struct ScreenState {
+    parser: Parser,
+    notes: Vec<String>,
+}
+
+impl Terminal {
+    fn open(args: &[&str], variables: &[(&str, &str)]) -> Self {
+        let (pty, pts) = pty_process::blocking::open().expect("no pty");
+        pty.resize(Size::new(ROWS, COLUMNS)).expect("I/O error");
+        let before = modes(&pty);
+        let mut command = Command::new(STINT).args(args).arg("top").env("TERM", "xterm-256color");
+        for variable in ["STINT_ADDRESS", "STINT_CA", "STINT_TOKEN", "NO_COLOR"] {
+            command = command.env_remove(variable);
+        }
+        let child =
+            command.envs(variables.iter().copied()).spawn_borrowed(&pts).expect("spawn failed");
+        let size = |n| NonZeroU16::new(n).expect("out of range");
+        let parser = Parser::new(size(ROWS), size(COLUMNS), 0);
+        let seen = Arc::new(Mutex::new(ScreenState { parser, notes: Vec::new() }));
+        let pty = Arc::new(pty);
+        let (from, to) = (Arc::clone(&pty), Arc::clone(&seen));
+        let reader = std::thread::spawn(move || read(&from, &to));
+        Self { pty, _pts: pts, before, child, seen, reader: Some(reader) }
+    }
+
+    fn seen(&self) -> MutexGuard<'_, ScreenState> {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn press(&self, keys: &str) {
+        (&*self.pty).write_all(keys.as_bytes()).expect("I/O error");
+    }
+
+    fn screen(&self) -> String {
+        self.seen().parser.screen().contents()
+    }
+
+    fn wait_for_screen(&self, what: &str, predicate: impl Fn(&str) -> bool) -> String {
+        wait_for(what, || {
+            let screen = self.screen();
+            if predicate(&screen) { Ok(screen) } else { Err(screen) }
+        })
+    }
+
+    fn wait_for_text(&self, words: &str) {
+        self.wait_for_screen(words, |screen| screen.contains(words));
+    }
+
+    /// Waits for the program to exit, and checks that it restored the terminal.
+    fn end(mut self) {
+        let code =
+            wait_for("the program to exit", || match self.child.try_wait().expect("wait failed") {
+                Some(status) => Ok(status.code()),
+                None => Err(self.screen()),
+            });
+        assert_eq!(code, Some(0), "{}", self.screen());
+        assert_eq!(modes(&self.pty), self.before, "the terminal modes were not restored");
+        wait_for("the screen to be restored", || {
+            let seen = self.seen();
+            let screen = seen.parser.screen();
+            let left = (screen.alternate_screen(), screen.hide_cursor());
+            if left == (false, false) { Ok(()) } else { Err(left) }
+        });
+    }
+}
+
+impl Drop for Terminal {
+    fn drop(&mut self) {
+        // The reader exits once the other side is closed, so it is not joined.
+        drop(self.child.kill());
+        drop(self.child.wait());
+        drop(self.reader.take());
+    }
+}
+
+fn read(mut pty: &Pty, seen: &Mutex<ScreenState>) {
+    let mut bytes = [0; 4_096];
+    while let Ok(count) = pty.read(&mut bytes) {
+        if count == 0 {
+            return;
+        }
+        let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
+        seen.parser.process(&bytes[..count]);
+        let note = seen.parser.screen().rows(0, COLUMNS).nth(usize::from(ROWS) - 2);
+        let note = note.unwrap_or_default().trim().to_owned();
+        if !note.is_empty() && seen.notes.last() != Some(&note) {
+            seen.notes.push(note);
+        }
+    }
+}
+
+/// Returns the terminal's input, output and local modes.
+fn modes(pty: &Pty) -> String {
+    let Termios { input_modes, output_modes, local_modes, .. } =
+        rustix::termios::tcgetattr(pty).expect("I/O error");
+    format!("{input_modes:?} {output_modes:?} {local_modes:?}")
+}
+
+/// Returns the prefix of an ID that `stint top` shows.
+fn short_id(id: &str) -> &str {
+    &id[..18]
+}
+
+#[test]
+fn keys_cancel_a_job_and_the_view_survives_failover() {
+    let mut cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
+    let leader = cluster.leader();
+    // Pass only the leader's address. `stint top` discovers the others from its member list.
+    let terminal = Terminal::open(&["--address", &cluster.replicas[leader].address], &[]);
+    terminal.wait_for_text("no jobs");
+    terminal.wait_for_text(&format!("via {}", cluster.replicas[leader].id));
+
+    let job = cluster.submit(leader, r#"{"action":"sleep","parameters":{"seconds":"300"}}"#);
+    terminal.wait_for_screen("the job", |screen| {
+        screen.lines().any(|line| line.contains(short_id(&job)) && line.contains("running"))
+    });
+    terminal.press("c");
+    terminal.wait_for_text("cancel job");
+    assert_eq!(
+        cluster.job(leader, &job)["status"],
+        "running",
+        "the job was canceled before the confirmation"
+    );
+    terminal.press("y");
+    cluster.wait_for_status(leader, &job, "cancel");
+    terminal.wait_for_screen("the job to be shown as canceled", |screen| {
+        screen.lines().any(|line| line.contains(short_id(&job)) && line.contains(" cancel "))
+    });
+
+    let chatty = cluster.submit(leader, r#"{"action":"say","parameters":{"N":"300"}}"#);
+    terminal.wait_for_text(short_id(&chatty));
+    terminal.press("l");
+    terminal.wait_for_text("word 20");
+    cluster.kill(leader);
+    terminal.wait_for_screen("a new connection and a new leader", |screen| {
+        let dead = &cluster.replicas[leader].id;
+        screen.contains("voters 3")
+            && screen.contains("via ")
+            && !screen.lines().next().is_some_and(|head| head.contains(dead))
+    });
+    // All output arrives, whichever worker finishes the job.
+    terminal.wait_for_text("word 300");
+    terminal.wait_for_text("lines; complete");
+    let notes = terminal.seen().notes.clone();
+    assert!(notes.iter().any(|note| note.contains("is not responding,")), "{notes:?}");
+    assert!(notes.iter().any(|note| note.contains("leader is now ")), "{notes:?}");
+
+    terminal.press("\u{1b}");
+    let after = cluster.submit((leader + 1) % 3, r#"{"action":"noop"}"#);
+    terminal.wait_for_screen("the list to be live again", |screen| {
+        screen.lines().any(|line| line.contains(short_id(&after)) && line.contains("done"))
+    });
+    terminal.press("5");
+    terminal.wait_for_text("see below");
+    terminal.press("q");
+    terminal.end();
+}
+
+#[test]
+fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
+    let cluster =
+        Cluster::start(&Options { replicas: 1, requires_token: true, ..Options::default() });
+    let address = cluster.addresses();
+    let admin = cluster.admin.clone().expect("no token");
+    let given = stint(&[
+        "--address",
+        &address,
+        "--token",
+        &admin,
+        "token",
+        "create",
+        "--user",
+        "ann",
+        "--role",
+        "viewer",
+    ]);
+    assert_eq!(given.code, Some(0), "{given:?}");
+    let viewer = given.out.trim();
+    let shown = stint(&["--address", &address, "--token", viewer, "token", "show"]);
+    assert!(shown.out.contains("ann") && shown.out.contains("viewer"), "{shown:?}");
+
+    let job = cluster.submit(0, r#"{"action":"sleep","parameters":{"seconds":"300"}}"#);
+    let variables = [("STINT_TOKEN", viewer), ("NO_COLOR", "1")];
+    let terminal = Terminal::open(&["--address", &address], &variables);
+    terminal.wait_for_text(short_id(&job));
+    terminal.wait_for_text("ann (read-only)");
+    terminal.press("cdr");
+    // Keys are handled in order, so the help appears after the earlier keys took effect.
+    terminal.press("?");
+    let help = terminal.wait_for_screen("the help", |screen| screen.contains("show this help"));
+    assert!(!help.contains("cancel"), "{help}");
+    assert_eq!(cluster.job(0, &job)["status"], "running");
+    let seen = terminal.seen();
+    let screen = seen.parser.screen();
+    let cells =
+        (0..ROWS).flat_map(|row| (0..COLUMNS).filter_map(move |column| screen.cell(row, column)));
+    assert!(
+        cells
+            .clone()
+            .all(|cell| (cell.fgcolor(), cell.bgcolor()) == (Color::Default, Color::Default))
+    );
+    drop(seen);
+    let pid = i32::try_from(terminal.child.id()).ok().and_then(rustix::process::Pid::from_raw);
+    rustix::process::kill_process(pid.expect("invalid PID"), rustix::process::Signal::TERM)
+        .expect("kill failed");
+    terminal.end();
+
+    let anonymous = stint(&["--address", &address, "top", "--once"]);
+    assert_eq!(anonymous.code, Some(1), "{anonymous:?}");
+    assert!(anonymous.err.contains("STINT_TOKEN"), "{anonymous:?}");
+}
+
+#[test]
+fn without_a_terminal_only_once_mode_works() {
+    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    let address = cluster.addresses();
+    let run = |args: &[&str]| stint(&[&["--address", address.as_str()], args].concat());
+    let job = cluster.submit(0, r#"{"action":"sleep","parameters":{"seconds":"300"}}"#);
+    cluster.wait_for_status(0, &job, "running");
+    let snapshot = run(&["top", "--once"]);
+    assert_eq!(snapshot.code, Some(0), "{snapshot:?}");
+    for words in [short_id(&job), "running 1", "IN USE OF CAPACITY", "OLDEST", "no crons", "term "]
+    {
+        assert!(snapshot.out.contains(words), "{words}: {}", snapshot.out);
+    }
+    assert!(!snapshot.out.contains('\u{1b}'), "{}", snapshot.out);
+    let found = run(&["job", "get", short_id(&job)]);
+    assert!(found.out.contains(&job), "the shown prefix should find the job: {found:?}");
+    let live = run(&["top"]);
+    assert_eq!(live.code, Some(2), "{live:?}");
+    assert!(live.err.contains("--once"), "{live:?}");
+    let json = run(&["--output", "json", "top", "--once"]);
+    assert!(json.code == Some(2) && json.err.contains("stint job list"), "{json:?}");
+
+    let table = run(&["cluster", "statistics"]);
+    assert_eq!(table.code, Some(0), "{table:?}");
+    let recent = run(&["--output", "json", "cluster", "statistics", "--since", "1h"]);
+    let recent: serde_json::Value = serde_json::from_str(&recent.out).expect("invalid JSON");
+    assert_eq!(
+        (&recent["intervalSeconds"], recent["samples"].is_array()),
+        (&30.into(), true),
+        "{recent}"
+    );
+}

@@ -1,0 +1,294 @@
+//! `stint upgrade`: a replica or worker replaces its program, and its jobs keep running.
+
+use std::fs;
+use std::io::Write as _;
+use std::net::TcpListener;
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::installation::{Installation, upgrade};
+use crate::integration::actions::scripts::{FinishedJob, run, start_job, wait_for_finish};
+use crate::integration::actions::wait_for_newest_level;
+use crate::support::guardians::{guardians, signal};
+use crate::support::remote::RemoteWorker;
+use crate::support::{Cluster, Options, wait_for};
+
+const ACTIONS: &str = r#"
+[actions.sh]
+shell = 'eval "$STINT_PARAM_SCRIPT"'
+
+[actions.background]
+shell = 'eval "$STINT_PARAM_SCRIPT"'
+wait_for_background = true
+
+[actions.warm]
+shell = 'while :; do eval "$STINT_PARAM_SCRIPT" < /dev/null; echo 0 >&0; read -r next || exit 0; done'
+reuse = 10
+"#;
+
+/// Starts a cluster of one replica that runs the installed program.
+fn replica(installation: &Installation, options: Options) -> Cluster {
+    let mut cluster = Cluster::prepare(&Options { replicas: 1, actions: ACTIONS, ..options });
+    cluster.replicas[0].program = installation.program();
+    cluster.spawn(0);
+    cluster.wait_until_healthy();
+    wait_for_newest_level(&cluster);
+    cluster
+}
+
+fn long_lease() -> Options {
+    Options { lease_ttl: "1m", ..Options::default() }
+}
+
+fn script(cluster: &Cluster, action: &str, script: &str) -> String {
+    start_job(cluster, &json!({"action": action, "parameters": {"script": script}}))
+}
+
+/// Waits for a job to finish, and asserts that it has this status after one attempt.
+#[track_caller]
+fn assert_ends_as(cluster: &Cluster, id: &str, status: &str) -> FinishedJob {
+    let finished = wait_for_finish(cluster, id);
+    assert!(finished.job["status"] == status && finished.job["attempt"] == 1, "{}", finished.job);
+    finished
+}
+
+/// Upgrades process `pid` twice while it runs jobs of every kind, and checks that they are unaffected.
+fn assert_keeps_jobs(cluster: &Cluster, installation: &Installation, pid: u32) {
+    let (until_end, end) = (installation.shell_wait("end"), installation.file("end"));
+    let counting = format!(
+        "n=0; while [ ! -e {} ]; do seq $((n + 1)) $((n + 20)); n=$((n + 20)); sleep 0.02; done
+         printf $n > $STINT_RESULT",
+        end.display()
+    );
+    let counter = script(cluster, "sh", &counting);
+    let early =
+        format!("printf kept > $STINT_RESULT; printf 'a\\nb\\303'; {until_end}; printf '\\274'");
+    let early = script(cluster, "sh", &early);
+    let ending = format!(
+        "echo before; {}; echo during; touch {}; exit 3",
+        installation.shell_wait("switching"),
+        installation.file("ended").display()
+    );
+    let ending = script(cluster, "sh", &ending);
+    let warm = script(cluster, "warm", &format!("echo a; {until_end}; echo b"));
+    let background =
+        script(cluster, "background", &format!("({until_end}; echo b) & echo a; exit 4"));
+    let canceled = script(cluster, "sh", "trap 'echo bye; exit' TERM; echo a; sleep 600 & wait");
+    let sleep = cluster.submit(0, r#"{"action": "sleep", "parameters": {"seconds": "600"}}"#);
+    cluster.wait_for_status(0, &sleep, "running");
+    assert_eq!(run(cluster, "warm", "echo idle").out, ["idle"]);
+    let late = json!({"action": "sh", "deadline": "4s", "parameters": {"script": "sleep 600"}});
+    let late = cluster.submit(0, &late.to_string());
+
+    let first = installation.upgrade_paused(pid, || {
+        installation.wait_for("ended");
+        signal(&[pid], Signal::HUP);
+    });
+    assert!(first.code == Some(0) && first.out.contains("kept"), "{first:?}");
+    assert_eq!(run(cluster, "sh", "echo new").out, ["new"]);
+    let second = upgrade(pid);
+    assert_eq!(second.code, Some(0), "{second:?}");
+
+    let ending = assert_ends_as(cluster, &ending, "error");
+    assert_eq!(ending.job["attempts"][0]["exitCode"], 3);
+    assert_eq!(ending.out, ["before", "during"]);
+    for id in [&canceled, &sleep] {
+        cluster.cli_ok(&["job", "cancel", id]);
+    }
+    assert_eq!(assert_ends_as(cluster, &canceled, "cancel").out, ["a", "bye"]);
+    assert_ends_as(cluster, &sleep, "cancel");
+    assert!(
+        assert_ends_as(cluster, &late, "error").job["attempts"].to_string().contains("deadline")
+    );
+
+    installation.touch("end");
+    let count: usize = assert_ends_as(cluster, &counter, "done").job["result"]
+        .as_str()
+        .expect("no result")
+        .parse()
+        .expect("invalid number");
+    let lines = cluster.cli_ok(&["job", "logs", &counter]);
+    assert!(lines.lines().eq((1..=count).map(|n| n.to_string())), "not 1 to {count}: {lines}");
+    assert_eq!(assert_ends_as(cluster, &early, "done").job["result"], "kept");
+    assert_eq!(cluster.cli_ok(&["job", "logs", &early]), "a\nbü\n");
+    assert_eq!(assert_ends_as(cluster, &warm, "done").out, ["a", "b"]);
+    let background = assert_ends_as(cluster, &background, "error");
+    assert_eq!(background.job["attempts"][0]["exitCode"], 4);
+    assert_eq!(background.out, ["a", "b"]);
+    wait_for("all child processes to be reaped", || {
+        let tasks = fs::read_dir(format!("/proc/{pid}/task")).expect("not running").flatten();
+        let children =
+            tasks.filter_map(|task| fs::read_to_string(task.path().join("children")).ok());
+        let children: String = children.collect();
+        if children.is_empty() { Ok(()) } else { Err(children) }
+    });
+}
+
+#[test]
+fn a_replica_keeps_its_jobs() {
+    let installation = Installation::new();
+    let cluster = replica(&installation, long_lease());
+    assert_keeps_jobs(&cluster, &installation, cluster.pid(0));
+}
+
+#[test]
+fn a_worker_keeps_its_jobs() {
+    let installation = Installation::new();
+    let cluster =
+        Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started();
+    wait_for_newest_level(&cluster);
+    cluster.apply(ACTIONS);
+    let mut remote = RemoteWorker::with_args(&cluster.invite_workers(&[]));
+    remote.args.push("--set=worker.lease_ttl=1m".to_owned());
+    remote.program = installation.program();
+    let mut remote = remote.start(&cluster);
+    assert_keeps_jobs(&cluster, &installation, remote.pid());
+    remote.stop();
+}
+
+#[test]
+fn an_adopted_run_keeps_its_disconnect_timeout() {
+    let mut cluster =
+        Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started();
+    let config = format!("worker.lease_ttl = '5s'\nworker.labels.host = 'a'\n{ACTIONS}");
+    let remote = RemoteWorker::new(&cluster, &config).start(&cluster);
+    let gate = Installation::new();
+    let text = format!("echo a; {}; echo b", gate.shell_wait("end"));
+    let job = json!({"action": "sh", "where": "host == a", "parameters": {"script": text}});
+    let id = start_job(&cluster, &job);
+    let run = upgrade(remote.pid());
+    assert!(run.code == Some(0) && run.out.contains("kept 1 run"), "{run:?}");
+    cluster.kill(0);
+    remote.wait_for_text("log", "is disconnected");
+    cluster.spawn(0);
+    remote.wait_for_text("log", "has reconnected");
+    gate.touch("end");
+    assert_eq!(assert_ends_as(&cluster, &id, "done").out, ["a", "b"]);
+}
+
+#[test]
+fn three_replicas_are_upgraded_one_after_another() {
+    let cluster =
+        Cluster::start(&Options { actions: ACTIONS, capacity: "{ slot = 1 }", ..long_lease() });
+    let gate = Installation::new();
+    let text = format!("echo a; {}; echo b", gate.shell_wait("end"));
+    let job = json!({"action": "sh", "capacityMap": {"slot": 1}, "parameters": {"script": text}});
+    let jobs = [(); 3].map(|()| start_job(&cluster, &job));
+    for i in super::leader_last(&cluster) {
+        let run = upgrade(cluster.pid(i));
+        assert!(run.code == Some(0) && run.out.contains("kept 1 run"), "{run:?}");
+    }
+    gate.touch("end");
+    for id in jobs {
+        assert_eq!(assert_ends_as(&cluster, &id, "done").out, ["a", "b"]);
+    }
+}
+
+#[test]
+fn a_bad_program_leaves_the_old_one_running() {
+    let installation = Installation::new();
+    let cluster = replica(&installation, long_lease());
+    let job =
+        script(&cluster, "sh", &format!("echo a; {}; echo b", installation.shell_wait("end")));
+    let assert_rejected = |words: &str| {
+        let run = upgrade(cluster.pid(0));
+        let explains = run.err.contains(words) && run.err.contains("the old program keeps running");
+        assert!(run.code == Some(1) && explains, "{words}: {run:?}");
+    };
+    let file = &cluster.replicas[0].config;
+    let config = fs::read_to_string(file).expect("I/O error");
+    fs::write(file, format!("misspelled = 1\n{config}")).expect("I/O error");
+    assert_rejected("misspelled");
+    fs::write(file, config.replace("[worker]\n", "[worker]\nenabled = false\n"))
+        .expect("I/O error");
+    assert_rejected("worker.enabled has changed");
+    fs::write(file, config).expect("I/O error");
+
+    fs::remove_file(installation.program()).expect("I/O error");
+    assert_rejected("No such file");
+    for (script, words) in [
+        ("exit 0", "it gave no answer"),
+        ("kill -KILL $$", "SIGKILL"),
+        (r#"sed 's/"format":/&99/' | "$REAL" "$@""#, "handover format 99"),
+        // This program passes the check, but is gone when it should be executed.
+        (r#"rm "$0"; exec "$REAL" "$@""#, "No such file"),
+    ] {
+        installation.install(script);
+        assert_rejected(words);
+    }
+    installation.install(r#"exec "$REAL" "$@""#);
+    let run = upgrade(cluster.pid(0));
+    assert!(run.code == Some(0) && run.out.contains("kept 1 run"), "{run:?}");
+    installation.touch("end");
+    assert_eq!(assert_ends_as(&cluster, &job, "done").out, ["a", "b"]);
+
+    let run = upgrade(std::process::id());
+    assert!(run.code == Some(1) && run.err.contains("does not accept upgrades"), "{run:?}");
+}
+
+#[test]
+fn an_upgrade_waits_for_a_webhook() {
+    let installation = Installation::new();
+    let worker = "[webhook]\nallow = ['127.0.0.1']";
+    let cluster = replica(&installation, Options { worker, ..long_lease() });
+    let server = TcpListener::bind("127.0.0.1:0").expect("no port");
+    let url = format!("http://{}/", server.local_addr().expect("no address"));
+    let hook = json!({"action": "webhook", "parameters": {"url": url, "timeout": "5m"}});
+    let hook = cluster.submit(0, &hook.to_string());
+    let (mut request, _) = server.accept().expect("no request");
+    let parked = format!("echo a; {}; echo b", installation.shell_wait("end"));
+    let parked = script(&cluster, "sh", &parked);
+
+    let pid = cluster.pid(0);
+    let upgrading = std::thread::spawn(move || upgrade(pid));
+    wait_for("a failed attempt", || {
+        let log = cluster.log(0);
+        if log.contains("upgrade postponed") { Ok(()) } else { Err(log) }
+    });
+    installation.touch("end");
+    assert_eq!(assert_ends_as(&cluster, &parked, "done").out, ["a", "b"]);
+    request.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").expect("connection failed");
+    let run = upgrading.join().expect("thread panicked");
+    assert!(run.code == Some(0) && run.err.contains(&hook), "{run:?}");
+    assert_ends_as(&cluster, &hook, "done");
+}
+
+/// Starts a job whose first attempt holds a lock until it is killed.
+fn hold_lock(cluster: &Cluster, installation: &Installation) -> String {
+    let lock = installation.file("lock");
+    let text = format!(
+        "[ $STINT_ATTEMPT != 1 ] || exec flock {} sh -c 'echo locked; sleep 600'",
+        lock.display()
+    );
+    script(cluster, "sh", &text)
+}
+
+fn wait_until_unlocked(installation: &Installation) {
+    let lock = fs::File::open(installation.file("lock")).expect("I/O error");
+    wait_for("the run to be killed", || lock.try_lock());
+}
+
+#[test]
+fn runs_are_fenced_if_the_new_program_hangs() {
+    let installation = Installation::new();
+    let cluster = replica(&installation, Options { lease_ttl: "5s", ..Options::default() });
+    let job = hold_lock(&cluster, &installation);
+    let run = installation.upgrade_paused(cluster.pid(0), || wait_until_unlocked(&installation));
+    assert!(run.code == Some(1) && run.err.contains("lease expired"), "{run:?}");
+    assert_ne!(cluster.wait_for_status(0, &job, "done")["attempt"], 1);
+}
+
+#[test]
+fn runs_are_killed_if_the_new_program_dies() {
+    let installation = Installation::new();
+    let cluster = replica(&installation, Options { lease_ttl: "5m", ..Options::default() });
+    hold_lock(&cluster, &installation);
+    let pid = cluster.pid(0);
+    let run = installation.upgrade_paused(pid, || {
+        assert!(!guardians(pid).is_empty());
+        signal(&[pid], Signal::KILL);
+        wait_until_unlocked(&installation);
+    });
+    assert!(run.code == Some(1) && run.err.contains("closed the connection"), "{run:?}");
+}

@@ -1,0 +1,109 @@
+//! This version opens the data of each release and returns the same responses. The `record` script creates
+//! the fixtures.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use flate2::read::GzDecoder;
+use serde_json::Value;
+use stint_core::Level;
+
+use crate::support::cluster::path;
+use crate::support::program::stint;
+use crate::support::{Cluster, Options, wait_for};
+
+/// The admin token of all fixtures.
+const TOKEN: &str = "stint_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
+
+/// The address at which the fixtures were recorded.
+const HOST: &str = "127.15.0.1";
+
+#[test]
+fn data_and_configuration_of_each_release_open() {
+    for release in releases() {
+        let cluster = Cluster::prepare(&one_replica());
+        let replica = &cluster.replicas[0];
+        let host = replica.address.strip_suffix(":7400").expect("no port");
+        let config = fs::read_to_string(release.join("stint.toml")).expect("config I/O failed");
+        fs::write(&replica.config, config.replace(HOST, host)).expect("I/O error");
+        let data = GzDecoder::new(File::open(release.join("data.tar.gz")).expect("I/O error"));
+        tar::Archive::new(data).unpack(cluster.dir().join("data")).expect("I/O error");
+        assert_compatible(cluster, &release);
+    }
+}
+
+#[test]
+fn backup_of_each_release_restores() {
+    for release in releases() {
+        let options = Options { backup: Some(release.join("backup")), ..one_replica() };
+        assert_compatible(Cluster::prepare(&options), &release);
+    }
+}
+
+fn one_replica() -> Options {
+    Options { replicas: 1, requires_token: true, ..Options::default() }
+}
+
+fn releases() -> Vec<PathBuf> {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("integration/upgrade/released");
+    fs::read_dir(dir).expect("I/O error").map(|entry| entry.expect("I/O error").path()).collect()
+}
+
+/// Asserts that the cluster returns the recorded responses, also after a restart, and runs the waiting job.
+fn assert_compatible(mut cluster: Cluster, release: &Path) {
+    let recorded = fs::read(release.join("said.json")).expect("I/O error");
+    let recorded: Value = serde_json::from_slice(&recorded).expect("invalid JSON");
+    cluster.admin = Some(TOKEN.to_owned());
+    for is_restart in [false, true] {
+        if is_restart {
+            assert_eq!(cluster.stop(0), Some(0));
+        }
+        cluster.spawn(0);
+        wait_for("the newest feature level", || {
+            let level = get(&cluster, "meta/cluster_status")["featureLevel"].clone();
+            if level == Level::NEWEST.get() { Ok(()) } else { Err(level) }
+        });
+        for (route, then) in recorded.as_object().expect("not an object") {
+            assert_kept(then, &get(&cluster, route), &format!("{}: {route}", path(release)));
+        }
+    }
+
+    let call = |args: &[&str]| {
+        let run = stint(&[&["--address", &cluster.addresses(), "--token", TOKEN], args].concat());
+        assert_eq!(run.code, Some(0), "{run:?}");
+        run.out.trim().to_owned()
+    };
+    let keyed = call(&["job", "submit", "noop", "--idempotency-key", "kept"]);
+    assert!(
+        recorded.get(format!("jobs/{keyed}")).is_some(),
+        "the idempotency key created a new job: {keyed}"
+    );
+    call(&["queue", "resume", "sleep"]);
+    let waited = get(&cluster, "jobs?action=sleep");
+    cluster.wait_for_status(0, waited["jobs"][0]["id"].as_str().expect("no ID"), "done");
+}
+
+fn get(cluster: &Cluster, route: &str) -> Value {
+    wait_for(route, || {
+        let response = cluster.get(0, &format!("/api/v0/{route}"))?;
+        if response.status == 200 { Ok(response.json()) } else { Err(format!("{response:?}")) }
+    })
+}
+
+/// Asserts that `now` equals `then`, except that objects may have gained fields.
+fn assert_kept(then: &Value, now: &Value, json_path: &str) {
+    match (then, now) {
+        (Value::Object(then), Value::Object(now)) => {
+            for (key, then) in then {
+                let now = now.get(key).unwrap_or_else(|| panic!("{json_path}.{key} is missing"));
+                assert_kept(then, now, &format!("{json_path}.{key}"));
+            }
+        }
+        (Value::Array(then), Value::Array(now)) if then.len() == now.len() => {
+            for (i, (then, now)) in then.iter().zip(now).enumerate() {
+                assert_kept(then, now, &format!("{json_path}[{i}]"));
+            }
+        }
+        _ => assert_eq!(then, now, "{json_path}"),
+    }
+}

@@ -1,0 +1,107 @@
+//! Restarts all replicas one at a time under load.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use stint_core::Level;
+
+use crate::support::program::{STINT, run_program};
+use crate::support::{Cluster, Options, cluster, wait_for};
+
+use super::load::Load;
+use super::{ACTIONS, leader_last, restart_as, wait_until_ready};
+
+/// Far longer than a leadership transfer takes on a busy machine. A client would report an outage of this
+/// length.
+const GAP_MAX: Duration = Duration::from_secs(10);
+
+#[test]
+fn rolling_restarts_are_invisible_to_clients() {
+    let options = Options { actions: ACTIONS, lease_ttl: "5s", ..Options::default() };
+    let mut cluster = Cluster::start(&options);
+    let load = Load::start(&cluster);
+    for _ in 0..2 {
+        for i in leader_last(&cluster) {
+            restart_as(&mut cluster, i, Path::new(STINT));
+            load.wait_for_more(20);
+        }
+    }
+    let figures = load.end();
+    assert!(figures.longest_gap < GAP_MAX, "{figures:?}");
+    #[expect(clippy::print_stderr, reason = "prints the measurements")]
+    {
+        eprintln!("two rolling restarts, leader last: {figures:?}");
+    }
+    for i in 0..3 {
+        let status = cluster.get(i, "/api/v0/meta/cluster_status").expect("request failed").json();
+        assert!(!status["clusterWarnings"].to_string().contains("version"), "{status}");
+        assert_eq!(status["featureLevel"], 6, "{status}");
+    }
+}
+
+/// Returns the programs that `STINT_RELEASED` names, separated by colons.
+fn released_programs() -> Vec<PathBuf> {
+    let paths = std::env::var_os("STINT_RELEASED");
+    std::env::split_paths(&paths.expect("STINT_RELEASED is not set")).collect()
+}
+
+/// Prepares three initial members, of which the first `count` run the released program.
+fn mixed_cluster(released: &Path, count: usize) -> Cluster {
+    let mut cluster = Cluster::prepare(&Options { actions: ACTIONS, ..Options::default() });
+    for replica in cluster.replicas.iter_mut().take(count) {
+        std::fs::remove_dir_all(&replica.data_dir).expect("I/O error");
+        let run = run_program(released, &["init", "--config", cluster::path(&replica.config)]);
+        assert_eq!(run.code, Some(0), "{run:?}");
+        released.clone_into(&mut replica.program);
+    }
+    cluster
+}
+
+fn status(cluster: &Cluster, i: usize) -> serde_json::Value {
+    cluster.get(i, "/api/v0/meta/cluster_status").expect("request failed").json()
+}
+
+#[test]
+#[ignore = "needs the released programs that STINT_RELEASED names"]
+fn released_versions_upgrade_under_load() {
+    for released in released_programs() {
+        let mut cluster = mixed_cluster(&released, 3);
+        (0..3).for_each(|i| cluster.spawn(i));
+        cluster.wait_until_healthy();
+        let load = Load::start(&cluster);
+        load.wait_for_more(100);
+        for i in leader_last(&cluster) {
+            restart_as(&mut cluster, i, Path::new(STINT));
+            load.wait_for_more(100);
+        }
+        wait_for("the newest feature level", || {
+            let levels = [0, 1, 2].map(|i| status(&cluster, i)["featureLevel"].clone());
+            levels.iter().all(|level| *level == Level::NEWEST.get()).then_some(()).ok_or(levels)
+        });
+        load.wait_for_more(100);
+        let figures = load.end();
+        assert!(figures.longest_gap < GAP_MAX, "{figures:?}");
+        #[expect(clippy::print_stderr, reason = "prints the measurements")]
+        {
+            eprintln!("upgrade from {}: {figures:?}", released.display());
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs the released programs that STINT_RELEASED names"]
+fn released_versions_create_a_cluster_with_this_one() {
+    for released in released_programs() {
+        for count in [1, 2] {
+            let mut cluster = mixed_cluster(&released, count);
+            (0..3).for_each(|i| cluster.spawn(i));
+            wait_until_ready(&cluster, 2);
+            let level = status(&cluster, 2)["featureLevel"].clone();
+            cluster.wait_until_healthy();
+            assert_eq!(level, status(&cluster, 0)["newestFeatureLevel"], "{}", released.display());
+            for i in 0..3 {
+                cluster.wait_for_status(i, &cluster.submit(i, r#"{"action":"tick"}"#), "done");
+            }
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Remote workers, from invitation to removal. The replicas in these tests run no jobs.
+
+pub(crate) mod capabilities;
+mod configuration;
+mod failover;
+mod fleet;
+mod joining;
+mod leaving;
+mod placement;
+
+use serde_json::Value;
+
+use crate::support::{Cluster, Options, wait_for};
+
+/// Starts a cluster of one replica, for tests that need no more.
+fn small_cluster() -> Cluster {
+    Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started()
+}
+
+/// Submits a job and returns it once it has this status.
+fn submit_and_wait(cluster: &Cluster, status: &str, job: &Value) -> Value {
+    let id = cluster.submit(cluster.any(), &job.to_string());
+    cluster.wait_for_status(cluster.any(), &id, status)
+}
+
+/// Waits until the output of `stint worker list` contains `words`.
+fn wait_for_list_text(cluster: &Cluster, words: &str) {
+    wait_for(words, || {
+        let run = cluster.stint(&["worker", "list"]);
+        if run.out.contains(words) || run.err.contains(words) { Ok(()) } else { Err(run) }
+    });
+}
+
+/// Waits until `count` workers offer this action.
+fn wait_until_offered(cluster: &Cluster, action: &str, count: usize) {
+    wait_for("workers to offer the action", || {
+        let response = cluster.get(0, &format!("/api/v0/actions/{action}"))?;
+        if response.json()["workerCount"] == count { Ok(()) } else { Err(response.body) }
+    });
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_else(|| panic!("{value} is not a string"))
+}

@@ -1,0 +1,182 @@
+//! A worker does not claim jobs that it cannot run, and says why.
+
+use std::fs;
+use std::os::unix::fs::chown;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use rustix::process::geteuid;
+use serde_json::{Value, json};
+
+use super::{small_cluster, submit_and_wait, text, wait_for_list_text};
+use crate::integration::actions::scripts::wait_for_finish;
+use crate::support::remote::RemoteWorker;
+use crate::support::{Cluster, wait_for};
+
+/// An ID that nothing else on the machine runs as.
+const UNPRIVILEGED: u32 = 54_329;
+
+/// Each worker gets its own user, because without cgroups `pids` counts all processes of the user.
+static NEXT_USER: AtomicU32 = AtomicU32::new(UNPRIVILEGED);
+
+const ACCEPTS_ALL: &str = "[worker]\ndeclared_actions = true\n";
+
+/// Starts a worker that is not root. If the tests run as root, it gets this group and permission to read
+/// their files.
+pub(crate) fn unprivileged(cluster: &Cluster, config: &str, group: u32) -> RemoteWorker {
+    let mut remote = RemoteWorker::new(cluster, config);
+    if geteuid().is_root() {
+        let user = NEXT_USER.fetch_add(1, Ordering::Relaxed);
+        let script = format!(
+            "#!/bin/sh\nexec setpriv --reuid={user} --regid={group} --clear-groups \
+             --inh-caps=+dac_read_search --ambient-caps=+dac_read_search '{}' \"$@\"\n",
+            remote.program.display()
+        );
+        // Copy the script with `install`. Another test's fork could inherit our open file and make it busy.
+        remote.write("source", &script);
+        let mut install = std::process::Command::new("install");
+        let installed = install.args([remote.file("source"), remote.file("stint")]).status();
+        assert!(installed.expect("spawn failed").success());
+        remote.program = remote.file("stint");
+        chown(remote.file(""), Some(user), None).expect("I/O error");
+    }
+    remote.start(cluster)
+}
+
+/// Applies the text, and returns the warnings.
+fn apply(cluster: &Cluster, text: &str) -> String {
+    let file = cluster.dir().join("abilities.toml");
+    fs::write(&file, text).expect("I/O error");
+    let run = cluster.stint(&["apply", "--yes", file.to_str().expect("invalid UTF-8")]);
+    assert_eq!(run.code, Some(0), "{run:?}");
+    run.err
+}
+
+/// Submits a job, and returns its ID once it waits for this reason.
+fn submit_blocked(cluster: &Cluster, action: &str, reason: &str) -> String {
+    let id = cluster.submit(0, &json!({"action": action}).to_string());
+    wait_for(reason, || {
+        let job = cluster.job(0, &id);
+        assert_eq!(job["status"], "waiting", "{job}");
+        if text(&job["waitReason"]).contains(reason) { Ok(()) } else { Err(job) }
+    });
+    id
+}
+
+fn output_of(cluster: &Cluster, action: &str) -> Vec<String> {
+    let job = submit_and_wait(cluster, "done", &json!({"action": action}));
+    wait_for_finish(cluster, text(&job["id"])).out
+}
+
+#[test]
+fn a_job_waits_until_its_worker_has_the_secret() {
+    let cluster = small_cluster();
+    let remote =
+        RemoteWorker::new(&cluster, &format!("{ACCEPTS_ALL}secrets_dir = '.'")).start(&cluster);
+    cluster.apply("[actions.plain]\ncommand = ['true']");
+    assert!(output_of(&cluster, "plain").is_empty());
+    let warnings =
+        apply(&cluster, "[actions.dump]\ncommand = ['true']\nenvironment.A = '{secret:db}'");
+    let reason = format!("worker {} refuses the action \"dump\": the secret \"db\"", remote.id());
+    assert!(warnings.contains(&reason), "{warnings}");
+
+    let id = submit_blocked(&cluster, "dump", &reason);
+    assert!(cluster.cli_ok(&["job", "get", &id]).contains(&reason));
+    let status = cluster.stint(&["status"]);
+    assert!(status.out.contains("the secret \"db\""), "{status:?}");
+    let lists = |names: Value| move |worker: &Value| worker["declaredActions"] == names;
+    remote.wait_for(&cluster, "one declared action", lists(json!(["plain"])));
+
+    remote.write("db", "hunter2");
+    cluster.wait_for_status(0, &id, "done");
+    wait_for_list_text(&cluster, "dump,plain");
+}
+
+#[test]
+fn a_refusal_by_rule_is_not_blamed_on_a_label() {
+    let cluster = small_cluster();
+    let rule = "[worker]\nlabels.db = ''\ndeclared_actions.users = ['4321']";
+    let _strict = RemoteWorker::new(&cluster, rule).start(&cluster);
+    let _closed = RemoteWorker::new(&cluster, "[worker]\nlabels.web = ''").start(&cluster);
+    let _open = RemoteWorker::new(&cluster, ACCEPTS_ALL).start(&cluster);
+    cluster.apply(
+        "[actions]\ndump = { command = ['true'], where = 'db' }\n\
+         rotate = { command = ['true'], where = 'web' }\n\
+         train = { command = ['true'], where = 'gpu' }",
+    );
+    submit_blocked(&cluster, "dump", "runs declared actions as 4321 only");
+    submit_blocked(&cluster, "rotate", "accepts no declared actions");
+    submit_blocked(&cluster, "train", "has the label gpu");
+}
+
+#[test]
+fn an_unprivileged_worker_leaves_privileged_jobs() {
+    let cluster = small_cluster();
+    let socket = "containers = { socket = '/nonexistent', require_fencing = true }";
+    let _remote = unprivileged(&cluster, &format!("{ACCEPTS_ALL}{socket}"), UNPRIVILEGED);
+    cluster.apply(
+        "[actions]\nother = { command = ['true'], user = 'root' }\n\
+         stranger = { command = ['true'], user = 'no-such' }\n\
+         private = { command = ['true'], private_pids = true }\n\
+         contained.container.image = 'a'",
+    );
+    submit_blocked(&cluster, "other", "cannot switch users");
+    submit_blocked(&cluster, "stranger", "user not found: \"no-such\"");
+    submit_blocked(&cluster, "private", "cannot create a PID namespace");
+    submit_blocked(&cluster, "contained", "cannot fence containers");
+}
+
+#[test]
+fn pids_does_not_count_the_threads_of_the_worker() {
+    let cluster = small_cluster();
+    let config = "[actions.pipe]\nshell = 'echo forked | cat'\npids = 4";
+    let _remote = unprivileged(&cluster, config, UNPRIVILEGED);
+    assert_eq!(output_of(&cluster, "pipe"), ["forked"]);
+}
+
+#[test]
+fn an_action_without_a_user_runs_as_the_default_user() {
+    if !geteuid().is_root() {
+        return;
+    }
+    let cluster = small_cluster();
+    let config = format!("{ACCEPTS_ALL}[actions.own]\ncommand = ['id', '-un']");
+    let mut remote = RemoteWorker::new(&cluster, &config);
+    remote.variables.push(("STINT_DEFAULT_USER", "nobody".to_owned()));
+    let remote = remote.start(&cluster);
+    cluster.apply(
+        "[actions]\nplain.command = ['id', '-un']\nnamed = { command = ['id', '-un'], user = 'root' }",
+    );
+    for (action, user) in [("own", "nobody"), ("plain", "nobody"), ("named", "root")] {
+        assert_eq!(output_of(&cluster, action), [user], "{action}");
+    }
+
+    // The file wins over the unit's variable.
+    let rule = "declared_actions.users = ['daemon']";
+    remote.write("worker.toml", &format!("[worker]\ndefault_user = 'daemon'\n{rule}"));
+    remote.signal(rustix::process::Signal::HUP);
+    remote.wait_for(&cluster, "the reload", |it| it["declaredActions"] == json!(["plain"]));
+    assert_eq!(output_of(&cluster, "plain"), ["daemon"]);
+}
+
+#[test]
+fn a_memory_kill_is_reported_as_one() {
+    let has_cgroups = ["/sys/fs/cgroup/memory", "/sys/fs/cgroup/memory.stat"]
+        .iter()
+        .any(|path| fs::metadata(path).is_ok());
+    if !geteuid().is_root() || !has_cgroups {
+        return;
+    }
+    let cluster = small_cluster();
+    let config = "[actions.greedy]\nmemory = '16MiB'\n\
+                  command = ['dd', 'if=/dev/zero', 'of=/dev/null', 'bs=64M', 'count=1']\n\
+                  [actions.killed]\nmemory = '16MiB'\nshell = 'kill -9 $$'";
+    let _remote = RemoteWorker::new(&cluster, config).start(&cluster);
+    for (action, is_memory_kill) in [("greedy", true), ("killed", false)] {
+        let job = submit_and_wait(&cluster, "error", &json!({"action": action}));
+        let id = text(&job["id"]);
+        let (shown, notes) =
+            (cluster.cli_ok(&["job", "get", id]), wait_for_finish(&cluster, id).rest);
+        assert_eq!(shown.contains("out of memory"), is_memory_kill, "{shown}");
+        assert_eq!(notes.contains("out of memory"), is_memory_kill, "{notes}");
+    }
+}

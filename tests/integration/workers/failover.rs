@@ -1,0 +1,61 @@
+//! A remote worker whose replica goes down.
+
+use serde_json::json;
+
+use super::{submit_and_wait, text};
+use crate::support::records::lines;
+use crate::support::remote::RemoteWorker;
+use crate::support::{Cluster, Options, wait_for};
+
+const COUNTER: &str = r#"
+worker.lease_ttl = "30s"
+[actions.count]
+working_dir = "."
+shell = 'i=0; until [ -e enough ]; do i=$((i + 1)); echo $i; sleep 0.1; done; echo $i > last'
+"#;
+
+#[test]
+fn worker_switches_replicas_without_losing_jobs_or_output() {
+    let mut cluster =
+        Cluster::for_remote_workers(Options { tls: true, ..Options::default() }).started();
+    let mut remote = RemoteWorker::new(&cluster, COUNTER);
+    // The worker knows only the first replica, which is down.
+    let first = remote.args[1].find(',').expect("no address");
+    remote.args[1].truncate(first);
+    cluster.kill(0);
+    remote.spawn(&cluster);
+    remote.wait_for_text("log", "cannot connect");
+    cluster.spawn(0);
+    let epoch = remote.wait_until(&cluster, "running")["epoch"].clone();
+    let job = submit_and_wait(&cluster, "running", &json!({"action": "count"}));
+
+    for how in ["kill", "pause", "stop"] {
+        let own = remote.replica(&cluster);
+        match how {
+            "kill" => cluster.kill(own),
+            "pause" => cluster.pause(own),
+            _ => assert_eq!(cluster.stop(own), Some(0)),
+        }
+        wait_for("the worker to switch replicas", || {
+            (remote.replica(&cluster) != own).then_some(()).ok_or(how)
+        });
+        if how == "pause" {
+            cluster.resume(own);
+        } else {
+            cluster.spawn(own);
+        }
+        cluster.wait_until_ready(own);
+    }
+    remote.write("enough", "");
+    let job = cluster.wait_for_status(0, text(&job["id"]), "done");
+    assert_eq!(job["attempt"], 1, "{job}");
+    assert_eq!(remote.wait_until(&cluster, "running")["epoch"], epoch);
+    let number = |text: &String| text.trim().parse::<u32>().unwrap();
+    let counted: Vec<_> = lines(&cluster, 0, text(&job["id"])).iter().map(number).collect();
+    assert_eq!(counted, (1..=number(&remote.read("last"))).collect::<Vec<_>>());
+
+    remote.wait_for_text("data/identity.json", &cluster.replicas[2].address);
+    remote.stop();
+    cluster.kill(0);
+    remote.start(&cluster);
+}

@@ -1,0 +1,84 @@
+//! Remote workers that are drained, stopped, revoked or forgotten.
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::{small_cluster, submit_and_wait};
+use crate::faults::fencing::beats::Beats;
+use crate::support::remote::RemoteWorker;
+
+#[test]
+fn jobs_of_a_departing_worker_move_without_overlap() {
+    let cluster = small_cluster();
+    let beats = Beats::new(cluster.dir());
+    cluster.apply(&format!("{}stop_timeout = '1s'\n", beats.action()));
+    let invited = cluster.invite_workers(&["--uses", "9"]);
+    let [mut one, other] = [(); 2].map(|()| RemoteWorker::with_args(&invited).start(&cluster));
+    for how in ["drain", "stop", "revoke"] {
+        cluster.cli_ok(&["worker", "drain", &other.id()]);
+        cluster.cli_ok(&["worker", "resume", &one.id()]);
+        let id = cluster.submit(0, r#"{"action":"beat"}"#);
+        beats.wait_for(&id);
+        cluster.cli_ok(&["worker", "resume", &other.id()]);
+        match how {
+            "drain" => drop(cluster.cli_ok(&["worker", "drain", &one.id(), "--limit", "1s"])),
+            "stop" => one.stop(),
+            _ => drop(cluster.cli_ok(&["worker", "revoke", &one.id()])),
+        }
+        let job = cluster.wait_for_status(0, &id, "done");
+        beats.assert_fenced(&job);
+        assert_eq!(job["attempts"][0]["workerID"], one.id(), "{how}");
+        assert_eq!(job["workerID"], other.id(), "{how}");
+        if how == "stop" {
+            one.spawn(&cluster);
+        }
+    }
+    assert_eq!(one.wait_for_exit(), Some(2));
+    one.wait_for_text("log", "was revoked");
+    one.wait_for(&cluster, "no such worker", Value::is_null);
+    one.assert_rejected(&cluster, "was revoked");
+}
+
+#[test]
+fn worker_revoked_while_offline_needs_a_new_invitation() {
+    let cluster = small_cluster();
+    let mut remote =
+        RemoteWorker::with_args(&cluster.invite_workers(&["--uses", "9"])).start(&cluster);
+    for failed_starts in [2, 0] {
+        let id = remote.id();
+        remote.stop();
+        cluster.cli_ok(&["worker", "revoke", &id]);
+        for _ in 0..failed_starts {
+            remote.assert_rejected(&cluster, "was revoked");
+        }
+        remote.args = cluster.invite_workers(&[]);
+        remote = remote.start(&cluster);
+        assert_ne!(remote.id(), id);
+    }
+}
+
+#[test]
+fn forgotten_worker_rejoins_only_with_an_invitation() {
+    let cluster = small_cluster();
+    let forget_after = |time| cluster.cli_ok(&["settings", "set", "--forget-workers-after", time]);
+    let printed = cluster.cli_ok(&["worker", "invite", "--uses", "9"]);
+    let [with, mut without] = [(); 2].map(|()| {
+        let remote =
+            RemoteWorker::with_args(&["--invitation-file=invited", "--set=worker.lease_ttl=2s"]);
+        remote.write("invited", &printed);
+        remote.start(&cluster)
+    });
+    let id = with.id();
+    with.signal(Signal::STOP);
+    without.kill();
+    std::fs::remove_file(without.file("invited")).unwrap();
+    forget_after("1s");
+    with.wait_for(&cluster, "the worker to be forgotten", Value::is_null);
+    without.wait_for(&cluster, "the worker to be forgotten", Value::is_null);
+    forget_after("1h");
+
+    without.assert_rejected(&cluster, "forgotten");
+    with.signal(Signal::CONT);
+    with.wait_until(&cluster, "running");
+    assert_eq!(submit_and_wait(&cluster, "done", &json!({"action": "noop"}))["workerID"], id);
+}
