@@ -16,14 +16,16 @@ use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
 
 use crate::config::Config;
-use crate::inventory::Inventory;
+use crate::host::proc::RunId;
 use crate::limits::{ENDED_MAX, LEFTOVER_PAUSE, PAUSE_MIN};
-use crate::proc::RunId;
 use crate::run::{Context, sleep_until};
+use inventory::Inventory;
 
+mod claim_count;
 mod declared;
 mod disconnect;
 pub(crate) mod handover;
+mod inventory;
 mod load;
 mod offer;
 mod own;

@@ -1,5 +1,7 @@
 //! The worker's configuration.
 
+pub(crate) mod accepts;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,14 +13,14 @@ use stint_core::{
 };
 use stint_declare::Action;
 
-use crate::accepts::Accepts;
-use crate::builtin;
-use crate::container::Containers;
 use crate::error::Error;
+use crate::executors::builtin;
+use crate::executors::container::Containers;
+use crate::executors::simulated::Runner;
+use crate::executors::webhook::Webhooks;
 use crate::limits;
-use crate::secrets::Secrets;
-use crate::simulated::Runner;
-use crate::webhook::Webhooks;
+use crate::run::secrets::Secrets;
+use accepts::Accepts;
 
 /// The configuration of a worker.
 #[derive(Debug, Clone)]

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 use stint_declare::Action;
 
-use crate::account;
-use crate::invocation::find;
+use crate::host::account;
 use crate::limits::PATH_DEFAULT;
+use crate::run::invocation::find;
 
 mod abilities;
 pub(crate) mod service;

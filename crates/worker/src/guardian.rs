@@ -30,7 +30,7 @@ use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal, kill_process_group};
 use rustix::time::{Itimerspec, TimerfdTimerFlags, Timespec, timerfd_settime};
 
-use crate::clock::Boottime;
+use crate::host::clock::Boottime;
 use crate::limits::{CGROUP_PAUSE, CGROUP_TRIES, KILL_PAUSE_MAX, KILL_PAUSE_MIN};
 
 mod begin;

@@ -12,16 +12,18 @@ use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
 use tokio::time::Instant;
 
+use crate::executors::process::Pipes;
 use crate::limits::{
     BATCH_BYTES_MAX, BATCH_LINES_MAX, LINE_OVERHEAD_BYTES, PIECE_AFTER, PIECE_AFTER_MAX,
     PIPE_BYTES_MAX, READ_BYTES,
 };
-use crate::mask::{Held, Mask};
-use crate::process::Pipes;
 use crate::run::sleep_until;
+use mask::{Held, Mask};
 
 mod allowance;
 mod escape;
+pub(crate) mod mask;
+pub(crate) mod pump;
 mod saved;
 mod splitter;
 mod spool;

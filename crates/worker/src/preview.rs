@@ -7,7 +7,7 @@ use stint_core::Parameters;
 use stint_declare::{Action, Confinement, Container};
 
 use crate::feasible::obstacles;
-use crate::invocation::Invocation;
+use crate::run::invocation::Invocation;
 
 /// The process that a job would start.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +50,7 @@ impl Preview {
         let mut invocation = Invocation::resolve(action, &parameters, run_variables, &secret)?;
         invocation
             .environment
-            .insert(crate::result::VARIABLE.to_owned(), "<the result file>".to_owned());
+            .insert(crate::run::result::VARIABLE.to_owned(), "<the result file>".to_owned());
         if let Some((key, why)) = obstacles(action).into_iter().next() {
             return Err(format!("{key}: {why}"));
         }

@@ -9,26 +9,33 @@ use stint_declare::Action;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::access::{self, TokenOutcome};
-use crate::container;
+use crate::executors::container;
 use crate::guardian::wire::{End, Ended};
 use crate::handover::format::Background;
-use crate::invocation::Invocation;
-use crate::lease::Lease;
+use crate::host::proc::RunId;
 use crate::limits::STOP_TIMEOUT_DEFAULT;
-use crate::mask::Mask;
-use crate::orders::{self, Orders};
 use crate::output::Output;
-use crate::proc::RunId;
-use crate::pump::{Lost, OutputSink, Pump};
-use crate::result::ResultFile;
-use crate::stop::Stop;
+use crate::output::mask::Mask;
+use crate::output::pump::{Lost, OutputSink, Pump};
+use access::TokenOutcome;
+use invocation::Invocation;
+use lease::Lease;
+use orders::Orders;
+use result::ResultFile;
+use stop::Stop;
 
+pub(crate) mod access;
 mod adopt;
 mod context;
 mod follow;
+pub(crate) mod invocation;
+pub(crate) mod lease;
+pub(crate) mod orders;
 mod pool;
+pub(crate) mod result;
+pub(crate) mod secrets;
 mod start;
+pub(crate) mod stop;
 mod warm;
 mod watched;
 
@@ -324,7 +331,7 @@ pub(crate) async fn sleep_until(instant: Option<Instant>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::stop::Due;
+    use crate::run::stop::Due;
 
     #[test]
     fn an_unsignaled_process_keeps_its_own_exit() {

@@ -13,8 +13,8 @@ use stint_core::{
 use stint_storage::{Identity, Store};
 use tempfile::TempDir;
 
+use crate::executors::process::Link;
 use crate::guardian::wire::{self, Order};
-use crate::process::Link;
 
 /// Starts a cluster of one replica, with ID 42, in a temporary directory.
 pub(crate) async fn replica() -> (TempDir, Replica) {

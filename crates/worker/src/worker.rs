@@ -11,15 +11,15 @@ use tokio::task::JoinHandle;
 
 use crate::agent::Agent;
 use crate::agent::handover::Request;
-use crate::cgroup::Cgroups;
 use crate::config::Config;
 use crate::error::Error;
+use crate::executors::notify::DirectSender;
 use crate::guardian::program::Program;
 use crate::handover::{Adoption, Handover, Parcel};
-use crate::lease::Lease;
-use crate::notify::DirectSender;
-use crate::orphans::RunRecords;
+use crate::host::cgroup::Cgroups;
+use crate::host::orphans::RunRecords;
 use crate::run::Context;
+use crate::run::lease::Lease;
 
 /// A running worker.
 ///

@@ -18,12 +18,12 @@ use stint_work::{ActionCatalog, ActionCatalogEntry, Cluster};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::accepts::Accepts;
+use crate::config::accepts::Accepts;
 use crate::config::apply_default_user;
-use crate::container::Containers;
+use crate::executors::container::Containers;
+use crate::executors::notify::SendPolicy;
 use crate::feasible::{Abilities, Verdict};
 use crate::limits::{APPEND_RETRY_PAUSE, RECHECK_INTERVAL};
-use crate::notify::SendPolicy;
 
 use super::Agent;
 use super::own::OwnVerdicts;

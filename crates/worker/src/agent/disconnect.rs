@@ -12,11 +12,11 @@ use stint_core::{Epoch, Exit, ExitCause, Finished, LeaseId, Previous};
 use tokio::time::Instant;
 
 use super::Agent;
+use super::claim_count::ClaimCount;
 use super::phase::Phase;
-use crate::claim_count::ClaimCount;
-use crate::clock::Boottime;
 use crate::config::Config;
-use crate::proc::RunId;
+use crate::host::clock::Boottime;
+use crate::host::proc::RunId;
 
 /// The agent's bookkeeping for runs that outlive the lease.
 #[derive(Debug)]

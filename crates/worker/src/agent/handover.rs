@@ -15,12 +15,13 @@ use tokio::time::Instant;
 
 use super::Agent;
 use super::phase::Phase;
-use crate::clock::Boottime;
 use crate::error::Error;
+use crate::executors::process;
 use crate::handover::{Adoption, Handover, Parcel, Parked, format};
+use crate::host::clock::Boottime;
 use crate::limits::{HANDOVER_JOBS_NAMED_MAX, HANDOVER_WAIT_MAX};
-use crate::orders::Orders;
-use crate::{process, run};
+use crate::run;
+use crate::run::orders::Orders;
 
 /// A request to add the worker's state to a parcel and stop.
 #[derive(Debug)]

@@ -11,8 +11,8 @@ use tokio::time::Instant;
 
 use super::Agent;
 use super::phase::Phase;
-use crate::admission::{Admission, Sample, Sampler};
 use crate::config::Config;
+use crate::host::admission::{Admission, Sample, Sampler};
 
 /// A worker is saturated if its claims were blocked for most of this period.
 const PERIOD: Duration = Duration::from_secs(1);

@@ -9,7 +9,7 @@ use stint_failpoint::failpoint;
 use stint_work::renewal_wait;
 use tokio::time::Instant;
 
-use crate::clock::Boottime;
+use crate::host::clock::Boottime;
 use crate::limits::{
     LEASE_MARGIN_PART, LEFTOVER_LOG_INTERVAL, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX, PAUSE_MAX,
     REFUSED_PAUSE, RENEWALS_IN_FLIGHT_MAX, RENEWALS_PER_LEASE, SWEEP_PAUSE, SWEEP_PAUSE_FACTOR,

@@ -7,7 +7,7 @@ use stint_failpoint::Injected;
 use stint_work::{Error, Host, renewal_wait};
 use tokio::time::Instant;
 
-use crate::clock::Boottime;
+use crate::host::clock::Boottime;
 use crate::limits::{PAUSE_MAX, PAUSE_MIN, RENEWAL_TRIES_PER_LEASE};
 
 use super::Agent;

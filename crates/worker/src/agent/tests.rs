@@ -8,13 +8,13 @@ use tempfile::TempDir;
 use tokio::sync::watch;
 
 use super::*;
-use crate::clock::Boottime;
 use crate::guardian::program::Program;
 use crate::guardian::wire::Order;
-use crate::lease::Lease;
+use crate::host::clock::Boottime;
+use crate::host::orphans::RunRecords;
 use crate::limits::{DRAIN_GRACE, LEAVE_TIMEOUT};
-use crate::orders::Orders;
-use crate::orphans::RunRecords;
+use crate::run::lease::Lease;
+use crate::run::orders::Orders;
 use crate::testing::{link, received_orders, replica};
 
 const RUN_ID: RunId = RunId { lease: LeaseId(7), job: JobId::from_bytes([7; 16]) };

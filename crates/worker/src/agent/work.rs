@@ -11,13 +11,14 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, Id, JoinError};
 use tokio::time::Instant;
 
-use crate::accepts::Rule;
-use crate::notify::{self, SendPolicy};
-use crate::orders::Orders;
-use crate::proc::RunId;
-use crate::pump::OutputSink;
+use crate::config::accepts::Rule;
+use crate::executors::notify::{self, SendPolicy};
+use crate::executors::{builtin, compaction, simulated, webhook};
+use crate::host::proc::RunId;
+use crate::output::pump::OutputSink;
+use crate::run;
 use crate::run::ClaimedJob;
-use crate::{builtin, compaction, run, simulated, webhook};
+use crate::run::orders::Orders;
 
 use super::Agent;
 use super::phase::Phase;

@@ -9,10 +9,10 @@ use rustix::thread::CapabilitySet;
 use stint_declare::{Action, Confinement};
 
 use super::service;
-use crate::account;
 use crate::config::Config;
 use crate::guardian::program::Program;
-use crate::secrets::{self, Secrets};
+use crate::host::account;
+use crate::run::secrets::{self, Secrets};
 
 /// A checker that caches lookups, so that each user and secret is read once per round of checks.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use super::kill_timer::KillTimer;
 use super::launch::Launch;
 use super::wire::{self, Order, Report};
 use super::{arm, memory, pids};
-use crate::clock::Boottime;
+use crate::host::clock::Boottime;
 use crate::limits::LAUNCH_TIMEOUT;
 
 /// The resources that a guardian needs before it starts a run.

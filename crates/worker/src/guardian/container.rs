@@ -17,9 +17,9 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use super::begin::Prepared;
 use super::engine::ContainerRef;
 use super::wire::{self, End, Ended, Order, Report};
-use crate::clock::Boottime;
+use crate::host::clock::Boottime;
+use crate::host::proc;
 use crate::limits::ENGINE_PAUSE;
-use crate::proc;
 
 /// Guards the container, and returns when it is removed or at least dead.
 pub(super) fn guard(

@@ -9,8 +9,8 @@ use std::{fs, io};
 
 use rustix::process::{Pid, Signal, getpid};
 
+use crate::host::proc::{self, Stat};
 use crate::limits::{DESCENDANTS_NAMED_MAX, STOP_PASSES_MAX};
-use crate::proc::{self, Stat};
 
 /// Kills all descendants of this process.
 ///

@@ -13,7 +13,7 @@ use nix::sys::timer::{Expiration, Timer, TimerSetTimeFlags};
 use nix::time::ClockId;
 
 use super::wire::{self, Order};
-use crate::clock::Boottime;
+use crate::host::clock::Boottime;
 use crate::limits::KILL_TIMER_DELAY;
 
 /// The kill timer of one run. It fires unless it is renewed.

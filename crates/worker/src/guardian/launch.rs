@@ -8,13 +8,13 @@ use std::path::PathBuf;
 use stint_core::LeaseId;
 use stint_declare::Confinement;
 
-use crate::account::Account;
-use crate::cgroup::{Cgroups, Group, Member, MissingControllers};
-use crate::clock::Boottime;
 use crate::guardian::engine::ContainerRef;
 use crate::guardian::program::Program;
-use crate::invocation::Invocation;
-use crate::proc;
+use crate::host::account::Account;
+use crate::host::cgroup::{Cgroups, Group, Member, MissingControllers};
+use crate::host::clock::Boottime;
+use crate::host::proc;
+use crate::run::invocation::Invocation;
 
 /// Headroom in a run's `RLIMIT_NPROC` for threads that the worker starts, since both may run as the same
 /// user.

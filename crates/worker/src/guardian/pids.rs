@@ -23,7 +23,7 @@ use rustix::process::{
 
 use super::kill_timer::KillTimer;
 use super::wire::{self, Order};
-use crate::clock::Boottime;
+use crate::host::clock::Boottime;
 
 /// Forks into a new PID namespace. Returns the kill timer in the child, which is PID 1. In the parent,
 /// returns `None` after the namespace is gone.

@@ -17,7 +17,7 @@ use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_uid};
 
 use super::launch::{Launch, Limits};
 use super::wire::{self, Report};
-use crate::account::Account;
+use crate::host::account::Account;
 
 /// The CPU seconds between the first SIGXCPU and SIGKILL.
 const CPU_GRACE_SECONDS: u64 = 1;

@@ -27,7 +27,7 @@ fn guardian(until: Boottime) -> (GuardedRun, OwnedFd, OwnedFd) {
         working_dir: "/".into(),
         account: None,
         limits: Limits::default(),
-        cgroup: crate::cgroup::Group::default(),
+        cgroup: crate::host::cgroup::Group::default(),
         has_own_pids: true,
         last_pid: 0,
         container: None,

@@ -14,7 +14,7 @@ use rustix::net::{
 };
 use rustix::process::Pid;
 
-use crate::clock::Boottime;
+use crate::host::clock::Boottime;
 use crate::limits::PACKET_BYTES_MAX;
 
 /// A message from the worker to a guardian.

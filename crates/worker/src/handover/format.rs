@@ -13,9 +13,9 @@ use serde::{Deserialize, Serialize};
 use stint_core::LeaseId;
 use tokio::time::Instant;
 
-use crate::clock::Boottime;
-use crate::mask::Held;
-use crate::proc;
+use crate::host::clock::Boottime;
+use crate::host::proc;
+use crate::output::mask::Held;
 
 /// The index of a descriptor among those of its run.
 pub(crate) type FileIndex = usize;

@@ -9,8 +9,8 @@ use stint_core::LeaseId;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{Files, format};
-use crate::proc::RunId;
-use crate::stop::Stop;
+use crate::host::proc::RunId;
+use crate::run::stop::Stop;
 
 /// The agent's request to park, shared by all runs of a worker.
 #[derive(Debug, Clone, Default)]

@@ -7,8 +7,8 @@ use rustix::process::Pid;
 use serde_json::Value;
 
 use super::*;
-use crate::clock::Boottime;
 use crate::guardian::wire::{End, Ended, Order, Report};
+use crate::host::clock::Boottime;
 use crate::limits::PACKET_FILES_MAX;
 
 #[test]

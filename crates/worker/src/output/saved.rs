@@ -9,7 +9,7 @@ use tokio::net::unix::pipe;
 use super::{Allowance, Output, Pipe, Source, Splitter};
 use crate::handover::{Files, format};
 use crate::limits::READ_BYTES;
-use crate::mask::Mask;
+use crate::output::mask::Mask;
 
 impl Output {
     /// Saves everything that was read and not taken. The output must not be closed.

@@ -12,15 +12,15 @@ use super::pool::Generation;
 use super::start::Guardian;
 use super::warm::Warm;
 use super::{Context, Lines};
+use crate::executors::process::{OrderSink as _, Process};
+use crate::executors::{builtin, container};
 use crate::guardian::wire::Order;
 use crate::handover::{Files, format};
-use crate::orders::Orders;
-use crate::proc::RunId;
-use crate::process::{OrderSink as _, Process};
-use crate::pump::{OutputSink, Pump};
-use crate::result::ResultFile;
-use crate::stop::Stop;
-use crate::{builtin, container};
+use crate::host::proc::RunId;
+use crate::output::pump::{OutputSink, Pump};
+use crate::run::orders::Orders;
+use crate::run::result::ResultFile;
+use crate::run::stop::Stop;
 
 /// A process or container that has a guardian.
 pub(crate) struct Running {

@@ -10,17 +10,17 @@ use stint_work::Cluster;
 use super::pool::Pool;
 use super::start::Guardian;
 use super::warm::{self, Warm};
-use crate::accepts::Rule;
-use crate::admission::Roots;
 use crate::config::Config;
-use crate::container::{Cleaner, Containers};
+use crate::config::accepts::Rule;
+use crate::executors::container::{Cleaner, Containers};
+use crate::executors::simulated::Runner;
 use crate::guardian::program::Program;
 use crate::handover::Parking;
-use crate::lease::Lease;
+use crate::host::admission::Roots;
+use crate::host::orphans::RunRecords;
 use crate::limits::{SPARE_IDLE_MAX, SPARE_MAX, WARM_IDLE_MAX, WARM_MAX};
-use crate::orphans::RunRecords;
-use crate::secrets::Secrets;
-use crate::simulated::Runner;
+use crate::run::lease::Lease;
+use crate::run::secrets::Secrets;
 
 /// Shared state, plus a snapshot of the configuration from when the run started.
 #[derive(Clone)]

@@ -13,8 +13,8 @@ use crate::feasible::service;
 use crate::guardian::wire::{End, Ended};
 use crate::handover::format::{self, Background};
 use crate::handover::{Files, Ticket};
-use crate::orders::Orders;
-use crate::stop::Stop;
+use crate::run::orders::Orders;
+use crate::run::stop::Stop;
 
 /// The failure reason for a job that the kernel's OOM killer has killed.
 const OUT_OF_MEMORY: &str = "out of memory: the kernel killed the job at the action's `memory` limit, or because the host ran low on memory";

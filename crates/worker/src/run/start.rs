@@ -9,12 +9,12 @@ use stint_failpoint::failpoint;
 
 use super::warm::{self, Warm};
 use super::{Context, Run, could_not_start, disconnect_timeout};
+use crate::executors::process::{Pipes, Process};
 use crate::feasible::service;
 use crate::guardian::launch::Launch;
-use crate::lease::Subscription;
-use crate::proc::RunId;
-use crate::process::{Pipes, Process};
-use crate::result::{self, ResultFile};
+use crate::host::proc::RunId;
+use crate::run::lease::Subscription;
+use crate::run::result::{self, ResultFile};
 
 /// Without a CPU cgroup, runs beyond this many start at the lowest priority. Otherwise they could starve
 /// the worker if they all began to compute at once.

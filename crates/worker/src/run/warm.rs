@@ -17,12 +17,12 @@ use tokio::net::UnixStream;
 use super::start::Guardian;
 use super::watched::{Descendants, clear};
 use super::{Context, Run};
+use crate::executors::process::{OrderSink as _, Pipes};
 use crate::guardian::wire::Order;
 use crate::handover::{Files, format};
-use crate::invocation::Invocation;
+use crate::host::orphans::RunRecords;
 use crate::limits::WARM_ANSWER_BYTES_MAX;
-use crate::orphans::RunRecords;
-use crate::process::{OrderSink as _, Pipes};
+use crate::run::invocation::Invocation;
 
 /// The variable that tells a process that it may be reused.
 pub(super) const VARIABLE: &str = "STINT_REUSE";

@@ -9,16 +9,16 @@ use tokio::time::Instant;
 use super::start::Guardian;
 use super::warm::Warm;
 use super::{Context, Lines, RunOutcome, sleep_until};
+use crate::executors::process::{self, OrderSink as _, Process};
 use crate::guardian::wire::{End, Ended, Order, Report};
 use crate::handover::{Parking, Ticket};
+use crate::host::orphans::RunRecords;
+use crate::host::proc::RunId;
 use crate::limits::{DESCENDANTS_IDLE_TIMEOUT, DESCENDANTS_TIMEOUT, EXIT_TIMEOUT, KILL_TIMEOUT};
-use crate::orders::{self, Orders};
-use crate::orphans::RunRecords;
 use crate::output::Activity;
-use crate::proc::RunId;
-use crate::process::{self, OrderSink as _, Process};
-use crate::pump::Lost;
-use crate::stop::{Due, Stop};
+use crate::output::pump::Lost;
+use crate::run::orders::{self, Orders};
+use crate::run::stop::{Due, Stop};
 
 /// The state of a run's other processes after the first has exited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,0 +1,141 @@
+//! Tracks the worker's active runs, and the results that it still has to report.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use stint_core::{Exit, Finished, JobId, JobResult, LeaseId};
+use tokio::sync::watch;
+use tokio::task::Id;
+
+use crate::host::proc::RunId;
+use crate::limits::{ENDED_MAX, FINISH_MAX, FINISH_RESULT_BYTES_MAX};
+use crate::run::orders::Orders;
+
+/// The runs of one worker, by lease.
+#[derive(Debug, Default)]
+pub(crate) struct Inventory {
+    running: BTreeMap<LeaseId, Running>,
+    ended: VecDeque<Finished>,
+    /// The leases in `ended`, and those whose report is in flight.
+    unreported: BTreeSet<LeaseId>,
+}
+
+#[derive(Debug)]
+struct Running {
+    job: JobId,
+    orders: watch::Sender<Orders>,
+    task: Id,
+    has_process: bool,
+}
+
+/// A run whose task has ended.
+#[derive(Debug)]
+pub(crate) struct EndedRun {
+    pub(crate) run_id: RunId,
+    pub(crate) has_process: bool,
+    /// Whether the run was notified that its lease was lost.
+    pub(crate) is_lost: bool,
+}
+
+impl Inventory {
+    /// Adds a run that executes in `task`.
+    pub(crate) fn begin(
+        &mut self,
+        run_id: RunId,
+        orders: watch::Sender<Orders>,
+        task: Id,
+        has_process: bool,
+    ) {
+        let run = Running { job: run_id.job, orders, task, has_process };
+        self.running.insert(run_id.lease, run);
+    }
+
+    /// Removes and returns the run of `task`.
+    pub(crate) fn end(&mut self, task: Id) -> Option<EndedRun> {
+        let lease = *self.running.iter().find(|(_, run)| run.task == task)?.0;
+        let Running { job, orders, has_process, .. } = self.running.remove(&lease)?;
+        let is_lost = orders.borrow().is_lost;
+        Some(EndedRun { run_id: RunId { lease, job }, has_process, is_lost })
+    }
+
+    /// Queues a result for reporting.
+    pub(crate) fn report(&mut self, run_id: RunId, exit: Exit, result: Option<Arc<JobResult>>) {
+        self.unreported.insert(run_id.lease);
+        self.ended.push_back(Finished { job: run_id.job, lease: run_id.lease, exit, result });
+    }
+
+    /// Takes as many queued results as fit into one log entry, or `None` if there are none.
+    pub(crate) fn take_ended(&mut self) -> Option<Vec<Finished>> {
+        let mut bytes = 0;
+        let fits = |run: &&Finished| {
+            bytes += run.result.as_deref().map_or(0, JobResult::text_bytes);
+            bytes <= FINISH_RESULT_BYTES_MAX
+        };
+        let count = self.ended.iter().take(FINISH_MAX).take_while(fits).count();
+        (count > 0).then(|| self.ended.drain(..count).collect())
+    }
+
+    /// Returns results to the front of the queue after a failed report.
+    pub(crate) fn put_back(&mut self, runs: Vec<Finished>) {
+        runs.into_iter().rev().for_each(|run| self.ended.push_front(run));
+    }
+
+    /// Forgets results that the cluster has received.
+    pub(crate) fn forget(&mut self, runs: &[Finished]) {
+        for run in runs {
+            self.unreported.remove(&run.lease);
+        }
+    }
+
+    /// Drops all results, because their leases are lost.
+    pub(crate) fn forget_all(&mut self) {
+        self.ended.clear();
+        self.unreported.clear();
+    }
+
+    /// Changes the orders of one run, if it is still active.
+    pub(crate) fn order(&self, lease: LeaseId, change: impl Fn(&mut Orders)) {
+        if let Some(run) = self.running.get(&lease) {
+            update_orders(run, change);
+        }
+    }
+
+    /// Changes the orders of all runs.
+    pub(crate) fn order_all(&self, change: impl Fn(&mut Orders)) {
+        self.running.values().for_each(|run| update_orders(run, &change));
+    }
+
+    /// Returns the leases of the active runs.
+    pub(crate) fn running(&self) -> impl ExactSizeIterator<Item = LeaseId> {
+        self.running.keys().copied()
+    }
+
+    /// Returns the job that runs under `lease`.
+    pub(crate) fn job(&self, lease: LeaseId) -> Option<JobId> {
+        self.running.get(&lease).map(|run| run.job)
+    }
+
+    /// Returns whether no run is active.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.running.is_empty()
+    }
+
+    /// Returns whether the cluster has received all results.
+    pub(crate) fn is_reported(&self) -> bool {
+        self.unreported.is_empty()
+    }
+
+    /// Returns how many more jobs may be claimed under `runs_max` and the limit on unreported results.
+    pub(crate) fn free_slots(&self, runs_max: usize) -> usize {
+        let unreported = ENDED_MAX.saturating_sub(self.unreported.len());
+        runs_max.saturating_sub(self.running.len()).min(unreported)
+    }
+}
+
+fn update_orders(run: &Running, change: impl Fn(&mut Orders)) {
+    run.orders.send_if_modified(|orders| {
+        let before = *orders;
+        change(orders);
+        *orders != before
+    });
+}

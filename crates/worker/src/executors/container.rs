@@ -1,0 +1,325 @@
+//! Runs a job in a container, through the API that Docker and Podman share.
+//!
+//! The worker pulls, creates, starts and attaches. The guardian removes the container
+//! (`guardian/container.rs`). The job finishes only after that, so that a retry cannot overlap with it.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::{Arc, Once};
+
+use stint_core::{Exit, ExitCause};
+use stint_declare::Container;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use crate::executors::process::{self, OrderSink as _, Pipes, Process};
+use crate::guardian::launch::Launch;
+use crate::guardian::wire::{End, Ended, Order, Report};
+use crate::handover::{Files, Ticket, format};
+use crate::host::proc::RunId;
+use crate::limits::{ENGINE_QUICK_TIMEOUT, KILL_TIMEOUT, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX};
+use crate::output::Output;
+use crate::output::pump::{Lost, Pump};
+use crate::run::orders::{self, Orders, unless_lease_lost, until_stopped};
+use crate::run::stop::{Due, Stop};
+use crate::run::{
+    self, Context, Lines, NotStarted, Run, RunOutcome, Running, SIGKILL, SIGNALED, sleep_until,
+};
+
+mod allowed;
+mod api;
+mod attached;
+mod cleaner;
+mod created;
+mod image;
+mod plan;
+
+pub use allowed::Containers;
+use attached::Attached;
+pub(crate) use cleaner::Cleaner;
+use created::{Created, Exited};
+use image::Progress;
+use plan::Plan;
+
+/// Runs the job in a container. The pull counts toward its deadline.
+pub(crate) async fn run(
+    run: &Arc<Run>,
+    wanted: &Container,
+    orders: &mut watch::Receiver<Orders>,
+) -> Result<Option<Exit>, NotStarted> {
+    let Run { context, job, action, .. } = &**run;
+    let mut stop = Stop::new(Instant::now(), run::deadline(job), run::stop_timeout(job));
+    let copy = wanted.clone();
+    let plan = run.blocking(move |run| Plan::new(run, &copy)).await?;
+    let mut progress = Progress { sink: run.sink(), line_count: job.line_count };
+    let creating = async {
+        let image = image::ensure_present(run, wanted, &plan, &mut progress).await;
+        // Clean up after a failed pull too, since a full disk may be the cause.
+        context.cleaner.begin(run, &plan.api);
+        image?;
+        Created::new(&plan, &mut progress).await
+    };
+    let created = match until_stopped(Box::pin(creating), &mut stop, orders).await {
+        Ok(Some(created)) => created?,
+        Ok(None) => return Ok(Some(Exit { cause: stop.cause(), code: 0, signal: None })),
+        Err(Lost) => return Ok(None),
+    };
+    let unreadable = |error| format!("cannot read the job's output: {error}");
+    let (pipes, ends) = Pipes::new(action.merges_stderr).map_err(unreadable)?;
+    let output = Output::new(pipes, action.output, progress.line_count).map_err(unreadable)?;
+    let output = output.masked(run.mask());
+    let lines = Lines::new(Pump::new(progress.sink, output, progress.line_count));
+    let launch = Launch::of_container(plan.container_ref, &context.records.cgroups);
+    let guardian = run.blocking(move |run| run::guard(run, launch, &[])).await?;
+    let running = Running { run_id: run.run_id(), guardian, lines, result_file: plan.result_file };
+    let mut watched = Watched { context, running, created, tasks: JoinSet::new(), reported: None };
+    let exited = match until_stopped(watched.start(ends), &mut stop, orders).await {
+        Ok(Some(Ok(attached))) => return Ok(watched.follow(attached, stop, orders).await),
+        Ok(Some(Err(reason))) => Some(Err(reason)),
+        Ok(None) => None,
+        Err(Lost) => return Ok(None),
+    };
+    Ok(watched.conclude(exited, &stop, orders).await)
+}
+
+/// Continues a container that the previous program has saved.
+pub(crate) async fn adopt(
+    context: &Context,
+    running: Running,
+    saved: format::Container,
+    mut files: Files,
+    stop: Stop,
+    orders: &mut watch::Receiver<Orders>,
+) -> io::Result<Option<Exit>> {
+    let created = Created::restore(&saved);
+    let attached = Attached::restore(saved.attached, &mut files)?;
+    let watched = Watched { context, running, created, tasks: JoinSet::new(), reported: None };
+    Ok(watched.follow(attached, stop, orders).await)
+}
+
+/// Determines the outcome from the engine's exit status, if there is one, and the guardian's report.
+fn finish(exited: Option<Result<Exited, String>>, reported: RunOutcome, stop: &Stop) -> RunOutcome {
+    match exited {
+        Some(Ok(Exited { code, is_out_of_memory: false }))
+            if code == SIGNALED + SIGKILL && reported == RunOutcome::Lost =>
+        {
+            reported
+        }
+        Some(Ok(Exited { code, .. })) => {
+            let is_by_order = stop.cause() != ExitCause::Own;
+            RunOutcome::Ended(End { how: Ended::Code(code), is_by_order, is_lapsed: false })
+        }
+        Some(Err(reason)) => RunOutcome::Failed(reason),
+        None => reported,
+    }
+}
+
+/// A container that has a guardian.
+struct Watched<'a> {
+    context: &'a Context,
+    running: Running,
+    created: Created,
+    /// The background tasks that send SIGTERM and copy the remaining output.
+    tasks: JoinSet<()>,
+    /// The report that the guardian sent when it started removing the container.
+    reported: Option<RunOutcome>,
+}
+
+/// The reason that supervision of a container ended.
+enum Outcome {
+    /// The exit that the engine reported, or `None` if the container must be killed or is being killed.
+    Ended(Option<Result<Exited, String>>),
+    Park(Ticket),
+    Lost,
+}
+
+impl Watched<'_> {
+    async fn start(&mut self, ends: [std::os::fd::OwnedFd; 2]) -> Result<Attached, String> {
+        let process = &self.running.guardian.process;
+        match process.next_report().await {
+            Some(Report::Started(_)) => {}
+            Some(Report::Failed(reason)) => return Err(reason),
+            Some(_) | None => return Err("the guardian has exited".to_owned()),
+        }
+        let mut attached = self.created.attach(ends).await?;
+        if let Some(first) = self.created.start().await? {
+            attached.watch(first);
+            process.link().send_order(&Order::Hold(first.pid, first.started));
+            self.context.roots.insert(self.running.run_id.lease, first.pid);
+            // If this fails, the container can still be found by its name.
+            self.context.records.started(self.running.run_id, first.pid).ok();
+        }
+        Ok(attached)
+    }
+
+    /// Follows a started container to its end. Returns `None` if the lease is lost or the run is handed over.
+    async fn follow(
+        mut self,
+        mut attached: Attached,
+        mut stop: Stop,
+        orders: &mut watch::Receiver<Orders>,
+    ) -> Option<Exit> {
+        let exited = loop {
+            let ticket = match self.supervise(&mut attached, &mut stop, orders).await {
+                Outcome::Ended(exited) => break exited,
+                Outcome::Park(ticket) => ticket,
+                // Without a lease the guardian removes it, and the agent cleans up from the run record.
+                Outcome::Lost => return None,
+            };
+            let run_id = self.running.run_id;
+            let save = |files: &mut Files| {
+                let guarded = self.running.save(files)?;
+                let container = self.created.save(attached.save(files)?);
+                Ok(format::Work::Container { guarded, container })
+            };
+            if ticket.park(run_id, &stop, save).await {
+                self.running.release();
+                return None;
+            }
+        };
+        self.tasks.spawn(async move { attached.copy().await });
+        self.conclude(exited, &stop, orders).await
+    }
+
+    async fn supervise(
+        &mut self,
+        attached: &mut Attached,
+        stop: &mut Stop,
+        orders: &mut watch::Receiver<Orders>,
+    ) -> Outcome {
+        let mut exited = std::pin::pin!(self.created.wait());
+        let requires_fencing = self.context.containers.requires_fencing();
+        loop {
+            let until = match stop.due(Instant::now()) {
+                Due::Nothing(until) => until,
+                Due::Terminate => {
+                    self.tasks.spawn(self.created.clone().terminate());
+                    continue;
+                }
+                Due::Kill => return Outcome::Ended(None),
+            };
+            let is_signaling = !self.tasks.is_empty();
+            tokio::select! {
+                biased;
+                reported = final_report(&self.running.guardian.process, requires_fencing) => {
+                    self.reported = Some(reported);
+                    return Outcome::Ended(None);
+                }
+                exited = &mut exited => return Outcome::Ended(Some(exited)),
+                new = orders::next(orders) => {
+                    if new.is_lost {
+                        return Outcome::Lost;
+                    }
+                    new.apply(Instant::now(), stop);
+                }
+                _ = self.tasks.join_next(), if is_signaling => {}
+                ticket = self.context.parking.asked(), if !is_signaling => return Outcome::Park(ticket),
+                () = sleep_until(until) => {}
+                Lost = self.running.lines.lost() => return Outcome::Lost,
+                () = attached.copy(), if !attached.is_done() => {}
+            }
+        }
+    }
+
+    /// Removes the container, and collects its result and its remaining output.
+    async fn conclude(
+        self,
+        exited: Option<Result<Exited, String>>,
+        stop: &Stop,
+        orders: &mut watch::Receiver<Orders>,
+    ) -> Option<Exit> {
+        let Self { context, running, created, tasks, reported } = self;
+        let Running { run_id, guardian, mut lines, result_file } = running;
+        let removing = async {
+            let reported = remove(context, run_id, &guardian.process, reported).await;
+            wait_for_output(&created, tasks).await;
+            reported
+        };
+        let reported = unless_lease_lost(lines.during(removing), orders).await.ok()?;
+        if reported.is_lapsed(&context.lease) {
+            return None;
+        }
+        let is_out_of_memory = matches!(exited, Some(Ok(Exited { is_out_of_memory: true, .. })));
+        let note = is_out_of_memory.then(|| "the container ran out of memory".to_owned());
+        let exit = run::exit(finish(exited, reported, stop), stop);
+        run::conclude(context, run_id, exit, note, result_file, lines, orders).await
+    }
+}
+
+/// Kills and removes the container, and returns the guardian's report.
+async fn remove(
+    context: &Context,
+    run_id: RunId,
+    process: &Process,
+    reported: Option<RunOutcome>,
+) -> RunOutcome {
+    process.kill();
+    let reported = match reported {
+        Some(reported) => reported,
+        None => {
+            timeout(KILL_TIMEOUT, final_report(process, false)).await.unwrap_or(RunOutcome::Lost)
+        }
+    };
+    if reported != RunOutcome::Lost && process::gone(process, ENGINE_QUICK_TIMEOUT, &mut None).await
+    {
+        context.records.end(run_id.lease);
+    } else {
+        kill_without_guardian(context, run_id).await;
+    }
+    reported
+}
+
+/// Waits until the remaining output is copied. A slow log may take any time, but a hung engine times out.
+async fn wait_for_output(created: &Created, mut tasks: JoinSet<()>) {
+    loop {
+        match timeout(ENGINE_QUICK_TIMEOUT, tasks.join_next()).await {
+            Ok(Some(_)) => {}
+            Err(_) if timeout(ENGINE_QUICK_TIMEOUT, created.is_gone()).await == Ok(true) => {}
+            Ok(None) | Err(_) => return,
+        }
+    }
+}
+
+/// Waits until the guardian kills the container or exits. If fencing is required and the guardian cannot
+/// trace the container, the job fails.
+async fn final_report(process: &Process, requires_fencing: bool) -> RunOutcome {
+    static WARNED: Once = Once::new();
+    loop {
+        match process.next_report().await {
+            Some(Report::Ended(end)) => return RunOutcome::Ended(end),
+            Some(Report::Unfenced(error)) if requires_fencing => {
+                return RunOutcome::Failed(format!(
+                    "the guardian cannot trace the container, which could outlive its lease: {error}; \
+                     allow ptrace, or set worker.containers.require_fencing = false"
+                ));
+            }
+            Some(Report::Unfenced(error)) => WARNED.call_once(|| {
+                tracing::warn!(
+                    error,
+                    "guardians cannot trace containers, so a container outlives a worker that is killed \
+                     together with its guardians, until `stint worker remove-containers` removes it"
+                );
+            }),
+            Some(_) => {}
+            None => return RunOutcome::Lost,
+        }
+    }
+}
+
+async fn kill_without_guardian(context: &Context, run_id: RunId) {
+    let (mut pause, mut is_logged) = (LEFTOVER_PAUSE, false);
+    loop {
+        let records = Arc::clone(&context.records);
+        match run::blocking(move || records.end_runs(&BTreeSet::from([run_id]))).await {
+            Ok(0) => return,
+            Err(error) if !is_logged => {
+                is_logged = true;
+                tracing::warn!(job = %run_id.job, %error, "cannot remove a job's container; retrying");
+            }
+            Ok(_) | Err(_) => {}
+        }
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(LEFTOVER_PAUSE_MAX);
+    }
+}

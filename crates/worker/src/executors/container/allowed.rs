@@ -1,0 +1,213 @@
+//! The operator's policy for containers. Mounting an arbitrary path amounts to root on the host, so anything
+//! that is not listed is denied.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rustix::thread::CapabilitySet;
+use stint_declare::{Action, Container, Volume};
+
+use crate::feasible::service;
+use crate::guardian::engine;
+use crate::limits::{CLEANUP_INTERVAL, KEEP_IMAGES_DEFAULT};
+
+/// The container settings of a worker.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Containers {
+    /// The Docker or Podman socket. Containers are disabled if it is not set.
+    pub socket: Option<PathBuf>,
+    /// The host paths and named volumes that may be mounted. The suffix `:ro` makes a path and everything
+    /// below it read-only.
+    pub volumes: Vec<String>,
+    /// The networks that a container may join.
+    pub networks: Vec<String>,
+    /// How long an unused image that the worker has pulled is kept.
+    pub keep_images: Duration,
+    /// Whether a container may run only if the kernel kills it when its guardian dies. `None` requires this
+    /// only if the worker has `CAP_SYS_PTRACE`.
+    pub require_fencing: Option<bool>,
+}
+
+impl Default for Containers {
+    fn default() -> Self {
+        Self {
+            socket: None,
+            volumes: Vec::new(),
+            networks: Vec::new(),
+            keep_images: KEEP_IMAGES_DEFAULT,
+            require_fencing: None,
+        }
+    }
+}
+
+impl Containers {
+    /// Detects the engine behind the socket: `docker` or `podman`. Blocks.
+    pub fn engine(&self) -> Option<String> {
+        let socket = self.socket.as_ref()?;
+        // Ping instead of asking for the version, which takes Podman seconds.
+        let is_podman =
+            || matches!(engine::send_request(socket, "GET /libpod/_ping"), Ok((200, _)));
+        let why = match engine::send_request(socket, "GET /_ping") {
+            Ok((200, _)) if is_podman() => return Some("podman".to_owned()),
+            Ok((200, _)) => return Some("docker".to_owned()),
+            Ok((status, _)) => format!("status {status}"),
+            Err(error) => error.to_string(),
+        };
+        tracing::warn!(socket = %socket.display(), why, "the container engine does not respond");
+        None
+    }
+
+    /// Validates the settings.
+    ///
+    /// # Errors
+    /// The invalid key, and the reason.
+    pub fn check(&self) -> Result<(), String> {
+        if let Some(socket) = self.socket.as_ref().filter(|socket| !socket.is_absolute()) {
+            return Err(format!(
+                "worker.containers.socket: \"{}\" is not an absolute path like \"/run/docker.sock\"",
+                socket.display()
+            ));
+        }
+        if self.keep_images < CLEANUP_INTERVAL {
+            return Err(
+                "worker.containers.keep_images: must be at least 1h, the interval between \
+                        image cleanups"
+                    .to_owned(),
+            );
+        }
+        for allowed in &self.volumes {
+            let (source, _) = parts(allowed);
+            if source.contains(':') || Volume::try_from(format!("{source}:/target")).is_err() {
+                return Err(format!(
+                    "worker.containers.volumes: {allowed:?} is neither an absolute path nor the name \
+                     of a volume: write it like \"/srv/data\", \"/srv/data:ro\" or \"cache\""
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the worker can run a declared action, so that it does not fail jobs that other workers
+    /// could run.
+    pub(crate) fn offers(&self, action: &Action) -> Result<(), String> {
+        action.container.as_ref().map_or(Ok(()), |_| self.socket().map(drop))
+    }
+
+    /// Removes the containers that the stopped worker with this data directory has left running.
+    ///
+    /// # Errors
+    /// The first failure to read the run records or to remove a container. All containers are tried.
+    pub fn remove_leftovers(data_dir: &Path) -> std::io::Result<()> {
+        crate::host::orphans::remove_containers(data_dir)
+    }
+
+    /// Returns whether a job fails if the guardian cannot trace the container.
+    pub(crate) fn requires_fencing(&self) -> bool {
+        self.require_fencing.unwrap_or_else(can_fence)
+    }
+
+    fn socket(&self) -> Result<PathBuf, String> {
+        if self.socket.is_some() && self.require_fencing == Some(true) && !can_fence() {
+            return Err(service::with_sandbox(
+                "worker.containers.require_fencing is set, and this worker cannot fence containers \
+                 without CAP_SYS_PTRACE; use a worker that runs as root, such as stint-host-worker"
+                    .to_owned(),
+            ));
+        }
+        let off =
+            "this worker runs no containers: set worker.containers.socket in its configuration";
+        self.socket.clone().ok_or_else(|| off.to_owned())
+    }
+
+    /// Checks a container against the policy, and returns the engine's socket and the resolved volumes. Reads
+    /// the disk.
+    pub(crate) fn admit(&self, container: &Container) -> Result<(PathBuf, Vec<Volume>), String> {
+        let socket = self.socket()?;
+        if let Some(name) = container.network.as_ref().filter(|name| !self.networks.contains(name))
+        {
+            return Err(format!(
+                "the network \"{name}\" is not allowed on this worker: add it to \
+                 worker.containers.networks"
+            ));
+        }
+        let volumes = container.volumes.iter().map(|volume| self.admit_volume(volume));
+        Ok((socket, volumes.collect::<Result<_, _>>()?))
+    }
+
+    fn admit_volume(&self, volume: &Volume) -> Result<Volume, String> {
+        let written = &volume.source;
+        let source = resolve(written).map_err(|error| format!("the volume {written}: {error}"))?;
+        let allowed = self.volumes.iter().map(|allowed| parts(allowed));
+        let around: Vec<_> = allowed
+            .filter_map(|(root, is_read_only)| Some((resolve(root).ok()?, is_read_only)))
+            .filter(|(root, _)| source.starts_with(root))
+            .collect();
+        let shown = source.to_string_lossy().into_owned();
+        let refused = |why: &str| Err(format!("the volume {shown} {why}"));
+        if around.is_empty() {
+            return refused("is not allowed on this worker: add it to worker.containers.volumes");
+        }
+        if !volume.is_read_only && around.iter().all(|(_, is_read_only)| *is_read_only) {
+            return refused("is read-only on this worker: mount it with \":ro\"");
+        }
+        // The engine resolves the path again, and by then another container may have replaced it with a
+        // symlink.
+        if let Some((root, _)) = around.iter().find(|(root, only)| !only && *root != source) {
+            return refused(&format!(
+                "is inside {}, where another container could replace it with a symlink: mount that whole \
+                 directory, or list its subdirectories instead in worker.containers.volumes",
+                root.display()
+            ));
+        }
+        Ok(Volume { source: shown, ..volume.clone() })
+    }
+}
+
+/// Returns whether guardians can trace a container's init, which runs with different privileges.
+fn can_fence() -> bool {
+    service::is_capable(CapabilitySet::SYS_PTRACE)
+}
+
+/// Splits an allowlist entry into its source and whether it is read-only.
+fn parts(allowed: &str) -> (&str, bool) {
+    allowed.strip_suffix(":ro").map_or((allowed, false), |source| (source, true))
+}
+
+/// Resolves symlinks in a path. A volume name is returned unchanged.
+fn resolve(source: &str) -> std::io::Result<PathBuf> {
+    let path = Path::new(source);
+    if path.is_absolute() { path.canonicalize() } else { Ok(path.to_owned()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_listed_volumes_are_mounted() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["rw/sub", "ro/sub", "rw-other"] {
+            std::fs::create_dir_all(dir.path().join(name)).unwrap();
+        }
+        std::os::unix::fs::symlink("../rw-other", dir.path().join("ro/link")).unwrap();
+        let full = |text: &str| text.replace('~', dir.path().to_str().unwrap());
+        let volumes = ["~/rw", "~/ro:ro", "cache"].map(full).into();
+        let containers = Containers { volumes, ..Containers::default() };
+        assert_eq!(containers.check(), Ok(()));
+        for (volume, expected) in [
+            ("~/rw:/a", "mounted"),
+            ("~/ro/sub:/a:ro", "mounted"),
+            ("cache:/a", "mounted"),
+            ("cache2:/a", "not allowed"),
+            ("~/rw-other:/a", "not allowed"),
+            ("~/ro/link:/a:ro", "not allowed"),
+            ("~/ro:/a", "is read-only"),
+            ("~/rw/sub:/a:ro", "replace it with a symlink"),
+            ("~/ro/none:/a:ro", "No such file"),
+        ] {
+            let found = containers.admit_volume(&Volume::try_from(full(volume)).unwrap());
+            let found = found.err().unwrap_or("mounted".to_owned());
+            assert!(found.contains(expected), "{volume}: {found}");
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! Builds the request that creates a job's container.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE;
+use serde_json::{Value, json};
+use stint_declare::{Confinement, Container, Volume};
+
+use super::api::Api;
+use crate::guardian::engine::ContainerRef;
+use crate::run::Run;
+use crate::run::invocation::Invocation;
+use crate::run::result::{self, ResultFile};
+
+/// The path of the result file inside a container.
+const RESULT: &str = "/run/stint/result";
+
+/// The path of the cluster's CA certificate inside a container.
+const CA: &str = "/run/stint/ca.pem";
+
+/// A fully resolved container specification.
+pub(super) struct Plan {
+    pub(super) api: Api,
+    pub(super) container_ref: ContainerRef,
+    pub(super) body: Value,
+    /// The registry credentials, encoded for the engine.
+    pub(super) credentials: Option<String>,
+    pub(super) result_file: ResultFile,
+}
+
+impl Plan {
+    /// Resolves the container of a run. Reads the disk.
+    pub(super) fn new(run: &Run, wanted: &Container) -> Result<Self, String> {
+        let Run { context, job, attempt, action, .. } = run;
+        let (socket, mut volumes) = context.containers.admit(wanted)?;
+        let Invocation { name, arguments, mut environment, confinement, .. } = run.invocation()?;
+        let result_file = ResultFile::for_container(&context.records.dir, attempt.lease)?;
+        volumes.push(Volume {
+            source: result_file.path(),
+            target: RESULT.to_owned(),
+            is_read_only: false,
+        });
+        environment.insert(result::VARIABLE.to_owned(), RESULT.to_owned());
+        // Mount only the worker's own CA file. An action could set the variable to any host path.
+        if let Some(ca) = context.ca.as_ref().and_then(|ca| ca.canonicalize().ok())
+            && !action.environment.contains_key("STINT_CA")
+            && let Some(variable) = environment.get_mut("STINT_CA")
+        {
+            CA.clone_into(variable);
+            let source = ca.to_string_lossy().into_owned();
+            volumes.push(Volume { source, target: CA.to_owned(), is_read_only: true });
+        }
+        // Docker's init then sends SIGTERM to the whole group, as a guardian does.
+        environment.insert("TINI_KILL_PROCESS_GROUP".to_owned(), "1".to_owned());
+        let environment: Vec<_> =
+            environment.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        let user: Vec<_> = confinement.user.iter().chain(&confinement.group).cloned().collect();
+        let has_command = !action.command.is_image_default();
+        let body = json!({
+            "Image": wanted.image,
+            "Entrypoint": has_command.then_some([name]),
+            "Cmd": has_command.then_some(arguments),
+            "Env": environment,
+            "User": user.join(":"),
+            "WorkingDir": action.working_dir.as_ref().map(|dir| dir.to_string_lossy()),
+            "Labels": {
+                "stint.job": job.id.to_string(),
+                "stint.lease": attempt.lease.to_string(),
+                "stint.action": job.spec.action,
+                "stint.owner": owner(run),
+            },
+            "HostConfig": host_config(wanted, &volumes, &confinement),
+        });
+        let credentials = wanted
+            .credentials
+            .as_ref()
+            .map(|secret| credentials(run, secret, &wanted.image))
+            .transpose()?;
+        let name = format!("stint-{}-{}", job.id, attempt.lease);
+        Ok(Self {
+            api: Api(socket.clone()),
+            container_ref: ContainerRef { socket, name },
+            body,
+            credentials,
+            result_file,
+        })
+    }
+}
+
+/// Returns the owner label. It includes the worker's key, since workers of two clusters can share an ID and
+/// an engine.
+pub(super) fn owner(run: &Run) -> String {
+    format!("{}-{}", run.attempt.worker, run.context.records.key)
+}
+
+fn host_config(wanted: &Container, volumes: &[Volume], confinement: &Confinement) -> Value {
+    let mount = |Volume { source, target, is_read_only }: &Volume| {
+        let kind = if source.starts_with('/') { "bind" } else { "volume" };
+        json!({ "Type": kind, "Source": source, "Target": target, "ReadOnly": is_read_only })
+    };
+    let limit =
+        |name: &str, soft: u64, hard: u64| json!({ "Name": name, "Soft": soft, "Hard": hard });
+    let seconds =
+        confinement.cpu_time.map(|time| time.as_secs() + u64::from(time.subsec_nanos() > 0));
+    let limits = [
+        confinement.open_files.map(|count| limit("nofile", count, count)),
+        seconds.map(|seconds| limit("cpu", seconds, seconds + 1)),
+    ];
+    json!({
+        // As PID 1, the job's program would ignore SIGTERM by default.
+        "Init": true,
+        "NetworkMode": wanted.network.as_deref().unwrap_or("none"),
+        "Mounts": volumes.iter().map(mount).collect::<Vec<_>>(),
+        "Memory": confinement.memory_bytes,
+        "MemorySwap": confinement.memory_bytes,
+        "PidsLimit": confinement.pids,
+        "Ulimits": limits.into_iter().flatten().collect::<Vec<_>>(),
+        "OomScoreAdj": 1000,
+        // Otherwise a setuid program in the image could make `user` root.
+        "SecurityOpt": ["no-new-privileges"],
+        // The cluster keeps the output, within the limits of the action.
+        "LogConfig": { "Type": "none" },
+    })
+}
+
+fn credentials(run: &Run, secret: &str, image: &str) -> Result<String, String> {
+    let text = run.context.secrets.get(secret)?;
+    let (user, password) = text.split_once(':').ok_or_else(|| {
+        format!("the secret \"{secret}\" must hold USER:PASSWORD for the registry")
+    })?;
+    let host = image.split_once('/').map(|(host, _)| host);
+    let host = host.filter(|host| host.contains(['.', ':']) || *host == "localhost");
+    let json = json!({ "username": user, "password": password, "serveraddress": host });
+    Ok(URL_SAFE.encode(json.to_string()))
+}

@@ -1,0 +1,60 @@
+//! Sends a message without a job, for a replica whose cluster cannot commit. The worker's rules for notifiers apply.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stint_core::{JobId, Notification};
+use stint_declare::Sender;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::{Message, SendPolicy, deliver, reason};
+use crate::config::Config;
+use crate::executors::webhook::RequestIds;
+
+/// A handle that sends with the current configuration of a worker.
+#[derive(Debug, Clone)]
+pub struct DirectSender(pub(crate) watch::Receiver<Config>);
+
+/// A failed attempt to send.
+#[derive(Debug, Clone)]
+pub struct NotSent {
+    /// The reason, without secrets.
+    pub why: String,
+    /// Whether the server has refused the message permanently.
+    pub is_permanent: bool,
+}
+
+impl DirectSender {
+    /// Returns whether the worker's configuration lets it send at all.
+    pub fn is_enabled(&self) -> bool {
+        SendPolicy::of(&self.0.borrow()).is_enabled()
+    }
+
+    /// Makes one attempt, within the sender's deadline. `id` is the same for all attempts of a message.
+    ///
+    /// # Errors
+    /// Why the message was not accepted.
+    pub async fn send(
+        &self,
+        sender: Arc<Sender>,
+        what: Notification,
+        id: JobId,
+        attempt: u32,
+        cluster: [u8; 16],
+    ) -> Result<(), NotSent> {
+        let policy = SendPolicy::of(&self.0.borrow());
+        let page_url = sender.page_url.as_deref().or(policy.page_url.as_deref());
+        let cluster = Some(format!("{:032x}", u128::from_be_bytes(cluster)));
+        let message = Message { cluster, ..Message::new(id, what, "", page_url) };
+        let deadline = Duration::from_millis(sender.deadline().as_ms());
+        let ids = RequestIds { job: id, first: id, attempt };
+        let sending = Box::pin(deliver(policy, sender, &message, ids, false));
+        let late = |_| Err(format!("the server did not respond within {deadline:?}"));
+        match timeout(deadline, sending).await.unwrap_or_else(late) {
+            Ok(outcome) if outcome.is_success => Ok(()),
+            Ok(outcome) => Err(NotSent { why: reason(&outcome), is_permanent: outcome.is_refused }),
+            Err(why) => Err(NotSent { why, is_permanent: false }),
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! Sends a message as plain-text mail, over its own SMTP connection.
+//!
+//! This module drives the SMTP session instead of using lettre's transport, so that it connects to exactly
+//! the address that was checked, and one rejected recipient does not block the others.
+
+use std::path::{Path, PathBuf};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use lettre::Address;
+use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
+use lettre::transport::smtp::client::{AsyncSmtpConnection, Certificate, TlsParameters};
+use lettre::transport::smtp::extension::ClientId;
+use lettre::transport::smtp::response::Response;
+use lettre::transport::smtp::{Error, commands};
+use mail_builder::MessageBuilder;
+use mail_builder::headers::address::Address as HeaderAddress;
+use mail_builder::headers::raw::Raw;
+use stint_core::{Line, Occasion, Stream};
+use stint_declare::{Mail, MailTls, Mailbox};
+
+use super::message::Message;
+use super::note;
+use super::policy::Permit;
+use crate::executors::webhook::{Outcome, reachable};
+use crate::limits::{MAIL_CONNECT_MAX, MAIL_QUIT_MAX, MESSAGE_BYTES_MAX};
+
+/// Why a mail was not sent.
+struct Failure {
+    why: String,
+    /// Whether the server has answered with a 5xx, which a retry would not change.
+    is_permanent: bool,
+}
+
+impl From<String> for Failure {
+    fn from(why: String) -> Self {
+        Self { why, is_permanent: false }
+    }
+}
+
+/// Sends a message. With `can_wait`, a deferred recipient fails the attempt instead of being skipped.
+pub(super) async fn send(
+    mail: &Mail,
+    permit: &Permit,
+    message: &Message,
+    can_wait: bool,
+) -> Outcome {
+    let of_server = |what: String| format!("mail server {}: {what}", mail.server());
+    let failed = |Failure { why, is_permanent }| Outcome {
+        is_refused: is_permanent,
+        ..Outcome::failure(of_server(why))
+    };
+    let mut session = match Session::open(mail, permit).await {
+        Ok(session) => session,
+        Err(failure) => return failed(failure),
+    };
+    let sent = session.send(&build_mail(mail, message), can_wait).await;
+    // The result of `QUIT` does not affect the delivery.
+    tokio::time::timeout(MAIL_QUIT_MAX, session.connection.abort()).await.ok();
+    let (reply, refused) = match sent {
+        Ok(sent) => sent,
+        Err(failure) => return failed(failure),
+    };
+    // A test message fails on any rejected recipient, so that wrong addresses are noticed.
+    let is_success = refused.is_empty() || message.what.occasion != Occasion::Test;
+    let mut lines = Vec::new();
+    for Failure { why, .. } in refused {
+        tracing::warn!(notifier = message.what.notifier, why, "a mail recipient was rejected");
+        lines.push(Line { stream: Stream::Err, text: of_server(why) });
+    }
+    lines.push(note(of_server(reply)));
+    Outcome { is_success, is_refused: false, wait: None, lines }
+}
+
+/// A connection to a mail server.
+struct Session<'a> {
+    connection: AsyncSmtpConnection,
+    mail: &'a Mail,
+    permit: &'a Permit,
+}
+
+impl<'a> Session<'a> {
+    /// Connects with the configured TLS mode.
+    async fn open(mail: &'a Mail, permit: &'a Permit) -> Result<Self, Failure> {
+        let describe = |error: Error| permit.redact(&error.to_string(), &[]);
+        let addresses = reachable(&mail.host, mail.port, &permit.reach.allow).await?;
+        let tls = || tls(mail.host.clone(), permit.reach.ca.clone());
+        let implicit = if mail.tls == MailTls::Implicit { Some(tls().await?) } else { None };
+        let hello = ClientId::Domain(domain(mail).to_owned());
+        let connect_timeout = Some(MAIL_CONNECT_MAX);
+        let connecting = AsyncSmtpConnection::connect_tokio1(
+            &*addresses,
+            connect_timeout,
+            &hello,
+            implicit,
+            None,
+        );
+        let mut connection = connecting.await.map_err(|error| Failure {
+            is_permanent: error.is_permanent(),
+            why: describe(error),
+        })?;
+        if mail.tls == MailTls::Starttls {
+            if !connection.can_starttls() {
+                return Err(
+                    "the server does not offer STARTTLS; set tls = \"none\" to send unencrypted"
+                        .to_owned()
+                        .into(),
+                );
+            }
+            let secured = connection.starttls(tls().await?, &hello).await;
+            secured.map_err(|error| format!("TLS handshake failed: {}", describe(error)))?;
+        }
+        Ok(Self { connection, mail, permit })
+    }
+
+    /// Sends the mail. Returns the final reply, and the failures of rejected recipients.
+    async fn send(
+        &mut self,
+        bytes: &[u8],
+        can_wait: bool,
+    ) -> Result<(String, Vec<Failure>), Failure> {
+        self.log_in().await?;
+        let from = commands::Mail::new(Some(address(&self.mail.from)?), Vec::new());
+        let reply = self.connection.command(from).await;
+        self.expect("the sender", reply, &[250])?;
+        let mut refused = Vec::new();
+        for to in &self.mail.to {
+            let reply =
+                self.connection.command(commands::Rcpt::new(address(to)?, Vec::new())).await;
+            let is_final =
+                |error: &Error| error.is_permanent() || error.is_transient() && !can_wait;
+            let is_left_out = reply.as_ref().is_err_and(is_final);
+            match self.expect(&to.address, reply, &[250, 251, 252]) {
+                Ok(_) => {}
+                Err(why) if is_left_out => refused.push(why),
+                Err(why) => return Err(why),
+            }
+        }
+        if refused.len() == self.mail.to.len() {
+            let is_permanent = refused.iter().all(|one| one.is_permanent);
+            return Err(Failure { is_permanent, ..refused.swap_remove(0) });
+        }
+        let reply = self.connection.command(commands::Data).await;
+        self.expect("the message", reply, &[354])?;
+        let reply = self.connection.message(bytes).await;
+        Ok((self.expect("the message", reply, &[250])?, refused))
+    }
+
+    async fn log_in(&mut self) -> Result<(), Failure> {
+        let Self { connection, mail, permit } = self;
+        let Some(password) = &mail.password else { return Ok(()) };
+        let user = mail.user.as_ref().unwrap_or(&mail.from.address);
+        let (name, secret) = (permit.fill(user)?, permit.fill(password)?);
+        let credentials = Credentials::new(name.clone(), secret.clone());
+        let Err(error) = connection.auth(DEFAULT_MECHANISMS, &credentials).await else {
+            return Ok(());
+        };
+        let why = match error.status() {
+            Some(code) => {
+                // The reply may echo the Base64-encoded credentials.
+                let sent = [format!("\0{name}\0{secret}"), name, secret];
+                let sent = sent.map(|text| BASE64_STANDARD.encode(text));
+                let reply = std::error::Error::source(&error).map(ToString::to_string);
+                let reply =
+                    permit.redact(&reply.unwrap_or_default(), &sent.each_ref().map(String::as_str));
+                format!("the server replied {code} {reply}; check `user` and {password}")
+            }
+            None if error.is_client() => {
+                "the server supports neither AUTH PLAIN nor AUTH LOGIN".to_owned()
+            }
+            None => "the connection was lost".to_owned(),
+        };
+        Err(Failure {
+            why: format!("cannot log in as {user}: {why}"),
+            is_permanent: error.is_permanent(),
+        })
+    }
+
+    /// Returns the redacted reply, or an error unless it has one of `codes`.
+    fn expect(
+        &self,
+        what: &str,
+        reply: Result<Response, Error>,
+        codes: &[u16],
+    ) -> Result<String, Failure> {
+        let is_permanent = reply.as_ref().is_err_and(Error::is_permanent);
+        let is_good = reply.as_ref().is_ok_and(|reply| codes.contains(&reply.code().into()));
+        let text = match reply {
+            Ok(reply) => format!("{} {}", reply.code(), reply.first_line().unwrap_or_default()),
+            Err(error) => error.to_string(),
+        };
+        let text = self.permit.redact(&text, &[]);
+        if is_good {
+            Ok(text)
+        } else {
+            Err(Failure { why: format!("{what} was rejected: {text}"), is_permanent })
+        }
+    }
+}
+
+/// Builds the mail, including its headers.
+pub(super) fn build_mail(mail: &Mail, message: &Message) -> Vec<u8> {
+    let named = |one: &Mailbox| HeaderAddress::new_address(one.name.clone(), one.address.clone());
+    let title = message.title();
+    MessageBuilder::new()
+        .message_id(format!("{}@{}", message.id, domain(mail)))
+        .date(message.at().timestamp())
+        .from(named(&mail.from))
+        .to(HeaderAddress::new_list(mail.to.iter().map(named).collect()))
+        .subject(format!("[stint] {title}"))
+        // Suppresses out-of-office replies (RFC 3834).
+        .header("Auto-Submitted", Raw::new("auto-generated"))
+        .text_body(format!("{title}\n\n{}\n", message.text(MESSAGE_BYTES_MAX)))
+        .write_to_vec()
+        .expect("writing to a Vec cannot fail")
+}
+
+/// Loads CA certificates from a file.
+pub(super) fn load_ca(file: &Path) -> Result<Certificate, String> {
+    let wrong = |why: String| format!("the `ca` file {}: {why}", file.display());
+    // Reading a pipe could block forever.
+    if !file.is_file() {
+        return Err(wrong("this worker has no such file".to_owned()));
+    }
+    let pem = stint_text::read(file).and_then(|text| stint_text::pem(text.as_bytes()));
+    let pem = pem.map_err(|error| wrong(error.to_string()))?;
+    Certificate::from_pem(pem.as_bytes()).map_err(|error| wrong(error.to_string()))
+}
+
+async fn tls(host: String, ca: Option<PathBuf>) -> Result<TlsParameters, String> {
+    let load = move || {
+        let mut tls = TlsParameters::builder(host);
+        if let Some(file) = ca {
+            tls = tls.add_root_certificate(load_ca(&file)?);
+        }
+        tls.build_rustls().map_err(|error| error.to_string())
+    };
+    // Loading the system's CA certificates reads the disk.
+    tokio::task::spawn_blocking(load).await.map_err(|error| error.to_string())?
+}
+
+fn domain(mail: &Mail) -> &str {
+    mail.from.address.rsplit('@').next().unwrap_or_default()
+}
+
+fn address(mailbox: &Mailbox) -> Result<Address, String> {
+    mailbox.address.parse().map_err(|error| format!("{}: {error}", mailbox.address))
+}

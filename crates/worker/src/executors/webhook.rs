@@ -1,0 +1,271 @@
+//! The built-in action `webhook`, where each job is one POST from the worker itself.
+//!
+//! The job succeeds on a 2xx response. Redirects and proxies are not used, so the worker connects only to the
+//! address that it has checked. A deadline, a cancellation or a lost lease aborts the request.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use http_body_util::{BodyExt as _, Limited};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use stint_core::{
+    ActionOffer, Declaration, Declarations, Exit, ExitCause, Line, SENDER_EXIT_REFUSED, Span,
+    Stream,
+};
+use stint_declare::OutputLimits;
+use stint_tls::{ClientStream, Outgoing};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::executors::builtin::TRAITS;
+use crate::limits::{STOP_TIMEOUT_DEFAULT, WEBHOOK_RESPONSE_BYTES_MAX, WEBHOOK_URL_BYTES_MAX};
+use crate::output::lines_of;
+use crate::output::mask::Held;
+use crate::output::pump::{OutputSink, append_lines};
+use crate::run::orders::{self, Orders};
+use crate::run::stop::Stop;
+use crate::run::{self, ClaimedJob, Context};
+
+mod connect;
+mod request;
+mod retry_after;
+mod target;
+
+pub use target::Allowed;
+
+pub(crate) use request::{Delivery, RequestIds, Url};
+
+/// The webhook settings of a worker.
+#[derive(Debug, Default)]
+pub struct Webhooks {
+    /// The internal destinations that webhooks may reach.
+    pub allow: Vec<Allowed>,
+    /// The signing keys, by the names that jobs use.
+    pub secrets: BTreeMap<String, Secret>,
+    /// A PEM file with CA certificates to trust in addition to the system's.
+    pub ca: Option<PathBuf>,
+    /// The TLS connector, created on first use.
+    connector: OnceLock<Result<Outgoing, String>>,
+}
+
+/// A signing key. `Debug` does not show it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Secret(Vec<u8>);
+
+impl Secret {
+    /// Wraps the bytes of a key.
+    pub fn new(bytes: Vec<u8>) -> Self {
+        Self(bytes)
+    }
+
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Secret")
+    }
+}
+
+impl Webhooks {
+    /// Creates the settings.
+    pub fn new(
+        allow: Vec<Allowed>,
+        secrets: BTreeMap<String, Secret>,
+        ca: Option<PathBuf>,
+    ) -> Self {
+        Self { allow, secrets, ca, connector: OnceLock::new() }
+    }
+
+    fn connector(&self) -> Result<Outgoing, String> {
+        let load = || Outgoing::load(self.ca.as_deref()).map_err(|error| error.to_string());
+        self.connector.get_or_init(load).clone()
+    }
+}
+
+/// Returns the offer of the `webhook` action.
+pub(crate) fn offer() -> ActionOffer {
+    let declared = [
+        ("url", true, "The https:// or http:// URL to post to."),
+        ("payload", false, "The request body (default empty)."),
+        ("contentType", false, "The type of the body (default application/json)."),
+        ("headers", false, "Additional headers, one Name: value per line."),
+        ("timeout", false, "The request timeout (default 30s, at most 10m)."),
+        ("secret", false, "The name of the worker's secret that signs the request."),
+    ];
+    let declared = declared.map(|(name, is_required, description)| {
+        let description = description.to_owned();
+        let bytes_max = (name == "url").then_some(u64::try_from(WEBHOOK_URL_BYTES_MAX));
+        let bytes_max = bytes_max.and_then(Result::ok);
+        let declared =
+            Declaration { description, is_required, bytes_max, ..Declaration::default() };
+        (name.to_owned(), declared)
+    });
+    ActionOffer {
+        traits: TRAITS,
+        description: "Posts a payload to a URL, and succeeds on a 2xx response.".to_owned(),
+        declarations: Declarations { parameters: declared.into(), is_closed: false },
+        ..ActionOffer::default()
+    }
+}
+
+/// Sends the request of `job`. Returns `None` if the lease was lost.
+pub(crate) async fn deliver(
+    context: Context,
+    ClaimedJob { job, attempt }: ClaimedJob,
+    webhooks: Arc<Webhooks>,
+    mut orders: watch::Receiver<Orders>,
+) -> Option<Exit> {
+    let delivery = match Delivery::of(&job, &attempt, &webhooks) {
+        Ok(delivery) => delivery,
+        Err(reason) => return Some(run::could_not_start(reason)),
+    };
+    if !context.lease.may_start(attempt.lease) {
+        return None;
+    }
+    let mut stop = Stop::new(Instant::now(), run::deadline(&job), STOP_TIMEOUT_DEFAULT);
+    let posting = post(delivery, webhooks);
+    let Some(answered) = orders::until_stopped(posting, &mut stop, &mut orders).await.ok()? else {
+        return Some(Exit { cause: stop.cause(), code: 0, signal: None });
+    };
+    let sink = OutputSink::of(&context.cluster, job.id, &attempt);
+    answered.unwrap_or_else(Outcome::failure).record(sink, job.line_count, &mut orders).await
+}
+
+/// The outcome of a delivery attempt.
+pub(crate) struct Outcome {
+    pub(crate) is_success: bool,
+    /// Whether a notifier's server has refused the message permanently, so that a retry is pointless.
+    pub(crate) is_refused: bool,
+    /// The delay before a retry that a failed response asks for.
+    pub(crate) wait: Option<Duration>,
+    pub(crate) lines: Vec<Line>,
+}
+
+impl Outcome {
+    /// Returns the outcome of an attempt that got no response.
+    pub(crate) fn failure(why: String) -> Self {
+        Self {
+            is_success: false,
+            is_refused: false,
+            wait: None,
+            lines: vec![Line { stream: Stream::Err, text: why }],
+        }
+    }
+
+    /// Appends the lines to the run's output from line `first`, and returns the exit. Returns `None` if the
+    /// lease was lost.
+    pub(crate) async fn record(
+        self,
+        sink: OutputSink,
+        first: u64,
+        orders: &mut watch::Receiver<Orders>,
+    ) -> Option<Exit> {
+        let wait_ms = self.wait.map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
+        let cause = wait_ms.map_or(ExitCause::Own, |ms| ExitCause::AskedToWait(Span::from_ms(ms)));
+        // The request was sent, so record it even if the job is canceled.
+        orders::unless_lease_lost(append_lines(sink, first, self.lines), orders)
+            .await
+            .ok()?
+            .ok()?;
+        let code = if self.is_refused { SENDER_EXIT_REFUSED } else { i32::from(!self.is_success) };
+        Some(Exit { cause, code, signal: None })
+    }
+}
+
+async fn post(delivery: Delivery, webhooks: Arc<Webhooks>) -> Result<Outcome, String> {
+    let (timeout, shown) = (delivery.timeout, delivery.shown.clone());
+    let outcome = tokio::time::timeout(timeout, exchange(delivery, webhooks)).await;
+    let late = |_| Err(format!("no complete response within {timeout:?}"));
+    let outcome = outcome.unwrap_or_else(late).map_err(|why| format!("POST {shown}: {why}"))?;
+    // The submitter controls a webhook job's retries, so a response is never treated as a permanent refusal.
+    Ok(Outcome { is_refused: false, ..outcome })
+}
+
+/// Sends the request, without a timeout.
+pub(crate) async fn exchange(
+    delivery: Delivery,
+    webhooks: Arc<Webhooks>,
+) -> Result<Outcome, String> {
+    let addresses = reachable(&delivery.host, delivery.port, &webhooks.allow).await?;
+    let stream = connect::connect_any(addresses).await?;
+    let stream = if delivery.is_encrypted {
+        // Loading the system's CA certificates reads the disk.
+        let loading = tokio::task::spawn_blocking(move || webhooks.connector()).await;
+        let connector = loading.map_err(|error| error.to_string())??;
+        let secured = connector.connect(stream, &delivery.host).await;
+        secured.map_err(|error| format!("TLS handshake failed: {error}"))?
+    } else {
+        ClientStream::Left(stream)
+    };
+    let (mut sender, connection) = http1::Builder::new()
+        .max_buf_size(WEBHOOK_RESPONSE_BYTES_MAX)
+        .handshake(TokioIo::new(stream))
+        .await
+        .map_err(|error| error.to_string())?;
+    let talk = async {
+        let response = sender.send_request(delivery.request).await;
+        let response = response.map_err(|error| format!("no response: {error}"))?;
+        let status = response.status();
+        let wait = if status.is_success() { None } else { retry_after::of(response.headers()) };
+        // An oversized body is skipped. The status decides the outcome.
+        let body = Limited::new(response.into_body(), WEBHOOK_RESPONSE_BYTES_MAX).collect().await;
+        let mut lines =
+            vec![Line { stream: Stream::Note, text: format!("POST {}: {status}", delivery.shown) }];
+        if let Some(wait) = wait {
+            let text = format!("the server asks to wait {} s before a retry", wait.as_secs());
+            lines.push(Line { stream: Stream::Note, text });
+        }
+        match body {
+            Ok(body) => {
+                let body = delivery.mask.finish(Held::default(), &body.to_bytes());
+                lines.extend(lines_of(&body, OutputLimits::default().line_bytes_max));
+            }
+            Err(error) => {
+                let text = format!("the response body was skipped: {error}");
+                lines.push(Line { stream: Stream::Note, text });
+            }
+        }
+        let is_refused = is_permanent(status.as_u16());
+        Ok(Outcome { is_success: status.is_success(), is_refused, wait, lines })
+    };
+    tokio::pin!(talk);
+    tokio::select! {
+        outcome = &mut talk => outcome,
+        // The server may close right after responding, so finish reading what has arrived.
+        _ = connection => talk.await,
+    }
+}
+
+/// Returns whether an HTTP status refuses the request itself: a 4xx other than a timeout or a rate limit.
+pub(crate) fn is_permanent(status: u16) -> bool {
+    (400..500).contains(&status) && ![408, 429].contains(&status)
+}
+
+/// Resolves a host, and returns its allowed addresses. Fails if there are none.
+pub(crate) async fn reachable(
+    host: &str,
+    port: u16,
+    allow: &[Allowed],
+) -> Result<Vec<SocketAddr>, String> {
+    let resolved = tokio::net::lookup_host((host, port)).await;
+    let resolved = resolved.map_err(|error| format!("{host}: {error}"))?;
+    let may = |address: &SocketAddr| target::may_reach(allow, host, *address);
+    let (reachable, inside): (Vec<_>, Vec<_>) = resolved.partition(may);
+    match inside.first() {
+        _ if !reachable.is_empty() => Ok(reachable),
+        Some(address) => Err(format!(
+            "{host} resolves to the internal address {}; to use it for webhooks or mail, add it to \
+             `allow` in the worker's [webhook] section",
+            address.ip()
+        )),
+        None => Err(format!("{host} has no address")),
+    }
+}

@@ -1,0 +1,185 @@
+//! Reads the load of the machine and the activity of runs from `/proc`. Reads may block.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use rustix::param::{clock_ticks_per_second, page_size};
+use rustix::process::Pid;
+use stint_core::{Bottleneck, LeaseId};
+
+use super::limits::{
+    CPU_PRESSURE_PERCENT, IO_PRESSURE_PERCENT, MEMORY_PRESSURE_PERCENT, SAMPLE_TASKS_MAX,
+};
+use crate::host::cgroup::{MemoryCgroups, Space};
+
+/// A load sample. Metrics that the kernel does not provide are absent.
+#[derive(Debug, Default)]
+pub(crate) struct Sample {
+    pub(super) stalls: Option<Stalls>,
+    pub(super) memory: Option<Space>,
+    pub(super) runs: Vec<(LeaseId, Option<Usage>)>,
+}
+
+/// The activity of all processes of one run.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Usage {
+    /// Whether any thread is runnable or waiting for the disk.
+    pub(super) is_active: bool,
+    pub(super) cpu: Duration,
+    pub(super) resident_bytes: u64,
+}
+
+/// The total time that tasks have waited for each resource, from pressure stall information (PSI).
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Stalls {
+    pub(super) at: Instant,
+    pub(super) cpu: Duration,
+    pub(super) memory: Duration,
+    pub(super) io: Duration,
+}
+
+/// The root process of each run: its guardian, or its container's init.
+#[derive(Debug, Default)]
+pub(crate) struct Roots(Mutex<BTreeMap<LeaseId, Pid>>);
+
+/// Takes samples of this machine.
+#[derive(Debug)]
+pub(crate) struct Sampler {
+    memory_cgroups: MemoryCgroups,
+    /// Whether the kernel lists a thread's children (`CONFIG_PROC_CHILDREN`).
+    has_children_files: bool,
+}
+
+impl Sample {
+    /// Returns a sample of simulated runs, which have no processes and no machine.
+    pub(crate) fn simulated(leases: Vec<LeaseId>, is_active: bool) -> Self {
+        let usage = Usage { is_active, ..Usage::default() };
+        let runs = leases.into_iter().map(|lease| (lease, Some(usage))).collect();
+        Self { runs, ..Self::default() }
+    }
+}
+
+impl Sampler {
+    pub(crate) fn new() -> Self {
+        Self {
+            memory_cgroups: MemoryCgroups::find(),
+            has_children_files: fs::exists("/proc/thread-self/children").unwrap_or(false),
+        }
+    }
+
+    pub(crate) fn sample(&self, roots: &Roots, leases: Vec<LeaseId>) -> Sample {
+        let runs = leases.into_iter().map(|lease| {
+            let root = roots.lock().get(&lease).copied().filter(|_| self.has_children_files);
+            (lease, root.and_then(usage))
+        });
+        // Sample the runs first. Memory that a run allocates in between is then counted twice instead of
+        // missed.
+        let runs = runs.collect();
+        let memory = machine_memory().map(|machine| self.memory_cgroups.narrow(machine));
+        Sample { stalls: Stalls::read(), memory, runs }
+    }
+}
+
+impl Roots {
+    pub(crate) fn insert(&self, lease: LeaseId, root: Pid) {
+        self.lock().insert(lease, root);
+    }
+
+    pub(crate) fn remove(&self, lease: LeaseId) {
+        self.lock().remove(&lease);
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.lock().len()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<LeaseId, Pid>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Stalls {
+    fn read() -> Option<Self> {
+        let total = |resource: &str| {
+            let text = fs::read_to_string(format!("/proc/pressure/{resource}")).ok()?;
+            let some = text.lines().find(|line| line.starts_with("some "))?;
+            Some(Duration::from_micros(some.split_once("total=")?.1.parse().ok()?))
+        };
+        let (cpu, memory, io) = (total("cpu")?, total("memory")?, total("io")?);
+        Some(Self { at: Instant::now(), cpu, memory, io })
+    }
+
+    /// Returns the most critical resource that has been under pressure since an earlier reading.
+    pub(super) fn pressure_since(&self, earlier: &Self) -> Option<Bottleneck> {
+        let period = self.at.saturating_duration_since(earlier.at);
+        let resources = [
+            (Bottleneck::Memory, self.memory, earlier.memory, MEMORY_PRESSURE_PERCENT),
+            (Bottleneck::Io, self.io, earlier.io, IO_PRESSURE_PERCENT),
+            (Bottleneck::Cpu, self.cpu, earlier.cpu, CPU_PRESSURE_PERCENT),
+        ];
+        resources.into_iter().find_map(|(bottleneck, now, before, percent)| {
+            (now.saturating_sub(before) * 100 > period * percent).then_some(bottleneck)
+        })
+    }
+}
+
+fn machine_memory() -> Option<Space> {
+    let text = fs::read_to_string("/proc/meminfo").ok()?;
+    let bytes = |name: &str| {
+        let value = text.lines().find_map(|line| line.strip_prefix(name))?;
+        Some(value.strip_suffix("kB")?.trim().parse::<u64>().ok()? * 1024)
+    };
+    Some(Space { total_bytes: bytes("MemTotal:")?, free_bytes: bytes("MemAvailable:")? })
+}
+
+/// Returns the total usage of a process and its descendants, or `None` if the process is gone.
+fn usage(root: Pid) -> Option<Usage> {
+    let (mut total, mut budget) = (None::<Usage>, SAMPLE_TASKS_MAX);
+    let mut pending = vec![root.as_raw_nonzero().to_string()];
+    while let Some(pid) = pending.pop().filter(|_| budget > 0) {
+        // A process that has just ended is evidence of activity.
+        let Some((process, thread_count)) = read_stat(&format!("/proc/{pid}/stat")) else {
+            total.as_mut()?.is_active = true;
+            continue;
+        };
+        let total = total.get_or_insert_default();
+        total.is_active |= process.is_active;
+        total.cpu += process.cpu;
+        total.resident_bytes += process.resident_bytes;
+        let threads = if thread_count > 1 { threads(&pid, budget) } else { vec![pid.clone()] };
+        budget = budget.saturating_sub(threads.len().max(1));
+        for thread in threads {
+            let dir = format!("/proc/{pid}/task/{thread}");
+            if thread != pid && !total.is_active {
+                total.is_active =
+                    read_stat(&format!("{dir}/stat")).is_some_and(|(thread, _)| thread.is_active);
+            }
+            let children = fs::read_to_string(format!("{dir}/children")).unwrap_or_default();
+            pending.extend(children.split_ascii_whitespace().map(str::to_owned));
+        }
+    }
+    total
+}
+
+fn threads(pid: &str, count_max: usize) -> Vec<String> {
+    let entries = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    entries.take(count_max).filter_map(|entry| entry.file_name().into_string().ok()).collect()
+}
+
+/// Returns the usage of one process, its reaped children included, and its number of threads.
+fn read_stat(path: &str) -> Option<(Usage, u64)> {
+    let text = fs::read(path).ok()?;
+    let text = String::from_utf8_lossy(&text);
+    // The process name may contain any character, so parse from the last parenthesis. See proc_pid_stat(5).
+    let fields: Vec<_> = text.rsplit_once(')')?.1.split_ascii_whitespace().collect();
+    let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();
+    let ticks = field(14)? + field(15)? + field(16)? + field(17)?;
+    let usage = Usage {
+        is_active: matches!(*fields.first()?, "R" | "D"),
+        cpu: Duration::from_millis(ticks * 1_000 / clock_ticks_per_second()),
+        resident_bytes: field(24)? * u64::try_from(page_size()).ok()?,
+    };
+    Some((usage, field(20)?))
+}

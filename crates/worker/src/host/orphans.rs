@@ -1,0 +1,433 @@
+//! Finds and kills processes that have no working guardian.
+//!
+//! Each run has a record on disk, written before its guardian may start anything and removed when all of its
+//! processes are gone. A record without an active run is a leftover, from an earlier epoch or from a run
+//! whose guardian was killed. Its processes are found by cgroup, by guardian (descendants and session), by
+//! process group, and by the run ID in their environment. A container is found by name.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use rustix::process::{Pid, Signal};
+use stint_core::{JobId, LeaseId};
+
+use crate::error::Error;
+use crate::guardian::engine::ContainerRef;
+use crate::host::cgroup::{self, Cgroups};
+use crate::host::proc::{self, RunId, Stat};
+use crate::run::result;
+
+/// The run records of one worker: one file per run, named after its lease.
+#[derive(Debug)]
+pub(crate) struct RunRecords {
+    pub(crate) dir: PathBuf,
+    /// Distinguishes this worker from others on the host.
+    pub(crate) key: String,
+    /// The records of warm processes, which outlive their runs on purpose.
+    kept: Mutex<BTreeSet<LeaseId>>,
+    boot_id: String,
+    pub(crate) cgroups: Cgroups,
+}
+
+/// The contents of a run record.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct RunRecord {
+    run_id: RunId,
+    boot_id: String,
+    guardian: Option<Identity>,
+    /// The leader of its process group.
+    leader: Option<Identity>,
+    container: Option<ContainerRef>,
+}
+
+/// A PID and a start time, which identify a process within one boot.
+type Identity = (i32, u64);
+
+impl RunRecords {
+    /// Opens the records in `data_dir`, creating the directory if needed.
+    pub(crate) fn open(data_dir: &Path) -> Result<Self, Error> {
+        let records = Self::reopen(data_dir)?;
+        result::remove_leftovers(&records.dir);
+        Ok(records)
+    }
+
+    /// Opens the records after an upgrade, keeping the result files of the runs that continue.
+    pub(crate) fn reopen(data_dir: &Path) -> Result<Self, Error> {
+        let dir = data_dir.join("runs");
+        let cannot = |what, path: &Path| {
+            let path = path.to_owned();
+            move |source| Error::Io { what, path, source }
+        };
+        fs::create_dir_all(&dir).map_err(cannot("create the directory", &dir))?;
+        let dir = dir.canonicalize().map_err(cannot("access", &dir))?;
+        // Results are written here. Failure is harmless: a file system without permissions has no other
+        // users.
+        fs::set_permissions(&dir, fs::Permissions::from_mode(0o700)).ok();
+        let boot_id = proc::boot_id()
+            .map_err(cannot("read", Path::new("/proc/sys/kernel/random/boot_id")))?;
+        let key = cgroup::key(&dir).map_err(cannot("access", &dir))?;
+        Ok(Self { dir, boot_id, cgroups: Cgroups::prepare(&key), key, kept: Mutex::default() })
+    }
+
+    /// Creates a run's record, before any of its processes starts.
+    pub(crate) fn begin(&self, run_id: RunId) -> io::Result<()> {
+        let text = format!("job {}\nboot {}\n", run_id.job, self.boot_id);
+        fs::write(self.path(run_id.lease), text)
+    }
+
+    /// Records the container that is about to start.
+    pub(crate) fn contained(
+        &self,
+        run_id: RunId,
+        ContainerRef { socket, name }: &ContainerRef,
+    ) -> io::Result<()> {
+        self.append(run_id, &format!("container {name} {}\n", socket.display()))
+    }
+
+    /// Marks a run's processes as kept for later jobs, so that they are not leftovers.
+    pub(crate) fn keep(&self, lease: LeaseId) {
+        self.kept().insert(lease);
+    }
+
+    fn kept(&self) -> MutexGuard<'_, BTreeSet<LeaseId>> {
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records the run's guardian.
+    pub(crate) fn guarded(&self, run_id: RunId, pid: Pid) -> io::Result<()> {
+        self.add(run_id, "guardian", pid)
+    }
+
+    /// Records the run's first process.
+    pub(crate) fn started(&self, run_id: RunId, pid: Pid) -> io::Result<()> {
+        self.add(run_id, "leader", pid)
+    }
+
+    fn add(&self, run_id: RunId, what: &str, pid: Pid) -> io::Result<()> {
+        let Some(stat) = proc::stat(pid) else { return Ok(()) };
+        self.append(run_id, &format!("{what} {} {}\n", pid.as_raw_nonzero(), stat.started))
+    }
+
+    fn append(&self, run_id: RunId, line: &str) -> io::Result<()> {
+        OpenOptions::new().append(true).open(self.path(run_id.lease))?.write_all(line.as_bytes())
+    }
+
+    /// Removes the record and the cgroup of a run whose processes are all gone.
+    pub(crate) fn end(&self, lease: LeaseId) {
+        self.kept().remove(&lease);
+        self.cgroups.remove(lease);
+        if let Err(error) = fs::remove_file(self.path(lease))
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            // Harmless: the next start reads the record and finds no processes.
+            tracing::warn!(%lease, %error, "cannot remove a run record");
+        }
+    }
+
+    /// Kills the processes of every record and run cgroup, and returns how many there were. If there were
+    /// none, removes the records.
+    pub(crate) fn end_leftovers(&self) -> io::Result<usize> {
+        let (records, truncated) = self.read()?;
+        let others = self.cgroups.runs()?.into_iter().chain(truncated);
+        let leases = records.keys().copied().chain(others).collect();
+        self.end_all(&records, &leases)
+    }
+
+    /// Like `end_leftovers`, but only for these finished runs.
+    pub(crate) fn end_runs(&self, run_ids: &BTreeSet<RunId>) -> io::Result<usize> {
+        let leases: BTreeSet<_> = run_ids.iter().map(|run_id| run_id.lease).collect();
+        let (mut records, _) = self.read()?;
+        records.retain(|lease, _| leases.contains(lease));
+        self.end_all(&records, &leases)
+    }
+
+    fn end_all(
+        &self,
+        records: &BTreeMap<LeaseId, RunRecord>,
+        leases: &BTreeSet<LeaseId>,
+    ) -> io::Result<usize> {
+        if leases.is_empty() {
+            return Ok(0);
+        }
+        let in_cgroups: usize = leases.iter().map(|lease| self.cgroups.kill(*lease)).sum();
+        let current: Vec<_> =
+            records.values().filter(|record| record.boot_id == self.boot_id).collect();
+        let processes = proc::all()?;
+        let live_processes = live_processes(&processes, &current);
+        for process in &live_processes {
+            proc::signal(process, Signal::KILL);
+        }
+        // Try every removal, even if one fails.
+        let removals: Vec<_> =
+            records.values().map(|record| self.remove_container(record, &processes)).collect();
+        removals.into_iter().collect::<io::Result<()>>()?;
+        let mut alive = in_cgroups.max(live_processes.len());
+        if alive == 0 {
+            // Kill guardians last, because they are needed to find their descendants.
+            alive = guardians(&processes, &current)
+                .filter(|guardian| proc::signal(guardian, Signal::KILL))
+                .count();
+        }
+        if alive == 0 {
+            for lease in leases {
+                self.end(*lease);
+            }
+        }
+        Ok(alive)
+    }
+
+    /// Removes the record's container. Fails if it may still run and its processes cannot be found.
+    fn remove_container(&self, record: &RunRecord, processes: &[Stat]) -> io::Result<()> {
+        let Some(container) = &record.container else { return Ok(()) };
+        let is_current = record.boot_id == self.boot_id;
+        // A stopped guardian that traces the container keeps the engine from seeing the container exit.
+        for guardian in guardians(processes, &[record]).filter(|_| is_current) {
+            proc::signal(guardian, Signal::KILL);
+        }
+        match container.remove() {
+            Err(error) if is_current && record.leader.is_none() => Err(io::Error::other(format!(
+                "the container {} may still run, and the engine at {} does not remove it: {error}; \
+                 start the engine, or remove {} if the container is gone",
+                container.name,
+                container.socket.display(),
+                self.path(record.run_id.lease).display()
+            ))),
+            // Its processes are killed like those of any run, and a dead container is harmless.
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Returns the run IDs of all records.
+    pub(crate) fn run_ids(&self) -> io::Result<BTreeSet<RunId>> {
+        Ok(self.read()?.0.into_values().map(|record| record.run_id).collect())
+    }
+
+    /// Returns whether this run may have left processes.
+    pub(crate) fn has(&self, lease: LeaseId) -> bool {
+        let is_kept = self.kept().contains(&lease);
+        !is_kept && self.path(lease).exists()
+    }
+
+    fn path(&self, lease: LeaseId) -> PathBuf {
+        self.dir.join(lease.to_string())
+    }
+
+    /// Reads all records. Also returns the leases of truncated ones, whose runs cannot have started a
+    /// process.
+    fn read(&self) -> io::Result<(BTreeMap<LeaseId, RunRecord>, Vec<LeaseId>)> {
+        let (mut records, mut truncated) = (BTreeMap::new(), Vec::new());
+        for entry in fs::read_dir(&self.dir)? {
+            let entry = entry?;
+            let name = entry.file_name();
+            let Some(lease) = name.to_str().and_then(|name| name.parse().ok()).map(LeaseId) else {
+                continue;
+            };
+            let text = match fs::read_to_string(entry.path()) {
+                // The run has just finished.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                text => text?,
+            };
+            match parse(lease, &text) {
+                Some(record) => {
+                    records.insert(lease, record);
+                }
+                None => truncated.push(lease),
+            }
+        }
+        Ok((records, truncated))
+    }
+}
+
+/// Removes the containers that the records in `data_dir` name. The records stay for the worker's next start.
+pub(crate) fn remove_containers(data_dir: &Path) -> io::Result<()> {
+    let records = RunRecords {
+        dir: data_dir.join("runs"),
+        key: String::new(),
+        kept: Mutex::default(),
+        boot_id: proc::boot_id()?,
+        cgroups: Cgroups::default(),
+    };
+    if !records.dir.try_exists()? {
+        return Ok(());
+    }
+    let (all, processes) = (records.read()?.0, proc::all()?);
+    let current = all.values().filter(|record| record.boot_id == records.boot_id);
+    let contained: Vec<_> = current.filter(|record| record.container.is_some()).collect();
+    // The engine may be slow or down. Where permitted, killing the container's init is enough.
+    let is_init =
+        |process: &&Stat| contained.iter().any(|it| it.leader == Some(process.identity()));
+    for init in processes.iter().filter(is_init) {
+        proc::signal(init, Signal::KILL);
+    }
+    let removals: Vec<_> = contained
+        .iter()
+        .filter_map(|record| record.container.as_ref())
+        .map(ContainerRef::remove)
+        .collect();
+    removals.into_iter().collect()
+}
+
+impl Drop for RunRecords {
+    fn drop(&mut self) {
+        self.cgroups.close();
+    }
+}
+
+/// Returns the existing guardians of these runs, including zombies.
+fn guardians<'a>(processes: &'a [Stat], records: &[&RunRecord]) -> impl Iterator<Item = &'a Stat> {
+    let known: BTreeSet<_> = records.iter().filter_map(|record| record.guardian).collect();
+    processes.iter().filter(move |process| known.contains(&process.identity()))
+}
+
+/// Returns the live processes of these runs, except their guardians.
+///
+/// PID reuse cannot cause a false match: the kernel does not reuse the ID of a group or session that has
+/// members, and a recorded process is matched by its start time too. A group whose leader is gone is found
+/// only by the run ID in the environment.
+fn live_processes(processes: &[Stat], records: &[&RunRecord]) -> Vec<Stat> {
+    let run_ids: BTreeSet<_> = records.iter().map(|record| record.run_id).collect();
+    let leaders: BTreeSet<_> = records.iter().filter_map(|record| record.leader).collect();
+    let is_leader = |process: &&Stat| leaders.contains(&process.identity());
+    let groups: BTreeSet<_> = processes.iter().filter(is_leader).map(Stat::number).collect();
+    let guardians: Vec<_> = guardians(processes, records).copied().collect();
+    let sessions: BTreeSet<_> = guardians.iter().map(Stat::number).collect();
+    let descendants: BTreeSet<_> = guardians
+        .iter()
+        .flat_map(|guardian| proc::descendants(processes, guardian.pid))
+        .map(|process| process.number())
+        .collect();
+    let belongs = |process: &&Stat| {
+        !process.is_zombie
+            && !guardians.contains(process)
+            && (groups.contains(&process.group)
+                || sessions.contains(&process.session)
+                || descendants.contains(&process.number())
+                || proc::run_id(process.pid).is_some_and(|run_id| run_ids.contains(&run_id)))
+    };
+    processes.iter().filter(belongs).copied().collect()
+}
+
+fn parse(lease: LeaseId, text: &str) -> Option<RunRecord> {
+    let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
+    let identity = |name: &str| {
+        let (pid, started) = field(name)?.split_once(' ')?;
+        Some((pid.parse().ok()?, started.parse().ok()?))
+    };
+    let job: JobId = field("job ")?.parse().ok()?;
+    Some(RunRecord {
+        run_id: RunId { lease, job },
+        boot_id: field("boot ")?.to_owned(),
+        guardian: identity("guardian "),
+        leader: identity("leader "),
+        container: field("container ")
+            .and_then(|rest| rest.split_once(' '))
+            .map(|(name, socket)| ContainerRef { socket: socket.into(), name: name.to_owned() }),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::CommandExt;
+    use std::process::{Child, Command};
+
+    use super::*;
+
+    const JOB: JobId = JobId::from_bytes([9; 16]);
+
+    fn run_id(lease: u64) -> RunId {
+        RunId { lease: LeaseId(lease), job: JOB }
+    }
+
+    fn pid_of(child: &Child) -> Pid {
+        Pid::from_child(child)
+    }
+
+    fn end_all(records: &RunRecords) {
+        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
+        while records.end_leftovers().unwrap() > 0 {
+            assert!(std::time::Instant::now() < deadline, "leftover processes are still running");
+            std::thread::yield_now();
+        }
+    }
+
+    fn count_of(records: &RunRecords) -> usize {
+        fs::read_dir(&records.dir).unwrap().count()
+    }
+
+    #[test]
+    fn a_recorded_process_group_is_killed() {
+        let dir = tempfile::tempdir().unwrap();
+        let records = RunRecords::open(dir.path()).unwrap();
+        records.begin(run_id(1)).unwrap();
+        // Neither process has the run ID, so only the group identifies them.
+        let mut leader =
+            Command::new("sh").args(["-c", "sleep 600 & wait"]).process_group(0).spawn().unwrap();
+        records.started(run_id(1), pid_of(&leader)).unwrap();
+        end_all(&records);
+        assert_eq!(leader.wait().unwrap().code(), None);
+        let group = pid_of(&leader).as_raw_nonzero().get();
+        let alive = proc::all().unwrap().into_iter().filter(|p| p.group == group && !p.is_zombie);
+        assert_eq!(alive.count(), 0);
+        assert_eq!(count_of(&records), 0);
+    }
+
+    #[test]
+    fn an_escaped_process_is_found_by_its_run_id() {
+        let dir = tempfile::tempdir().unwrap();
+        let records = RunRecords::open(dir.path()).unwrap();
+        records.begin(run_id(71)).unwrap();
+        let file = dir.path().join("pid");
+        let script = format!(
+            "setsid sh -c 'echo $$ > {0}.new; mv {0}.new {0}; exec sleep 600' &",
+            file.display()
+        );
+        let mut leader = Command::new("sh")
+            .args(["-c", &script])
+            .env("STINT_LEASE", "71")
+            .env("STINT_JOB_ID", JOB.to_string())
+            .process_group(0)
+            .spawn()
+            .unwrap();
+        leader.wait().unwrap();
+        while !file.exists() {
+            std::thread::yield_now();
+        }
+        let escaped: i32 = fs::read_to_string(&file).unwrap().trim().parse().unwrap();
+        end_all(&records);
+        let left = proc::stat(Pid::from_raw(escaped).unwrap()).filter(|stat| !stat.is_zombie);
+        assert_eq!(left, None);
+    }
+
+    #[test]
+    fn a_reused_pid_is_not_killed() {
+        let dir = tempfile::tempdir().unwrap();
+        let records = RunRecords::open(dir.path()).unwrap();
+        let mut other = Command::new("sleep").arg("600").process_group(0).spawn().unwrap();
+        let pid = pid_of(&other).as_raw_nonzero();
+        let started = proc::stat(pid_of(&other)).unwrap().started;
+        for (lease, boot_id, started) in
+            [(1, records.boot_id.as_str(), started - 1), (2, "an earlier boot", started)]
+        {
+            let text = format!("job {JOB}\nboot {boot_id}\nleader {pid} {started}\n");
+            fs::write(records.path(LeaseId(lease)), text).unwrap();
+        }
+        assert_eq!(records.end_leftovers().unwrap(), 0);
+        assert_eq!(other.try_wait().unwrap(), None);
+        assert_eq!(count_of(&records), 0);
+        other.kill().unwrap();
+        other.wait().unwrap();
+    }
+
+    #[test]
+    fn a_truncated_record_is_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let records = RunRecords::open(dir.path()).unwrap();
+        fs::write(records.path(LeaseId(5)), "job 0909").unwrap();
+        assert_eq!(records.end_leftovers().unwrap(), 0);
+        assert_eq!(count_of(&records), 0);
+    }
+}

@@ -1,0 +1,105 @@
+//! Credentials that let a job submit child jobs: the cluster's addresses, and a token that expires with the
+//! run.
+
+use std::fmt;
+use std::path::Path;
+
+use sha2::{Digest as _, Sha256};
+use stint_core::{Attempt, Command, JobId, RUN_TOKEN_PREFIX, TokenHash};
+use stint_work::{Cluster, Error};
+use tokio::sync::watch;
+
+use crate::limits::PAUSE_MIN;
+use crate::run::orders::{self, Orders};
+
+/// The number of random bytes in a token, enough to make it unguessable.
+const SECRET_BYTES: usize = 32;
+
+/// The variable that holds the token of a run.
+pub(crate) const TOKEN_VARIABLE: &str = "STINT_TOKEN";
+
+/// The cluster's addresses and the run's token.
+pub(crate) struct Access {
+    addresses: String,
+    token: String,
+    /// The path of the cluster's CA certificate, if connections use TLS.
+    ca: Option<String>,
+}
+
+impl fmt::Debug for Access {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Access")
+    }
+}
+
+/// The outcome of issuing a run token.
+pub(crate) enum TokenOutcome {
+    /// The cluster has stored the token's hash.
+    Access(Access),
+    /// The lease is lost.
+    Lost,
+    /// The run was told to stop before it started.
+    Stopped(Orders),
+    /// Token generation failed.
+    Failed(String),
+}
+
+impl Access {
+    /// Sets the path of the cluster's CA certificate.
+    pub(crate) fn with_ca(self, ca: Option<&Path>) -> Self {
+        Self { ca: ca.map(|file| file.display().to_string()), ..self }
+    }
+
+    /// Returns the environment variables that pass these credentials to a process.
+    pub(crate) fn variables(self) -> impl Iterator<Item = (String, String)> {
+        let Self { addresses, token, ca } = self;
+        let variables =
+            [("STINT_ADDRESS", Some(addresses)), (TOKEN_VARIABLE, Some(token)), ("STINT_CA", ca)];
+        variables.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)))
+    }
+}
+
+/// Generates a run token and registers it with the cluster. This costs a log entry, so actions must opt in.
+pub(crate) async fn issue_token(
+    cluster: &Cluster,
+    job: JobId,
+    attempt: &Attempt,
+    orders: &mut watch::Receiver<Orders>,
+) -> TokenOutcome {
+    let mut secret = [0; SECRET_BYTES];
+    if let Err(error) = getrandom::fill(&mut secret) {
+        return TokenOutcome::Failed(format!("cannot generate the run token: {error}"));
+    }
+    let digit =
+        |bits| char::from_digit(u32::from(bits), 16).expect("a nibble is a valid hex digit");
+    let digits: String =
+        secret.iter().flat_map(|byte| [byte >> 4, byte & 0xf]).map(digit).collect();
+    let token = format!("{RUN_TOKEN_PREFIX}{digits}");
+    let command = Command::GiveToken {
+        worker: attempt.worker,
+        epoch: attempt.epoch,
+        job,
+        lease: attempt.lease,
+        hash: TokenHash(Sha256::digest(&token).into()),
+    };
+    loop {
+        let answer = tokio::select! {
+            answer = cluster.propose(command.clone()) => answer,
+            new = orders::next(orders) => return TokenOutcome::Stopped(new),
+        };
+        match answer {
+            Ok(Ok(_)) => break,
+            Ok(Err(refusal)) => {
+                tracing::debug!(%job, %refusal, "the run token was refused");
+                return TokenOutcome::Lost;
+            }
+            Err(Error::ReplicaStopped) => return TokenOutcome::Lost,
+            Err(error) => tracing::debug!(%job, %error, "cannot register the run token; retrying"),
+        }
+        tokio::select! {
+            () = tokio::time::sleep(PAUSE_MIN) => {}
+            new = orders::next(orders) => return TokenOutcome::Stopped(new),
+        }
+    }
+    TokenOutcome::Access(Access { addresses: cluster.addresses().join(","), token, ca: None })
+}

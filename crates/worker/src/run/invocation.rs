@@ -1,0 +1,228 @@
+//! Resolves a job's program, arguments, environment and working directory.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use stint_core::{Attempt, Job, Mismatch, Parameters, variable_name};
+use stint_declare::Action;
+
+use crate::host::account::{self, Account, Identity};
+use crate::limits::PATH_DEFAULT;
+use crate::run::secrets;
+use stint_declare::Confinement;
+
+/// Looks up a secret by name.
+pub(crate) type Secret<'a> = &'a dyn Fn(&str) -> Result<String, String>;
+
+/// The specification of a job's process.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Invocation {
+    /// The program as configured, which is also `argv[0]`.
+    pub(crate) name: String,
+    /// The resolved path, which has a slash so that `exec` does not search again. Unresolved for a container.
+    pub(crate) program: PathBuf,
+    /// The arguments after `argv[0]`.
+    pub(crate) arguments: Vec<String>,
+    /// The complete environment.
+    pub(crate) environment: BTreeMap<String, String>,
+    pub(crate) working_dir: PathBuf,
+    /// The account to switch to. `None` keeps the worker's user.
+    pub(crate) account: Option<Account>,
+    /// The resource limits and isolation settings.
+    pub(crate) confinement: Confinement,
+}
+
+impl Invocation {
+    /// Resolves the process for an attempt of `job`, or returns why it cannot start.
+    pub(crate) fn new(
+        action: &Action,
+        job: &Job,
+        run: &Attempt,
+        secret: Secret<'_>,
+    ) -> Result<Self, String> {
+        let none = Parameters::new();
+        let parameters = job.spec.parameters.as_ref().unwrap_or(&none);
+        let run_variables = [
+            ("STINT_JOB_ID", job.id.to_string()),
+            ("STINT_LEASE", run.lease.to_string()),
+            ("STINT_ATTEMPT", job.attempt_in_chain(run).to_string()),
+            ("STINT_WORKER_ID", run.worker.to_string()),
+            ("STINT_ACTION", job.spec.action.clone()),
+        ];
+        Self::resolve(action, parameters, run_variables, secret)
+    }
+
+    /// Resolves the process from a job's parameters and the variables that identify its run.
+    pub(crate) fn resolve(
+        action: &Action,
+        parameters: &Parameters,
+        run_variables: [(&str, String); 5],
+        secret: Secret<'_>,
+    ) -> Result<Self, String> {
+        stint_declare::validate_parameters(action.all_declarations(), parameters)?;
+        let arguments = action.command.arguments(parameters, secret)?;
+        let name = action.command.program().to_owned();
+        let mut environment = environment(action, run_variables, parameters, secret)?;
+        // The users and programs of a container are those of its image.
+        let (program, account) = if action.container.is_some() {
+            (PathBuf::from(&name), None)
+        } else {
+            let Identity { account, variables } = account::resolve(&action.confinement)
+                .map_err(|reason| format!("cannot start \"{name}\": {reason}"))?;
+            for (name, value) in variables {
+                environment.entry(name.to_owned()).or_insert(value);
+            }
+            let path: &String =
+                environment.entry("PATH".to_owned()).or_insert_with(|| PATH_DEFAULT.to_owned());
+            // The error shows the names of secrets in `PATH`, not their values.
+            let shown = action.environment.get("PATH").unwrap_or(path);
+            (find(&name, path).map_err(|_| not_found(&name, shown))?, account)
+        };
+        let working_dir = action.working_dir.clone().unwrap_or_else(|| PathBuf::from("/"));
+        let confinement = action.confinement.clone();
+        Ok(Self { name, program, arguments, environment, working_dir, account, confinement })
+    }
+}
+
+/// Builds the environment. A client can set only the `STINT_PARAM_*` variables.
+fn environment(
+    action: &Action,
+    run_variables: [(&str, String); 5],
+    parameters: &Parameters,
+    secret: Secret<'_>,
+) -> Result<BTreeMap<String, String>, String> {
+    let owned = |(name, value): (&str, String)| (name.to_owned(), value);
+    let mut variables = BTreeMap::new();
+    for (name, value) in &action.environment {
+        let value = secrets::fill(value, secret).map_err(|why| format!("{name}: {why}"))?;
+        variables.insert(name.clone(), value);
+    }
+    variables.extend(run_variables.map(owned));
+    // The state machine checks this at submission, but the job may predate that check.
+    stint_core::check_environment(parameters).map_err(|Mismatch { parameter, problem }| {
+        format!("the parameter {parameter:?} {problem}")
+    })?;
+    let passed = parameters.iter().map(|(name, value)| (variable_name(name), value.to_owned()));
+    variables.extend(passed);
+    Ok(variables)
+}
+
+/// Searches for a program in the job's `PATH`, like `execvp`.
+pub(crate) fn find(name: &str, path: &str) -> Result<PathBuf, String> {
+    if name.contains('/') {
+        return Ok(PathBuf::from(name));
+    }
+    path.split(':')
+        .filter(|dir| dir.starts_with('/'))
+        .map(|dir| Path::new(dir).join(name))
+        .find(|file| is_executable(file))
+        .ok_or_else(|| not_found(name, path))
+}
+
+fn not_found(name: &str, path: &str) -> String {
+    format!("cannot start \"{name}\": no such program in the PATH {path}")
+}
+
+fn is_executable(file: &Path) -> bool {
+    fs::metadata(file).is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use stint_core::{JobId, RetryChain};
+
+    use super::*;
+    use crate::CommandLine;
+    use crate::run::secrets::Secrets;
+    use crate::testing::job;
+
+    fn action(command: &[&str]) -> Action {
+        let elements: Vec<_> = command.iter().map(|&text| text.to_owned()).collect();
+        Action::new(CommandLine::parse(&elements).unwrap())
+    }
+
+    fn invocation(action: &Action, parameters: &[(&str, &str)]) -> Result<Invocation, String> {
+        let job = job("print", parameters);
+        Invocation::new(action, &job, job.run().unwrap(), &|name| Secrets::default().get(name))
+    }
+
+    #[test]
+    fn the_environment_is_clean_and_names_the_run() {
+        let mut action = action(&["sh"]);
+        action.environment.insert("GREETING".to_owned(), "hello".to_owned());
+        let found = invocation(&action, &[("image-name", "a b"), ("PATH", "/evil")]).unwrap();
+        let identity = account::resolve(&Confinement::default()).unwrap();
+        let expected: BTreeMap<_, _> = [
+            ("PATH", PATH_DEFAULT),
+            ("GREETING", "hello"),
+            ("STINT_JOB_ID", "07070707-0707-0707-0707-070707070707"),
+            ("STINT_LEASE", "12"),
+            ("STINT_ATTEMPT", "1"),
+            ("STINT_WORKER_ID", "00000000002a"),
+            ("STINT_ACTION", "print"),
+            ("STINT_PARAM_IMAGE_NAME", "a b"),
+            ("STINT_PARAM_PATH", "/evil"),
+        ]
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .into_iter()
+        .chain(identity.variables.map(|(name, value)| (name.to_owned(), value)))
+        .collect();
+        assert_eq!(found.environment, expected);
+        action.environment.insert("HOME".to_owned(), "/srv".to_owned());
+        let found = invocation(&action, &[]).unwrap();
+        assert_eq!(found.environment["HOME"], "/srv", "the action's value wins");
+        assert!(found.program.is_absolute(), "{:?}", found.program);
+        assert_eq!(found.working_dir, Path::new("/"));
+    }
+
+    #[test]
+    fn the_attempt_number_counts_earlier_retries() {
+        let mut job = Job::clone(&job("print", &[]));
+        job.retry_chain = Some(RetryChain { first: JobId::from_bytes([1; 16]), attempts: 4 });
+        let found = Invocation::new(&action(&["sh"]), &job, job.run().unwrap(), &|name| {
+            Secrets::default().get(name)
+        });
+        let found = found.unwrap();
+        assert_eq!(found.environment["STINT_ATTEMPT"], "5");
+    }
+
+    #[test]
+    fn secrets_reach_the_process_but_not_the_preview() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("smtp"), "hunter2\n").unwrap();
+        let secrets = Secrets { directory: Some(dir.path().to_owned()), ..Secrets::default() };
+        let mut action = action(&["sh", "--password={secret:smtp}"]);
+        action.environment.insert("URL".to_owned(), "smtp://me:{secret:smtp}@host".to_owned());
+        let job = job("print", &[]);
+        let found =
+            Invocation::new(&action, &job, job.run().unwrap(), &|name| secrets.get(name)).unwrap();
+        assert_eq!(found.arguments, ["--password=hunter2"]);
+        assert_eq!(found.environment["URL"], "smtp://me:hunter2@host");
+        let shown = crate::Preview::new("print", &action, Parameters::new()).unwrap();
+        assert_eq!(shown.arguments, ["sh", "--password=<the secret smtp>"]);
+        assert_eq!(shown.environment["URL"], "smtp://me:<the secret smtp>@host");
+        let missing = Invocation::new(&action, &job, job.run().unwrap(), &|name| {
+            Secrets::default().get(name)
+        });
+        assert!(missing.unwrap_err().contains("the secret \"smtp\""));
+    }
+
+    #[test]
+    fn colliding_parameter_names_are_refused() {
+        let error = invocation(&action(&["sh"]), &[("a-b", "1"), ("a_b", "2")]).unwrap_err();
+        assert!(error.contains("\"a_b\" and \"a-b\""), "{error}");
+        assert!(invocation(&action(&["sh"]), &[("v", "a\0b")]).is_err());
+    }
+
+    #[test]
+    fn programs_are_found_in_the_actions_path() {
+        let mut action = action(&["sh"]);
+        action.environment.insert("PATH".to_owned(), "/nonexistent::.:relative".to_owned());
+        let error = invocation(&action, &[]).unwrap_err();
+        assert!(error.contains("cannot start \"sh\""), "{error}");
+        action.environment.insert("PATH".to_owned(), "/nonexistent:/bin".to_owned());
+        assert_eq!(invocation(&action, &[]).unwrap().program, Path::new("/bin/sh"));
+    }
+}

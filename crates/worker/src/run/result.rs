@@ -1,0 +1,215 @@
+//! The file that a job writes its result to.
+//!
+//! Most runs have no result, so a process of the worker's own user gets only a path. Other users cannot enter
+//! the worker's directory, and get a file in the temporary directory. The worker can read files that the job
+//! cannot, so it follows no symlink and accepts only a file that the job's user owns.
+
+use std::fs::{self, File};
+use std::io::{self, BufRead as _, BufReader, Read, Write as _};
+use std::os::unix::fs::{
+    MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown, symlink,
+};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Mode, OFlags};
+use sha2::{Digest as _, Sha256};
+use stint_core::limits::{RESULT_BYTES_MAX, RESULT_LOCATION_BYTES_MAX};
+use stint_core::{JobResult, LeaseId};
+
+use crate::handover::format;
+use crate::host::account::Account;
+use crate::host::proc::RunId;
+use crate::limits::RESULT_FILE_BYTES_MAX;
+
+/// The environment variable with the file's path.
+pub(crate) const VARIABLE: &str = "STINT_RESULT";
+
+/// The extension of a result file in the directory of run records.
+const LOCAL_EXTENSION: &str = "result";
+
+/// The extension of a symlink to a result in the temporary directory. The link allows cleanup after a crash.
+const LINK_EXTENSION: &str = "elsewhere";
+
+/// The result file of one run. Dropping this removes it.
+#[derive(Debug)]
+pub(crate) struct ResultFile {
+    path: PathBuf,
+    /// If the job runs as another user, that user's ID and the symlink to the file.
+    lent: Option<(u32, PathBuf)>,
+}
+
+impl ResultFile {
+    /// Prepares the file for a process that runs as `account`. `dir` is private to the worker.
+    pub(crate) fn for_process(
+        dir: &Path,
+        lease: LeaseId,
+        account: Option<&Account>,
+    ) -> Result<Self, String> {
+        let Some(account) = account else { return Ok(Self::local(dir, lease)) };
+        let random =
+            getrandom::u64().map_err(|error| format!("cannot generate a file name: {error}"))?;
+        let path = std::env::temp_dir().join(format!("stint-result-{lease}-{random:016x}"));
+        let link = dir.join(format!("{lease}.{LINK_EXTENSION}"));
+        // Ignore errors: the job can still run, and only fails if it tries to write a result.
+        symlink(&path, &link)
+            .and_then(|()| create(&path))
+            .and_then(|file| fchown(file, Some(account.uid), Some(account.gid)))
+            .ok();
+        Ok(Self { path, lent: Some((account.uid, link)) })
+    }
+
+    /// Creates a file to mount in a container. It is world-writable, because only the image knows its user.
+    pub(crate) fn for_container(dir: &Path, lease: LeaseId) -> Result<Self, String> {
+        let result_file = Self::local(dir, lease);
+        create(&result_file.path)
+            .and_then(|file| file.set_permissions(fs::Permissions::from_mode(0o666)))
+            .map_err(|error| format!("the worker cannot create {}: {error}", result_file.path()))?;
+        Ok(result_file)
+    }
+
+    /// Returns whether the container of this lease has a result file.
+    pub(crate) fn exists(dir: &Path, lease: LeaseId) -> bool {
+        dir.join(format!("{lease}.{LOCAL_EXTENSION}")).try_exists().unwrap_or(true)
+    }
+
+    fn local(dir: &Path, lease: LeaseId) -> Self {
+        Self { path: dir.join(format!("{lease}.{LOCAL_EXTENSION}")), lent: None }
+    }
+
+    pub(crate) fn save(&self) -> format::ResultFile {
+        format::ResultFile { path: self.path.clone(), lent: self.lent.clone() }
+    }
+
+    pub(crate) fn restore(saved: format::ResultFile) -> Self {
+        Self { path: saved.path, lent: saved.lent }
+    }
+
+    pub(crate) fn path(&self) -> String {
+        self.path.to_string_lossy().into_owned()
+    }
+
+    /// Returns whether the job has written a result.
+    pub(crate) fn is_used(&self) -> bool {
+        fs::symlink_metadata(&self.path).is_ok_and(|found| found.len() > 0)
+    }
+
+    /// Reads the result. The error text continues the phrase "the job's result".
+    pub(crate) fn read(
+        &self,
+        results_dir: Option<&Path>,
+        run_id: RunId,
+    ) -> Result<JobResult, String> {
+        let (file, bytes) = self.open()?;
+        if bytes > RESULT_FILE_BYTES_MAX {
+            return Err(format!("has {bytes} bytes, more than {RESULT_FILE_BYTES_MAX}"));
+        }
+        let (mut file, mut small) = (file.take(bytes), Vec::new());
+        if usize::try_from(bytes).is_ok_and(|bytes| bytes <= RESULT_BYTES_MAX) {
+            file.read_to_end(&mut small).map_err(|error| format!("cannot be read: {error}"))?;
+            if let Ok(text) = str::from_utf8(&small) {
+                return Ok(JobResult::Inline(text.into()));
+            }
+        }
+        let Some(dir) = results_dir else {
+            return Err(format!(
+                "of {bytes} bytes is not UTF-8 text of at most {RESULT_BYTES_MAX}: set \
+                 worker.results_dir to keep such results as files"
+            ));
+        };
+        let path = dir.join(format!("{}-{}", run_id.job, run_id.lease));
+        store(small.as_slice().chain(file), dir, &path).map_err(|error| {
+            fs::remove_file(&path).ok();
+            format!("cannot be stored in {}: {error}", dir.display())
+        })
+    }
+
+    fn open(&self) -> Result<(File, u64), String> {
+        let foreign = || {
+            format!("is not a regular file owned by the job's user: write directly to ${VARIABLE}")
+        };
+        // Opening a named pipe would block.
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let file = match rustix::fs::open(&self.path, flags, Mode::empty()) {
+            Ok(file) => File::from(file),
+            Err(rustix::io::Errno::LOOP) => return Err(foreign()),
+            Err(error) => return Err(format!("cannot be read: {error}")),
+        };
+        let found = file.metadata().map_err(|error| format!("cannot be read: {error}"))?;
+        if !found.is_file() || self.lent.as_ref().is_some_and(|(uid, _)| *uid != found.uid()) {
+            return Err(foreign());
+        }
+        Ok((file, found.len()))
+    }
+}
+
+impl Drop for ResultFile {
+    fn drop(&mut self) {
+        fs::remove_file(&self.path).ok();
+        if let Some((_, link)) = &self.lent {
+            fs::remove_file(link).ok();
+        }
+    }
+}
+
+/// Removes the result files that a killed worker left behind.
+pub(crate) fn remove_leftovers(dir: &Path) {
+    for path in fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
+        let ending = path.extension().unwrap_or_default();
+        if ending == LINK_EXTENSION {
+            fs::read_link(&path).and_then(fs::remove_file).ok();
+        }
+        if ending == LINK_EXTENSION || ending == LOCAL_EXTENSION {
+            fs::remove_file(&path).ok();
+        }
+    }
+}
+
+fn create(path: &Path) -> io::Result<File> {
+    File::options().write(true).create_new(true).mode(0o600).open(path)
+}
+
+/// Copies a result to `path` in `dir`, and syncs it before the log refers to it.
+fn store(from: impl Read, dir: &Path, path: &Path) -> io::Result<JobResult> {
+    let location = path.to_string_lossy().into_owned();
+    if location.len() > RESULT_LOCATION_BYTES_MAX {
+        return Err(io::Error::other("the path is too long"));
+    }
+    fs::create_dir_all(dir)?;
+    let (mut from, mut to, mut hash) =
+        (BufReader::new(from), File::create_new(path)?, Sha256::new());
+    while let part @ [_, ..] = from.fill_buf()? {
+        hash.update(part);
+        to.write_all(part)?;
+        let count = part.len();
+        from.consume(count);
+    }
+    to.sync_all()?;
+    File::open(dir)?.sync_all()?;
+    Ok(JobResult::Reference {
+        location,
+        bytes: to.metadata()?.len(),
+        sha256: hash.finalize().into(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use stint_core::JobId;
+
+    use super::*;
+
+    #[test]
+    fn a_result_owned_by_another_user_is_rejected() {
+        let dir = tempfile::tempdir().unwrap();
+        let run_id = RunId { lease: LeaseId(3), job: JobId::from_bytes([3; 16]) };
+        let other = Account { uid: 54_321, gid: 54_321, groups: Vec::new(), label: String::new() };
+        let result_file = ResultFile::for_process(dir.path(), run_id.lease, Some(&other)).unwrap();
+        assert!(!result_file.is_used());
+        fs::remove_file(&result_file.path).unwrap();
+        fs::write(&result_file.path, "the worker's own").unwrap();
+        assert!(result_file.read(None, run_id).unwrap_err().contains("owned by the job's user"));
+        remove_leftovers(dir.path());
+        assert!(!result_file.path.exists());
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+    }
+}
