@@ -28,9 +28,9 @@ use tokio::sync::watch;
 use crate::args::Global;
 use crate::args::bench::{Bench, Command};
 use crate::command::client;
+use crate::daemon::stops::Signals;
 use crate::exit::Exit;
 use crate::print::{self, Printer, Row, Unit};
-use crate::stops::Signals;
 use cost::Meter;
 use saved::SavedRun;
 

@@ -3,14 +3,18 @@
 pub(crate) mod action;
 pub(crate) mod action_config;
 pub(crate) mod audit;
+pub(crate) mod backup;
 pub(crate) mod bulk;
 pub(crate) mod check;
 pub(crate) mod cluster;
 pub(crate) mod cron;
 pub(crate) mod debug;
 pub(crate) mod declarations;
+pub(crate) mod health;
 mod ids;
+pub(crate) mod import;
 pub(crate) mod job;
+pub(crate) mod manual;
 pub(crate) mod notifier;
 pub(crate) mod queue;
 pub(crate) mod settings;

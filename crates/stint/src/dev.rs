@@ -17,9 +17,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::args::Dev;
 use crate::command::client;
+use crate::daemon::stops::Signals;
 use crate::exit::Exit;
 use crate::print;
-use crate::stops::Signals;
 use plan::{Layout, Plan};
 use replica::Replica;
 

@@ -1,10 +1,12 @@
 //! `stint config`: validates or prints the configuration of a replica or remote worker.
 
 use crate::args::{Config as Command, Layered};
-use crate::certificates::Certificates;
 use crate::config::{self, Config, Layers, RemoteWorker};
+use crate::daemon::certificates::Certificates;
+use crate::daemon::logging;
 use crate::exit::Exit;
-use crate::{init, logging, print, remote_worker};
+use crate::setup::init;
+use crate::{print, remote_worker};
 
 pub(crate) fn run(command: Command) -> anyhow::Result<Exit> {
     for note in config::misspelled_variables() {

@@ -13,36 +13,19 @@ compile_error!(
 compile_error!("the failpoints feature is only for tests and must not be in a release build");
 
 mod args;
-mod backup;
 mod bench;
-mod certificates;
-mod cluster_alerts;
 mod command;
 mod config;
+mod daemon;
 mod dev;
 mod exit;
-mod first_token;
-mod health;
-mod import;
-mod init;
 mod inspect;
-mod join;
 mod limits;
 mod local;
-mod logging;
-mod manual;
-mod memory;
-mod ownership;
 mod print;
-mod reload;
 mod remote_worker;
-mod repair;
-mod reset_admin;
-mod restore;
 mod serve;
-mod stops;
-mod supervisor;
-mod traces;
+mod setup;
 mod upgrade;
 
 use std::process::ExitCode;
@@ -86,9 +69,9 @@ fn run(cli: Cli) -> anyhow::Result<Exit> {
     match command {
         Command::Serve(args) => serve::run(&args),
         Command::Upgrade(args) => command::runtime()?.block_on(upgrade::run(&args)),
-        Command::Init(args) => init::run(&args),
+        Command::Init(args) => setup::init::run(&args),
         Command::Config(args) => inspect::run(args),
-        Command::Health(args) => command::runtime()?.block_on(health::run(&args)),
+        Command::Health(args) => command::runtime()?.block_on(command::health::run(&args)),
         Command::Action(args::action::Command::Check(args)) => {
             command::action::check(args, global.output)
         }
@@ -101,7 +84,7 @@ fn run(cli: Cli) -> anyhow::Result<Exit> {
         Command::Export(args) => {
             command::runtime()?.block_on(command::declarations::export(&caller()?, args))
         }
-        Command::Import(args) => import::run(args),
+        Command::Import(args) => command::import::run(args),
         Command::Dev(args) => command::runtime()?.block_on(dev::run(args)),
         Command::Status => command::runtime()?.block_on(command::status::run(&caller()?)),
         Command::Check(args) => command::runtime()?.block_on(command::check::run(&global, args)),
@@ -124,23 +107,25 @@ fn run(cli: Cli) -> anyhow::Result<Exit> {
         Command::Settings(args) => {
             command::runtime()?.block_on(command::settings::run(&caller()?, args))
         }
-        Command::Cluster(args::cluster::Command::Join(args)) => join::run(&args),
+        Command::Cluster(args::cluster::Command::Join(args)) => setup::join::run(&args),
         Command::Cluster(args) => {
             command::runtime()?.block_on(command::cluster::run(&caller()?, args))
         }
         Command::Debug(args) => command::runtime()?.block_on(command::debug::run(&caller()?, args)),
         Command::Watch(args) => command::runtime()?.block_on(command::watch::run(&caller()?, args)),
         Command::Top(args) => command::runtime()?.block_on(command::top::run(&global, &args)),
-        Command::Token(token::Command::ResetAdmin(args)) => reset_admin::run(&args),
+        Command::Token(token::Command::ResetAdmin(args)) => setup::reset_admin::run(&args),
         Command::Token(args) => command::runtime()?.block_on(command::token::run(&caller()?, args)),
         Command::Audit(args) => command::runtime()?.block_on(command::audit::run(&caller()?, args)),
-        Command::Backup(args) if args.check => backup::check(&args, global.output),
-        Command::Backup(args) => command::runtime()?.block_on(backup::run(&caller()?, &args)),
-        Command::Restore(args) => restore::run(&args),
-        Command::Repair(args) => repair::run(&args),
+        Command::Backup(args) if args.check => command::backup::check(&args, global.output),
+        Command::Backup(args) => {
+            command::runtime()?.block_on(command::backup::run(&caller()?, &args))
+        }
+        Command::Restore(args) => setup::restore::run(&args),
+        Command::Repair(args) => setup::repair::run(&args),
         Command::Bench(args) => bench::run(&global, args),
-        Command::Completion { shell } => manual::completion(shell),
-        Command::Man(args) => manual::man(&args),
+        Command::Completion { shell } => command::manual::completion(shell),
+        Command::Man(args) => command::manual::man(&args),
     }
 }
 

@@ -15,13 +15,14 @@ use stint_work::Update;
 use stint_worker::Error::Stopped;
 use stint_worker::Worker;
 
+use crate::args;
 use crate::config::{self, Layers, LogFormat, RemoteWorker};
+use crate::daemon::reload::Reload;
+use crate::daemon::stops::StopRequests;
+use crate::daemon::{certificates, logging, supervisor};
 use crate::exit::{Exit, Usage};
 use crate::limits::{UPGRADE_CONNECT_MAX, WORKER_SHUTDOWN_TIMEOUT, WORKER_THREADS};
-use crate::reload::Reload;
-use crate::stops::StopRequests;
 use crate::upgrade::{self, End, Pinned, Requester, Resumed, Upgrades};
-use crate::{args, certificates, logging, supervisor};
 use data_dir::{DataDir, Saved, Stage};
 use enroll::Enrollment;
 

@@ -1,6 +1,9 @@
 //! `stint serve`: wires up one replica. Storage, consensus, the gateway and the worker start in this order
 //! and stop in reverse.
 
+mod cluster_alerts;
+mod traces;
+
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,16 +20,16 @@ use stint_worker::Worker;
 use tokio::time::timeout;
 
 use crate::args::Serve;
-use crate::certificates::{self, Certificates};
+use crate::config;
 use crate::config::{Config, LogFormat};
+use crate::daemon::certificates::{self, Certificates};
+use crate::daemon::reload::Reload;
+use crate::daemon::stops::StopRequests;
+use crate::daemon::{logging, supervisor};
 use crate::exit::Exit;
 use crate::limits::{UPGRADE_GATEWAY_MAX, UPGRADE_REPLICA_MAX, UPGRADE_TRACES_MAX};
-use crate::reload::Reload;
-use crate::stops::StopRequests;
+use crate::setup::{first_token, init, ownership, reset_admin};
 use crate::upgrade::{self, End, Pinned, Requester, Resumed, Upgrades};
-use crate::{
-    cluster_alerts, config, first_token, init, logging, ownership, reset_admin, supervisor,
-};
 
 /// How long background tasks get to finish at exit.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -139,7 +142,7 @@ impl Parts {
         tokio::select! {
             error = self.replica.failed() => error.into(),
             error = worker => error.into(),
-            error = crate::traces::export(&self.replica, &self.traces) => error.into(),
+            error = traces::export(&self.replica, &self.traces) => error.into(),
             error = first_token::commit(&self.replica, self.first_token) => error,
             outcome = reset_admin::commit(&self.replica, &self.data_dir, self.reset_token) => {
                 match outcome {
@@ -170,7 +173,7 @@ async fn start(
         initial_members: config.initial_members,
         peer_listener: peers.into(),
         wall_clock: stint_consensus::WallClock::default(),
-        memory: crate::memory::of_this_process(config.memory_bytes),
+        memory: crate::daemon::memory::of_this_process(config.memory_bytes),
         peer_tls: certificates.peers,
         timing: config.timing,
         retention: stint_consensus::LogRetention::default(),

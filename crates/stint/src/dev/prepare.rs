@@ -8,7 +8,7 @@ use anyhow::{Context as _, bail};
 
 use super::plan::Plan;
 use crate::config::Config;
-use crate::init;
+use crate::setup::init;
 
 /// Checks the ports, writes the configurations, and initializes the data directories of a new cluster.
 pub(super) fn all(plan: &Plan) -> anyhow::Result<()> {

@@ -15,7 +15,7 @@ use stint_gateway::Secret;
 
 use crate::exit::Usage;
 use crate::limits::ADDRESSES_KEPT;
-use crate::{init, ownership};
+use crate::setup::{init, ownership};
 
 const FILE: &str = "identity.json";
 

@@ -14,8 +14,8 @@ use super::data_dir::{DataDir, Saved, Stage};
 use super::routing;
 use crate::config::RemoteWorker;
 use crate::exit::Usage;
-use crate::init::hex;
 use crate::limits::JOIN_RETRY_DELAY;
+use crate::setup::init::hex;
 
 /// The inputs for joining, apart from the data directory.
 pub(super) struct Enrollment<'a> {

@@ -20,10 +20,11 @@ use stint_worker::{Adoption, Files, Handover, Parcel, Worker};
 use tokio::net::UnixStream;
 
 use super::Response;
+use crate::daemon::stops::StopRequests;
+use crate::daemon::supervisor;
 use crate::exit::Exit;
 use crate::limits::UPGRADE_SIGNAL_WAIT;
-use crate::stops::StopRequests;
-use crate::{args, print, supervisor};
+use crate::{args, print};
 
 /// Set for a program that inherits a parcel. The value is the path to execute at the next upgrade.
 const PROGRAM_VARIABLE: &str = "STINT_HANDOVER";

@@ -22,10 +22,10 @@ use tokio::time::timeout;
 
 use crate::args::Global;
 use crate::command::Caller;
+use crate::daemon::stops::Signals;
 use crate::exit::Exit;
 use crate::limits::LAST_OUTPUT_WAIT;
 use crate::print;
-use crate::stops::Signals;
 
 /// Shell exit codes: not executable, not found, and the offset added to a signal number.
 const CANNOT_RUN: u8 = 126;

@@ -13,7 +13,8 @@ use crate::args::Output;
 use crate::args::disaster::Backup;
 use crate::command::Caller;
 use crate::exit::Exit;
-use crate::{init, print};
+use crate::print;
+use crate::setup::init;
 
 /// Downloads a backup to a temporary file, verifies it, and renames it into place.
 pub(crate) async fn run(caller: &Caller, args: &Backup) -> anyhow::Result<Exit> {

@@ -14,10 +14,12 @@ use stint_core::{Level, Timestamp};
 use stint_storage::Store;
 
 use crate::args::disaster::Repair;
-use crate::certificates::Certificates;
+use crate::command::backup;
 use crate::config::Config;
+use crate::daemon::certificates::Certificates;
 use crate::exit::Exit;
-use crate::{backup, command, init, ownership, print};
+use crate::setup::{init, ownership};
+use crate::{command, print};
 
 pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;

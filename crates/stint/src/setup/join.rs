@@ -8,11 +8,12 @@ use stint_gateway::Invitation;
 use stint_storage::Store;
 
 use crate::args::cluster::Join;
-use crate::certificates::Certificates;
 use crate::config::Config;
+use crate::daemon::certificates::Certificates;
 use crate::exit::{Exit, Usage};
-use crate::init::hex;
-use crate::{command, init, ownership, print};
+use crate::setup::init::hex;
+use crate::setup::{init, ownership};
+use crate::{command, print};
 
 pub(crate) fn run(args: &Join) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;

@@ -3,9 +3,11 @@
 use anyhow::Context as _;
 
 use crate::args::disaster::Restore;
+use crate::command::backup;
 use crate::config::Config;
 use crate::exit::Exit;
-use crate::{backup, init, ownership, print};
+use crate::print;
+use crate::setup::{init, ownership};
 
 pub(crate) fn run(args: &Restore) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;

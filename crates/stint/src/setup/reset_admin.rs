@@ -15,8 +15,9 @@ use stint_core::{Command, TokenHash, TokenId};
 use crate::args::token::ResetAdmin;
 use crate::config::Config;
 use crate::exit::Exit;
-use crate::first_token::{self, RETRY_INTERVAL};
-use crate::{init, ownership, print};
+use crate::print;
+use crate::setup::first_token::{self, RETRY_INTERVAL};
+use crate::setup::{init, ownership};
 
 /// The request ID recorded in the audit log.
 const REQUEST_ID: &str = "reset-admin";

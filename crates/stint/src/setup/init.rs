@@ -6,10 +6,11 @@ use anyhow::{Context as _, bail};
 use stint_storage::{Identity, Store};
 
 use crate::args::Init;
-use crate::certificates::Certificates;
 use crate::config::Config;
+use crate::daemon::certificates::Certificates;
 use crate::exit::Exit;
-use crate::{command, first_token, ownership, print};
+use crate::setup::{first_token, ownership};
+use crate::{command, print};
 
 pub(crate) fn run(args: &Init) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;

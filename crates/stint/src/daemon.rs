@@ -1,0 +1,8 @@
+//! Services for the long-running subcommands: certificates, logging, reloading and shutdown.
+
+pub(crate) mod certificates;
+pub(crate) mod logging;
+pub(crate) mod memory;
+pub(crate) mod reload;
+pub(crate) mod stops;
+pub(crate) mod supervisor;
