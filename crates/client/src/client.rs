@@ -1,5 +1,7 @@
 //! The client, and the loop that sends one call to the replicas until one responds.
 
+pub(crate) mod builder;
+
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
@@ -21,13 +23,13 @@ use stint_proto::v0::tokens_client::TokensClient;
 use stint_proto::v0::workers_client::WorkersClient;
 use tonic::{Response, Status};
 
-use crate::bearer::{Authorized, Bearer};
-use crate::builder::Builder;
-use crate::endpoints::{Endpoint, Endpoints};
 use crate::error::Error;
 use crate::limits;
-use crate::reason::Reason;
-use crate::retry::{AttemptError, Failover, Retry, Timeouts};
+use crate::transport::bearer::{Authorized, Bearer};
+use crate::transport::endpoints::{Endpoint, Endpoints};
+use crate::transport::reason::Reason;
+use crate::transport::retry::{AttemptError, Failover, Retry, Timeouts};
+use builder::Builder;
 
 /// A client for one cluster. Clones share their connections.
 #[derive(Debug, Clone)]

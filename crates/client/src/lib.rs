@@ -32,48 +32,24 @@
 //!   exhaustive matches and full literals are safe. A new error code arrives as [`Code::Other`].
 #![deny(missing_docs)]
 
-mod action_configs;
-mod actions;
-mod attention;
-mod audit;
-mod authority;
-mod batch;
-mod bearer;
-mod builder;
+mod calls;
 mod client;
-mod cluster;
-mod crons;
-mod declarations;
-mod dial;
-mod endpoints;
 mod error;
-mod jobs;
-mod leader;
-mod level;
 mod limits;
-mod logs;
-mod queues;
-mod reason;
-mod retry;
-mod settings;
 #[cfg(test)]
 mod tests;
-mod tokens;
-mod wait;
-mod watch;
-mod workers;
-mod written;
+mod transport;
 
-pub use builder::Builder;
+pub use calls::cluster::Backup;
+pub use calls::crons::OneCron;
+pub use calls::logs::{LogRange, Logs};
+pub use calls::wait::is_over;
+pub use calls::watch::{Watch, WatchRange};
+pub use calls::written::Written;
 pub use client::Client;
-pub use cluster::Backup;
-pub use crons::OneCron;
+pub use client::builder::Builder;
 pub use error::{Code, Error, Failure};
-pub use logs::{LogRange, Logs};
 /// The timestamp type of the API messages. It prints and parses as RFC 3339.
 pub use prost_types::Timestamp;
 /// The API messages, which have the same names and meanings as the v0 JSON API.
 pub use stint_proto::v0;
-pub use wait::is_over;
-pub use watch::{Watch, WatchRange};
-pub use written::Written;

@@ -2,11 +2,11 @@
 
 use stint_proto::v0;
 
+use crate::calls::level;
 use crate::client::{self, Client};
 use crate::error::{Code, Error};
-use crate::level;
 use crate::limits;
-use crate::retry::Retry;
+use crate::transport::retry::Retry;
 
 impl Client {
     /// Submits a job, and returns it once it is durably committed.

@@ -5,7 +5,7 @@ use stint_proto::v0;
 use crate::client::{self, Client};
 use crate::error::Error;
 use crate::limits;
-use crate::retry::Retry;
+use crate::transport::retry::Retry;
 
 impl Client {
     /// Lists the audit records that match the request, newest first.

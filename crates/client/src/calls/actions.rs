@@ -4,7 +4,7 @@ use stint_proto::v0;
 
 use crate::client::{self, Client};
 use crate::error::Error;
-use crate::retry::Retry;
+use crate::transport::retry::Retry;
 
 impl Client {
     /// Lists the actions that the cluster's workers offer.

@@ -8,8 +8,8 @@ use tonic::Streaming;
 use crate::client::{self, Client};
 use crate::error::{Code, Error};
 use crate::limits;
-use crate::reason::Reason;
-use crate::retry::{AttemptError, Failover};
+use crate::transport::reason::Reason;
+use crate::transport::retry::{AttemptError, Failover};
 
 /// Selects the events to watch. The default is all events from now on.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -21,7 +21,7 @@ use tokio::time::{Instant, Sleep};
 use tower::{BoxError, ServiceExt as _};
 
 use crate::limits;
-use crate::reason::TLS_ONLY;
+use crate::transport::reason::TLS_ONLY;
 
 /// The HTTP/2 client preface (RFC 9113, section 3.4). A plain-text replica sends nothing until it has
 /// received it.

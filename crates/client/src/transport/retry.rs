@@ -12,10 +12,10 @@ use tonic::metadata::MetadataMap;
 use tonic::{Code as Grpc, ConnectError, Status};
 use tonic_types::{ErrorInfo, StatusExt as _};
 
-use crate::endpoints::{Endpoint, Endpoints};
 use crate::error::{Code, Error, Failure};
 use crate::limits;
-use crate::reason::{FailureKind, Reason, TLS_ONLY, causes};
+use crate::transport::endpoints::{Endpoint, Endpoints};
+use crate::transport::reason::{FailureKind, Reason, TLS_ONLY, causes};
 
 /// Whether a call is safe to repeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use stint_proto::v0;
 
 use crate::client::{self, Client};
 use crate::error::Error;
-use crate::retry::Retry;
+use crate::transport::retry::Retry;
 
 impl Client {
     /// Lists all action configs, sorted by action.

@@ -7,12 +7,12 @@ use stint_proto::v0;
 use tokio::time::{Instant, timeout};
 use tonic::{Status, Streaming};
 
+use crate::calls::wait::is_over;
 use crate::client::{self, Client};
 use crate::error::{Code, Error};
 use crate::limits;
-use crate::reason::Reason;
-use crate::retry::{AttemptError, Failover};
-use crate::wait::is_over;
+use crate::transport::reason::Reason;
+use crate::transport::retry::{AttemptError, Failover};
 
 /// Selects lines of a job's output. The default is all lines written so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -2,10 +2,10 @@
 
 use stint_proto::v0;
 
+use crate::calls::level;
 use crate::client::{self, Client};
 use crate::error::Error;
-use crate::level;
-use crate::retry::Retry;
+use crate::transport::retry::Retry;
 
 /// A handle to one cron, created by [`Client::cron`]. Every method fails with
 /// [`NoSuchCron`](crate::Code::NoSuchCron) if the cron does not exist.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use stint_proto::v0;
 
+use crate::calls::level;
 use crate::client::{self, Client};
 use crate::error::{Code, Error};
-use crate::level;
-use crate::retry::Retry;
+use crate::transport::retry::Retry;
 
 impl Client {
     /// Lists all workers, including dead ones.

@@ -4,13 +4,13 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::authority::Authority;
-use crate::bearer::Bearer;
 use crate::client::Client;
-use crate::endpoints::Endpoints;
 use crate::error::Error;
 use crate::limits;
-use crate::retry::Timeouts;
+use crate::transport::authority::Authority;
+use crate::transport::bearer::Bearer;
+use crate::transport::endpoints::Endpoints;
+use crate::transport::retry::Timeouts;
 
 /// Builds a [`Client`].
 #[derive(Clone)]

@@ -8,7 +8,7 @@ use tonic::Streaming;
 use crate::client::{self, Client};
 use crate::error::Error;
 use crate::limits;
-use crate::retry::Retry;
+use crate::transport::retry::Retry;
 
 impl Client {
     /// Returns the cluster status as seen by the responding replica.

@@ -5,7 +5,7 @@ use stint_proto::v0;
 use crate::client::{self, Client};
 use crate::error::Error;
 use crate::limits;
-use crate::retry::Retry;
+use crate::transport::retry::Retry;
 
 impl Client {
     /// Exports the declarations of one set as TOML, or all of them if `set` is empty. Requires the `admin`

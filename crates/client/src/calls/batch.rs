@@ -5,7 +5,7 @@ use stint_proto::v0;
 use crate::client::{self, Client};
 use crate::error::Error;
 use crate::limits;
-use crate::retry::Retry;
+use crate::transport::retry::Retry;
 
 impl Client {
     /// Submits up to 10,000 jobs (at most 4 MiB) atomically, and returns their IDs in the same order.

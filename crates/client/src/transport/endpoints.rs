@@ -6,11 +6,11 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use tonic::transport::Channel;
 
-use crate::authority::{Authority, describe};
-use crate::dial::Dialer;
 use crate::error::Error;
-use crate::leader::Leader;
 use crate::limits;
+use crate::transport::authority::{Authority, describe};
+use crate::transport::dial::Dialer;
+use crate::transport::leader::Leader;
 
 /// A non-empty list of replicas, and the one that responded last.
 #[derive(Debug)]

@@ -1,0 +1,20 @@
+//! The methods of `Client`, with one module for each part of the API.
+
+mod action_configs;
+mod actions;
+mod attention;
+mod audit;
+mod batch;
+pub(crate) mod cluster;
+pub(crate) mod crons;
+mod declarations;
+mod jobs;
+mod level;
+pub(crate) mod logs;
+mod queues;
+mod settings;
+mod tokens;
+pub(crate) mod wait;
+pub(crate) mod watch;
+mod workers;
+pub(crate) mod written;
