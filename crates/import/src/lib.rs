@@ -14,33 +14,23 @@
 //!
 //! This crate does no I/O. The entry point is [`import`].
 
-mod crontab;
-mod detect;
-mod directory;
-mod dkron;
 mod duplicates;
-mod duration;
 mod error;
 #[cfg(test)]
 mod fuzz;
-mod kubernetes;
 mod limits;
-mod literal;
 mod names;
-mod node;
 mod options;
 mod plan;
+mod readers;
 mod selector;
-mod shared;
 mod shell;
-mod systemd;
-mod timing;
 mod write;
 
-pub use directory::skip_reason;
 pub use duplicates::duplicates;
 pub use error::Error;
 pub use options::{Cron, Form, Options, Source, Tool};
+pub use readers::directory::skip_reason;
 pub use shell::quoted;
 
 /// A generated declarations file, with notes and warnings.
@@ -75,13 +65,13 @@ pub struct Warning {
 pub fn import(tool: Tool, sources: &[Source], options: &Options) -> Result<Imported, Error> {
     let sources: Vec<_> = sources.iter().map(Source::with_normalized_spaces).collect();
     let read = match tool {
-        Tool::Crontab => crontab::read(&sources, options),
-        Tool::Systemd => systemd::read(&sources, options),
-        Tool::Kubernetes => kubernetes::read(&sources, options),
-        Tool::Dkron => dkron::read(&sources, options),
+        Tool::Crontab => readers::crontab::read(&sources, options),
+        Tool::Systemd => readers::systemd::read(&sources, options),
+        Tool::Kubernetes => readers::kubernetes::read(&sources, options),
+        Tool::Dkron => readers::dkron::read(&sources, options),
     };
     // Input for the wrong tool causes many errors. Report only the cause.
-    let found = sources.iter().find_map(|source| detect::wrong_tool(tool, &source.text));
+    let found = sources.iter().find_map(|source| readers::detect::wrong_tool(tool, &source.text));
     let is_empty = |plan: &plan::Plan| plan.actions().next().is_none();
     match (read, found) {
         (Err(_), Some(found)) => Err(Error::Other { tool, found }),
@@ -103,7 +93,7 @@ fn finish(tool: Tool, mut plan: plan::Plan, options: &Options) -> Result<Importe
             action.keys.set("where", format!("{on_host}{}", others.unwrap_or_default()));
         }
     }
-    plan.actions_mut().for_each(literal::protect);
+    plan.actions_mut().for_each(plan::literal::protect);
     plan.parts.splice(0..0, options.skipped.iter().cloned().map(plan::Item::Remark));
     let set = names::set_name(tool, plan.scope.as_deref(), options);
     let mut imported = write::imported(&plan, &set, options);

@@ -1,9 +1,12 @@
 //! The intermediate form that all readers produce: actions in input order, with their comments and warnings.
 
+pub(crate) mod literal;
+pub(crate) mod shared;
+
 use std::collections::BTreeMap;
 
-use crate::shared::Mail;
 use crate::shell;
+use shared::Mail;
 
 /// The contents of a declarations file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use stint_declare::{Source, read, toml_key, toml_string};
 
 use crate::options::Options;
+use crate::plan::shared::Shared;
 use crate::plan::{Action, Item, Key, Keys, Plan, Schedule, Value};
-use crate::shared::Shared;
 use crate::{Imported, Warning};
 
 /// The order of keys in the output: the command first, then the user, then the limits.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::duration;
 use crate::names::{self, Names};
 use crate::options::{Options, Source};
 use crate::plan::{Action, Item, Plan, Schedule, Unsupported, Value};
-use crate::timing::{self, Dialect};
+use crate::readers::duration;
+use crate::readers::timing::{self, Dialect};
 
 mod calendar;
 mod command;

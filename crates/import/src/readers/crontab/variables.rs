@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::duration;
 use crate::options::Cron;
+use crate::plan::shared::Mail;
 use crate::plan::{DEFAULT_SHELL, Keys, Value};
-use crate::shared::Mail;
+use crate::readers::duration;
 
 use super::line::unquoted;
 

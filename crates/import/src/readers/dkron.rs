@@ -1,12 +1,12 @@
 //! Imports Dkron jobs in the JSON format of its API: one object, an array, or one object per line.
 
 use crate::names::Names;
-use crate::node::{self, Node};
 use crate::options::{Options, Source};
+use crate::plan::shared::Mail;
 use crate::plan::{Action, Item, Plan, Schedule, Unsupported, Value};
+use crate::readers::node::{self, Node};
+use crate::readers::timing::{self, Dialect};
 use crate::selector;
-use crate::shared::Mail;
-use crate::timing::{self, Dialect};
 
 mod executor;
 mod zone;

@@ -1,8 +1,8 @@
 //! Dkron's `shell` and `http` executors.
 
-use crate::node::{self, Node};
 use crate::options::Source;
 use crate::plan::{Action, Unsupported, Value};
+use crate::readers::node::{self, Node};
 use crate::shell;
 
 /// The curl options for every request: ignore `.curlrc`, disable URL globbing, and follow redirects as Go

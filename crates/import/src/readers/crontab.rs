@@ -9,7 +9,7 @@ use crate::limits::ENVIRONMENT_BYTES_MAX;
 use crate::names::{self, Names};
 use crate::options::{Cron, Options, Source};
 use crate::plan::{Action, Item, Keys, Plan, Schedule, Value};
-use crate::timing::{self, Dialect, Timing};
+use crate::readers::timing::{self, Dialect, Timing};
 
 mod command;
 mod comment;

@@ -1,10 +1,11 @@
 //! Imports the `CronJob` objects in Kubernetes manifests, including those inside lists.
 
-use crate::node::{self, Comments, Node};
+use crate::names::Names;
 use crate::options::{Options, Source};
 use crate::plan::{Action, Item, Plan, Schedule, Unsupported, Value};
-use crate::timing::{self, Dialect};
-use crate::{duration, names::Names};
+use crate::readers::duration;
+use crate::readers::node::{self, Comments, Node};
+use crate::readers::timing::{self, Dialect};
 
 mod container;
 mod expansion;

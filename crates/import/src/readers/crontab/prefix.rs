@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::duration;
+use crate::readers::duration;
 use crate::shell::{self, Token};
 
 /// A wrapper that was stripped from a command.

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::duration;
 use crate::options::Cron;
 use crate::plan::{DEFAULT_SHELL, Keys, Value, interpreter};
+use crate::readers::duration;
 use crate::shell;
 
 use super::line;

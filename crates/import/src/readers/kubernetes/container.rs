@@ -1,8 +1,9 @@
 //! Translates a pod's container and node selector.
 
-use crate::node::Node;
 use crate::plan::{Action, Keys, Unsupported, Value};
-use crate::{duration, selector, shell};
+use crate::readers::duration;
+use crate::readers::node::Node;
+use crate::{selector, shell};
 
 use super::Reader;
 use super::expansion::Expansion;

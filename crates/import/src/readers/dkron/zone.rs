@@ -8,8 +8,8 @@ use stint_core::Timestamp;
 use stint_schedule::Schedule;
 
 use crate::limits::ZONE_SAMPLES_MAX;
-use crate::node::Node;
-use crate::timing::{self, Dialect};
+use crate::readers::node::Node;
+use crate::readers::timing::{self, Dialect};
 
 /// Zones whose offset is not a whole number of hours.
 const FRACTIONAL: [&str; 8] = [
