@@ -70,9 +70,9 @@ pub(crate) use crate::api_error::ApiError;
 
 use crate::admission::{Clients, Connections, FairSlots, Quota, QuotaExceeded, QuotaPermit, Slot};
 use crate::config::Config;
+use crate::config::process_info::ProcessInfo;
 use crate::limits;
 use crate::metrics::Metrics;
-use crate::process_info::ProcessInfo;
 use follow::Hub;
 use jobs::expect_done;
 

@@ -1,5 +1,7 @@
 //! The gateway's configuration.
 
+pub(crate) mod process_info;
+
 use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,8 +10,8 @@ use stint_trace::Traces;
 use tonic::service::Routes;
 
 use crate::limits;
-use crate::process_info::ProcessInfo;
 use crate::serve::Origin;
+use process_info::ProcessInfo;
 
 /// The gateway's resource limits and access settings. The default limits suit most hosts.
 #[derive(Debug, Clone)]

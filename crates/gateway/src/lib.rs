@@ -21,11 +21,8 @@ mod limits;
 #[doc(hidden)]
 pub mod measured;
 mod metrics;
-mod offers;
 mod operation;
-mod overdue;
 mod parse;
-mod process_info;
 mod reason;
 mod serve;
 mod shape;
@@ -33,11 +30,11 @@ mod stopping;
 
 pub use admission::raise_open_files;
 pub use config::Config;
+pub use config::process_info::ProcessInfo;
 pub use error::Error;
 pub use http::job_of_json;
 pub use identity::{Invitation, Secret};
 pub use operation::Operation;
-pub use process_info::ProcessInfo;
 pub use serve::{BadOrigin, Gateway, Origin};
 
 /// The stint version.

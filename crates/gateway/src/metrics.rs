@@ -6,6 +6,8 @@
 
 mod health;
 mod jobs;
+pub(crate) mod offers;
+pub(crate) mod overdue;
 mod page;
 mod process;
 mod requests;
@@ -23,8 +25,8 @@ use tokio::time::MissedTickBehavior;
 
 use crate::admission::Connections;
 use crate::limits;
-use crate::offers::Offers;
 use crate::stopping::stopped;
+use offers::Offers;
 pub(crate) use page::CONTENT_TYPE;
 pub(crate) use requests::{Code, Route};
 pub(crate) use samples::Sample;

@@ -17,8 +17,8 @@ use stint_core::{
 use super::warnings::workers;
 use super::{Api, ApiError, Caller, ClusterView, health, issues, notifiers, warnings};
 use crate::limits::{ATTENTION_PER_KIND_MAX, SATURATED_LISTED_AFTER, SHAPES_SCANNED_MAX};
-use crate::offers::{self, Offers};
-use crate::overdue::{Group, Overdue};
+use crate::metrics::offers::{self, Offers};
+use crate::metrics::overdue::{Group, Overdue};
 
 /// The problems that need attention, grouped by kind.
 #[derive(Debug)]

@@ -10,8 +10,8 @@ use tokio::runtime::Handle;
 
 use super::{Api, ApiError, Caller};
 use crate::VERSION;
+use crate::config::process_info::truncate;
 use crate::limits::{HOST_FILE_BYTES_MAX, PAGE_TEXT_BYTES_MAX, THREADS_SHOWN};
-use crate::process_info::truncate;
 
 /// A replica's diagnostics. They contain no secrets and no job parameters.
 pub(crate) struct Diagnostics {

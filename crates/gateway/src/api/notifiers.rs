@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::{Api, ApiError, Caller, JobView, warnings};
 use crate::limits::{NOTIFICATIONS_SHOWN, REFUSAL_SHOWN_BYTES_MAX};
-use crate::offers;
+use crate::metrics::offers;
 use crate::parse::truncate_action;
 
 /// A notifier as clients see it. Its destination is for administrators only and is omitted.

@@ -14,7 +14,7 @@ use crate::api::health;
 use crate::limits::{
     LAG_WARNING_THRESHOLD, LEARNER_WARNING_DELAY, SHAPES_SCANNED_MAX, WARNINGS_PER_KIND_MAX,
 };
-use crate::offers::Offers;
+use crate::metrics::offers::Offers;
 
 pub(super) mod workers;
 

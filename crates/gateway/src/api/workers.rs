@@ -9,7 +9,7 @@ use stint_core::{
 
 use super::jobs::{bytes_of, check_size};
 use super::{Api, ApiError, Caller, Invited, issues};
-use crate::offers::DeclaredActions;
+use crate::metrics::offers::DeclaredActions;
 use crate::{limits, parse};
 
 /// The filter for listing workers. Empty fields match everything.

@@ -11,7 +11,7 @@ use stint_core::{Health, SENDER_PREFIX, State, Subject};
 use super::page::{Labels, Page};
 use super::process::number;
 use crate::limits::METRICS_HEALTHY_MAX;
-use crate::overdue::{Group, Overdue};
+use crate::metrics::overdue::{Group, Overdue};
 
 /// A copy of the health records, so that they can be rendered without the state lock.
 pub(super) struct HealthMetrics {

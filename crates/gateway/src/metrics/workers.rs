@@ -9,7 +9,7 @@ use super::page::Page;
 use super::process::number;
 use super::scrape::seconds_between;
 use crate::limits::{METRICS_ACTIONS_MAX, METRICS_CAPACITIES_MAX, SHAPES_SCANNED_MAX};
-use crate::offers::Offers;
+use crate::metrics::offers::Offers;
 
 /// Adds the totals over all workers.
 pub(super) fn all(page: &mut Page, state: &State) {

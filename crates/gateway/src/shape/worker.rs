@@ -6,7 +6,7 @@ use stint_proto::v0;
 use super::{amounts, timestamp};
 use crate::api::{Invited, WorkersPage};
 use crate::limits::WORKER_ACTIONS_LISTED_MAX;
-use crate::offers::DeclaredActions;
+use crate::metrics::offers::DeclaredActions;
 
 pub(crate) fn worker(worker: &Worker) -> v0::Worker {
     let profile = worker.profile.as_deref();
