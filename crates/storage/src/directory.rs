@@ -1,5 +1,8 @@
 //! File system helpers: locking, atomic writes, renames, syncs and free space checks.
 
+pub(crate) mod private;
+pub(crate) mod reserve;
+
 use std::{
     fs::{self, File, TryLockError},
     io::{self, Write as _},
@@ -16,9 +19,8 @@ use crate::{
     Error,
     error::is_full,
     limits::{LOCK_TRIES, LOCK_WAIT_MS, WRITE_FREE_BYTES},
-    private::restrict_to_owner,
-    reserve,
 };
+use private::restrict_to_owner;
 
 /// The exclusive lock on a data directory. It is released when the last store component is dropped.
 #[derive(Debug)]

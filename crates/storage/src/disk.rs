@@ -12,7 +12,8 @@ use std::{
     },
 };
 
-use crate::{database::StorageBackend, error::is_full, reserve};
+use crate::directory::reserve;
+use crate::{database::StorageBackend, error::is_full};
 
 /// The I/O health of a file, ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

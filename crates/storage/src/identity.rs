@@ -1,5 +1,7 @@
 //! The identity file, which names a data directory's owner and tells a new directory from a damaged one.
 
+pub(crate) mod level;
+
 use std::{
     fs, io,
     path::{Path, PathBuf},

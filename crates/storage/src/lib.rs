@@ -25,12 +25,9 @@ mod directory;
 mod disk;
 mod error;
 mod identity;
-mod level;
 mod limits;
 mod log;
 mod output;
-mod private;
-mod reserve;
 mod snapshot;
 mod state;
 mod store;
@@ -39,10 +36,11 @@ mod testing;
 
 pub use backup::{BackupEncoder, BackupReader};
 pub use directory::is_in_use;
+pub use directory::private::restrict_to_owner;
 pub use disk::{FileHook, FreeSpace};
 pub use error::Error;
+pub use identity::level::StoredLevel;
 pub use identity::{Identity, Lineage};
-pub use level::StoredLevel;
 pub use limits::{
     ACTION_BYTES_MAX, AUDIT_BYTES_MAX, BATCH_BYTES_MAX, BLOCK_BYTES_MAX, CHUNK_BYTES_MAX,
     ENTRY_BYTES_MAX, FRAME_BYTES_MAX, HEADER_BYTES_MAX, NEW_WORK_FREE_BYTES, RECORD_BYTES_MAX,
@@ -50,7 +48,6 @@ pub use limits::{
 };
 pub use log::{Durable, Log, Scheduler, WritePermit};
 pub use output::{Batch, Loss, Output, Swept};
-pub use private::restrict_to_owner;
 pub use snapshot::{Received, SnapshotReader, SnapshotWriter};
 pub use state::{
     Audited, CheckpointHeader, Counted, Counts, Ended, Filter, Key, Kind, Oldest, Record, Removed,

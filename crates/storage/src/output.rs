@@ -25,11 +25,11 @@ use std::{
 
 use stint_failpoint::failpoint;
 
+use crate::directory::reserve;
 use crate::{
     Error,
     directory::{DirLock, check_free_space, create_dir, io_error, lock_mutex, names},
     limits::{BATCH_BYTES_MAX, PERIODS_OPEN_MAX},
-    reserve,
 };
 
 use self::{

@@ -12,6 +12,7 @@ use std::{
 
 use stint_failpoint::failpoint;
 
+use crate::directory::reserve;
 use crate::{
     Error, FileHook, FreeSpace, Identity, Lineage, Log, Output, Scheduler, StateStore, StoredLevel,
     directory::{
@@ -20,7 +21,6 @@ use crate::{
     },
     limits::{AMPLE_FREE_BYTES, AMPLE_FREE_TTL, ESSENTIAL_FREE_BYTES, NEW_WORK_FREE_BYTES},
     log::RedbFile,
-    reserve,
 };
 
 pub use rebuild::StateRebuild;

@@ -15,6 +15,7 @@ use rustix::{
     io::Errno,
 };
 
+use crate::directory::reserve;
 use crate::{
     Error, FileHook,
     database::StorageBackend as _,
@@ -22,7 +23,6 @@ use crate::{
     disk::{DiskFile, Health},
     error::is_full,
     limits::{FILL_SECTORS, OPEN_RETRY_DELAY, OPEN_TRIES},
-    reserve,
 };
 
 use super::sector::{self, BLANK};
