@@ -40,15 +40,16 @@ const CRATES: &[Crate] = &[
         exclusive: &["saphyr-parser"],
     },
     Crate { dir: "tls", internal: &["text"], exclusive: &["rustls", "tokio-rustls", "webpki"] },
+    Crate { dir: "codec", internal: &["core", "proto"], exclusive: &[] },
     Crate {
         dir: "consensus",
-        internal: &["core", "failpoint", "measure", "proto", "schedule", "storage", "tls"],
+        internal: &["codec", "core", "failpoint", "measure", "proto", "schedule", "storage", "tls"],
         exclusive: &["openraft"],
     },
     Crate { dir: "work", internal: &["core"], exclusive: &[] },
     Crate {
         dir: "dispatch",
-        internal: &["core", "consensus", "proto", "tls", "work"],
+        internal: &["codec", "core", "consensus", "proto", "tls", "work"],
         exclusive: &[],
     },
     Crate {
@@ -111,8 +112,15 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "consensus",
         &[
-            "recovery", "members", "tasks", "requests", "raft", "apply", "peers", "snapshot",
-            "codec",
+            "recovery",
+            "members",
+            "tasks",
+            "requests",
+            "raft",
+            "apply",
+            "peers",
+            "snapshot",
+            "raft_types",
         ],
     ),
     ("gateway", &["serve", "http", "grpc", "shape", "api", "metrics", "admission", "identity"]),

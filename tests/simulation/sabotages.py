@@ -76,7 +76,7 @@ SABOTAGES = [
          "            id.index -= u64::from(SABOTAGED);\n            id\n        }),\n"),
     ]),
     ("a checkpoint forgets which jobs have ended", [
-        ("consensus/src/codec/state.rs",
+        ("codec/src/state.rs",
          "            self.parts.recently_ended.push((ended.sequence, job_id(&ended.job)?));\n",
          "            if !SABOTAGED {\n"
          "                self.parts.recently_ended.push((ended.sequence, job_id(&ended.job)?));\n"

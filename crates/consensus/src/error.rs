@@ -1,10 +1,8 @@
 //! The errors of proposals, reads and recovery tools.
 
+use stint_codec::{DecodeError, too_new};
 use stint_core::{Level, WorkerId};
 use thiserror::Error;
-
-use crate::codec::DecodeError;
-use crate::version::too_new;
 
 /// A failed operation. A command that the state machine rejects is a `Refusal`, not an error.
 #[derive(Debug, Clone, Error)]

@@ -1,15 +1,17 @@
 //! Broadcasts a replica's fatal error or requested shutdown to all of its tasks.
 
+pub(crate) mod damage;
+
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
+use stint_codec::DecodeError;
 use stint_core::WorkerId;
 use tokio::sync::watch;
 
 use crate::blocking::has_threads;
-use crate::codec::DecodeError;
 use crate::error::Error;
 
 /// The first fatal error and the shutdown flag of a replica. Clones share them.
@@ -69,7 +71,7 @@ impl Failure {
         let message = if let stint_storage::Error::Io { source, .. } = error {
             format!("{error}: {source}; fix the disk, then restart the replica")
         } else {
-            crate::damage::describe(error, self.0.replica)
+            damage::describe(error, self.0.replica)
         };
         self.record(Error::Failed(format!("{what}: {message}")));
         io::Error::other(error.clone())

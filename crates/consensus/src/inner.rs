@@ -16,7 +16,6 @@ use tokio::time::Instant;
 
 use crate::apply::state_machine::{Applied, StateMachine};
 use crate::clock::Clock;
-use crate::codec::raft::Types;
 use crate::config::Timing;
 use crate::error::Error;
 use crate::failure::Failure;
@@ -27,10 +26,11 @@ use crate::members::rollback::RollbackState;
 use crate::peers::Peers;
 use crate::raft::leader_contact::{self, LeaderContact};
 use crate::raft::log_store::LogStore;
+use crate::raft_types::Types;
+use crate::replica::stats::Counts;
 use crate::requests::memory::{Gauge, Memory};
 use crate::requests::propose::Forward;
 use crate::requests::read::Waiting;
-use crate::stats::Counts;
 
 /// The internals of a replica, shared by its tasks.
 pub(crate) struct Inner {

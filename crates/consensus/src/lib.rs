@@ -6,13 +6,9 @@
 #![deny(missing_docs)]
 
 mod apply;
-#[doc(hidden)]
-pub mod bench;
 mod blocking;
 mod clock;
-mod codec;
 mod config;
-mod damage;
 mod error;
 mod failure;
 mod inner;
@@ -21,24 +17,22 @@ mod members;
 mod peer_service;
 mod peers;
 mod raft;
+mod raft_types;
 mod recovery;
 mod replica;
 mod requests;
 mod snapshot;
-mod stats;
 mod tasks;
-mod version;
-pub mod wire;
 
 pub use apply::events::Events;
 pub use apply::observer::{AppliedEntry, ApplyObserver};
 pub use apply::recent::EntryEvents;
 pub use blocking::{blocking, in_place};
 pub use clock::WallClock;
-pub use codec::audited::{AuditRecord, Origin};
 pub use config::{Config, LogRetention, Member, Timing};
-pub use damage::describe as describe_damage;
 pub use error::Error;
+pub use failure::damage::describe as describe_damage;
+pub use members::build::Build;
 pub use members::condition::Condition;
 pub use members::disks::check_can_bootstrap;
 pub use members::even_voters_warning;
@@ -50,10 +44,10 @@ pub use recovery::recover::{RecoverConfig, Recovered, recover};
 pub use recovery::repair::{SurvivorInfo, examine, repair};
 pub use recovery::restore::{BackupInfo, read_backup, restore, verify_backup};
 pub use replica::Replica;
+pub use replica::stats::RaftStats;
 pub use requests::audit::{AuditFilter, AuditPage};
 pub use requests::backup::Backup;
 pub use requests::compaction::CompactionBatch;
 pub use requests::memory::{Memory, MemoryUsage};
 pub use requests::page::{JobPage, List, PageStart};
-pub use stats::RaftStats;
-pub use version::{Build, VERSION};
+pub use stint_codec::{AuditRecord, Origin, VERSION};

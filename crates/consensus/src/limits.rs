@@ -2,11 +2,6 @@
 
 use std::time::Duration;
 
-/// The size at which a checkpoint chunk is closed. With one more maximum-size job, a chunk is still far below
-/// the storage limit of 4 MiB. With a typical job it stays below 1 MiB, which matters because storage rounds
-/// each chunk up to a power of two.
-pub(crate) const CHUNK_BYTES: usize = 960 * 1024;
-
 /// The size of the cache of decoded entries. Replication and apply read recent entries from it instead of
 /// from disk.
 pub(crate) const CACHE_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -104,14 +99,6 @@ pub(crate) const FORWARD_BATCH_MAX: usize = 256;
 
 /// The size limit of a proposal batch. A single larger proposal is sent alone.
 pub(crate) const FORWARD_BYTES_MAX: usize = 1024 * 1024;
-
-/// The size limit of an encoded command. It guarantees that an output line fits a storage batch (1 MiB), and
-/// all other commands that the core accepts are smaller.
-pub(crate) const PROPOSAL_BYTES_MAX: usize = 1000 * 1024;
-
-/// The size limit of a declaration or a job batch. 10,000 actions with 50,000 crons take about 9 MB, and an
-/// entry including its log ID may take 16 MiB.
-pub(crate) const DECLARATIONS_BYTES_MAX: usize = 15 * 1024 * 1024;
 
 /// The number of proposal batches in flight, unless one takes longer than [`FORWARD_DELAY_MAX`]: one being
 /// written to the disks, and one in transit.
@@ -403,3 +390,7 @@ pub(crate) const WARNINGS_MAX: usize = 8;
 pub(crate) const WARNING_BYTES_MAX: usize = 2_048;
 /// The length limit of a time zone database version, such as `2026a`.
 pub(crate) const RULES_BYTES_MAX: usize = 16;
+
+// The largest command fits a log entry, together with its origin and log ID.
+const _: () =
+    assert!(stint_codec::DECLARATIONS_BYTES_MAX + 64 * 1024 < stint_storage::ENTRY_BYTES_MAX);

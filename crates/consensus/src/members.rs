@@ -4,6 +4,7 @@
 //! recorded in the state, which bans the ID forever and denies its worker a lease, and is then applied to the
 //! Raft membership. A leader that finds the membership behind the state finishes its predecessor's work.
 
+pub(crate) mod build;
 pub(crate) mod condition;
 pub(crate) mod confirmed;
 pub(crate) mod disks;
@@ -20,13 +21,13 @@ use std::sync::Arc;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Instant as _};
+use stint_codec::Origin;
 use stint_core::{Command, MembersChange, WorkerId};
 use stint_failpoint::failpoint;
 use stint_proto::peer::v1 as pb;
 use stint_proto::peer::v1::change_members_request::Change as WireChange;
 use tokio::time::Instant;
 
-use crate::codec::audited::Origin;
 use crate::config::Member;
 use crate::error::Error;
 use crate::inner::Inner;

@@ -9,6 +9,7 @@ use openraft::raft::{
     AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest, VoteRequest,
 };
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
+use stint_codec::{DecodeError, level_of_header};
 use stint_failpoint::failpoint;
 use stint_proto::log::v1::Vote;
 use stint_proto::peer::v1 as pb;
@@ -18,15 +19,14 @@ use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use crate::blocking::blocking;
-use crate::codec::raft::{
-    Types, decode_entry, log_id_of, log_id_to_wire, stored_membership_of, vote_of, vote_to_wire,
-};
-use crate::codec::{DecodeError, level_of_header};
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{APPEND_TIMEOUT_FACTOR, REFUSAL_LOG_INTERVAL};
 use crate::peers::inbound::Sender;
 use crate::raft::heartbeat;
+use crate::raft_types::{
+    Types, decode_entry, log_id_of, log_id_to_wire, stored_membership_of, vote_of, vote_to_wire,
+};
 use crate::snapshot::SnapshotData;
 
 /// The peer service of one replica. It holds a weak reference, because connections can outlive the replica

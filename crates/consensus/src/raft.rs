@@ -18,11 +18,11 @@ use openraft::errors::{InitializeError, RaftError};
 use stint_core::WorkerId;
 
 use crate::apply::state_machine::StateMachine;
-use crate::codec::raft::Types;
 use crate::config::{InitialMembers, LogRetention, Member, Timing};
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits;
+use crate::raft_types::Types;
 
 /// Builds the openraft configuration.
 pub(crate) fn config(timing: &Timing, retention: &LogRetention) -> Result<openraft::Config, Error> {

@@ -1,5 +1,7 @@
 //! The public handle of a replica: start, propose, subscribe and shut down. Job reads are in `requests`.
 
+pub(crate) mod stats;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,6 +9,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use openraft::Raft;
 use parking_lot::Mutex;
+use stint_codec::Origin;
 use stint_core::{Command, Refusal, Reply, State, Timestamp, WorkerId};
 use stint_proto::peer::v1::peer_server::PeerServer;
 use stint_storage::Store;
@@ -19,7 +22,6 @@ use crate::apply::observer::ApplyObserver;
 use crate::apply::restored::restored;
 use crate::apply::state_machine::StateMachine;
 use crate::clock::Clock;
-use crate::codec::audited::Origin;
 use crate::config::{Config, LogRetention};
 use crate::error::Error;
 use crate::failure::Failure;
@@ -33,7 +35,7 @@ use crate::peers::Peers;
 use crate::peers::inbound;
 use crate::raft::log_store::LogStore;
 use crate::raft::network::Network;
-use crate::stats::RaftStats;
+use crate::replica::stats::RaftStats;
 use crate::{limits, members, raft, tasks};
 
 /// A handle to one replica of the cluster. Clones refer to the same replica.
@@ -212,7 +214,7 @@ impl Replica {
 
     /// Returns the current metrics.
     pub fn stats(&self) -> RaftStats {
-        crate::stats::of(&self.0.inner)
+        stats::of(&self.0.inner)
     }
 
     /// Returns the last known leader. This is cheap enough to call for every request.

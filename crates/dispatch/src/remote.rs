@@ -6,7 +6,7 @@ mod stream;
 
 use std::sync::Arc;
 
-use stint_consensus::wire::{decode_answer, encode_command};
+use stint_codec::wire::{decode_answer, encode_command};
 use stint_core::{Command, JobId, Refusal, Reply, WorkerId};
 use stint_proto::work::v1::{self as pb, from_worker, to_worker};
 use stint_work::{

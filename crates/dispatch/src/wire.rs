@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use stint_codec::wire::{decode_job, encode_job};
 use stint_consensus::VERSION;
-use stint_consensus::wire::{decode_job, encode_job};
 use stint_core::{Epoch, LeaseId, Retention, Span, WorkerId, WorkerStatus};
 use stint_proto::work::v1::{self as pb, to_worker::Kind};
 use stint_work::{

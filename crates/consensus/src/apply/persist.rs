@@ -8,11 +8,11 @@ use std::io;
 use std::sync::Arc;
 
 use parking_lot::MutexGuard;
+use stint_codec::{decode_job, encode_job, encode_lines};
 use stint_core::{Event, Job, JobId, Status};
 use stint_storage::{Audited, Record};
 
 use crate::apply::state_machine::Applied;
-use crate::codec::{decode_job, encode_job, encode_lines};
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{HISTORY_BUFFER_BYTES_MAX, HISTORY_BUFFER_MAX, OUTPUT_BATCH_LINES_MAX};

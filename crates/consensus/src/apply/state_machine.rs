@@ -12,6 +12,10 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::{EntryPayload, OptionalSend};
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use stint_codec::{
+    AuditRecord, DecodeError, decode_audited, decode_header, encode_audit, kind_of_job,
+    level_of_header, wire_level,
+};
 use stint_core::{Event, Job, JobId, State};
 use stint_failpoint::failpoint;
 use stint_storage::{Audited, Store};
@@ -22,16 +26,12 @@ use crate::apply::observer::{AppliedEntry, ApplyObserver};
 use crate::apply::persist::{HistoryBuffer, changes_history};
 use crate::apply::recent::Position;
 use crate::blocking::{blocking, in_place};
-use crate::codec::audited::AuditRecord;
-use crate::codec::raft::{
-    Answer, Entry, LogId, StoredMembership, Types, log_id_of, stored_membership_of,
-};
-use crate::codec::{
-    DecodeError, decode_audited, decode_header, kind_of_job, level_of_header, wire_level,
-};
 use crate::error::Error;
 use crate::failure::Failure;
 use crate::limits::{APPLY_BATCH_BYTES, APPLY_BATCH_MAX, DISK_FULL_RETRY_DELAY};
+use crate::raft_types::{
+    Answer, Entry, LogId, StoredMembership, Types, log_id_of, stored_membership_of,
+};
 use crate::snapshot::SnapshotData;
 
 mod checkpoint;
@@ -262,7 +262,7 @@ impl StateMachine {
                         outcome.map_err(|panic| self.apply_panicked(&entry, panic.as_ref()))?;
                     if let Some(mut audit) = audit {
                         audit.refusal = outcome.reply.as_ref().err().cloned();
-                        audited.push(audit.store());
+                        audited.push(Audited { index, body: encode_audit(&audit) });
                     }
                     answer = Some(outcome.reply);
                     events = outcome.events;

@@ -11,10 +11,10 @@ use prost::Message as _;
 use stint_proto::log::v1 as pb;
 use stint_storage::{Durable, Log};
 
-use crate::codec::raft::{
+use crate::error::Error;
+use crate::raft_types::{
     LeaderId, LogId, Types, leader_of, leader_to_wire, log_id_of, log_id_to_wire,
 };
-use crate::error::Error;
 
 /// The record's key in the log's metadata.
 const KEY: &str = "confirmed by others";

@@ -23,8 +23,8 @@ use crate::inner::Inner;
 use crate::limits::{
     ABSENT_MEMBER_TIMEOUT, BOOTSTRAP_POLL_INTERVAL, BOOTSTRAP_TIMEOUT, LEVEL_CHECK_INTERVAL,
 };
+use crate::members::build::Build;
 use crate::members::poll;
-use crate::version::Build;
 
 /// Rejects a data directory that needs an unsupported feature level, before any of its databases is opened.
 ///

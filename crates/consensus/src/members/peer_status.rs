@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
+use stint_codec::VERSION;
 use stint_core::{Level, WorkerId};
 use stint_proto::peer::v1 as pb;
 use tonic::Status;
 
-use crate::codec::raft::{log_id_to_wire, vote_to_wire};
 use crate::inner::Inner;
 use crate::members::disks::DiskId;
 use crate::peer_service::{check_cluster, check_target};
 use crate::peers::inbound::Sender;
-use crate::version::VERSION;
+use crate::raft_types::{log_id_to_wire, vote_to_wire};
 
 /// Builds the status response. The caller need not be a member, so that a removed replica learns of its
 /// removal.

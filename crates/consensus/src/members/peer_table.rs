@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::members::build::Build;
 use crate::members::condition::{Condition, REPORT_AGE_MAX};
 use crate::members::disks::Disks;
 use crate::members::poll::PeerStatus;
 use crate::requests::memory::MemoryUsage;
-use crate::version::Build;
 
 /// Everything that this replica knows about its peers.
 pub(crate) struct PeerTable {

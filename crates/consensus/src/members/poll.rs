@@ -12,11 +12,11 @@ use crate::clock::{Offset, offset_of};
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{PEER_POLL_INTERVAL, PEER_POLL_INTERVAL_STARTUP, PEER_POLL_TIMEOUT};
+use crate::members::build::Build;
 use crate::members::condition::Condition;
 use crate::members::disks::DiskId;
 use crate::members::rollback::{self, PeerRecord, ProcessId};
 use crate::peers::Lane;
-use crate::version::Build;
 
 /// A peer's response to a status poll.
 pub(crate) struct PeerStatus {

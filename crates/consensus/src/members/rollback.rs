@@ -29,7 +29,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use crate::blocking::blocking;
-use crate::codec::raft::{LeaderId, LogId, Types, Vote, log_id_of, log_id_to_wire, vote_of};
 use crate::config::InitialMembers;
 use crate::error::Error;
 use crate::inner::Inner;
@@ -37,6 +36,7 @@ use crate::limits::{ADMISSION_RETRY_DELAY, CATCH_UP_CHECK_INTERVAL};
 use crate::members::confirmed::{Confirmed, Position};
 use crate::members::disks;
 use crate::members::poll::{self, PeerStatus};
+use crate::raft_types::{LeaderId, LogId, Types, Vote, log_id_of, log_id_to_wire, vote_of};
 
 /// The vote floor's key in the log's metadata.
 const VOTE_FLOOR_KEY: &str = "owed";

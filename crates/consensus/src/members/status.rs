@@ -9,10 +9,10 @@ use stint_storage::Usage;
 use crate::config::Member;
 use crate::inner::Inner;
 use crate::limits::STANDSTILL_REPORT_MIN;
+use crate::members::build::Build;
 use crate::members::condition::{Condition, REPORT_AGE_MAX};
 use crate::members::level::MemberVersion;
 use crate::raft::leader_contact::{self, LeaderOutage};
-use crate::version::Build;
 
 /// One replica's view of its cluster.
 #[derive(Debug, Clone)]

@@ -10,10 +10,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataValue;
 use tonic::{Request, Status, Streaming};
 
-use crate::codec::raft::Types;
 use crate::inner::Inner;
 use crate::limits::APPEND_TIMEOUT_FACTOR;
 use crate::peers::Client;
+use crate::raft_types::Types;
 
 /// The header that marks a stream of heartbeats. Older releases neither send nor read it.
 const HEADER: &str = "stint-heartbeats";

@@ -13,11 +13,11 @@ use stint_core::WorkerId;
 use stint_proto::log::v1 as pb;
 use tokio::time::Instant;
 
-use crate::codec::raft::{Types, Vote, vote_of};
 use crate::config::Timing;
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::OUTAGE_TIMEOUT_FACTOR;
+use crate::raft_types::{Types, Vote, vote_of};
 
 /// When this replica last received a leader's message, or became the leader.
 pub(crate) struct LeaderContact {

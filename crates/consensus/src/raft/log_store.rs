@@ -13,6 +13,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 use parking_lot::Mutex;
 use prost::Message as _;
+use stint_codec::{DecodeError, level_of};
 use stint_core::Level;
 use stint_failpoint::failpoint;
 use stint_proto::log::v1 as pb;
@@ -20,14 +21,13 @@ use stint_storage::{Durable, Log, StoredLevel};
 use tokio::time::Instant;
 
 use crate::blocking::{blocking, in_place};
-use crate::codec::raft::{
-    Entry, LogId, Types, Vote, decode_entry, encode_entry, log_id_of, log_id_to_wire, vote_of,
-    vote_to_wire,
-};
-use crate::codec::{DecodeError, level_of};
 use crate::error::Error;
 use crate::failure::Failure;
 use crate::limits::{CACHE_BYTES_MAX, COMMIT_INDEX_SAVE_INTERVAL, READ_BYTES_MAX};
+use crate::raft_types::{
+    Entry, LogId, Types, Vote, decode_entry, encode_entry, log_id_of, log_id_to_wire, vote_of,
+    vote_to_wire,
+};
 
 pub(crate) const VOTE: &str = "vote";
 pub(crate) const COMMITTED: &str = "committed";
@@ -372,7 +372,7 @@ mod tests {
     use stint_storage::{Identity, Store};
 
     use super::*;
-    use crate::codec::raft::LeaderId;
+    use crate::raft_types::LeaderId;
 
     const IDENTITY: Identity = Identity { replica: 7, cluster: [7; 16] };
 

@@ -19,15 +19,15 @@ use stint_storage::StateStore;
 use tonic::{Request, Status};
 
 use crate::blocking::blocking;
-use crate::codec::raft::{
-    Types, Vote, encode_entry, log_id_of, log_id_to_wire, stored_membership_to_wire, vote_of,
-    vote_to_wire,
-};
 use crate::config::Member;
 use crate::limits::{SNAPSHOT_LOCK_TIMEOUT, SNAPSHOT_TIMEOUT};
 use crate::peers::{Client, Lane, Peers};
 use crate::raft::appends::{AckTracker, StreamGuard};
 use crate::raft::heartbeat::Session;
+use crate::raft_types::{
+    Types, Vote, encode_entry, log_id_of, log_id_to_wire, stored_membership_to_wire, vote_of,
+    vote_to_wire,
+};
 use crate::snapshot::SnapshotData;
 use crate::snapshot::outgoing::{Sending, frames};
 

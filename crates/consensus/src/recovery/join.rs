@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
+use stint_codec::{Origin, VERSION, disk_of};
 use stint_core::{Command, Level, MembersChange, TokenHash, TokenId, WorkerId};
 use stint_failpoint::failpoint;
 use stint_proto::peer::v1 as pb;
@@ -12,15 +13,13 @@ use stint_storage::{Lineage, Store};
 use stint_tls::Network;
 use tokio::time::Instant;
 
-use crate::codec::audited::Origin;
-use crate::codec::disk_of;
 use crate::config::Member;
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{JOIN_RETRY_DELAY, JOIN_TIMEOUT, SNAPSHOT_BYTES_PER_SECOND};
+use crate::members::build::Build;
 use crate::members::disks;
 use crate::peers::{Lane, Peers};
-use crate::version::{Build, VERSION};
 
 /// The parameters for joining a cluster.
 #[derive(Debug)]

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::Stream;
 use openraft::EntryPayload;
+use stint_codec::{decode_header, level_of_header, wire_level};
 use stint_core::{Level, WorkerId};
 use stint_proto::peer::v1 as pb;
 use stint_storage::{CheckpointHeader, Identity, Received, StateRebuild, StateStore};
@@ -18,8 +19,6 @@ use tokio_stream::StreamExt as _;
 use tonic::Status;
 
 use crate::blocking::blocking;
-use crate::codec::raft::{LogId, Membership, decode_entry, log_id_of};
-use crate::codec::{decode_header, level_of_header, wire_level};
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{
@@ -28,6 +27,7 @@ use crate::limits::{
 };
 use crate::members::level::check_level;
 use crate::peers::{Lane, Peers};
+use crate::raft_types::{LogId, Membership, decode_entry, log_id_of};
 use crate::recovery::restore::invalid;
 use crate::snapshot::outgoing::{Sending, frames};
 
@@ -120,7 +120,7 @@ fn task_failed(error: &dyn std::fmt::Display) -> Error {
 fn log_error(error: stint_storage::Error, identity: Identity) -> Error {
     match WorkerId::new(identity.replica) {
         Some(replica) if error.is_damage() && !error.is_in_state_file() => {
-            invalid(format!("the log: {}", crate::damage::describe(&error, replica)))
+            invalid(format!("the log: {}", crate::failure::damage::describe(&error, replica)))
         }
         _ => error.into(),
     }

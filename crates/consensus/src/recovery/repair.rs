@@ -12,21 +12,21 @@ use openraft::EntryPayload;
 use openraft::vote::RaftLeaderId as _;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
+use stint_codec::{decode_audited, decode_header};
 use stint_core::{Timestamp, WorkerId};
 use stint_proto::log::v1 as pb;
 use stint_storage::{Identity, Store};
 
-use crate::codec::raft::{
-    Entry, LeaderId, LogId, Membership, StoredMembership, decode_entry, log_id_of,
-    stored_membership_of, vote_of,
-};
-use crate::codec::{decode_audited, decode_header};
 use crate::config::Member;
 use crate::error::Error;
 use crate::limits::EXAMINE_BYTES;
 use crate::members::level::check_level;
 use crate::members::rollback::clear_vote_floor;
 use crate::raft::log_store::{COMMITTED, VOTE};
+use crate::raft_types::{
+    Entry, LeaderId, LogId, Membership, StoredMembership, decode_entry, log_id_of,
+    stored_membership_of, vote_of,
+};
 use crate::recovery::restore::{NO_REPLICA, append, invalid, put_vote, refound, truncate_hash};
 
 /// A summary of a stopped replica's data directory.

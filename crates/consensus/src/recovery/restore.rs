@@ -13,6 +13,9 @@ use std::path::Path;
 use openraft::vote::RaftLeaderId as _;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
+use stint_codec::{
+    Origin, decode_header, encode_command, rebase_header, stamp, wire_level, with_origin,
+};
 use stint_core::{Command, Level, Timestamp, WorkerId};
 use stint_failpoint::failpoint;
 use stint_proto::log::v1 as pb;
@@ -20,16 +23,14 @@ use stint_storage::{
     BackupReader, CheckpointHeader, Durable, Identity, Lineage, SnapshotWriter, Store,
 };
 
-use crate::codec::audited::Origin;
-use crate::codec::raft::{
-    Entry, LeaderId, LogId, Membership, Payload, StoredMembership, Vote, encode_entry, log_id_of,
-    log_id_to_wire, stored_membership_to_wire, vote_to_wire,
-};
-use crate::codec::{decode_header, encode_command, rebase_header, stamp, wire_level, with_origin};
 use crate::config::Member;
 use crate::error::Error;
 use crate::limits::{INDEXES_SKIPPED, RESTORED_BYTES_UNSYNCED};
 use crate::raft::log_store::VOTE;
+use crate::raft_types::{
+    Entry, LeaderId, LogId, Membership, Payload, StoredMembership, Vote, encode_entry, log_id_of,
+    log_id_to_wire, stored_membership_to_wire, vote_to_wire,
+};
 use crate::requests::backup::{ABOUT, OUTPUT, SNAPSHOT, SUMMARY};
 
 /// A summary of a backup file.
@@ -241,9 +242,9 @@ fn install(
             let stored = StoredMembership::new(Some(id), membership);
             let stored = stored_membership_to_wire(&stored);
             let header = rebase_header(&previous.header, log_id_to_wire(&id), stored)?;
-            Ok::<_, crate::codec::DecodeError>(CheckpointHeader { index: id.index, header })
+            Ok::<_, stint_codec::DecodeError>(CheckpointHeader { index: id.index, header })
         })();
-        let bad = |error: crate::codec::DecodeError| error.to_string();
+        let bad = |error: stint_codec::DecodeError| error.to_string();
         moved.map_err(|error| stint_storage::Error::BadBackup { detail: bad(error) })
     })?;
     failpoint!("consensus::restore::install").map_err(stint_storage::Error::from)?;

@@ -1,9 +1,9 @@
 //! Reads the audit log, newest first.
 
+use stint_codec::{AuditRecord, decode_audit};
 use stint_core::Timestamp;
 use stint_storage::Audited;
 
-use crate::codec::audited::AuditRecord;
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{AUDIT_BYTES_MAX, AUDIT_PAGE};
@@ -53,7 +53,7 @@ impl Replica {
             let Some(last) = page.last() else { return Ok(AuditPage { records, rest: None }) };
             before = Some(last.index);
             for stored in &page {
-                let record = AuditRecord::restore(stored)
+                let record = decode_audit(stored.index, &stored.body)
                     .map_err(|error| Error::Failed(error.to_string()))?;
                 // Log time is monotonic, so all remaining records are older.
                 if filter.since.is_some_and(|since| record.at < since) {

@@ -7,6 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message as _;
+use stint_codec::{
+    VERSION, decode_job, decode_lines, encode_chunks, encode_header, encode_lines, wire_level,
+};
 use stint_failpoint::failpoint;
 use stint_proto::log::v1 as pb;
 use stint_storage::{BackupEncoder, Batch, CheckpointHeader, SnapshotReader, Store};
@@ -14,18 +17,14 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 use crate::apply::state_machine::Applied;
-use crate::codec::raft::{log_id_to_wire, membership_to_wire, stored_membership_to_wire};
-use crate::codec::{
-    decode_job, decode_lines, encode_chunks, encode_header, encode_lines, wire_level,
-};
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{
     BACKUP_FETCHES_FAILED_MAX, BACKUP_QUEUE_MAX, BACKUP_SEND_TIMEOUT, BACKUP_STEP_BYTES,
     LINES_BYTES_MAX,
 };
+use crate::raft_types::{log_id_to_wire, membership_to_wire, stored_membership_to_wire};
 use crate::replica::Replica;
-use crate::version::VERSION;
 
 /// The block kind of the `BackupAbout` message, which comes first.
 pub(crate) const ABOUT: u8 = 1;

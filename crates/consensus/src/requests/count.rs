@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use stint_codec::status_of_kind;
 use stint_core::Status;
 
 use crate::apply::state_machine::Applied;
-use crate::codec::status_of_kind;
 use crate::error::Error;
 use crate::replica::Replica;
 

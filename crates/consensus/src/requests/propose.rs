@@ -7,22 +7,22 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use openraft::errors::ClientWriteError;
+use stint_codec::{
+    Origin, bytes_max, check_unstamped, decode_answer, encode_answer, encode_command, stamp,
+    with_origin,
+};
 use stint_core::{Command, Refusal, RemoteWorkerRefusal, RemoteWorkersChange, Reply};
 use stint_failpoint::failpoint;
 use stint_proto::peer::v1 as pb;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use crate::codec::audited::Origin;
-use crate::codec::raft::Payload;
-use crate::codec::{
-    bytes_max, check_unstamped, decode_answer, encode_answer, encode_command, stamp, with_origin,
-};
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{FORWARD_BYTES_MAX, LEADER_RETRY_DELAY};
 use crate::peers::Lane;
 use crate::peers::failures::unanswered;
+use crate::raft_types::Payload;
 use crate::replica::Replica;
 use crate::requests::batcher::{BATCH_LIMITS, run_batcher};
 use crate::requests::disk_space::SpaceClass;

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use openraft::ReadPolicy;
+use stint_codec::{decode_job, decode_lines};
 use stint_core::{Job, JobId, Line, ListKey, Scan, Status};
 use stint_failpoint::failpoint;
 use stint_proto::peer::v1 as pb;
@@ -12,7 +13,6 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::blocking::blocking;
-use crate::codec::{decode_job, decode_lines};
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{GAPS_PER_READ_MAX, LEADER_RETRY_DELAY, LINES_BYTES_MAX, LIST_LIVE_MAX};
@@ -158,7 +158,7 @@ impl Inner {
         if !error.is_damage() {
             return Error::Failed(error.to_string());
         }
-        let message = crate::damage::describe(error, self.id);
+        let message = crate::failure::damage::describe(error, self.id);
         tracing::error!("{message}");
         let mut notices = self.health.notices.lock();
         notices.insert(DAMAGE, vec![message.clone()]);

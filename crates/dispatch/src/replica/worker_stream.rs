@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream};
-use stint_consensus::wire::{decode_command, encode_answer};
+use stint_codec::wire::{decode_command, encode_answer};
 use stint_core::{Command, JobId, State, TokenHash, WorkerId};
 use stint_proto::work::v1::{self as pb, from_worker, to_worker::Kind};
 use stint_work::{Error, NotificationContext, Update, Want};

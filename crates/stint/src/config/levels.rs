@@ -7,6 +7,7 @@ use tracing_subscriber::EnvFilter;
 const TARGETS: [&str; 20] = [
     "stint",
     "stint_client",
+    "stint_codec",
     "stint_consensus",
     "stint_core",
     "stint_declare",

@@ -6,14 +6,14 @@ use std::sync::atomic::Ordering;
 
 use openraft::RaftSnapshotBuilder;
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
+use stint_codec::{decode_header, encode_chunks, encode_header};
 use stint_failpoint::failpoint;
 
 use super::Applied;
 use crate::blocking::blocking;
-use crate::codec::raft::{
+use crate::raft_types::{
     Types, log_id_of, log_id_to_wire, stored_membership_of, stored_membership_to_wire,
 };
-use crate::codec::{decode_header, encode_chunks, encode_header};
 use crate::snapshot::SnapshotData;
 
 /// Returns the last checkpoint as an openraft snapshot.

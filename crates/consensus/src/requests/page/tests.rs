@@ -1,11 +1,20 @@
 //! Tests of page boundaries.
 
+use prost::Message as _;
+use stint_codec::{decode_job, encode_job};
 use stint_core::WorkerId;
+use stint_proto::log::v1 as pb;
 use stint_storage::{Identity, Record, Store};
 use tempfile::TempDir;
 
 use super::*;
-use crate::codec::{encode_job, samples};
+
+fn finished_job() -> Job {
+    let (id, retry_from) = (vec![1; 16], vec![1; 16]);
+    let spec = Some(pb::JobSpec { action: "encode".to_owned(), ..pb::JobSpec::default() });
+    let job = pb::Job { id, retry_from, spec, status: 2, ..pb::Job::default() };
+    decode_job(&job.encode_to_vec()).expect("a job")
+}
 
 /// Creates a history of `count` jobs, of which one in `rare` contains the search text.
 fn history(count: u64, rare: u64) -> (TempDir, Store) {
@@ -13,7 +22,7 @@ fn history(count: u64, rare: u64) -> (TempDir, Store) {
     let replica = WorkerId::new(1).expect("an id").get();
     let store = Store::open(dir.path(), Identity { replica, cluster: [1; 16] }).expect("a store");
     let record = |number: u64| {
-        let mut job = samples::job();
+        let mut job = finished_job();
         job.id = JobId::from_bytes(u128::from(number).to_be_bytes());
         job.scheduled_at = Timestamp::from_ms(number / 3);
         let what = if number.is_multiple_of(rare) { "needle" } else { "hay" };

@@ -14,11 +14,11 @@ use super::{
     encode_answer, encode_chunks, encode_command, encode_header, encode_job, level_of, stamp,
 };
 
-const COMMANDS: &str = include_str!("../../tests/golden/commands.hex");
-const RULES: &str = include_str!("../../tests/golden/rules.hex");
-const MACHINES: &str = include_str!("../../tests/golden/machines.hex");
-const JOB: &str = include_str!("../../tests/golden/job.hex");
-const CHECKPOINT: &str = include_str!("../../tests/golden/checkpoint.hex");
+const COMMANDS: &str = include_str!("../tests/golden/commands.hex");
+const RULES: &str = include_str!("../tests/golden/rules.hex");
+const MACHINES: &str = include_str!("../tests/golden/machines.hex");
+const JOB: &str = include_str!("../tests/golden/job.hex");
+const CHECKPOINT: &str = include_str!("../tests/golden/checkpoint.hex");
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().flat_map(|byte| [byte >> 4, byte & 0xf]).map(digit).collect()

@@ -7,12 +7,12 @@ use stint_core::{
 };
 use stint_proto::log::v1 as pb;
 
-use crate::codec::audited::{AuditRecord, Origin};
-use crate::codec::{
+use crate::audited::{AuditRecord, Origin};
+use crate::limits::DECLARATIONS_BYTES_MAX;
+use crate::{
     check_unstamped, decode_header, decode_proposal, encode_chunks, encode_command, encode_header,
     level_of, samples, stamp,
 };
-use crate::limits::DECLARATIONS_BYTES_MAX;
 
 #[test]
 fn declarations_round_trip_and_need_level_three() {
@@ -146,7 +146,6 @@ fn ten_thousand_actions_with_crons_fit_one_entry() {
     let encoded = encode_command(&large(10_000, 5));
     let (size, most) = (encoded.len(), DECLARATIONS_BYTES_MAX);
     assert!(size < most, "{size} bytes of {most}");
-    assert!(most + 64 * 1024 < stint_storage::ENTRY_BYTES_MAX);
     assert!(check_unstamped(&encoded).is_ok());
 }
 

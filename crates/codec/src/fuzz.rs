@@ -3,7 +3,6 @@
 
 use std::sync::LazyLock;
 
-use bytes::Bytes;
 use stint_core::{Command, State, Timestamp};
 
 use super::{
@@ -11,7 +10,6 @@ use super::{
     decode_job, decode_lines, encode_answer, encode_audit, encode_chunks, encode_command,
     encode_header, encode_job, encode_lines, samples, stamp,
 };
-use crate::codec::raft::{decode_entry, encode_entry};
 
 /// Splits off the first byte, which selects the format.
 fn split_selector(bytes: &[u8]) -> Option<(u8, &[u8])> {
@@ -33,7 +31,7 @@ fn assert_round_trip<T: PartialEq + std::fmt::Debug>(
 fn records_are_rejected_or_round_trip() {
     bolero::check!().for_each(|bytes| {
         let Some((choice, rest)) = split_selector(bytes) else { return };
-        match choice % 6 {
+        match choice % 5 {
             0 => assert_round_trip(
                 rest,
                 |bytes| decode_audited(bytes).map(|(at, command, _)| (at, command)),
@@ -42,14 +40,7 @@ fn records_are_rejected_or_round_trip() {
             1 => assert_round_trip(rest, decode_job, encode_job),
             2 => assert_round_trip(rest, decode_lines, |lines| encode_lines(lines)),
             3 => assert_round_trip(rest, decode_answer, encode_answer),
-            4 => assert_round_trip(rest, |bytes| decode_audit(7, bytes), encode_audit),
-            _ => {
-                assert_round_trip(
-                    rest,
-                    |bytes| decode_entry(Bytes::copy_from_slice(bytes)),
-                    encode_entry,
-                );
-            }
+            _ => assert_round_trip(rest, |bytes| decode_audit(7, bytes), encode_audit),
         }
     });
 }
@@ -152,7 +143,7 @@ fn the_samples_make_a_valid_seed_corpus() {
     assert!(restore(&snapshot).is_some(), "the sample snapshot is valid");
     let Some(corpus) = std::env::var_os(CORPUS) else { return };
     let put = |target: &str, name: &str, bytes: &[u8]| {
-        let dir = std::path::Path::new(&corpus).join(format!("codec::fuzz::{target}"));
+        let dir = std::path::Path::new(&corpus).join(format!("fuzz::{target}"));
         std::fs::create_dir_all(&dir).expect("a directory");
         std::fs::write(dir.join(name), bytes).expect("a file");
     };

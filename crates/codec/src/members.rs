@@ -43,7 +43,7 @@ pub(super) fn change_of(change: pb::MembersChange) -> Decoded<MembersChange> {
 }
 
 /// Decodes a disk ID.
-pub(crate) fn disk_of(bytes: &[u8]) -> Decoded<[u8; 16]> {
+pub fn disk_of(bytes: &[u8]) -> Decoded<[u8; 16]> {
     let wrong = |_| DecodeError::new("disk id", format!("{} bytes, not 16", bytes.len()));
     <[u8; 16]>::try_from(bytes).map_err(wrong)
 }

@@ -1,11 +1,11 @@
 //! Measures encoding and decoding of the commands in a job's lifecycle.
 //!
-//! `cargo bench -p stint-consensus --bench codec`
+//! `cargo bench -p stint-codec --bench codec`
 
 use std::hint::black_box;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use stint_consensus::bench::{decode, encode, stamped, validate};
+use stint_codec::{check_unstamped, decode_audited, encode_command, stamp};
 use stint_core::{
     Command, Epoch, Exit, ExitCause, Finished, JobId, JobSpec, LeaseId, NewJob, Policy, Timestamp,
     WorkerId,
@@ -54,17 +54,17 @@ fn commands() -> [(&'static str, Command); 3] {
 
 fn codec(criterion: &mut Criterion) {
     for (name, command) in commands() {
-        let bytes = encode(&command);
-        let entry = stamped(AT, &bytes);
-        assert_eq!(decode(&entry), command);
+        let bytes = encode_command(&command);
+        let entry = stamp(AT, &bytes);
+        assert_eq!(decode_audited(&entry).expect("an entry").1, command);
         criterion.bench_function(&format!("encode {name}"), |b| {
-            b.iter(|| stamped(AT, &encode(black_box(&command))));
+            b.iter(|| stamp(AT, &encode_command(black_box(&command))));
         });
         criterion.bench_function(&format!("decode {name}"), |b| {
-            b.iter(|| decode(black_box(&entry)));
+            b.iter(|| decode_audited(black_box(&entry)));
         });
         criterion.bench_function(&format!("validate forwarded {name}"), |b| {
-            b.iter(|| validate(black_box(&bytes)));
+            b.iter(|| check_unstamped(black_box(&bytes)));
         });
     }
 }

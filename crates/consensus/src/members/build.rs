@@ -1,15 +1,9 @@
-//! The program version, and the error text for data from a newer one.
+//! The version and feature level that a replica reports to its peers.
 
+use stint_codec::VERSION;
 use stint_core::Level;
 
 use crate::limits::VERSION_BYTES_MAX;
-
-/// The version of this program.
-pub const VERSION: &str = if cfg!(feature = "next-level") {
-    concat!(env!("CARGO_PKG_VERSION"), "-next-level")
-} else {
-    env!("CARGO_PKG_VERSION")
-};
 
 /// The version and feature support that a replica reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,15 +33,6 @@ impl Build {
         }
         Self { newest_level: Level::new(newest_level), version: truncated }
     }
-}
-
-/// Explains that `level` is unsupported, and how to fix that.
-pub(crate) fn too_new(level: Level) -> String {
-    format!(
-        "feature level {level} is needed, but version {VERSION} supports levels up to {}: upgrade to \
-         the version that the other replicas run, or a later one",
-        Level::NEWEST
-    )
 }
 
 #[cfg(test)]

@@ -7,10 +7,10 @@ use stint_proto::log::v1 as pb;
 use super::reply::{decode_refusal, encode_refusal};
 use super::token::token_id;
 use super::{Decoded, at, decode, missing};
-use crate::codec::audited::{AuditRecord, Origin};
+use crate::audited::{AuditRecord, Origin};
 
 /// Appends the origin to an encoded command. Concatenated protobuf messages decode as one message.
-pub(crate) fn with_origin(command: &Bytes, of: &Origin) -> Bytes {
+pub fn with_origin(command: &Bytes, of: &Origin) -> Bytes {
     let suffix = pb::Proposal { origin: Some(origin(of)), ..pb::Proposal::default() };
     let mut bytes = Vec::with_capacity(command.len() + suffix.encoded_len());
     bytes.extend_from_slice(command);
@@ -33,7 +33,7 @@ pub(super) fn origin_of(origin: pb::Origin) -> Decoded<Origin> {
     Ok(Origin { user, token, remote, request_id })
 }
 
-pub(crate) fn encode_audit(record: &AuditRecord) -> Vec<u8> {
+pub fn encode_audit(record: &AuditRecord) -> Vec<u8> {
     pb::AuditRecord {
         at_ms: record.at.as_ms(),
         origin: Some(origin(&record.origin)),
@@ -44,7 +44,7 @@ pub(crate) fn encode_audit(record: &AuditRecord) -> Vec<u8> {
     .encode_to_vec()
 }
 
-pub(crate) fn decode_audit(index: u64, bytes: &[u8]) -> Decoded<AuditRecord> {
+pub fn decode_audit(index: u64, bytes: &[u8]) -> Decoded<AuditRecord> {
     let record: pb::AuditRecord = decode("audit record", bytes)?;
     let refusal = &record.refusal;
     Ok(AuditRecord {

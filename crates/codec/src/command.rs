@@ -24,11 +24,11 @@ use super::{
     job_bytes, job_id, lease, machines, members, missing, optional_job_id, wire_level, work,
     worker_id, worker_ref,
 };
-use crate::codec::audited::Origin;
+use crate::audited::Origin;
 use crate::limits::{DECLARATIONS_BYTES_MAX, PROPOSAL_BYTES_MAX};
 
 /// Encodes a command without a timestamp, which only the leader assigns.
-pub(crate) fn encode_command(command: &Command) -> Bytes {
+pub fn encode_command(command: &Command) -> Bytes {
     let level = wire_level(level_to_store(command));
     pb::Proposal { command: Some(to_wire(command)), level, ..pb::Proposal::default() }
         .encode_to_vec()
@@ -36,7 +36,7 @@ pub(crate) fn encode_command(command: &Command) -> Bytes {
 }
 
 /// Returns the maximum encoded size of a command.
-pub(crate) const fn bytes_max(command: &Command) -> usize {
+pub const fn bytes_max(command: &Command) -> usize {
     if let Command::Declare(_) | Command::SubmitAll(_) = command {
         DECLARATIONS_BYTES_MAX
     } else {
@@ -50,13 +50,13 @@ fn level_to_store(command: &Command) -> Level {
 }
 
 /// Returns the feature level that an encoded proposal requires, without decoding the command.
-pub(crate) fn level_of(proposal: &[u8]) -> Decoded<Level> {
+pub fn level_of(proposal: &[u8]) -> Decoded<Level> {
     let proposal: pb::ProposalLevel = decode("proposal", proposal)?;
     Ok(Level::new(proposal.level))
 }
 
 /// Prepends the timestamp to an encoded command. Concatenated protobuf messages decode as one message.
-pub(crate) fn stamp(at: Timestamp, command: &Bytes) -> Bytes {
+pub fn stamp(at: Timestamp, command: &Bytes) -> Bytes {
     let time = pb::Proposal { at_ms: at.as_ms(), ..pb::Proposal::default() };
     let mut bytes = Vec::with_capacity(time.encoded_len() + command.len());
     bytes.extend(time.encode_to_vec());
@@ -66,7 +66,7 @@ pub(crate) fn stamp(at: Timestamp, command: &Bytes) -> Bytes {
 
 /// Validates and decodes a command forwarded by a peer. Every replica must be able to apply it, it must be
 /// within the size limit, and it must have no timestamp, because the leader assigns that.
-pub(crate) fn check_unstamped(bytes: &[u8]) -> Decoded<Command> {
+pub fn check_unstamped(bytes: &[u8]) -> Decoded<Command> {
     let size = bytes.len();
     let is_within = |most: usize| {
         let too_large = || DecodeError::new("proposal", format!("{size} bytes, more than {most}"));
@@ -90,7 +90,7 @@ struct TimeOnly {
 }
 
 /// Decodes a proposal into its timestamp, command and origin.
-pub(crate) fn decode_audited(bytes: &[u8]) -> Decoded<(Timestamp, Command, Option<Origin>)> {
+pub fn decode_audited(bytes: &[u8]) -> Decoded<(Timestamp, Command, Option<Origin>)> {
     let proposal = decode_strict("proposal", bytes, |proposal: &pb::Proposal| proposal.level)?;
     let command = proposal.command.ok_or_else(|| missing("command"))?;
     let origin = proposal.origin.map(origin_of).transpose()?;

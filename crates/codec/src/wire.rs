@@ -5,34 +5,32 @@
 
 use stint_core::{Command, Job, Refusal, Reply};
 
-use crate::codec;
-
 /// Encodes a command without a timestamp or origin.
 pub fn encode_command(command: &Command) -> Vec<u8> {
-    codec::encode_command(command).into()
+    crate::encode_command(command).into()
 }
 
 /// Decodes a command, or describes why the bytes are invalid.
 pub fn decode_command(bytes: &[u8]) -> Result<Command, String> {
-    codec::decode_known(bytes).map_err(|error| error.to_string())
+    crate::command::decode_known(bytes).map_err(|error| error.to_string())
 }
 
 /// Encodes the reply or refusal for a command.
 pub fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
-    codec::encode_answer(answer)
+    crate::encode_answer(answer)
 }
 
 /// Decodes an answer, or describes why the bytes are invalid.
 pub fn decode_answer(bytes: &[u8]) -> Result<Result<Reply, Refusal>, String> {
-    codec::decode_answer(bytes).map_err(|error| error.to_string())
+    crate::decode_answer(bytes).map_err(|error| error.to_string())
 }
 
 /// Encodes a job record.
 pub fn encode_job(job: &Job) -> Vec<u8> {
-    codec::encode_job(job)
+    crate::encode_job(job)
 }
 
 /// Decodes a job record, or describes why the bytes are invalid.
 pub fn decode_job(bytes: &[u8]) -> Result<Job, String> {
-    codec::decode_job(bytes).map_err(|error| error.to_string())
+    crate::decode_job(bytes).map_err(|error| error.to_string())
 }

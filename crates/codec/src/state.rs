@@ -25,7 +25,7 @@ use super::{
 use crate::limits::CHUNK_BYTES;
 
 /// Encodes the header of a checkpoint taken at `applied` under `membership`.
-pub(crate) fn encode_header(
+pub fn encode_header(
     parts: &Parts,
     applied: Option<pb::LogId>,
     membership: pb::StoredMembership,
@@ -57,9 +57,7 @@ pub(crate) fn encode_header(
 }
 
 /// Decodes a header into a partial state without its chunks, the last applied log ID and the membership.
-pub(crate) fn decode_header(
-    bytes: &[u8],
-) -> Decoded<(Restored, Option<pb::LogId>, pb::StoredMembership)> {
+pub fn decode_header(bytes: &[u8]) -> Decoded<(Restored, Option<pb::LogId>, pb::StoredMembership)> {
     let header: pb::Checkpoint = decode_header_strict(bytes)?;
     let workers = header
         .workers
@@ -101,12 +99,12 @@ fn decode_header_strict(bytes: &[u8]) -> Decoded<pb::Checkpoint> {
 }
 
 /// Returns the feature level of a checkpoint.
-pub(crate) fn level_of_header(bytes: &[u8]) -> Decoded<Level> {
+pub fn level_of_header(bytes: &[u8]) -> Decoded<Level> {
     decode_header_strict(bytes).map(|header| Level::new(header.level))
 }
 
 /// Rewrites a header with a different log position and membership.
-pub(crate) fn rebase_header(
+pub fn rebase_header(
     bytes: &[u8],
     applied: pb::LogId,
     membership: pb::StoredMembership,
@@ -118,19 +116,19 @@ pub(crate) fn rebase_header(
 
 /// A state that is being rebuilt from checkpoint chunks.
 #[derive(Debug)]
-pub(crate) struct Restored {
+pub struct Restored {
     parts: Parts,
     shared: Shared,
 }
 
 impl Restored {
     /// Returns the log time of the checkpoint.
-    pub(crate) fn now(&self) -> Timestamp {
+    pub fn now(&self) -> Timestamp {
         self.parts.now
     }
 
     /// Decodes and adds the next chunk.
-    pub(crate) fn add(&mut self, chunk: &[u8]) -> Decoded<()> {
+    pub fn add(&mut self, chunk: &[u8]) -> Decoded<()> {
         let chunk: pb::CheckpointChunk = decode_strict("checkpoint chunk", chunk, |_| 0)?;
         for job in chunk.jobs {
             let mut job = from_wire(job)?;
@@ -206,13 +204,13 @@ impl Restored {
     }
 
     /// Builds the state, and fails if it violates an invariant.
-    pub(crate) fn finish(self) -> Decoded<State> {
+    pub fn finish(self) -> Decoded<State> {
         State::from_parts(self.parts).map_err(|violation| DecodeError::new("checkpoint", violation))
     }
 }
 
 /// Returns an iterator that encodes the chunks of a checkpoint lazily.
-pub(crate) fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
+pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
     let mut jobs = parts.jobs.into_iter().map(|job| to_wire(&job));
     let mut ended = parts
         .recently_ended

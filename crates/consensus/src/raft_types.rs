@@ -7,10 +7,10 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::vote::RaftLeaderId as _;
 use prost::Message as _;
+use stint_codec::DecodeError;
 use stint_core::{Refusal, Reply};
 use stint_proto::log::v1 as pb;
 
-use crate::codec::DecodeError;
 use crate::config::Member;
 
 /// An encoded proposal. The leader produces the bytes once, and they are replicated unchanged.
@@ -143,4 +143,17 @@ pub(crate) fn decode_entry(bytes: Bytes) -> Result<Entry, DecodeError> {
             Wire::Membership(membership) => EntryPayload::Membership(membership_of(membership)?),
         };
     Ok(Entry { log_id: log_id_of(&log_id), payload })
+}
+
+#[cfg(test)]
+mod fuzz {
+    use super::*;
+
+    #[test]
+    fn entries_are_rejected_or_round_trip() {
+        bolero::check!().for_each(|bytes| {
+            let Ok(entry) = decode_entry(Bytes::copy_from_slice(bytes)) else { return };
+            assert_eq!(decode_entry(encode_entry(&entry).into()), Ok(entry));
+        });
+    }
 }

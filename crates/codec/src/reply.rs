@@ -14,7 +14,7 @@ use super::{
     worker_id,
 };
 
-pub(crate) fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
+pub fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
     let answer = match answer {
         Ok(Reply::Ok) => Wire::Done(true),
         Ok(Reply::Submitted(job)) => Wire::Submitted(to_wire(job)),
@@ -37,7 +37,7 @@ pub(crate) fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
     pb::Answer { answer: Some(answer) }.encode_to_vec()
 }
 
-pub(crate) fn decode_answer(bytes: &[u8]) -> Decoded<Result<Reply, Refusal>> {
+pub fn decode_answer(bytes: &[u8]) -> Decoded<Result<Reply, Refusal>> {
     let answer: pb::Answer = decode("answer", bytes)?;
     Ok(Ok(match answer.answer.ok_or_else(|| missing("answer"))? {
         Wire::Done(_) => Reply::Ok,

@@ -1,15 +1,14 @@
 //! Converts core types to and from the `stint.log.v1` protobuf encoding.
 //!
 //! Encoding cannot fail. Decoding validates everything and returns [`DecodeError`] for invalid bytes. A
-//! replica that finds such bytes in its committed log stops.
+//! replica that finds such bytes in its committed log stops. This crate knows nothing of Raft or storage.
+//! Start reading at `command.rs`.
 //!
 //! In the submodules, a function named after a type or command (`policy`) converts it to protobuf, and the
 //! one with the suffix `_of` (`policy_of`) converts it back.
 
-pub(crate) mod raft;
-
 mod audit;
-pub(crate) mod audited;
+mod audited;
 mod command;
 mod configuration;
 mod cron;
@@ -21,6 +20,7 @@ mod fuzz;
 mod golden;
 mod health;
 mod job;
+mod limits;
 mod machines;
 mod members;
 mod offer;
@@ -28,36 +28,35 @@ mod placement;
 mod reply;
 mod rule;
 #[cfg(test)]
-pub(crate) mod samples;
+mod samples;
 mod saturation;
 mod state;
 mod token;
+mod version;
+pub mod wire;
 mod work;
 
 use stint_core::{CapacityMap, Epoch, JobId, LeaseId, Level, Parameters, Timestamp, WorkerId};
 use stint_proto::log::v1 as pb;
 use thiserror::Error;
 
-use crate::version::{VERSION, too_new};
-
-pub(crate) use audit::{decode_audit, encode_audit, with_origin};
+pub use audit::{decode_audit, encode_audit, with_origin};
+pub use audited::{AuditRecord, Origin};
 #[cfg(test)]
 pub(crate) use command::decode_proposal;
-pub(crate) use command::{
-    bytes_max, check_unstamped, decode_audited, decode_known, encode_command, level_of, stamp,
+pub use command::{bytes_max, check_unstamped, decode_audited, encode_command, level_of, stamp};
+pub use job::{decode_job, decode_lines, encode_job, encode_lines, kind_of_job, status_of_kind};
+pub use limits::DECLARATIONS_BYTES_MAX;
+pub use members::disk_of;
+pub use reply::{decode_answer, encode_answer};
+pub use state::{
+    Restored, decode_header, encode_chunks, encode_header, level_of_header, rebase_header,
 };
-pub(crate) use job::{
-    decode_job, decode_lines, encode_job, encode_lines, kind_of_job, status_of_kind,
-};
-pub(crate) use members::disk_of;
-pub(crate) use reply::{decode_answer, encode_answer};
-pub(crate) use state::{
-    decode_header, encode_chunks, encode_header, level_of_header, rebase_header,
-};
+pub use version::{VERSION, too_new};
 
 /// Bytes that cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub(crate) enum DecodeError {
+pub enum DecodeError {
     /// The bytes are not a valid encoding.
     #[error("invalid {what}: {reason}")]
     Invalid { what: &'static str, reason: String },
@@ -67,7 +66,8 @@ pub(crate) enum DecodeError {
 }
 
 impl DecodeError {
-    pub(crate) fn new(what: &'static str, reason: impl std::fmt::Display) -> Self {
+    /// Creates the error for an invalid `what`.
+    pub fn new(what: &'static str, reason: impl std::fmt::Display) -> Self {
         let reason = reason.to_string();
         Self::Invalid { what, reason }
     }
@@ -156,7 +156,7 @@ fn at(ms: u64) -> Timestamp {
 }
 
 /// Encodes a feature level. The first level is encoded as 0, so protobuf omits it.
-pub(crate) fn wire_level(level: Level) -> u32 {
+pub fn wire_level(level: Level) -> u32 {
     if level == Level::FIRST { 0 } else { level.get() }
 }
 

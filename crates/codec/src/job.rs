@@ -18,23 +18,23 @@ use super::{
     optional_job_id, strings, uuid, worker_id,
 };
 
-pub(crate) fn encode_job(job: &Job) -> Vec<u8> {
+pub fn encode_job(job: &Job) -> Vec<u8> {
     to_wire(job).encode_to_vec()
 }
 
-pub(crate) fn decode_job(bytes: &[u8]) -> Decoded<Job> {
+pub fn decode_job(bytes: &[u8]) -> Decoded<Job> {
     from_wire(decode("job", bytes)?)
 }
 
 /// Returns the status number of an encoded job, which history uses to count records. Decodes only that field.
 /// Returns `u8::MAX`, which is no valid status, for an undecodable record.
-pub(crate) fn kind_of_job(bytes: &[u8]) -> u8 {
+pub fn kind_of_job(bytes: &[u8]) -> u8 {
     let job = StatusOnly::decode(bytes).ok();
     job.and_then(|job| u8::try_from(job.status).ok()).unwrap_or(u8::MAX)
 }
 
 /// Converts a result of [`kind_of_job`] to a status, or to `None` for an undecodable record.
-pub(crate) fn status_of_kind(kind: u8) -> Option<Status> {
+pub fn status_of_kind(kind: u8) -> Option<Status> {
     status_of(kind.into()).ok()
 }
 
@@ -352,11 +352,11 @@ fn attempt_of(attempt: pb::Attempt) -> Decoded<Attempt> {
 }
 
 /// Encodes a batch of lines for output storage.
-pub(crate) fn encode_lines(lines: &[Line]) -> Vec<u8> {
+pub fn encode_lines(lines: &[Line]) -> Vec<u8> {
     pb::LineBatch { lines: lines.iter().map(line).collect() }.encode_to_vec()
 }
 
-pub(crate) fn decode_lines(bytes: &[u8]) -> Decoded<Vec<Line>> {
+pub fn decode_lines(bytes: &[u8]) -> Decoded<Vec<Line>> {
     let batch: pb::LineBatch = decode("line batch", bytes)?;
     batch.lines.into_iter().map(line_of).collect()
 }

@@ -9,9 +9,6 @@ use stint_core::{
     Bulk, Command, CronKey, Declare, DeclaredChange, Disconnect, JobId, MembersChange, NewJob,
     Refusal, RemoteWorkersChange, Timestamp, TokenId,
 };
-use stint_storage::Audited;
-
-use super::{DecodeError, decode_audit, encode_audit};
 
 /// The client that requested a change.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -45,17 +42,9 @@ pub struct AuditRecord {
 
 impl AuditRecord {
     /// Creates the record before the command is applied, when its outcome is still unknown.
-    pub(crate) fn begin(index: u64, at: Timestamp, origin: Origin, command: &Command) -> Self {
+    pub fn begin(index: u64, at: Timestamp, origin: Origin, command: &Command) -> Self {
         let (operation, object) = subject(command);
         Self { index, at, origin, operation: operation.to_owned(), object, refusal: None }
-    }
-
-    pub(crate) fn store(&self) -> Audited {
-        Audited { index: self.index, body: encode_audit(self) }
-    }
-
-    pub(crate) fn restore(stored: &Audited) -> Result<Self, DecodeError> {
-        decode_audit(stored.index, &stored.body)
     }
 }
 
