@@ -13,6 +13,7 @@ mod cancel;
 mod check;
 mod claim;
 mod compaction;
+mod completion;
 mod conditions;
 mod cron;
 mod declare;

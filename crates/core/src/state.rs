@@ -259,8 +259,8 @@ impl State {
         job
     }
 
-    /// Removes a live job from the state with its final status. Its children must have finished. The caller
-    /// in [`family`] updates the parent.
+    /// Removes a live job from the state with its final status. Its children must have finished. Only
+    /// `change/completion.rs` calls this.
     ///
     /// If deletion was requested, the job becomes `deleted` immediately.
     pub(crate) fn leave(&mut self, events: &mut Events, id: JobId, status: Status) -> Arc<Job> {

@@ -4,9 +4,7 @@
 //! runs again. If a parent ends in any way other than success, its descendants are canceled. The parent stays
 //! live until they have finished, but holds no lease and no capacity.
 
-use std::sync::Arc;
-
-use crate::change::{cancel, finish, health};
+use crate::change::{cancel, completion};
 use crate::record::bounds::at_most;
 use crate::record::{
     Answer, Ending, Epoch, Event, Events, JobId, LeaseId, Parent, Refusal, Reply, Status,
@@ -60,7 +58,7 @@ pub(crate) fn end(state: &mut State, events: &mut Events, id: JobId, status: Sta
 /// Ends a job once all its children have finished. Unless the job succeeded, its children are canceled.
 pub(crate) fn conclude(state: &mut State, events: &mut Events, id: JobId, ending: Ending) {
     if state.expect_job(id).children.left == 0 {
-        return execute(state, events, id, ending);
+        return completion::complete(state, events, id, ending);
     }
     let job = state.change(id, |job| job.ending = Some(ending));
     let is_unwanted = ending != Ending::Success || job.cancel_requested;
@@ -81,41 +79,15 @@ pub(crate) fn cancel_children(state: &mut State, events: &mut Events, parent: Jo
     }
 }
 
-/// Ends a job whose children have all finished.
-fn execute(state: &mut State, events: &mut Events, id: JobId, ending: Ending) {
-    let job = state.expect_job(id);
-    let is_canceled = job.status == Status::CancelRequest;
-    let status = match ending {
-        Ending::Success if job.children.failed == 0 => Status::Done,
-        Ending::Success | Ending::Final(Status::WorkerDead | Status::WorkerShutdown)
-            if is_canceled =>
-        {
-            Status::Cancel
-        }
-        Ending::Success | Ending::Failure => Status::Error,
-        Ending::Final(status) => status,
-    };
-    let job = Arc::clone(job);
-    let is_failure = status == Status::Error && !matches!(ending, Ending::Final(_));
-    let retry = if is_failure { finish::retry_of(state, &job) } else { None };
-    if retry.is_some() {
-        state.change(id, |job| job.retried_by = retry);
-    }
-    let ended = state.leave(events, id, status);
-    match retry {
-        Some(retry) => finish::retry(state, events, &job, retry),
-        None => health::job_ended(state, events, &ended),
-    }
-    let is_tried_again = retry.is_some();
-    let Some(parent) = job.parent else { return };
-    let is_failed = status != Status::Done && !is_tried_again;
+/// Counts a finished child, and finishes a parent that was waiting only for it.
+pub(crate) fn child_ended(state: &mut State, events: &mut Events, parent: JobId, has_failed: bool) {
     let parent = state.change(parent, |parent| {
         parent.children.left -= 1;
-        parent.children.failed += u32::from(is_failed);
+        parent.children.failed += u32::from(has_failed);
     });
     if parent.children.left == 0
         && let Some(ending) = parent.ending
     {
-        execute(state, events, parent.id, ending);
+        completion::complete(state, events, parent.id, ending);
     }
 }

@@ -1,0 +1,44 @@
+//! The one place where a job finishes, whatever the cause: an exit, a lost worker, an expiry, a cancellation or a
+//! deletion.
+//!
+//! [`complete`] decides the final status, moves the job out of the state, and then informs everything that depends on
+//! the job. Code that has to react to the end of a job belongs in that list.
+
+use std::sync::Arc;
+
+use crate::change::{family, finish, health};
+use crate::record::{Ending, Events, Job, JobId, Status};
+use crate::state::State;
+
+/// Finishes a job that has no run and no unfinished children.
+pub(crate) fn complete(state: &mut State, events: &mut Events, id: JobId, ending: Ending) {
+    let job = Arc::clone(state.expect_job(id));
+    let status = final_status(&job, ending);
+    let is_failure = status == Status::Error && !matches!(ending, Ending::Final(_));
+    let retry = if is_failure { finish::retry_of(state, &job) } else { None };
+    if retry.is_some() {
+        state.change(id, |job| job.retried_by = retry);
+    }
+    let ended = state.leave(events, id, status);
+    match retry {
+        Some(retry) => finish::retry(state, events, &job, retry),
+        None => health::job_ended(state, events, &ended),
+    }
+    if let Some(parent) = job.parent {
+        let has_failed = status != Status::Done && retry.is_none();
+        family::child_ended(state, events, parent, has_failed);
+    }
+}
+
+fn final_status(job: &Job, ending: Ending) -> Status {
+    match ending {
+        Ending::Success if job.children.failed == 0 => Status::Done,
+        Ending::Success | Ending::Final(Status::WorkerDead | Status::WorkerShutdown)
+            if job.status == Status::CancelRequest =>
+        {
+            Status::Cancel
+        }
+        Ending::Success | Ending::Failure => Status::Error,
+        Ending::Final(status) => status,
+    }
+}
