@@ -9,7 +9,8 @@ use crate::support::program::under_test;
 use crate::support::remote::RemoteWorker;
 use crate::support::{Cluster, Options, wait_for};
 
-/// `spin` computes for one second of CPU time. `fill` takes 100 MB and keeps it.
+/// `spin` computes for one second of CPU time. `fill` takes 100 MB and keeps it. `grow` takes 500 MB in
+/// small processes.
 const ACTIONS: &str = r#"
 [actions.spin]
 command = ["sh", "-c", "trap 'exit 0' XCPU; while :; do :; done"]
@@ -18,6 +19,8 @@ cpu_time = "1s"
 command = ["sleep", "600"]
 [actions.fill]
 command = ["sh", "-c", "dd if=/dev/zero bs=100M count=1 | sleep 600"]
+[actions.grow]
+shell = "for i in $(seq 100); do dd if=/dev/zero bs=5M count=1 | sleep 600 & sleep 0.1; done; wait"
 [actions.niceness]
 command = ["nice"]
 [actions.quick]
@@ -132,9 +135,12 @@ impl MemoryLimit {
         } else {
             ("/sys/fs/cgroup", "memory.max")
         };
-        let dir = Path::new(root).join(format!("overload-{}", std::process::id()));
+        let dir = Path::new(root).join(format!("overload-{}-{limit}", std::process::id()));
         fs::create_dir(&dir).expect("needs root");
         fs::write(dir.join(file), limit).expect("cannot limit memory");
+        // These exist only if the kernel accounts for swap.
+        fs::write(dir.join("memory.memsw.limit_in_bytes"), limit).ok();
+        fs::write(dir.join("memory.swap.max"), "0").ok();
         Self(dir)
     }
 }
@@ -165,5 +171,23 @@ fn large_jobs_wait_for_memory_while_small_ones_run() {
     let running = jobs(&cluster, "fill", "running").len();
     assert!((2..10).contains(&running), "{running} jobs of 100 MB run in 1 GB");
     assert_eq!(jobs(&cluster, "fill", "waiting").len(), 100 - running, "no job should fail");
+    assert_eq!(cluster.stop(0), Some(0));
+}
+
+#[test]
+#[ignore = "needs root and a cgroup that limits memory"]
+fn the_largest_job_is_killed_before_memory_runs_out() {
+    let limit = MemoryLimit::new("300M");
+    let mut cluster = wrapped(&format!("echo $$ > '{}/cgroup.procs'; exec", limit.0.display()));
+    let small = cluster.submit(0, r#"{"action":"doze"}"#);
+    cluster.wait_for_status(0, &small, "running");
+
+    let large = cluster.submit(0, r#"{"action":"grow"}"#);
+    cluster.wait_for_status(0, &large, "error");
+
+    let large = &jobs(&cluster, "grow", "error")[0];
+    assert_eq!(large["attempt"], 1, "{large}");
+    assert!(large.to_string().contains("the worker killed its largest job"), "{large}");
+    assert_eq!(jobs(&cluster, "doze", "running")[0]["attempt"], 1);
     assert_eq!(cluster.stop(0), Some(0));
 }

@@ -161,7 +161,7 @@ impl Agent {
             declared: Declared::stale(),
             pending_offer: PendingOffer::default(),
             host_facts: HostFacts::new(&config, context.cluster.host().is_none()),
-            load: Load::new(&config),
+            load: Load::new(&config, &context.roots),
             disconnects: Disconnects::new(&config, context.cluster.host().is_none()),
             config,
             configs,

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::Agent;
 use super::phase::Phase;
 use crate::config::Config;
-use crate::host::admission::{Admission, Sample, Sampler};
+use crate::host::admission::{Admission, Roots, Sample, Sampler, start_eviction};
 
 /// A worker is saturated if its claims were blocked for most of this period.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -55,8 +55,11 @@ pub(super) enum LoadEvent {
 }
 
 impl Load {
-    pub(super) fn new(config: &Config) -> Self {
+    pub(super) fn new(config: &Config, roots: &Arc<Roots>) -> Self {
         let sampler = config.runner.is_none().then(|| Arc::new(Sampler::new()));
+        if let Some(sampler) = &sampler {
+            start_eviction(Arc::clone(sampler), Arc::downgrade(roots));
+        }
         let cores = sampler.as_ref().and_then(|_| std::thread::available_parallelism().ok());
         Self {
             admission: Admission::new(cores.map_or(1, NonZeroUsize::get), Instant::now()),

@@ -146,7 +146,7 @@ impl Watched<'_> {
         if let Some(first) = self.created.start().await? {
             attached.watch(first);
             process.link().send_order(&Order::Hold(first.pid, first.started));
-            self.context.roots.insert(self.running.run_id.lease, first.pid);
+            self.context.roots.insert_container(self.running.run_id.lease, first.pid);
             // If this fails, the container can still be found by its name.
             self.context.records.started(self.running.run_id, first.pid).ok();
         }

@@ -5,7 +5,8 @@
 //! The limit starts small, grows while the machine keeps up, and shrinks under pressure or when lease
 //! renewals are slow. `memory` adds a second limit. Neither limit blocks new jobs forever.
 //!
-//! This module is the policy and does no I/O. `sample` reads the machine.
+//! This module is the policy and does no I/O. `sample` reads the machine, and `eviction` kills a run if
+//! memory runs out anyway.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,19 +14,23 @@ use std::time::Duration;
 use stint_core::{Bottleneck, LeaseId};
 use tokio::time::Instant;
 
+mod eviction;
 mod limits;
 mod memory;
+mod roots;
 mod sample;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use eviction::start_eviction;
 use limits::{
     ADJUST_PERIOD, BONUS_LIFETIME, BONUS_MAX, BUSY_MIN, BUSY_MIN_IO, BUSY_PER_CORE, HEAVY_AGE,
     HEAVY_CPU, INSTANT_BONUS_MAX, IO_HOLD, MEMORY_PROBE_PAUSE, PROBE_PAUSE, PROBE_PAUSE_MAX,
     SAMPLE_PAUSE_MAX, SAMPLE_PAUSE_MIN, SAMPLE_PAUSE_PER_RUN, SLOW_RENEWAL, UNSEEN_START,
 };
 use memory::Memory;
-pub(crate) use sample::{Roots, Sample, Sampler};
+pub(crate) use roots::Roots;
+pub(crate) use sample::{Sample, Sampler};
 use sample::{Stalls, Usage};
 
 /// The admission state of one worker.

@@ -19,6 +19,10 @@ use crate::run::stop::Stop;
 /// The failure reason for a job that the kernel's OOM killer has killed.
 const OUT_OF_MEMORY: &str = "out of memory: the kernel killed the job at the action's `memory` limit, or because the host ran low on memory";
 
+/// The failure reason for a job that the worker has killed to free memory.
+const EVICTED: &str =
+    "out of memory: the host was running out of memory, so the worker killed its largest job";
+
 /// A process that is running a job.
 pub(super) struct Followed<'a> {
     pub(super) context: &'a Context,
@@ -58,7 +62,9 @@ impl Followed<'_> {
         let Running { run_id: job_run_id, guardian, mut lines, result_file } = running;
         let (records, run_id) = (&context.records, guardian.run_id);
         let (mut left, mut reusable) = (None, None);
-        let is_out_of_memory = guardian.process.take_out_of_memory();
+        let out_of_memory = guardian.process.take_out_of_memory().then_some(OUT_OF_MEMORY);
+        let is_evicted = context.roots.is_evicted(job_run_id.lease);
+        let out_of_memory = is_evicted.then_some(EVICTED).or(out_of_memory);
         match finished.rest {
             None => reusable = warm.map(|warm| (guardian, warm)),
             // Reuse the guardian only if it got no orders, because one still in flight could hit the next
@@ -78,13 +84,12 @@ impl Followed<'_> {
             return None;
         }
         let mut exit = exit(finished.finish, &stop);
-        if is_out_of_memory {
+        if let Some(reason) = out_of_memory {
             // A failed job's result is shown as its reason. A result that the job wrote itself takes
             // precedence.
-            context.put_result(job_run_id.lease, JobResult::Inline(OUT_OF_MEMORY.into()));
+            context.put_result(job_run_id.lease, JobResult::Inline(reason.into()));
         }
-        let cause = is_out_of_memory.then(|| OUT_OF_MEMORY.to_owned());
-        let cause = cause.or_else(|| blame_sandbox(&mut exit));
+        let cause = out_of_memory.map(str::to_owned).or_else(|| blame_sandbox(&mut exit));
         let note = left.into_iter().chain(cause).reduce(|a, b| format!("{a}; {b}"));
         let exit = conclude(context, job_run_id, exit, note, result_file, lines, orders).await;
         // Pool the warm process only now that its pipes are empty.

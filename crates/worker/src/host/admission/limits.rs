@@ -96,3 +96,19 @@ pub(super) const SIZE_LIFETIME: Duration = Duration::from_secs(10);
 /// When only one more run fits, the worker waits this long after its previous start. Other workers on the
 /// machine may be counting on the same memory.
 pub(super) const LAST_FIT_PAUSE: Duration = Duration::from_secs(2);
+
+/// The divisor for the share of total memory below which a run is evicted. The share is smaller than the
+/// reserve, so runs of the expected size are never evicted.
+pub(super) const EVICTION_PART: u64 = 16;
+
+/// No run is evicted while this much memory is available. It holds the program's code several times over.
+pub(super) const EVICTION_BYTES_MAX: u64 = 64 << 20;
+
+/// The time that a killed run gets to release its memory before the next check.
+pub(super) const EVICTION_PAUSE: Duration = Duration::from_millis(250);
+
+/// The rate at which runs are assumed to fill memory, about 4 GB/s. It determines how soon to check again.
+pub(super) const FILL_BYTES_PER_MS: u64 = 4 << 20;
+
+/// The minimum interval between checks for low memory.
+pub(super) const MEMORY_CHECK_PAUSE_MIN: Duration = Duration::from_millis(20);

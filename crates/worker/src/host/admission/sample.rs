@@ -1,8 +1,6 @@
 //! Reads the load of the machine and the activity of runs from `/proc`. Reads may block.
 
-use std::collections::BTreeMap;
 use std::fs;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::param::{clock_ticks_per_second, page_size};
@@ -12,6 +10,7 @@ use stint_core::{Bottleneck, LeaseId};
 use super::limits::{
     CPU_PRESSURE_PERCENT, IO_PRESSURE_PERCENT, MEMORY_PRESSURE_PERCENT, SAMPLE_TASKS_MAX,
 };
+use super::roots::Roots;
 use crate::host::cgroup::{MemoryCgroups, Space};
 
 /// A load sample. Metrics that the kernel does not provide are absent.
@@ -40,10 +39,6 @@ pub(super) struct Stalls {
     pub(super) io: Duration,
 }
 
-/// The root process of each run: its guardian, or its container's init.
-#[derive(Debug, Default)]
-pub(crate) struct Roots(Mutex<BTreeMap<LeaseId, Pid>>);
-
 /// Takes samples of this machine.
 #[derive(Debug)]
 pub(crate) struct Sampler {
@@ -71,32 +66,25 @@ impl Sampler {
 
     pub(crate) fn sample(&self, roots: &Roots, leases: Vec<LeaseId>) -> Sample {
         let runs = leases.into_iter().map(|lease| {
-            let root = roots.lock().get(&lease).copied().filter(|_| self.has_children_files);
-            (lease, root.and_then(usage))
+            let root = roots.get(lease).filter(|_| self.has_children_files);
+            (lease, root.and_then(|root| usage(root, |_| ())))
         });
         // Sample the runs first. Memory that a run allocates in between is then counted twice instead of
         // missed.
         let runs = runs.collect();
-        let memory = machine_memory().map(|machine| self.memory_cgroups.narrow(machine));
-        Sample { stalls: Stalls::read(), memory, runs }
-    }
-}
-
-impl Roots {
-    pub(crate) fn insert(&self, lease: LeaseId, root: Pid) {
-        self.lock().insert(lease, root);
+        Sample { stalls: Stalls::read(), memory: self.memory(), runs }
     }
 
-    pub(crate) fn remove(&self, lease: LeaseId) {
-        self.lock().remove(&lease);
+    /// Returns the memory of the machine or of the worker's cgroup, whichever has less free.
+    pub(super) fn memory(&self) -> Option<Space> {
+        let [total_bytes, free_bytes] = read_meminfo(["MemTotal:", "MemAvailable:"])?;
+        Some(self.memory_cgroups.narrow(Space { total_bytes, free_bytes }))
     }
 
-    pub(crate) fn count(&self) -> usize {
-        self.lock().len()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<LeaseId, Pid>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Returns whether the kernel could free this much memory by swapping.
+    pub(super) fn can_swap(&self, bytes: u64) -> bool {
+        let has_swap = read_meminfo(["SwapFree:"]).is_some_and(|[free]| free >= bytes);
+        has_swap && self.memory_cgroups.can_swap(bytes)
     }
 }
 
@@ -125,17 +113,19 @@ impl Stalls {
     }
 }
 
-fn machine_memory() -> Option<Space> {
+/// Returns fields of `/proc/meminfo`, in bytes.
+fn read_meminfo<const N: usize>(names: [&str; N]) -> Option<[u64; N]> {
     let text = fs::read_to_string("/proc/meminfo").ok()?;
     let bytes = |name: &str| {
         let value = text.lines().find_map(|line| line.strip_prefix(name))?;
         Some(value.strip_suffix("kB")?.trim().parse::<u64>().ok()? * 1024)
     };
-    Some(Space { total_bytes: bytes("MemTotal:")?, free_bytes: bytes("MemAvailable:")? })
+    names.into_iter().map(bytes).collect::<Option<Vec<_>>>()?.try_into().ok()
 }
 
-/// Returns the total usage of a process and its descendants, or `None` if the process is gone.
-fn usage(root: Pid) -> Option<Usage> {
+/// Returns the total usage of a process and its descendants, or `None` if the process is gone. Calls
+/// `visit` with each process ID, parents first.
+pub(super) fn usage(root: Pid, mut visit: impl FnMut(&str)) -> Option<Usage> {
     let (mut total, mut budget) = (None::<Usage>, SAMPLE_TASKS_MAX);
     let mut pending = vec![root.as_raw_nonzero().to_string()];
     while let Some(pid) = pending.pop().filter(|_| budget > 0) {
@@ -144,6 +134,7 @@ fn usage(root: Pid) -> Option<Usage> {
             total.as_mut()?.is_active = true;
             continue;
         };
+        visit(&pid);
         let total = total.get_or_insert_default();
         total.is_active |= process.is_active;
         total.cpu += process.cpu;

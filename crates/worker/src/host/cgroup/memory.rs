@@ -39,11 +39,22 @@ impl MemoryCgroups {
         let limited = self.0.iter().filter_map(|dir| space_of(dir, machine.total_bytes));
         limited.chain([machine]).min_by_key(|space| space.free_bytes).unwrap_or(machine)
     }
+
+    /// Returns whether every cgroup may move this much more memory to swap.
+    pub(crate) fn can_swap(&self, bytes: u64) -> bool {
+        self.0.iter().all(|dir| {
+            let spare = |limit, used| Some(number(dir, limit)?.saturating_sub(number(dir, used)?));
+            // Cgroup v1 limits the sum of memory and swap.
+            let version_1 = || spare("memory.memsw.limit_in_bytes", "memory.memsw.usage_in_bytes");
+            let spare = spare("memory.swap.max", "memory.swap.current").or_else(version_1);
+            spare.is_none_or(|spare| spare >= bytes)
+        })
+    }
 }
 
 /// Returns the memory of a cgroup whose limit is below `machine_bytes`. Its page cache counts as free.
 fn space_of(dir: &Path, machine_bytes: u64) -> Option<Space> {
-    let number = |file: &str| fs::read_to_string(dir.join(file)).ok()?.trim().parse::<u64>().ok();
+    let number = |file: &str| number(dir, file);
     let limit = LIMIT_FILES.into_iter().filter_map(number).min();
     let total_bytes = limit.filter(|limit| *limit < machine_bytes)?;
     let used = number("memory.current").or_else(|| number("memory.usage_in_bytes"))?;
@@ -55,6 +66,10 @@ fn space_of(dir: &Path, machine_bytes: u64) -> Option<Space> {
     };
     let cache = bytes("active_file ")? + bytes("inactive_file ")?;
     Some(Space { total_bytes, free_bytes: total_bytes.saturating_sub(used.saturating_sub(cache)) })
+}
+
+fn number(dir: &Path, file: &str) -> Option<u64> {
+    fs::read_to_string(dir.join(file)).ok()?.trim().parse().ok()
 }
 
 /// Returns the lowest limit of a cgroup and its ancestors. Directories above the mount have no such files.
@@ -87,6 +102,22 @@ mod tests {
                 Space { total_bytes: 1_000, free_bytes: 400 }
             );
             assert_eq!(cgroups.narrow(machine(300)), machine(300));
+        }
+    }
+
+    #[test]
+    fn a_swap_limit_can_forbid_swapping() {
+        for (limit, usage) in [
+            ("memory.memsw.limit_in_bytes", "memory.memsw.usage_in_bytes"),
+            ("memory.swap.max", "memory.swap.current"),
+        ] {
+            let dir = tempfile::tempdir().expect("a directory");
+            let cgroups = MemoryCgroups(vec![dir.path().to_owned()]);
+            fs::write(dir.path().join(usage), "900\n").expect("a file");
+            for (text, can_swap) in [("max\n", true), ("1000\n", true), ("999\n", false)] {
+                fs::write(dir.path().join(limit), text).expect("a file");
+                assert_eq!(cgroups.can_swap(100), can_swap, "{limit}: {text}");
+            }
         }
     }
 

@@ -1,0 +1,71 @@
+//! Kills the largest run shortly before memory runs out.
+//!
+//! The kernel's OOM killer acts only when it can reclaim nothing more. Until then it drops the page cache, which
+//! holds this program's code, and every thread waits for the disk. That can last minutes, which is long enough
+//! to lose the lease and the leadership. The check has its own thread, so that it runs on as few pages as
+//! possible. The kernel remains the fallback.
+
+use std::sync::{Arc, Weak};
+use std::thread;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::limits::{
+    EVICTION_BYTES_MAX, EVICTION_PART, EVICTION_PAUSE, FILL_BYTES_PER_MS, MEMORY_CHECK_PAUSE_MIN,
+    SAMPLE_PAUSE_MAX,
+};
+use super::roots::Roots;
+use super::sample::{Sampler, usage};
+
+/// Starts the thread that watches memory. It ends when `roots` is dropped.
+pub(crate) fn start_eviction(sampler: Arc<Sampler>, roots: Weak<Roots>) {
+    let watch = move || {
+        while let Some(roots) = roots.upgrade() {
+            if roots.wait_for_any(SAMPLE_PAUSE_MAX) {
+                thread::sleep(check(&sampler, &roots));
+            }
+        }
+    };
+    if let Err(error) = thread::Builder::new().name("eviction".to_owned()).spawn(watch) {
+        tracing::warn!(%error, "cannot start the thread that watches for low memory");
+    }
+}
+
+/// Evicts a run if memory is low. Returns the time until the next check.
+fn check(sampler: &Sampler, roots: &Roots) -> Duration {
+    let Some(space) = sampler.memory() else { return SAMPLE_PAUSE_MAX };
+    let floor_bytes = (space.total_bytes / EVICTION_PART).min(EVICTION_BYTES_MAX);
+    if let Some(spare_bytes) = space.free_bytes.checked_sub(floor_bytes) {
+        let until_full = Duration::from_millis(spare_bytes / FILL_BYTES_PER_MS);
+        return until_full.clamp(MEMORY_CHECK_PAUSE_MIN, SAMPLE_PAUSE_MAX);
+    }
+    if !sampler.can_swap(floor_bytes) {
+        evict_largest(roots, floor_bytes);
+    }
+    EVICTION_PAUSE
+}
+
+/// Kills the processes of the largest run, but not its guardian, which reports the exit. Does nothing if all
+/// runs together use less than `needed_bytes`, because killing them would not help.
+fn evict_largest(roots: &Roots, needed_bytes: u64) {
+    let measure = |(lease, guardian)| {
+        let mut pids = Vec::new();
+        let bytes = usage(guardian, |pid| pids.extend(pid.parse().ok().and_then(Pid::from_raw)))?
+            .resident_bytes;
+        pids.retain(|pid| *pid != guardian);
+        Some((bytes, lease, pids))
+    };
+    let runs: Vec<_> = roots.guardians().into_iter().filter_map(measure).collect();
+    let total_bytes: u64 = runs.iter().map(|(bytes, ..)| bytes).sum();
+    let Some((bytes, lease, pids)) = runs.into_iter().max_by_key(|(bytes, ..)| *bytes) else {
+        return;
+    };
+    if total_bytes >= needed_bytes && roots.mark_evicted(lease) {
+        for pid in pids {
+            // The process may have exited already.
+            kill_process(pid, Signal::KILL).ok();
+        }
+        tracing::warn!(%lease, bytes, "memory is almost exhausted; killed the largest run");
+    }
+}
