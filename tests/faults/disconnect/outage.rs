@@ -37,15 +37,21 @@ fn runs_with_a_timeout_survive_the_loss_of_all_replicas() {
     let built_in =
         json!({"action": "sleep", "where": "host == db1", "parameters": {"seconds": "600"}});
     let built_in = submit(&cluster, &built_in);
-    let [backup, flood, slow] =
-        ["backup", "flood", "slow"].map(|action| submit(&cluster, &json!({"action": action})));
-    let before = remote.wait_for(&cluster, "all runs", |worker| worker["running"] == 6);
-    wait_for("all runs to start", || {
-        let started = fs::read_dir(remote.file("data/runs")).unwrap().flatten();
-        let notes =
-            started.filter(|file| file.file_name().to_string_lossy().parse::<u64>().is_ok());
-        Some(notes.count()).filter(|count| *count == 5).ok_or("not yet")
-    });
+    let [backup, flood] =
+        ["backup", "flood"].map(|action| submit(&cluster, &json!({"action": action})));
+    let before = remote.wait_for(&cluster, "five runs", |worker| worker["running"] == 5);
+    let wait_for_processes = |expected: usize| {
+        wait_for("the runs to start", || {
+            let files = fs::read_dir(remote.file("data/runs")).unwrap().flatten();
+            let records =
+                files.filter(|file| file.file_name().to_string_lossy().parse::<u64>().is_ok());
+            Some(records.count()).filter(|count| *count == expected).ok_or("not yet")
+        })
+    };
+    wait_for_processes(4);
+    // Its deadline has to pass during the outage, so it starts last.
+    let slow = submit(&cluster, &json!({"action": "slow"}));
+    wait_for_processes(5);
 
     (0..3).for_each(|i| cluster.kill(i));
     remote.wait_for_text("log", "is disconnected");
