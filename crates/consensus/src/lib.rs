@@ -51,3 +51,4 @@ pub use requests::compaction::CompactionBatch;
 pub use requests::memory::{Memory, MemoryUsage};
 pub use requests::page::{JobPage, List, PageStart};
 pub use stint_codec::{AuditRecord, Origin, VERSION};
+pub use stint_storage::{Counter, Distribution, LatencyHistogram};

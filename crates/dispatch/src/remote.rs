@@ -9,7 +9,7 @@ use std::sync::Arc;
 use stint_codec::wire::{decode_answer, encode_command};
 use stint_core::{Command, JobId, Refusal, Reply, WorkerId};
 use stint_proto::work::v1::{self as pb, from_worker, to_worker};
-use stint_work::{
+use stint_worker_api::{
     ActionCatalog, Call, ClusterClient, Compacted, Error, Host, Link, NotificationContext, Want,
 };
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};

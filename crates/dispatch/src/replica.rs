@@ -18,7 +18,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use stint_consensus::{EntryEvents, Events, Replica};
 use stint_core::{Level, State, WorkerId};
-use stint_work::{Error, Link, Update, Want};
+use stint_worker_api::{Error, Link, Update, Want};
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};

@@ -7,7 +7,7 @@ use stint_codec::wire::{decode_job, encode_job};
 use stint_consensus::VERSION;
 use stint_core::{Epoch, LeaseId, Retention, Span, WorkerId, WorkerStatus};
 use stint_proto::work::v1::{self as pb, to_worker::Kind};
-use stint_work::{
+use stint_worker_api::{
     ActionCatalog, ActionCatalogEntry, Compacted, Error, Removed, Update, WorkerState,
 };
 use tonic::Request;

@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
-use stint_work::Error::{Forgotten, Refused, Revoked};
-use stint_work::Update;
 use stint_worker::Error::Stopped;
 use stint_worker::Worker;
+use stint_worker_api::Error::{Forgotten, Refused, Revoked};
+use stint_worker_api::Update;
 
 use crate::args;
 use crate::config::{self, Layers, LogFormat, RemoteWorker};

@@ -27,6 +27,7 @@ mod error;
 mod identity;
 mod limits;
 mod log;
+mod metrics;
 mod output;
 mod snapshot;
 mod state;
@@ -47,6 +48,7 @@ pub use limits::{
     VALUE_BYTES_MAX,
 };
 pub use log::{Durable, Log, Scheduler, WritePermit};
+pub use metrics::{Counter, Distribution, LatencyHistogram};
 pub use output::{Batch, Loss, Output, Swept};
 pub use snapshot::{Received, SnapshotReader, SnapshotWriter};
 pub use state::{

@@ -27,13 +27,12 @@ use std::{
     thread::{self, JoinHandle},
 };
 
-use stint_measure::Distribution;
-
 use crate::{
     Error,
     directory::{DirLock, lock_mutex},
     disk::FileHook,
     limits::{ENTRY_BYTES_MAX, QUEUE_BYTES_MAX, VALUE_BYTES_MAX},
+    metrics::Distribution,
 };
 
 pub(crate) use self::redb_file::RedbFile;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use stint_core::{Epoch, Exit, LeaseId, WorkerId};
 use stint_declare::Action;
-use stint_work::{Cluster, Error, Update, Want};
+use stint_worker_api::{Cluster, Error, Update, Want};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;

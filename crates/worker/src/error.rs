@@ -24,7 +24,7 @@ pub enum Error {
     },
     /// The replica has stopped, or the cluster has removed this worker.
     #[error(transparent)]
-    Stopped(stint_work::Error),
+    Stopped(stint_worker_api::Error),
     /// The worker cannot hand its runs over at the moment. It keeps working.
     #[error("{0}")]
     Busy(String),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_declare::Action;
-use stint_work::Link;
+use stint_worker_api::Link;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
@@ -30,7 +30,7 @@ pub struct Worker {
     shutdown: Option<oneshot::Sender<()>>,
     handovers: mpsc::Sender<Request>,
     config: watch::Sender<Config>,
-    failure: watch::Receiver<Option<stint_work::Error>>,
+    failure: watch::Receiver<Option<stint_worker_api::Error>>,
 }
 
 impl Worker {

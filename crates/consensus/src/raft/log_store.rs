@@ -152,7 +152,7 @@ impl LogStore {
     }
 
     /// Returns the distribution of commit latencies.
-    pub(crate) fn commits(&self) -> stint_measure::Distribution {
+    pub(crate) fn commits(&self) -> stint_storage::Distribution {
         self.log.commits()
     }
 

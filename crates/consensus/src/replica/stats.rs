@@ -1,6 +1,6 @@
 //! Replica metrics: proposals, leader changes and the log.
 
-use stint_measure::{Counter, Distribution, LatencyHistogram};
+use stint_storage::{Counter, Distribution, LatencyHistogram};
 
 use crate::inner::Inner;
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use stint_proto::work::v1::{self as pb, from_worker, to_worker};
-use stint_work::{Update, Want};
+use stint_worker_api::{Update, Want};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use tokio_stream::wrappers::ReceiverStream;
@@ -86,7 +86,7 @@ impl Connection {
 
     /// Opens a stream. Workers start at different replicas to spread the load, and try the one that they just
     /// left last.
-    async fn attach(&self, previous: Option<&str>) -> Result<Stream, stint_work::Error> {
+    async fn attach(&self, previous: Option<&str>) -> Result<Stream, stint_worker_api::Error> {
         let mut addresses = self.addresses_tx.borrow().clone();
         addresses.retain(|address| Some(address.as_str()) != previous);
         let id = usize::try_from(self.identity.worker.get()).unwrap_or_default();

@@ -3,7 +3,7 @@
 use stint_consensus::Replica;
 use stint_core::limits::COMPACTED_PER_ENTRY_MAX;
 use stint_core::{COMPACTION_ACTION, Command, Compaction, JobId, Refusal, WorkerId};
-use stint_work::{Compacted, Error, Removed};
+use stint_worker_api::{Compacted, Error, Removed};
 
 use super::failed;
 

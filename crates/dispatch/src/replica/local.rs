@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use stint_consensus::Replica;
 use stint_core::{ActionOffer, Command, JobId, Level, Profile, Refusal, Reply, State, WorkerId};
-use stint_work::{ActionCatalog, Call, ClusterClient, Compacted, Host, NotificationContext, Want};
+use stint_worker_api::{
+    ActionCatalog, Call, ClusterClient, Compacted, Host, NotificationContext, Want,
+};
 
 use super::{SessionHandle, compaction, downgrade, failed, queries};
 

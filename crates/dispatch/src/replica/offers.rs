@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use stint_core::limits::CLAIM_MAX;
 use stint_core::{JobId, State, WorkerId};
-use stint_work::Want;
+use stint_worker_api::Want;
 use tokio::time::Instant;
 
 use super::races::Races;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stint_consensus::Replica;
 use stint_core::{Job, JobId, Level, State, Stream, Subject, WorkerId};
-use stint_work::{ActionCatalog, ActionCatalogEntry, Error, NotificationContext};
+use stint_worker_api::{ActionCatalog, ActionCatalogEntry, Error, NotificationContext};
 
 use super::failed;
 use crate::limits::{BACKGROUND_LINE_CHARS_MAX, BACKGROUND_LINES_MAX, CATALOG_BYTES_MAX};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use stint_consensus::Replica;
 use stint_core::{Command, Epoch, Refusal, Reply, WorkerId};
-use stint_work::{Error, renewal_wait};
+use stint_worker_api::{Error, renewal_wait};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};

@@ -70,7 +70,9 @@ impl Work for Service {
             let last = pb::ToWorker { call: 0, kind: Some(to_worker::Kind::Revoked(true)) };
             return Ok(Response::new(Box::pin(stream::iter([Ok(last)]))));
         }
-        Err(verdict(Status::unauthenticated(caller.refuse(hub, &stint_work::Error::Forgotten))))
+        Err(verdict(Status::unauthenticated(
+            caller.refuse(hub, &stint_worker_api::Error::Forgotten),
+        )))
     }
 }
 

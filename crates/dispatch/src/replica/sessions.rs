@@ -11,7 +11,7 @@ use stint_consensus::Replica;
 use stint_core::{
     Event, Job, LeaseId, Level, State, Status, Timestamp, Worker, WorkerId, WorkerStatus,
 };
-use stint_work::{Error, Update, Want, WorkerState};
+use stint_worker_api::{Error, Update, Want, WorkerState};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 

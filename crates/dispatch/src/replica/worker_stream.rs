@@ -12,7 +12,7 @@ use futures_util::stream::{self, BoxStream};
 use stint_codec::wire::{decode_command, encode_answer};
 use stint_core::{Command, JobId, State, TokenHash, WorkerId};
 use stint_proto::work::v1::{self as pb, from_worker, to_worker::Kind};
-use stint_work::{Error, NotificationContext, Update, Want};
+use stint_worker_api::{Error, NotificationContext, Update, Want};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};

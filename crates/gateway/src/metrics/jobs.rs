@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use stint_consensus::LatencyHistogram;
 use stint_core::{
     AttemptEnd, Event, Job, SkipReason, State, Status, TickOutcome, Ticked, Timestamp, WorkerId,
 };
-use stint_measure::LatencyHistogram;
 
 use crate::limits::METRICS_ACTIONS_MAX;
 use crate::reason;

@@ -6,7 +6,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
-use stint_measure::Distribution;
+use stint_consensus::Distribution;
 
 pub(crate) const CONTENT_TYPE: &str = prometheus_text::CONTENT_TYPE;
 
@@ -122,7 +122,7 @@ impl Family {
 
 #[cfg(test)]
 mod tests {
-    use stint_measure::LatencyHistogram;
+    use stint_consensus::LatencyHistogram;
 
     use super::*;
 

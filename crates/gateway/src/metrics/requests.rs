@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use stint_measure::{Counter, LatencyHistogram};
+use stint_consensus::{Counter, LatencyHistogram};
 
 use crate::operation::Operation;
 
@@ -105,7 +105,7 @@ impl Requests {
     }
 
     /// Returns the latency histograms of the routes that have had requests.
-    pub(super) fn times(&self) -> Vec<(&'static str, stint_measure::Distribution)> {
+    pub(super) fn times(&self) -> Vec<(&'static str, stint_consensus::Distribution)> {
         let all = self.0.iter().map(|(route, metrics)| (route.name(), metrics.times.read()));
         all.filter(|(_, times)| times.count > 0).collect()
     }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use stint_consensus::LatencyHistogram;
 use stint_consensus::{ClusterStatus, RaftStats};
 use stint_core::{State, Timestamp, WORKER_REFUSED};
-use stint_measure::LatencyHistogram;
 
 use super::health::HealthMetrics;
 use super::jobs::{ActionMetrics, Jobs};

@@ -4,7 +4,7 @@
 use tracing_subscriber::EnvFilter;
 
 /// The log targets of stint's crates.
-const TARGETS: [&str; 20] = [
+const TARGETS: &[&str] = &[
     "stint",
     "stint_client",
     "stint_codec",
@@ -15,7 +15,6 @@ const TARGETS: [&str; 20] = [
     "stint_failpoint",
     "stint_gateway",
     "stint_import",
-    "stint_measure",
     "stint_proto",
     "stint_schedule",
     "stint_storage",
@@ -24,9 +23,12 @@ const TARGETS: [&str; 20] = [
     "stint_top",
     "stint_trace",
     "stint_web",
-    "stint_work",
     "stint_worker",
+    "stint_worker_api",
 ];
+
+/// Crates of earlier releases. Configurations that name them remain valid.
+const RETIRED_TARGETS: [&str; 2] = ["stint_measure", "stint_work"];
 
 /// Validates and normalizes a log filter.
 pub(super) fn filter(raw: &str) -> Result<String, String> {
@@ -54,12 +56,12 @@ fn directive(text: &str) -> Result<String, String> {
     let Some((target, raw)) = text.split_once('=') else {
         return match level(text) {
             Some(level) => Ok(level),
-            None if TARGETS.contains(&crate_name(text)) => Ok(text.to_owned()),
+            None if is_known(text) => Ok(text.to_owned()),
             None => Err(format!("\"{text}\" is not a log level or a stint target")),
         };
     };
     // Only stint's own targets are checked, because the dependencies have hundreds.
-    if crate_name(target).starts_with("stint") && !TARGETS.contains(&crate_name(target)) {
+    if crate_name(target).starts_with("stint") && !is_known(target) {
         return Err(format!(
             "unknown target \"{}\"; the targets are {}",
             crate_name(target),
@@ -68,6 +70,11 @@ fn directive(text: &str) -> Result<String, String> {
     }
     let level = level(raw).ok_or_else(|| format!("\"{raw}\" is not a log level"))?;
     Ok(format!("{target}={level}"))
+}
+
+fn is_known(target: &str) -> bool {
+    let name = crate_name(target);
+    TARGETS.contains(&name) || RETIRED_TARGETS.contains(&name)
 }
 
 fn crate_name(target: &str) -> &str {
@@ -95,6 +102,7 @@ mod tests {
             (" info , stint_gateway=Warning,", "info,stint_gateway=warn"),
             ("info,openraft=error", "info,openraft=error"),
             ("stint_consensus", "stint_consensus"),
+            ("stint_work=debug,stint_measure", "stint_work=debug,stint_measure"),
             ("debug,stint_consensus::raft=off", "debug,stint_consensus::raft=off"),
             ("info,stint_gateway[request{id=a}]=debug", "info,stint_gateway[request{id=a}]=debug"),
         ] {
@@ -122,7 +130,7 @@ mod tests {
     fn every_crate_is_a_known_target() {
         let crates = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         for dir in std::fs::read_dir(crates).unwrap() {
-            let name = dir.unwrap().file_name().into_string().unwrap();
+            let name = dir.unwrap().file_name().into_string().unwrap().replace('-', "_");
             let target = if name == "stint" { name } else { format!("stint_{name}") };
             // This crate never logs.
             let is_silent = target == "stint_histogram";

@@ -8,7 +8,7 @@ use anyhow::{anyhow, bail};
 use stint_core::{TokenId, WorkerId};
 use stint_dispatch::{Identity, Route};
 use stint_gateway::{Invitation, Secret};
-use stint_work::{Error, Update};
+use stint_worker_api::{Error, Update};
 
 use super::data_dir::{DataDir, Saved, Stage};
 use super::routing;

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 
 use stint_dispatch::{Route, Tls};
-use stint_work::Cluster;
+use stint_worker_api::Cluster;
 
 use super::data_dir::{DataDir, Saved};
 use crate::config::RemoteWorker;

@@ -15,8 +15,8 @@ use std::process::Command;
 
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
-use stint_work::Link;
 use stint_worker::{Adoption, Files, Handover, Parcel, Worker};
+use stint_worker_api::Link;
 use tokio::net::UnixStream;
 
 use super::Response;

@@ -12,13 +12,13 @@ use std::{
 };
 
 use stint_failpoint::failpoint;
-use stint_measure::{Distribution, LatencyHistogram};
 
 use crate::{
     Error,
     database::panic_text,
     directory::{DirLock, lock_mutex},
     limits::{GROUP_BYTES_MAX, QUEUE_BYTES_MAX},
+    metrics::{Distribution, LatencyHistogram},
 };
 
 use super::{

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use stint_core::limits::REFUSED_ACTIONS_BYTES_MAX;
 use stint_core::{DeclaredOffer, SENDER_PREFIX};
 use stint_declare::{Action, Problem, Sender};
-use stint_work::{ActionCatalog, ActionCatalogEntry, Cluster};
+use stint_worker_api::{ActionCatalog, ActionCatalogEntry, Cluster};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 

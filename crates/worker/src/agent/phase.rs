@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use stint_core::{Command, Disconnect, Epoch, Incarnation, LeaseId, Refusal, Registration, Span};
 use stint_failpoint::failpoint;
-use stint_work::renewal_wait;
+use stint_worker_api::renewal_wait;
 use tokio::time::Instant;
 
 use crate::host::clock::Boottime;

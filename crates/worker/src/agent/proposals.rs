@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stint_core::{Command, Epoch, Finished, Refusal, Reply};
 use stint_failpoint::Injected;
-use stint_work::{Error, Host, renewal_wait};
+use stint_worker_api::{Error, Host, renewal_wait};
 use tokio::time::Instant;
 
 use crate::host::clock::Boottime;

@@ -5,7 +5,7 @@
 
 use stint_core::Command;
 use stint_failpoint::failpoint;
-use stint_work::Error;
+use stint_worker_api::Error;
 use tokio::time::Instant;
 
 use crate::limits::{DRAIN_GRACE, LEAVE_TIMEOUT};

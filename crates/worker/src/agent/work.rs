@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stint_core::{COMPACTION_ACTION, Command, Epoch, Exit, ExitCause, Job, LeaseId, WorkerStatus};
 use stint_declare::{Action, OutputLimits};
 use stint_failpoint::failpoint;
-use stint_work::{Update, Want, WorkerState};
+use stint_worker_api::{Update, Want, WorkerState};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, Id, JoinError};
 use tokio::time::Instant;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_core::{Exit, Job, Line, Retention, Stream};
-use stint_work::{Compacted, Error, Removed};
+use stint_worker_api::{Compacted, Error, Removed};
 use tokio::sync::watch;
 use tokio::time::Instant;
 

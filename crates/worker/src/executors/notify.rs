@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use stint_core::{Exit, ExitCause, Job, Line, Notification, Stream};
 use stint_declare::{Action, Destination, Form, Sender};
-use stint_work::{Cluster, NotificationContext};
+use stint_worker_api::{Cluster, NotificationContext};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use stint_core::{Attempt, Command, Epoch, JobId, Line, Refusal, Reply, Stream, WorkerId};
 use stint_failpoint::failpoint;
-use stint_work::{Cluster, Error};
+use stint_worker_api::{Cluster, Error};
 use tokio::time::Instant;
 
 use crate::handover::{Files, format};

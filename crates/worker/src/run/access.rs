@@ -6,7 +6,7 @@ use std::path::Path;
 
 use sha2::{Digest as _, Sha256};
 use stint_core::{Attempt, Command, JobId, RUN_TOKEN_PREFIX, TokenHash};
-use stint_work::{Cluster, Error};
+use stint_worker_api::{Cluster, Error};
 use tokio::sync::watch;
 
 use crate::limits::PAUSE_MIN;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use stint_core::{JobResult, LeaseId};
-use stint_work::Cluster;
+use stint_worker_api::Cluster;
 
 use super::pool::Pool;
 use super::start::Guardian;

@@ -139,7 +139,10 @@ async fn a_worker_stops_when_its_replica_does() {
     let pid = pid_in(&file).await;
     cluster.replica.shutdown().await.expect("a shutdown");
     let failure = tokio::time::timeout(TIMEOUT, worker.failed()).await.expect("a failure");
-    assert!(matches!(failure, Error::Stopped(stint_work::Error::ReplicaStopped)), "{failure}");
+    assert!(
+        matches!(failure, Error::Stopped(stint_worker_api::Error::ReplicaStopped)),
+        "{failure}"
+    );
     assert!(!runs(pid));
     assert!(run_records(&cluster.node).is_empty());
     stop(worker).await;

@@ -12,8 +12,8 @@ use stint_core::{
 };
 use stint_dispatch::{Dispatcher, Identity, Route, connect, join};
 use stint_proto::work::v1::{JoinRequest, work_client::WorkClient};
-use stint_work::{Error, Link, Update, Want};
 use stint_worker::Worker;
+use stint_worker_api::{Error, Link, Update, Want};
 use tokio::task::JoinSet;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;

@@ -12,8 +12,8 @@ use futures_util::{StreamExt as _, stream};
 use stint_client::{Client, v0};
 use stint_core::{Attempt, Job};
 use stint_gateway::Invitation;
-use stint_work::Cluster;
 use stint_worker::{Config, RunOutput, Runner, Worker};
+use stint_worker_api::Cluster;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -79,7 +79,7 @@ impl Fleet {
             // Retry, because a join whose response was lost may have succeeded and would leave a stray
             // worker.
             while let Err(error) = stint_dispatch::join(&target.route, &secret, &identity).await {
-                let is_transient = matches!(error, stint_work::Error::Unavailable(_));
+                let is_transient = matches!(error, stint_worker_api::Error::Unavailable(_));
                 ensure!(
                     is_transient && began.elapsed() < STEP_TIMEOUT,
                     "a worker failed to join: {error}"

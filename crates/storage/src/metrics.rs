@@ -1,7 +1,6 @@
 //! Lock-free counters and latency histograms that many threads update and that are read occasionally.
 //!
-//! This crate does not know what is measured or how it is exported. Start at [`LatencyHistogram`].
-#![deny(missing_docs)]
+//! The log times its writes with them. Consensus and the gateway use the same types for their metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
