@@ -41,6 +41,7 @@ const CRATES: &[Crate] = &[
         internal: &["codec", "core", "failpoint", "proto", "schedule", "storage", "tls"],
         exclusive: &["openraft"],
     },
+    Crate { dir: "guardian", internal: &[], exclusive: &["fork"] },
     Crate { dir: "worker-api", internal: &["core"], exclusive: &[] },
     Crate {
         dir: "dispatch",
@@ -49,8 +50,8 @@ const CRATES: &[Crate] = &[
     },
     Crate {
         dir: "worker",
-        internal: &["core", "declare", "failpoint", "text", "tls", "worker-api"],
-        exclusive: &["nix", "fork", "lettre", "mail-builder"],
+        internal: &["core", "declare", "failpoint", "guardian", "text", "tls", "worker-api"],
+        exclusive: &["lettre", "mail-builder"],
     },
     Crate {
         dir: "gateway",
@@ -85,6 +86,7 @@ const CRATES: &[Crate] = &[
             "consensus",
             "worker-api",
             "dispatch",
+            "guardian",
             "worker",
             "gateway",
             "client",

@@ -160,12 +160,12 @@ SABOTAGES = [
      "        id_of(hash_parts(&[JOB_DOMAIN, user.as_bytes(), Builder::nil().as_uuid().as_bytes()]))",
      gateway("idempot")),
     # Guardians.
-    ("a guardian may be paged out", "crates/worker/src/guardian/memory.rs",
+    ("a guardian may be paged out", "crates/guardian/src/memory.rs",
      "mlockall(MlockAllFlags::CURRENT).is_ok()",
      "MlockAllFlags::CURRENT.bits() > 0",
      ("stint-worker", ["--test", "agent", "is_locked_in_memory"])),
-    ("a run starts after its lease has expired", "crates/worker/src/guardian.rs",
+    ("a run starts after its lease has expired", "crates/guardian/src/run.rs",
      "self.ending.is_none() && self.until > Boottime::now()",
      "self.ending.is_none()",
-     ("stint-worker", ["--lib", "guardian::tests"])),
+     ("stint-guardian", ["--lib", "run::tests"])),
 ]

@@ -1,5 +1,5 @@
 //! The guardian executable under test, identical to `stint-guardian`.
 
 fn main() -> std::process::ExitCode {
-    stint_worker::guardian()
+    stint_guardian::main()
 }

@@ -42,7 +42,7 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 /// Runs the program with this process's arguments.
 pub fn main() -> ExitCode {
     // A worker starts this program for every run, so handle that before parsing arguments.
-    if let Some(code) = stint_worker::role() {
+    if let Some(code) = stint_guardian::role() {
         return code;
     }
     let cli = match Cli::read() {

@@ -1,5 +1,5 @@
 //! A guardian executable for tests.
 
 fn main() -> std::process::ExitCode {
-    stint_worker::guardian()
+    stint_guardian::main()
 }

@@ -27,7 +27,7 @@ use accepts::Accepts;
 pub struct Config {
     /// The worker's data directory. It keeps its run records in the subdirectory `runs`.
     pub data_dir: PathBuf,
-    /// The guardian executable: a program of this build that calls [`role`](crate::role) first. Each run has
+    /// The guardian executable: a program of this build that calls [`role`](stint_guardian::role) first. Each run has
     /// a guardian process, so a small one is best. `None` uses this program's path plus `-guardian`, or this
     /// program if that file is missing.
     pub program: Option<PathBuf>,

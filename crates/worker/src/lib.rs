@@ -11,7 +11,6 @@ mod config;
 mod error;
 mod executors;
 mod feasible;
-mod guardian;
 mod handover;
 mod host;
 mod limits;
@@ -30,7 +29,6 @@ pub use executors::notify::{DirectSender, NotSent};
 pub use executors::simulated::{RunOutput, Runner};
 pub use executors::webhook::{Allowed, Secret, Webhooks};
 pub use feasible::obstacles;
-pub use guardian::{guardian, role};
 pub use handover::{
     Adoption, Files, Handover, Parcel, block_signals, forward_sigterm, unblock_signals,
 };

@@ -144,11 +144,6 @@ pub(crate) const DRAIN_GRACE: Duration = Duration::from_secs(1);
 /// How long a stopping worker tries to report its last runs and leave. Enough for a leader election.
 pub(crate) const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The maximum size of a packet between a worker and a guardian. A few hold the longest command line, and the
-/// guardian
-/// stays small.
-pub(crate) const PACKET_BYTES_MAX: usize = 32 * 1024;
-
 /// The maximum number of descriptors in a handover packet, which is the kernel's limit (`SCM_MAX_FD`).
 pub(crate) const PACKET_FILES_MAX: usize = 253;
 
@@ -158,13 +153,6 @@ pub(crate) const HANDOVER_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The maximum number of jobs to list in the error when they block a handover.
 pub(crate) const HANDOVER_JOBS_NAMED_MAX: usize = 3;
-
-/// How long an otherwise idle guardian may take to read its launch.
-pub(crate) const LAUNCH_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The kill timer fires this long after the lease deadline, which only happens if the guardian is stopped. It
-/// is half the safety margin of the shortest lease.
-pub(crate) const KILL_TIMER_DELAY: Duration = Duration::from_millis(25);
 
 /// How long a guardian gets to carry out a kill before the worker does it.
 pub(crate) const KILL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -180,29 +168,11 @@ pub(crate) const DESCENDANTS_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Processes that outlive a run's first process are killed after this time even if they keep writing.
 pub(crate) const DESCENDANTS_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The maximum number of leftover processes that a job's note lists by name.
-pub(crate) const DESCENDANTS_NAMED_MAX: usize = 8;
-
 /// An unterminated line is flushed after this time, so that a prompt is visible. The delay doubles for each
 /// further piece, so that progress dots do not become one line each.
 pub(crate) const PIECE_AFTER: Duration = Duration::from_millis(500);
 /// The maximum delay before an unterminated line is flushed.
 pub(crate) const PIECE_AFTER_MAX: Duration = Duration::from_mins(1);
-
-/// The initial pause between searches for processes that survive the kill of their group and cgroup. It
-/// doubles each time.
-pub(crate) const KILL_PAUSE_MIN: Duration = Duration::from_millis(5);
-/// The maximum pause between searches for surviving processes. Any that remain are stuck in the kernel.
-pub(crate) const KILL_PAUSE_MAX: Duration = Duration::from_secs(1);
-
-/// The maximum number of SIGSTOP passes before a run's processes are killed. A fork bomb fills any process
-/// table in fewer doublings than this.
-pub(crate) const STOP_PASSES_MAX: usize = 64;
-
-/// The number of attempts to remove a cgroup, which may be busy briefly after its last process is reaped.
-pub(crate) const CGROUP_TRIES: usize = 3;
-/// The pause between attempts to remove a cgroup.
-pub(crate) const CGROUP_PAUSE: Duration = Duration::from_millis(2);
 
 /// The maximum number of output lines in a notification.
 pub(crate) const MESSAGE_LINES_MAX: u8 = 50;
@@ -272,20 +242,11 @@ pub(crate) const WARM_ANSWER_BYTES_MAX: usize = 64;
 /// The maximum size of a result file. It is copied before the job finishes.
 pub(crate) const RESULT_FILE_BYTES_MAX: u64 = 1 << 30;
 
-/// The timeout of a quick request to the container engine.
-pub(crate) const ENGINE_QUICK_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// The timeout for an engine's response or the next progress update of a pull, which may unpack gigabytes.
 pub(crate) const ENGINE_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The maximum size of an engine response: a container with the largest environment, or a list of thousands.
 pub(crate) const ENGINE_RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
-
-/// The maximum number of response bytes that a guardian reads, enough for the headers and an error message.
-pub(crate) const ENGINE_QUICK_BYTES_MAX: u64 = 8 * 1024;
-
-/// The pause between attempts to remove a container.
-pub(crate) const ENGINE_PAUSE: Duration = Duration::from_millis(200);
 
 /// The pause between progress lines of a pull.
 pub(crate) const PULL_PROGRESS_PAUSE: Duration = Duration::from_secs(5);

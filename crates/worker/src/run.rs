@@ -6,29 +6,24 @@ use std::time::Duration;
 
 use stint_core::{Attempt, Exit, ExitCause, Job, JobResult, Line, Stream, Timeout};
 use stint_declare::Action;
+use stint_guardian::wire::{End, Ended};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::executors::container;
-use crate::guardian::wire::{End, Ended};
 use crate::handover::format::Background;
 use crate::host::proc::RunId;
 use crate::limits::STOP_TIMEOUT_DEFAULT;
 use crate::output::Output;
 use crate::output::mask::Mask;
 use crate::output::pump::{Lost, OutputSink, Pump};
-use access::TokenOutcome;
-use invocation::Invocation;
-use lease::Lease;
-use orders::Orders;
-use result::ResultFile;
-use stop::Stop;
 
 pub(crate) mod access;
 mod adopt;
 mod context;
 mod follow;
 pub(crate) mod invocation;
+pub(crate) mod launch;
 pub(crate) mod lease;
 pub(crate) mod orders;
 mod pool;
@@ -39,11 +34,17 @@ pub(crate) mod stop;
 mod warm;
 mod watched;
 
+use access::TokenOutcome;
 pub(crate) use adopt::{Running, adopt};
 pub(crate) use context::Context;
 use follow::Followed;
+use invocation::Invocation;
+use lease::Lease;
+use orders::Orders;
+use result::ResultFile;
 use start::Started;
 pub(crate) use start::{NotStarted, guard};
+use stop::Stop;
 
 /// The inputs of one run.
 pub(crate) struct Run {

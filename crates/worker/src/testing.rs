@@ -10,11 +10,11 @@ use stint_core::{
     ActionTraits, Attempt, DefaultedFields, Epoch, Job, JobExtra, JobId, JobSpec, LeaseId, Names,
     Parameters, Policy, Status, Timestamp, WorkerId,
 };
+use stint_guardian::wire::{self, Order};
 use stint_storage::{Identity, Store};
 use tempfile::TempDir;
 
 use crate::executors::process::Link;
-use crate::guardian::wire::{self, Order};
 
 /// Starts a cluster of one replica, with ID 42, in a temporary directory.
 pub(crate) async fn replica() -> (TempDir, Replica) {

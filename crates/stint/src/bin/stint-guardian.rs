@@ -4,5 +4,5 @@
 //! running job has one, so it uses nothing from the `stint` crate, not even its allocator.
 
 fn main() -> std::process::ExitCode {
-    stint_worker::guardian()
+    stint_guardian::main()
 }

@@ -14,6 +14,7 @@ const TARGETS: &[&str] = &[
     "stint_dispatch",
     "stint_failpoint",
     "stint_gateway",
+    "stint_guardian",
     "stint_import",
     "stint_proto",
     "stint_schedule",

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_core::{Epoch, Exit, ExitCause, Finished, LeaseId, Previous};
+use stint_guardian::Boottime;
 use tokio::time::Instant;
 
 use super::Agent;
 use super::claim_count::ClaimCount;
 use super::phase::Phase;
 use crate::config::Config;
-use crate::host::clock::Boottime;
 use crate::host::proc::RunId;
 
 /// The agent's bookkeeping for runs that outlive the lease.

@@ -10,6 +10,7 @@ use std::io;
 use std::time::Duration;
 
 use stint_core::{Epoch, LeaseId};
+use stint_guardian::Boottime;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -18,7 +19,6 @@ use super::phase::Phase;
 use crate::error::Error;
 use crate::executors::process;
 use crate::handover::{Adoption, Handover, Parcel, Parked, format};
-use crate::host::clock::Boottime;
 use crate::limits::{HANDOVER_JOBS_NAMED_MAX, HANDOVER_WAIT_MAX};
 use crate::run;
 use crate::run::orders::Orders;

@@ -6,17 +6,16 @@ use std::time::Duration;
 
 use stint_core::{Command, Disconnect, Epoch, Incarnation, LeaseId, Refusal, Registration, Span};
 use stint_failpoint::failpoint;
+use stint_guardian::Boottime;
 use stint_worker_api::renewal_wait;
 use tokio::time::Instant;
 
-use crate::host::clock::Boottime;
+use super::proposals::Proposal;
+use super::{Agent, InFlight, Search, SearchResult};
 use crate::limits::{
     LEASE_MARGIN_PART, LEFTOVER_LOG_INTERVAL, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX, PAUSE_MAX,
     REFUSED_PAUSE, RENEWALS_IN_FLIGHT_MAX, RENEWALS_PER_LEASE, SWEEP_PAUSE, SWEEP_PAUSE_FACTOR,
 };
-
-use super::proposals::Proposal;
-use super::{Agent, InFlight, Search, SearchResult};
 
 /// The worker's registration state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,14 +4,13 @@ use std::sync::Arc;
 
 use stint_core::{Command, Epoch, Finished, Refusal, Reply};
 use stint_failpoint::Injected;
+use stint_guardian::Boottime;
 use stint_worker_api::{Error, Host, renewal_wait};
 use tokio::time::Instant;
 
-use crate::host::clock::Boottime;
-use crate::limits::{PAUSE_MAX, PAUSE_MIN, RENEWAL_TRIES_PER_LEASE};
-
 use super::Agent;
 use super::phase::Phase;
+use crate::limits::{PAUSE_MAX, PAUSE_MIN, RENEWAL_TRIES_PER_LEASE};
 
 /// The kind of a proposal.
 #[derive(Debug)]

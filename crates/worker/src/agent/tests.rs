@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_core::{Epoch, Exit, ExitCause, JobId};
+use stint_guardian::Boottime;
+use stint_guardian::wire::Order;
 use tempfile::TempDir;
 use tokio::sync::watch;
 
 use super::*;
-use crate::guardian::program::Program;
-use crate::guardian::wire::Order;
-use crate::host::clock::Boottime;
+use crate::host::guardian::Program;
 use crate::host::orphans::RunRecords;
 use crate::limits::{DRAIN_GRACE, LEAVE_TIMEOUT};
 use crate::run::lease::Lease;

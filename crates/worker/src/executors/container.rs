@@ -1,7 +1,7 @@
 //! Runs a job in a container, through the API that Docker and Podman share.
 //!
 //! The worker pulls, creates, starts and attaches. The guardian removes the container
-//! (`guardian/container.rs`). The job finishes only after that, so that a retry cannot overlap with it.
+//! (`container` in `stint-guardian`). The job finishes only after that, so that a retry cannot overlap with it.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -9,16 +9,16 @@ use std::sync::{Arc, Once};
 
 use stint_core::{Exit, ExitCause};
 use stint_declare::Container;
+use stint_guardian::wire::{End, Ended, Order, Report};
+use stint_guardian::{ENGINE_QUICK_TIMEOUT, Launch};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::executors::process::{self, OrderSink as _, Pipes, Process};
-use crate::guardian::launch::Launch;
-use crate::guardian::wire::{End, Ended, Order, Report};
 use crate::handover::{Files, Ticket, format};
 use crate::host::proc::RunId;
-use crate::limits::{ENGINE_QUICK_TIMEOUT, KILL_TIMEOUT, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX};
+use crate::limits::{KILL_TIMEOUT, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX};
 use crate::output::Output;
 use crate::output::pump::{Lost, Pump};
 use crate::run::orders::{self, Orders, unless_lease_lost, until_stopped};
@@ -70,7 +70,8 @@ pub(crate) async fn run(
     let output = Output::new(pipes, action.output, progress.line_count).map_err(unreadable)?;
     let output = output.masked(run.mask());
     let lines = Lines::new(Pump::new(progress.sink, output, progress.line_count));
-    let launch = Launch::of_container(plan.container_ref, &context.records.cgroups);
+    let cgroup = context.records.cgroups.for_guardian();
+    let launch = Launch { cgroup, container: Some(plan.container_ref), ..Launch::default() };
     let guardian = run.blocking(move |run| run::guard(run, launch, &[])).await?;
     let running = Running { run_id: run.run_id(), guardian, lines, result_file: plan.result_file };
     let mut watched = Watched { context, running, created, tasks: JoinSet::new(), reported: None };

@@ -12,14 +12,14 @@ use rustix::io::retry_on_intr;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{RecvFlags, recv};
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+use stint_guardian::wire::{self, Order, Report};
+use stint_guardian::{LAUNCH_TIMEOUT, Launch};
 use tokio::io::unix::AsyncFd;
 
-use crate::guardian::launch::Launch;
-use crate::guardian::program::Program;
-use crate::guardian::wire::{self, Order, Report};
+use crate::host::guardian::Program;
 use crate::host::orphans::RunRecords;
 use crate::host::proc::{self, RunId};
-use crate::limits::{EXIT_TIMEOUT, LAUNCH_TIMEOUT, LEFTOVER_PAUSE};
+use crate::limits::{EXIT_TIMEOUT, LEFTOVER_PAUSE};
 
 /// The read ends of a run's output pipes.
 #[derive(Debug)]

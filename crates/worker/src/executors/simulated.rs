@@ -10,11 +10,11 @@ use std::sync::Arc;
 
 use stint_core::{Attempt, Exit, Job};
 use stint_declare::OutputLimits;
+use stint_guardian::wire::Order;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use crate::executors::process::{OrderSink, Pipes};
-use crate::guardian::wire::Order;
 use crate::output::Output;
 use crate::output::pump::{Lost, OutputSink, Pump};
 use crate::run::orders::{self, Orders};

@@ -10,8 +10,8 @@ use stint_declare::{Action, Confinement};
 
 use super::service;
 use crate::config::Config;
-use crate::guardian::program::Program;
 use crate::host::account;
+use crate::host::guardian::Program;
 use crate::run::secrets::{self, Secrets};
 
 /// A checker that caches lookups, so that each user and secret is read once per round of checks.

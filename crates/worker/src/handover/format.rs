@@ -3,7 +3,7 @@
 //! Every later build must read what a release has written: add fields with a default, and never rename or remove
 //! one. Raise [`Handover::FORMAT`](super::Handover::FORMAT) with each change after a release, so that older
 //! builds refuse to take over. The guardians of adopted runs can be of any earlier release, so the format also
-//! covers the orders `Renew`, `Terminate` and `Kill`, all reports (`guardian/wire.rs`), and the run records.
+//! covers the orders `Renew`, `Terminate` and `Kill`, all reports (`stint_guardian::wire`), and the run records.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,9 +11,9 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use stint_core::LeaseId;
+use stint_guardian::Boottime;
 use tokio::time::Instant;
 
-use crate::host::clock::Boottime;
 use crate::host::proc;
 use crate::output::mask::Held;
 

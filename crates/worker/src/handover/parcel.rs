@@ -17,8 +17,8 @@ use rustix::net::{
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use stint_guardian::wire;
 
-use crate::guardian::wire;
 use crate::limits::PACKET_FILES_MAX;
 
 const CONTROL_BYTES: usize = rustix::cmsg_space!(ScmRights(PACKET_FILES_MAX));

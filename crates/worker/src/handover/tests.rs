@@ -5,10 +5,10 @@ use std::io::{Read as _, Write as _};
 
 use rustix::process::Pid;
 use serde_json::Value;
+use stint_guardian::Boottime;
+use stint_guardian::wire::{End, Ended, Order, Report};
 
 use super::*;
-use crate::guardian::wire::{End, Ended, Order, Report};
-use crate::host::clock::Boottime;
 use crate::limits::PACKET_FILES_MAX;
 
 #[test]

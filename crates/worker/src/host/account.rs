@@ -5,17 +5,7 @@ use std::path::Path;
 
 use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
 use stint_declare::Confinement;
-
-/// The user and groups that a process switches to.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Account {
-    pub(crate) uid: u32,
-    pub(crate) gid: u32,
-    /// The IDs of all of the user's groups.
-    pub(crate) groups: Vec<u32>,
-    /// The user and group as configured, for messages.
-    pub(crate) label: String,
-}
+use stint_guardian::Account;
 
 /// The user that a process runs as.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,20 +8,18 @@
 //!
 //! Cgroups also keep runs from starving the worker and its guardians (`priority`).
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use stint_core::LeaseId;
 use stint_declare::Confinement;
+use stint_guardian::cgroup::{Group, Member};
 
 mod delegation;
-mod group;
 mod memory;
 mod mounts;
 mod priority;
 
-pub(crate) use group::{Group, Member};
 pub use memory::memory_limit;
 pub(crate) use memory::{MemoryCgroups, Space};
 use mounts::Mounts;

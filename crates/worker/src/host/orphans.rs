@@ -14,9 +14,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rustix::process::{Pid, Signal};
 use stint_core::{JobId, LeaseId};
+use stint_guardian::engine::ContainerRef;
 
 use crate::error::Error;
-use crate::guardian::engine::ContainerRef;
 use crate::host::cgroup::{self, Cgroups};
 use crate::host::proc::{self, RunId, Stat};
 use crate::run::result;

@@ -1,46 +1,17 @@
-//! Reads process information from `/proc`.
+//! Reads the process information from `/proc` that only the worker needs.
 
-use std::collections::BTreeMap;
-use std::fs;
-use std::io;
+use std::{fs, io};
 
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::process::Pid;
 use stint_core::{JobId, LeaseId};
+
+pub(crate) use stint_guardian::proc::{Stat, all, descendants, signal, stat};
 
 /// The identity of a run. Its processes inherit it through their environment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RunId {
     pub(crate) lease: LeaseId,
     pub(crate) job: JobId,
-}
-
-/// A process, as `/proc/PID/stat` describes it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Stat {
-    pub(crate) pid: Pid,
-    /// The PID of its parent.
-    pub(crate) parent: i32,
-    /// The process group ID.
-    pub(crate) group: i32,
-    /// The session ID.
-    pub(crate) session: i32,
-    /// The start time in clock ticks since boot.
-    pub(crate) started: u64,
-    /// Whether the process has exited but has not been reaped.
-    pub(crate) is_zombie: bool,
-    /// Whether the process is stopped by a signal or a tracer.
-    pub(crate) is_stopped: bool,
-}
-
-impl Stat {
-    pub(crate) fn number(&self) -> i32 {
-        self.pid.as_raw_nonzero().get()
-    }
-
-    /// Returns the PID and start time, which are unique within one boot.
-    pub(crate) fn identity(&self) -> (i32, u64) {
-        (self.number(), self.started)
-    }
 }
 
 /// Returns the kernel's ID for this boot.
@@ -52,18 +23,6 @@ pub(crate) fn boot_id() -> io::Result<String> {
 pub(crate) fn last_pid() -> u32 {
     let text = fs::read_to_string("/proc/sys/kernel/ns_last_pid").unwrap_or_default();
     text.trim().parse().unwrap_or(1)
-}
-
-/// Lists all visible processes.
-pub(crate) fn all() -> io::Result<Vec<Stat>> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir("/proc")? {
-        let name = entry?.file_name();
-        let pid = name.to_str().and_then(|name| name.parse().ok()).and_then(Pid::from_raw);
-        // Skip processes that exit during the scan.
-        found.extend(pid.and_then(stat));
-    }
-    Ok(found)
 }
 
 /// Counts the threads of a user, as the kernel does for `RLIMIT_NPROC`.
@@ -82,44 +41,6 @@ pub(crate) fn threads_of(uid: u32) -> u64 {
     counts.sum()
 }
 
-/// Reads one process, if it exists.
-pub(crate) fn stat(pid: Pid) -> Option<Stat> {
-    let text = fs::read(format!("/proc/{}/stat", pid.as_raw_nonzero())).ok()?;
-    parse_stat(pid, &String::from_utf8_lossy(&text))
-}
-
-/// Returns a process's name, with control characters replaced.
-pub(crate) fn name(pid: Pid) -> Option<String> {
-    let name = fs::read(format!("/proc/{}/comm", pid.as_raw_nonzero())).ok()?;
-    let name = String::from_utf8_lossy(name.trim_ascii_end()).into_owned();
-    Some(name.replace(char::is_control, " "))
-}
-
-/// Returns the descendants of `ancestor`, including zombies.
-pub(crate) fn descendants(processes: &[Stat], ancestor: Pid) -> Vec<Stat> {
-    let mut children: BTreeMap<i32, Vec<&Stat>> = BTreeMap::new();
-    for process in processes {
-        children.entry(process.parent).or_default().push(process);
-    }
-    let mut found = Vec::new();
-    let mut waiting = vec![ancestor.as_raw_nonzero().get()];
-    while let Some(parent) = waiting.pop() {
-        for child in children.remove(&parent).unwrap_or_default() {
-            waiting.push(child.number());
-            found.push(*child);
-        }
-    }
-    found
-}
-
-/// Signals a process and returns whether that succeeded. A process that has reused the PID is not signaled.
-pub(crate) fn signal(process: &Stat, signal: Signal) -> bool {
-    // The pidfd pins one process, so the one checked below is the one signaled.
-    let Ok(held) = pidfd_open(process.pid, PidfdFlags::empty()) else { return false };
-    stat(process.pid).is_some_and(|now| now.identity() == process.identity() && !now.is_zombie)
-        && pidfd_send_signal(&held, signal).is_ok()
-}
-
 /// Reads the run ID from a process's environment.
 pub(crate) fn run_id(pid: Pid) -> Option<RunId> {
     let environment = fs::read(format!("/proc/{}/environ", pid.as_raw_nonzero())).ok()?;
@@ -129,65 +50,4 @@ pub(crate) fn run_id(pid: Pid) -> Option<RunId> {
     };
     let lease = LeaseId(value("STINT_LEASE=")?.parse().ok()?);
     Some(RunId { lease, job: value("STINT_JOB_ID=")?.parse().ok()? })
-}
-
-/// Parses the fields after the name, which may contain spaces and parentheses.
-fn parse_stat(pid: Pid, text: &str) -> Option<Stat> {
-    let (_, fields) = text.rsplit_once(')')?;
-    let fields: Vec<_> = fields.split_ascii_whitespace().collect();
-    Some(Stat {
-        pid,
-        parent: fields.get(1)?.parse().ok()?,
-        group: fields.get(2)?.parse().ok()?,
-        session: fields.get(3)?.parse().ok()?,
-        started: fields.get(19)?.parse().ok()?,
-        is_zombie: matches!(*fields.first()?, "Z" | "X"),
-        is_stopped: matches!(*fields.first()?, "T" | "t"),
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io::{BufRead, BufReader};
-    use std::process::Command;
-
-    use super::*;
-
-    #[test]
-    fn stat_parses_a_name_with_parentheses() {
-        let pid = Pid::from_raw(7).unwrap();
-        let text = "7 (a) R) Z 1 5 6 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 4711 0 0";
-        let expected = Stat {
-            pid,
-            parent: 1,
-            group: 5,
-            session: 6,
-            started: 4711,
-            is_zombie: true,
-            is_stopped: false,
-        };
-        assert_eq!(parse_stat(pid, text), Some(expected));
-        assert_eq!(parse_stat(pid, "7 (a"), None);
-    }
-
-    #[test]
-    fn descendants_include_grandchildren() {
-        let script = "sh -c 'sleep 600 & echo $!; wait'";
-        let mut child = Command::new("sh")
-            .args(["-c", script])
-            .stdout(std::process::Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut line = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
-        let grandchild = Pid::from_raw(line.trim().parse().unwrap()).unwrap();
-        let me = rustix::process::getpid();
-        let found = descendants(&all().unwrap(), me);
-        let sleeper = *found.iter().find(|process| process.pid == grandchild).unwrap();
-        let another = Stat { started: sleeper.started - 1, ..sleeper };
-        assert!(!signal(&another, Signal::KILL), "signaled a reused PID");
-        assert!(signal(&sleeper, Signal::KILL));
-        child.kill().unwrap();
-        child.wait().unwrap();
-    }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rustix::process::Pid;
 use stint_core::{Epoch, Exit};
+use stint_guardian::wire::Order;
 use tokio::sync::watch;
 
 use super::follow::Followed;
@@ -14,7 +15,6 @@ use super::warm::Warm;
 use super::{Context, Lines};
 use crate::executors::process::{OrderSink as _, Process};
 use crate::executors::{builtin, container};
-use crate::guardian::wire::Order;
 use crate::handover::{Files, format};
 use crate::host::proc::RunId;
 use crate::output::pump::{OutputSink, Pump};

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use stint_core::{Exit, ExitCause, JobResult};
+use stint_guardian::wire::{End, Ended};
 use tokio::sync::watch;
 
 use super::pool::Generation;
@@ -10,7 +11,6 @@ use super::warm::{self, Warm};
 use super::watched::{Descendants, Watched, clear};
 use super::{Context, RunOutcome, Running, conclude, exit};
 use crate::feasible::service;
-use crate::guardian::wire::{End, Ended};
 use crate::handover::format::{self, Background};
 use crate::handover::{Files, Ticket};
 use crate::run::orders::Orders;

@@ -6,12 +6,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use stint_core::{Attempt, Job, Mismatch, Parameters, variable_name};
-use stint_declare::Action;
+use stint_declare::{Action, Confinement};
+use stint_guardian::Account;
 
-use crate::host::account::{self, Account, Identity};
+use crate::host::account::{self, Identity};
 use crate::limits::PATH_DEFAULT;
 use crate::run::secrets;
-use stint_declare::Confinement;
 
 /// Looks up a secret by name.
 pub(crate) type Secret<'a> = &'a dyn Fn(&str) -> Result<String, String>;

@@ -1,6 +1,6 @@
 //! The worker's local view of its lease, which decides what may run and until when.
 //!
-//! Each run has a guardian process that kills it at the lease deadline (`guardian.rs`). This module keeps the
+//! Each run has a guardian process that kills it at the lease deadline (`stint-guardian`). This module keeps the
 //! deadline and sends every renewal to all guardians. For a run with a `disconnect_timeout`, the guardian's
 //! deadline is later by that timeout.
 
@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use rustix::time::{TimerfdClockId, TimerfdFlags, timerfd_create};
 use stint_core::LeaseId;
+use stint_guardian::Boottime;
+use stint_guardian::wire::Order;
 use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::executors::process::{OrderSink, watched};
-use crate::guardian::{self, wire::Order};
-use crate::host::clock::{Boottime, Clock};
 use crate::host::proc::RunId;
 use crate::run::sleep_until;
 
@@ -26,7 +26,6 @@ use crate::run::sleep_until;
 #[derive(Debug)]
 pub(crate) struct Lease {
     state: Arc<Mutex<LeaseState>>,
-    clock: Clock,
     timer: Timer,
 }
 
@@ -35,8 +34,8 @@ pub(crate) struct Lease {
 enum Timer {
     /// A timerfd on the boot-time clock, which counts suspend.
     Machine(AsyncFd<OwnedFd>),
-    /// The runtime's clock, in a simulation.
-    Simulated(watch::Sender<Option<Boottime>>),
+    /// A deadline on the runtime's clock, in a simulation. Time is counted from the instant.
+    Simulated(Instant, watch::Sender<Option<Boottime>>),
 }
 
 #[derive(Debug, Default)]
@@ -81,18 +80,21 @@ impl Lease {
         let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
         let timer = timerfd_create(TimerfdClockId::Boottime, flags)?;
         let timer = Timer::Machine(watched(timer)?);
-        Ok(Self { state: Arc::default(), clock: Clock::Machine, timer })
+        Ok(Self { state: Arc::default(), timer })
     }
 
     /// Creates the state on the runtime's clock, for simulations.
     pub(crate) fn simulated() -> Self {
-        let timer = Timer::Simulated(watch::Sender::new(None));
-        Self { state: Arc::default(), clock: Clock::Simulated(Instant::now()), timer }
+        let timer = Timer::Simulated(Instant::now(), watch::Sender::new(None));
+        Self { state: Arc::default(), timer }
     }
 
     /// Returns the current time on the lease clock.
     pub(crate) fn now(&self) -> Boottime {
-        self.clock.now()
+        match &self.timer {
+            Timer::Machine(_) => Boottime::now(),
+            Timer::Simulated(start, _) => Boottime::default().plus(start.elapsed()),
+        }
     }
 
     /// Extends the lease to `until`. An expired lease is never revived, because its runs have already been
@@ -201,7 +203,7 @@ impl Lease {
                 ready.clear_ready();
                 rustix::io::read(timer, &mut [0_u8; 8]).is_ok()
             }
-            Timer::Simulated(set) => {
+            Timer::Simulated(_, set) => {
                 let mut changes = set.subscribe();
                 let until = *changes.borrow_and_update();
                 let left = until.map(|until| Instant::now() + until.since(self.now()));
@@ -231,12 +233,12 @@ impl Lease {
     fn arm(&self, at: Boottime) {
         let timer = match &self.timer {
             Timer::Machine(timer) => timer,
-            Timer::Simulated(until) => {
+            Timer::Simulated(_, until) => {
                 until.send_replace(Some(at));
                 return;
             }
         };
-        guardian::arm(timer.get_ref(), at).expect("a timerfd accepts any instant");
+        at.arm(timer.get_ref()).expect("a timerfd accepts any instant");
     }
 }
 

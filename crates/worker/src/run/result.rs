@@ -15,9 +15,9 @@ use rustix::fs::{Mode, OFlags};
 use sha2::{Digest as _, Sha256};
 use stint_core::limits::{RESULT_BYTES_MAX, RESULT_LOCATION_BYTES_MAX};
 use stint_core::{JobResult, LeaseId};
+use stint_guardian::Account;
 
 use crate::handover::format;
-use crate::host::account::Account;
 use crate::host::proc::RunId;
 use crate::limits::RESULT_FILE_BYTES_MAX;
 

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use stint_core::Exit;
 use stint_failpoint::failpoint;
+use stint_guardian::Launch;
 
 use super::warm::{self, Warm};
 use super::{Context, Run, could_not_start, disconnect_timeout};
 use crate::executors::process::{Pipes, Process};
 use crate::feasible::service;
-use crate::guardian::launch::Launch;
 use crate::host::proc::RunId;
 use crate::run::lease::Subscription;
 use crate::run::result::{self, ResultFile};
@@ -91,7 +91,8 @@ pub(super) fn process(run: &Run) -> Result<Started, NotStarted> {
     if !records.cgroups.weighs_cpu() && roots.count() >= NORMAL_PRIORITY_RUNS_MAX {
         invocation.confinement.nice.get_or_insert(NICE_MAX);
     }
-    let launch = Launch::new(invocation, run.attempt.lease, &records.cgroups, program)?;
+    let launch =
+        super::launch::for_process(invocation, run.attempt.lease, &records.cgroups, program)?;
     let guardian = guard(run, launch, &files)?;
     roots.insert(run.attempt.lease, guardian.process.guardian());
     Ok(Started { guardian, pipes, warm, result_file })

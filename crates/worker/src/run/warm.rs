@@ -11,6 +11,7 @@ use std::sync::Arc;
 use rustix::net::sockopt::socket_error;
 use serde_json::{Map, Value};
 use stint_declare::Action;
+use stint_guardian::wire::Order;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
@@ -18,7 +19,6 @@ use super::start::Guardian;
 use super::watched::{Descendants, clear};
 use super::{Context, Run};
 use crate::executors::process::{OrderSink as _, Pipes};
-use crate::guardian::wire::Order;
 use crate::handover::{Files, format};
 use crate::host::orphans::RunRecords;
 use crate::limits::WARM_ANSWER_BYTES_MAX;

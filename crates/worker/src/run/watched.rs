@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use stint_core::ExitCause;
+use stint_guardian::wire::{End, Ended, Order, Report};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -10,7 +11,6 @@ use super::start::Guardian;
 use super::warm::Warm;
 use super::{Context, Lines, RunOutcome, sleep_until};
 use crate::executors::process::{self, OrderSink as _, Process};
-use crate::guardian::wire::{End, Ended, Order, Report};
 use crate::handover::{Parking, Ticket};
 use crate::host::orphans::RunRecords;
 use crate::host::proc::RunId;

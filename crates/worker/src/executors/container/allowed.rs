@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use rustix::thread::CapabilitySet;
 use stint_declare::{Action, Container, Volume};
+use stint_guardian::engine;
 
 use crate::feasible::service;
-use crate::guardian::engine;
 use crate::limits::{CLEANUP_INTERVAL, KEEP_IMAGES_DEFAULT};
 
 /// The container settings of a worker.

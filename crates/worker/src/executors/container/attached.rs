@@ -10,6 +10,7 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 
 use rustix::process::{PidfdFlags, pidfd_open};
+use stint_guardian::ENGINE_QUICK_BYTES_MAX;
 use tokio::io::unix::AsyncFd;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
@@ -18,7 +19,7 @@ use tokio::net::unix::pipe::Sender;
 use crate::executors::process::watched;
 use crate::handover::{Files, format};
 use crate::host::proc::Stat;
-use crate::limits::{ENGINE_QUICK_BYTES_MAX, ENGINE_RESPONSE_BYTES_MAX, READ_BYTES};
+use crate::limits::{ENGINE_RESPONSE_BYTES_MAX, READ_BYTES};
 
 const HEADER_BYTES: usize = 8;
 

@@ -4,9 +4,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
 use serde_json::{Value, json};
 use stint_declare::{Confinement, Container, Volume};
+use stint_guardian::engine::ContainerRef;
 
 use super::api::Api;
-use crate::guardian::engine::ContainerRef;
 use crate::run::Run;
 use crate::run::invocation::Invocation;
 use crate::run::result::{self, ResultFile};

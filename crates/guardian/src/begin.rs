@@ -9,29 +9,29 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
 use rustix::time::{TimerfdClockId, TimerfdFlags, timerfd_create};
 
-use super::kill_timer::KillTimer;
-use super::launch::Launch;
-use super::wire::{self, Order, Report};
-use super::{arm, memory, pids};
-use crate::host::clock::Boottime;
+use crate::clock::Boottime;
+use crate::kill_timer::KillTimer;
+use crate::launch::Launch;
 use crate::limits::LAUNCH_TIMEOUT;
+use crate::wire::{self, Order, Report};
+use crate::{memory, pids};
 
 /// The resources that a guardian needs before it starts a run.
-pub(super) struct Prepared {
-    pub(super) kill_timer: KillTimer,
+pub(crate) struct Prepared {
+    pub(crate) kill_timer: KillTimer,
     /// The mount namespace to return to, if the run gets its own.
-    pub(super) mounts: Option<pids::Mounts>,
+    pub(crate) mounts: Option<pids::Mounts>,
     /// Fires when the lease expires.
-    pub(super) timer: OwnedFd,
+    pub(crate) timer: OwnedFd,
     /// Receives SIGCHLD. Termination signals arrive here too and are ignored: stopping a whole service must
     /// not leave its jobs unguarded.
-    pub(super) signals: SignalFd,
+    pub(crate) signals: SignalFd,
 }
 
 /// Receives the next launch and its lease deadline, or `None` if the worker withdraws. The run's standard
 /// streams replace those of this process. A reused guardian passes its kill timer, which must be renewed
 /// while it waits.
-pub(super) fn receive_launch(
+pub(crate) fn receive_launch(
     control: &OwnedFd,
     mut kill_timer: Option<&mut KillTimer>,
 ) -> Result<Option<(Launch, Boottime)>, String> {
@@ -63,8 +63,8 @@ pub(super) fn receive_launch(
 }
 
 /// Performs the setup steps without a run, and reports those that this host does not permit. The worker uses
-/// this as a probe (`program`).
-pub(super) fn probe(control: &OwnedFd, is_small: bool) -> ExitCode {
+/// this as a probe at startup.
+pub(crate) fn probe(control: &OwnedFd, is_small: bool) -> ExitCode {
     if let Err(reason) = pids::enter(Boottime::now().plus(LAUNCH_TIMEOUT), 1) {
         wire::send_packet(control, &Report::Failed(reason).encode(), false).ok();
     }
@@ -74,7 +74,7 @@ pub(super) fn probe(control: &OwnedFd, is_small: bool) -> ExitCode {
 
 /// Prepares a run. With a PID namespace this forks: the child is the guardian, and the parent returns `None`
 /// after the child has exited.
-pub(super) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Prepared>, String> {
+pub(crate) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Prepared>, String> {
     let cannot = |what: &str, error: io::Error| format!("{what}: {error}");
     // Detach from terminal signals. With a namespace only its first process starts a session, because each
     // `setsid` costs a turn of the scheduler.
@@ -101,25 +101,25 @@ pub(super) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Prepare
     let signals = SignalFd::with_flags(&blocked, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
         .map_err(|error| cannot("create a signalfd", error.into()))?;
     let timer = timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC)
-        .and_then(|timer| arm(&timer, until).map(|()| timer))
+        .and_then(|timer| until.arm(&timer).map(|()| timer))
         .map_err(|error| cannot("set a timer", error.into()))?;
     Ok(Some(Prepared { kill_timer, mounts, timer, signals }))
 }
 
 impl Prepared {
     /// Moves the lease deadline to `until`.
-    pub(super) fn renew(&mut self, until: Boottime) {
-        arm(&self.timer, until).ok();
+    pub(crate) fn renew(&mut self, until: Boottime) {
+        until.arm(&self.timer).ok();
         self.kill_timer.renew(until);
     }
 
     /// Leaves the mount namespace of a finished run, and returns whether the guardian can be reused.
-    pub(super) fn leave(&self) -> bool {
+    pub(crate) fn leave(&self) -> bool {
         !self.kill_timer.is_in_parent() || self.mounts.as_ref().is_some_and(pids::Mounts::restore)
     }
 
     /// Receives the next run, and sets up its per-run resources: the cgroup and the mounts.
-    pub(super) fn next(&mut self, control: &OwnedFd) -> Result<Option<(Launch, Boottime)>, String> {
+    pub(crate) fn next(&mut self, control: &OwnedFd) -> Result<Option<(Launch, Boottime)>, String> {
         let Some((mut launch, until)) = receive_launch(control, Some(&mut self.kill_timer))? else {
             return Ok(None);
         };

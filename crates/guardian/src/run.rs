@@ -1,142 +1,26 @@
-//! The guardian: a small process per run that kills the run when the worker's lease expires.
-//!
-//! A worker can be killed, stopped or frozen, and its jobs must still end before another worker starts them.
-//! So a guardian sits between the worker and each job. It keeps the lease deadline on the boot-time clock and
-//! receives renewals from the worker. It kills the run at the deadline, when the worker dies, or on the
-//! worker's order.
-//!
-//! Where permitted, the guardian is PID 1 of a PID namespace, so the kernel kills the run when the guardian
-//! dies (`pids`). Elsewhere it is the run's subreaper and finds every descendant (`descendants`). If the
-//! guardian itself is stopped, a kernel timer enforces the deadline (`kill_timer`). Containers need another
-//! approach (`container`).
-//!
-//! The guardian is a small executable (`program`) and does not handle the run's output. It forks to execute
-//! the job's program (`stage`). Starting it costs more than a short job, so it is reused after a run that
-//! ended on its own.
-//!
-//! A hung disk may be why the lease was lost, so it must not delay the kill. The guardian therefore never
-//! logs and makes no blocking call before the kill. Without a PID namespace the kill timer cannot kill the
-//! run, so the guardian also locks itself in memory (`memory`).
+//! Guards a run's processes: starts them, carries out the worker's orders, and kills them at the lease deadline.
 
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::ExitStatusExt;
-use std::process::{ExitCode, ExitStatus};
+use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use rustix::event::{PollFd, PollFlags, poll};
-use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal, kill_process_group};
-use rustix::time::{Itimerspec, TimerfdTimerFlags, Timespec, timerfd_settime};
+use rustix::time::Timespec;
 
-use crate::host::clock::Boottime;
+use crate::begin::Prepared;
+use crate::clock::Boottime;
+use crate::launch::Launch;
 use crate::limits::{CGROUP_PAUSE, CGROUP_TRIES, KILL_PAUSE_MAX, KILL_PAUSE_MIN};
-
-mod begin;
-mod container;
-mod descendants;
-pub(crate) mod engine;
-mod inherited;
-mod kill_timer;
-pub(crate) mod launch;
-mod memory;
-mod pids;
-pub(crate) mod program;
-mod stage;
-#[cfg(test)]
-mod tests;
-pub(crate) mod wire;
-
-use begin::Prepared;
-use launch::Launch;
-use wire::{End, Ended, Order, Report};
-
-/// The `argv[0]` of a guardian. It differs from the replica's name, so killing replicas by name spares
-/// guardians.
-pub(crate) const GUARDIAN: &str = "run-guardian";
-
-/// Runs the guardian if a worker started this process as one. Call it first in `main`, so that guardians stay
-/// small and start quickly.
-pub fn role() -> Option<ExitCode> {
-    run_if_guardian(false)
-}
-
-/// Runs the guardian if `argv[0]` asks for it. `is_small` is true in the dedicated executable.
-fn run_if_guardian(is_small: bool) -> Option<ExitCode> {
-    (std::env::args_os().next()? == GUARDIAN).then(|| guard(is_small))
-}
-
-/// The `main` function of the dedicated guardian executable.
-pub fn guardian() -> ExitCode {
-    run_if_guardian(true).unwrap_or_else(usage)
-}
-
-fn usage() -> ExitCode {
-    let text = b"this program is started by stint workers; do not run it directly\n";
-    rustix::io::write(rustix::stdio::stderr(), text).ok();
-    ExitCode::from(64)
-}
-
-/// Takes the control socket from standard input, and redirects the standard streams to `/dev/null`.
-fn control() -> io::Result<OwnedFd> {
-    let control = rustix::io::fcntl_dupfd_cloexec(rustix::stdio::stdin(), 3)?;
-    rustix::net::sockopt::socket_type(&control)?;
-    redirect_stdio_to_null()?;
-    Ok(control)
-}
-
-/// Redirects the standard streams to `/dev/null`.
-fn redirect_stdio_to_null() -> io::Result<()> {
-    let null = rustix::fs::open("/dev/null", OFlags::RDWR, Mode::empty())?;
-    rustix::stdio::dup2_stdin(&null)?;
-    rustix::stdio::dup2_stdout(&null)?;
-    Ok(rustix::stdio::dup2_stderr(&null)?)
-}
-
-fn guard(is_small: bool) -> ExitCode {
-    let Ok(control) = control() else { return usage() };
-    if std::env::args_os()
-        .nth(1)
-        .is_none_or(|protocol_hash| protocol_hash != *program::protocol_hash())
-    {
-        let reason = "the guardian and the worker are from different builds".to_owned();
-        wire::send_packet(&control, &Report::Failed(reason).encode(), false).ok();
-        return ExitCode::from(65);
-    }
-    // The guardian was executed as `/proc/self/fd/N`, so its process name would otherwise be a number.
-    rustix::thread::set_name(c"run-guardian").ok();
-    let closed = inherited::close_all_except(&control)
-        .map_err(|error| format!("the guardian cannot close inherited files: {error}"));
-    let reason = match closed.and_then(|()| begin::receive_launch(&control, None)) {
-        Ok(None) => return begin::probe(&control, is_small),
-        Ok(Some((launch, until))) => match begin::prepare(&launch, until) {
-            Ok(Some(prepared)) => {
-                // The main executable is too large to lock. With a PID namespace no lock is needed, because
-                // the kill timer works even if the guardian is paged out.
-                if is_small && !launch.has_own_pids {
-                    memory::lock();
-                }
-                match &launch.container {
-                    Some(named) => container::guard(&control, named, until, prepared),
-                    None => guard_runs(GuardedRun::new(control, launch, until, prepared)),
-                }
-                return ExitCode::SUCCESS;
-            }
-            Ok(None) => return ExitCode::SUCCESS,
-            Err(reason) => {
-                launch.cgroup.remove();
-                format!("the guardian cannot {reason}")
-            }
-        },
-        Err(reason) => reason,
-    };
-    wire::send_packet(&control, &Report::Failed(reason).encode(), false).ok();
-    ExitCode::FAILURE
-}
+use crate::wire::{self, End, Ended, Order, Report};
+use crate::{descendants, pids, stage};
 
 /// Guards this run, and any further runs that the worker sends.
-fn guard_runs(mut run: GuardedRun) {
+pub(crate) fn guard(control: OwnedFd, launch: Launch, until: Boottime, prepared: Prepared) {
+    let mut run = GuardedRun::new(control, launch, until, prepared);
     while run.begin() {
         match run.prepared.next(&run.control) {
             Ok(Some((launch, until))) => {
@@ -450,13 +334,9 @@ impl GuardedRun {
     }
 }
 
-/// Arms the timer to fire once at `at`.
-pub(crate) fn arm(timer: &OwnedFd, at: Boottime) -> rustix::io::Result<()> {
-    let never = Timespec { tv_sec: 0, tv_nsec: 0 };
-    let once = Itimerspec { it_interval: never, it_value: at.to_timespec() };
-    timerfd_settime(timer, TimerfdTimerFlags::ABSTIME, &once).map(drop)
-}
-
 fn timespec(span: Duration) -> Timespec {
     span.try_into().unwrap_or(Timespec { tv_sec: 1, tv_nsec: 0 })
 }
+
+#[cfg(test)]
+mod tests;

@@ -12,12 +12,12 @@ use nix::sys::signal::{SigEvent, SigevNotify, Signal};
 use nix::sys::timer::{Expiration, Timer, TimerSetTimeFlags};
 use nix::time::ClockId;
 
-use super::wire::{self, Order};
-use crate::host::clock::Boottime;
+use crate::clock::Boottime;
 use crate::limits::KILL_TIMER_DELAY;
+use crate::wire::{self, Order};
 
 /// The kill timer of one run. It fires unless it is renewed.
-pub(super) enum KillTimer {
+pub(crate) enum KillTimer {
     /// A timer that signals this process, with this delay after the lease deadline.
     Local(Timer, Duration),
     /// A socket to the parent outside the PID namespace, which holds the timer. The guardian dies with that
@@ -27,12 +27,12 @@ pub(super) enum KillTimer {
 
 impl KillTimer {
     /// Creates a timer that kills this process.
-    pub(super) fn killing(until: Boottime) -> Result<Self, String> {
+    pub(crate) fn killing(until: Boottime) -> Result<Self, String> {
         Self::new(Signal::SIGKILL, KILL_TIMER_DELAY, until)
     }
 
     /// Creates a timer that wakes this process if it is stopped.
-    pub(super) fn waking(until: Boottime) -> Result<Self, String> {
+    pub(crate) fn waking(until: Boottime) -> Result<Self, String> {
         Self::new(Signal::SIGCONT, Duration::ZERO, until)
     }
 
@@ -48,7 +48,7 @@ impl KillTimer {
     }
 
     /// Moves the lease deadline to `until`.
-    pub(super) fn renew(&mut self, until: Boottime) {
+    pub(crate) fn renew(&mut self, until: Boottime) {
         match self {
             Self::Local(timer, delay) => {
                 let at = Expiration::OneShot(until.plus(*delay).since_start().into());
@@ -62,7 +62,7 @@ impl KillTimer {
     }
 
     /// Returns whether the timer is in the parent, which means that the run has a PID namespace.
-    pub(super) fn is_in_parent(&self) -> bool {
+    pub(crate) fn is_in_parent(&self) -> bool {
         matches!(self, Self::InParent(_))
     }
 }

@@ -21,13 +21,13 @@ use rustix::process::{
     Pid, Signal, WaitOptions, chroot, fchdir, set_parent_process_death_signal, setsid, waitpid,
 };
 
-use super::kill_timer::KillTimer;
-use super::wire::{self, Order};
-use crate::host::clock::Boottime;
+use crate::clock::Boottime;
+use crate::kill_timer::KillTimer;
+use crate::wire::{self, Order};
 
 /// Forks into a new PID namespace. Returns the kill timer in the child, which is PID 1. In the parent,
 /// returns `None` after the namespace is gone.
-pub(super) fn enter(until: Boottime, number: u32) -> Result<Option<KillTimer>, String> {
+pub(crate) fn enter(until: Boottime, number: u32) -> Result<Option<KillTimer>, String> {
     let (outside, inside) = wire::pair().map_err(|error| format!("create sockets: {error}"))?;
     let kill_timer = KillTimer::killing(until)?;
     unshare(CloneFlags::CLONE_NEWPID).map_err(|error| unshare_error("PID namespace", error))?;
@@ -57,7 +57,7 @@ pub(super) fn enter(until: Boottime, number: u32) -> Result<Option<KillTimer>, S
 /// Applies the guardian's renewals to the kill timer until the guardian exits.
 fn hold(mut kill_timer: KillTimer, guardian: &OwnedFd, first: i32) {
     // Close the run's pipes, so that their reader does not wait for this process.
-    super::redirect_stdio_to_null().ok();
+    crate::files::redirect_stdio_to_null().ok();
     while let Ok(Some(packet)) = wire::receive_packet(guardian, true) {
         if let Some(Order::Renew(until)) = Order::decode(&packet) {
             kill_timer.renew(until);
@@ -69,7 +69,7 @@ fn hold(mut kill_timer: KillTimer, guardian: &OwnedFd, first: i32) {
 /// Mounts a `/proc` for this namespace, and makes PIDs continue from `number`.
 ///
 /// If PIDs restarted in each run, a stale PID file would match a process of the next run.
-pub(super) fn mount_proc(number: u32) -> Result<(), String> {
+pub(crate) fn mount_proc(number: u32) -> Result<(), String> {
     unshare(CloneFlags::CLONE_NEWNS).map_err(|error| unshare_error("mount namespace", error))?;
     // Keep the new mount from propagating to the host.
     mount_change("/proc", MountPropagationFlags::PRIVATE)
@@ -85,19 +85,19 @@ pub(super) fn mount_proc(number: u32) -> Result<(), String> {
 
 /// The host's mount namespace. The guardian returns to it after a run, so that the next run sees the host's
 /// current mounts and none of the previous run's.
-pub(super) struct Mounts {
+pub(crate) struct Mounts {
     namespace: File,
     /// The worker's root directory, which differs from the namespace's under `chroot`.
     root: File,
 }
 
 impl Mounts {
-    pub(super) fn of_this_process() -> Option<Self> {
+    pub(crate) fn of_this_process() -> Option<Self> {
         Some(Self { namespace: File::open("/proc/self/ns/mnt").ok()?, root: File::open("/").ok()? })
     }
 
     /// Returns to the saved namespace and root. Returns false if that is not permitted.
-    pub(super) fn restore(&self) -> bool {
+    pub(crate) fn restore(&self) -> bool {
         setns(&self.namespace, CloneFlags::CLONE_NEWNS).is_ok()
             && fchdir(&self.root).and_then(|()| chroot(".")).is_ok()
     }
@@ -108,7 +108,7 @@ fn unshare_error(what: &str, error: nix::Error) -> String {
 }
 
 /// Kills all other processes in this namespace atomically, so that none can fork in between.
-pub(super) fn kill_all() {
+pub(crate) fn kill_all() {
     // Outside the namespace, `kill(-1)` would hit every process on the host.
     if std::process::id() == 1 {
         kill(nix::unistd::Pid::from_raw(-1), NixSignal::SIGKILL).ok();

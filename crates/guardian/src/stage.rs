@@ -1,10 +1,9 @@
 //! The guardian's forked child, which applies the job's confinement and then executes its program.
 
-use std::fs;
-use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
+use std::{fs, io};
 
 use fork::{Fork, fork};
 use nix::sys::signal::SigSet;
@@ -15,9 +14,8 @@ use rustix::process::{
 };
 use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_uid};
 
-use super::launch::{Launch, Limits};
-use super::wire::{self, Report};
-use crate::host::account::Account;
+use crate::launch::{Account, Launch, Limits};
+use crate::wire::{self, Report};
 
 /// The CPU seconds between the first SIGXCPU and SIGKILL.
 const CPU_GRACE_SECONDS: u64 = 1;
@@ -27,7 +25,7 @@ const OOM_SCORE: &str = "1000";
 
 /// Forks the job's process into its own process group. The returned socket delivers the reason if the start
 /// fails, and closes without a message once `exec` succeeds.
-pub(super) fn spawn(launch: &Launch) -> io::Result<(OwnedFd, Pid)> {
+pub(crate) fn spawn(launch: &Launch) -> io::Result<(OwnedFd, Pid)> {
     let (ours, theirs) = wire::pair()?;
     let guardian = getpid();
     let Fork::Parent(number) = fork()? else {
@@ -41,7 +39,7 @@ pub(super) fn spawn(launch: &Launch) -> io::Result<(OwnedFd, Pid)> {
     // The child makes the same call, so the group can be killed from here on regardless of which runs first.
     setpgid(Some(pid), Some(pid)).ok();
     // Close the run's pipes, so that their reader does not wait for the guardian.
-    super::redirect_stdio_to_null()?;
+    crate::files::redirect_stdio_to_null()?;
     Ok((ours, pid))
 }
 

@@ -1,38 +1,37 @@
 //! The cgroup of one run, which has a directory in each hierarchy that the worker uses.
 
-use std::fs;
-use std::io;
 use std::path::PathBuf;
+use std::{fs, io};
 
 use rustix::process::{Pid, Signal, kill_process};
 
 /// The description of a run's cgroup, from which its guardian creates it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Group {
+pub struct Group {
     /// The cgroups of the guardian.
-    pub(crate) guardian_dirs: Vec<PathBuf>,
+    pub guardian_dirs: Vec<PathBuf>,
     /// The cgroups of the run's processes.
-    pub(crate) members: Vec<Member>,
+    pub members: Vec<Member>,
     /// The control files to write, with their values.
-    pub(crate) settings: Vec<(PathBuf, String)>,
+    pub settings: Vec<(PathBuf, String)>,
 }
 
 /// The directory of one run in one hierarchy.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Member {
-    pub(crate) dir: PathBuf,
+pub struct Member {
+    pub dir: PathBuf,
     /// Whether the hierarchy is cgroup v2.
-    pub(crate) is_unified: bool,
+    pub is_unified: bool,
 }
 
 impl Group {
-    pub(super) fn add(&mut self, member: Member) {
+    pub fn add(&mut self, member: Member) {
         if !self.members.contains(&member) {
             self.members.push(member);
         }
     }
 
-    pub(super) fn limit_memory(&mut self, member: Member, bytes: u64) {
+    pub fn limit_memory(&mut self, member: Member, bytes: u64) {
         let mut set = |file: &str, value: &str| {
             self.settings.push((member.dir.join(file), value.to_owned()));
         };
@@ -49,13 +48,13 @@ impl Group {
         self.add(member);
     }
 
-    pub(super) fn limit_pids(&mut self, member: Member, count: u64) {
+    pub fn limit_pids(&mut self, member: Member, count: u64) {
         self.settings.push((member.dir.join("pids.max"), count.to_string()));
         self.add(member);
     }
 
     /// Creates the cgroup, and moves this process to the guardians' cgroup.
-    pub(crate) fn create(&self) -> io::Result<()> {
+    pub fn create(&self) -> io::Result<()> {
         for guardian_dir in &self.guardian_dirs {
             // An empty cgroup may have been removed in the meantime.
             fs::create_dir_all(guardian_dir)?;
@@ -74,12 +73,12 @@ impl Group {
     }
 
     /// Moves this process into the run's cgroup.
-    pub(crate) fn join(&self) -> io::Result<()> {
+    pub fn join(&self) -> io::Result<()> {
         self.members.iter().try_for_each(|member| fs::write(member.dir.join("cgroup.procs"), "0"))
     }
 
     /// Kills all processes in the cgroup, as far as its hierarchies support that.
-    pub(crate) fn kill(&self) {
+    pub fn kill(&self) {
         let unified = self.members.iter().find(|member| member.is_unified);
         // Not every kernel has all of these files.
         let is_killed =
@@ -106,7 +105,7 @@ impl Group {
     }
 
     /// Returns whether the OOM killer has killed a process in the cgroup.
-    pub(crate) fn has_memory_kills(&self) -> bool {
+    pub fn has_memory_kills(&self) -> bool {
         self.members.iter().any(|member| {
             let file = if member.is_unified { "memory.events" } else { "memory.oom_control" };
             let text = fs::read_to_string(member.dir.join(file)).unwrap_or_default();
@@ -115,12 +114,12 @@ impl Group {
     }
 
     /// Counts the processes in the cgroup.
-    pub(crate) fn processes(&self) -> usize {
+    pub fn processes(&self) -> usize {
         self.members.iter().map(|member| member.pids().len()).max().unwrap_or_default()
     }
 
     /// Removes the cgroup, and returns whether it is gone.
-    pub(crate) fn remove(&self) -> bool {
+    pub fn remove(&self) -> bool {
         let is_removed =
             |member: &Member| fs::remove_dir(&member.dir).is_ok() || !member.dir.exists();
         self.members.iter().filter(|member| !is_removed(member)).count() == 0

@@ -9,14 +9,14 @@ use std::{fs, io};
 
 use rustix::process::{Pid, Signal, getpid};
 
-use crate::host::proc::{self, Stat};
 use crate::limits::{DESCENDANTS_NAMED_MAX, STOP_PASSES_MAX};
+use crate::proc::{self, Stat};
 
 /// Kills all descendants of this process.
 ///
 /// Sends SIGSTOP first, repeating until none is running. A stopped process cannot fork, and unlike a killed
 /// one it does not free a PID that another process could use to fork.
-pub(super) fn kill_descendants() -> io::Result<()> {
+pub(crate) fn kill_descendants() -> io::Result<()> {
     let me = getpid();
     for _ in 0..STOP_PASSES_MAX {
         let running = live_descendants(me)?.into_iter().filter(|process| !process.is_stopped);
@@ -31,7 +31,7 @@ pub(super) fn kill_descendants() -> io::Result<()> {
 }
 
 /// Lists the first few descendants by name and PID.
-pub(super) fn names() -> String {
+pub(crate) fn names() -> String {
     let rest = live_descendants(getpid()).unwrap_or_default();
     let shown = rest.iter().take(DESCENDANTS_NAMED_MAX).filter_map(|process| {
         let name = proc::name(process.pid)?;
@@ -46,7 +46,7 @@ pub(super) fn names() -> String {
 
 /// Returns whether the warm process, identified by its open socket, is the run's only process. Its ancestors,
 /// such as a waiting shell, do not count.
-pub(super) fn is_alone(socket_inode: u64) -> bool {
+pub(crate) fn is_alone(socket_inode: u64) -> bool {
     let all = live_descendants(getpid()).unwrap_or_default();
     let mut last = all.iter().filter(|one| all.iter().all(|other| other.parent != one.number()));
     let (Some(last), None) = (last.next(), last.next()) else { return false };
@@ -59,7 +59,7 @@ pub(super) fn is_alone(socket_inode: u64) -> bool {
 }
 
 /// Sends a signal to all descendants of this process.
-pub(super) fn signal_descendants(signal: Signal) {
+pub(crate) fn signal_descendants(signal: Signal) {
     for process in live_descendants(getpid()).unwrap_or_default() {
         proc::signal(&process, signal);
     }

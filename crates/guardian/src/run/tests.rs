@@ -1,11 +1,11 @@
 //! Tests of a guardian's checks before it starts a run.
 
-use super::*;
-use kill_timer::KillTimer;
-use launch::{Launch, Limits};
 use nix::sys::signal::SigSet;
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use rustix::time::{TimerfdClockId, TimerfdFlags, timerfd_create};
+
+use super::*;
+use crate::kill_timer::KillTimer;
 
 /// Returns a prepared guardian, the worker's socket, and the socket of the parent that holds the kill timer.
 fn guardian(until: Boottime) -> (GuardedRun, OwnedFd, OwnedFd) {
@@ -18,20 +18,7 @@ fn guardian(until: Boottime) -> (GuardedRun, OwnedFd, OwnedFd) {
         timer: timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC).unwrap(),
         signals: SignalFd::with_flags(&SigSet::empty(), flags).unwrap(),
     };
-    let launch = Launch {
-        until,
-        name: String::new(),
-        program: "/bin/true".into(),
-        arguments: Vec::new(),
-        environment: [].into(),
-        working_dir: "/".into(),
-        account: None,
-        limits: Limits::default(),
-        cgroup: crate::host::cgroup::Group::default(),
-        has_own_pids: true,
-        last_pid: 0,
-        container: None,
-    };
+    let launch = Launch { until, has_own_pids: true, ..Launch::default() };
     (GuardedRun::new(control, launch, until, prepared), worker, outside)
 }
 

@@ -9,16 +9,16 @@ use crate::limits::{ENGINE_QUICK_BYTES_MAX, ENGINE_QUICK_TIMEOUT};
 
 /// The container of one run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ContainerRef {
+pub struct ContainerRef {
     /// The engine's socket.
-    pub(crate) socket: PathBuf,
+    pub socket: PathBuf,
     /// Derived from the job and lease IDs, so that no lookup is needed.
-    pub(crate) name: String,
+    pub name: String,
 }
 
 impl ContainerRef {
     /// Kills and removes the container. After that, not even a worker that wakes up late can start it.
-    pub(crate) fn remove(&self) -> io::Result<()> {
+    pub fn remove(&self) -> io::Result<()> {
         let Self { socket, name } = self;
         // Kill first, because Podman's removal has a grace period.
         send_request(socket, &format!("POST /containers/{name}/kill"))?;
@@ -30,7 +30,7 @@ impl ContainerRef {
 }
 
 /// Sends a request, given as method and path, and returns the response's status and body.
-pub(crate) fn send_request(socket: &Path, request: &str) -> io::Result<(u16, String)> {
+pub fn send_request(socket: &Path, request: &str) -> io::Result<(u16, String)> {
     let mut stream = UnixStream::connect(socket)?;
     stream.set_read_timeout(Some(ENGINE_QUICK_TIMEOUT))?;
     let head = format!("{request} HTTP/1.0\r\nHost: engine\r\nContent-Length: 0\r\n\r\n");

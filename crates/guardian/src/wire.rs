@@ -1,6 +1,6 @@
 //! The protocol between a worker and a guardian: packets over a socket pair.
 //!
-//! Both are from the same build (`program`), so packets have no version.
+//! Both are from the same build (`protocol`), so packets have no version.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -14,12 +14,12 @@ use rustix::net::{
 };
 use rustix::process::Pid;
 
-use crate::host::clock::Boottime;
+use crate::clock::Boottime;
 use crate::limits::PACKET_BYTES_MAX;
 
 /// A message from the worker to a guardian.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Order {
+pub enum Order {
     /// The next chunk of the encoded launch.
     Launch(Vec<u8>),
     /// The launch is complete. The packet carries the run's stdout, stderr and optional stdin.
@@ -40,7 +40,7 @@ pub(crate) enum Order {
 
 /// A message from a guardian to the worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Report {
+pub enum Report {
     /// The job's program has started. Holds its PID, unless it is in its own namespace.
     Started(Option<Pid>),
     /// The program could not start, for this reason.
@@ -66,40 +66,40 @@ const FILES_BYTES: usize = rustix::cmsg_space!(ScmRights(3));
 
 /// The exit status of a run's first process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct End {
-    pub(crate) how: Ended,
+pub struct End {
+    pub how: Ended,
     /// Whether the process had been signaled at the worker's request.
-    pub(crate) is_by_order: bool,
+    pub is_by_order: bool,
     /// Whether the guardian killed it because the lease expired.
-    pub(crate) is_lapsed: bool,
+    pub is_lapsed: bool,
 }
 
 /// How a process ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ended {
+pub enum Ended {
     Code(i32),
     Signal(i32),
 }
 
 /// Creates a connected, close-on-exec socket pair.
-pub(crate) fn pair() -> io::Result<(OwnedFd, OwnedFd)> {
+pub fn pair() -> io::Result<(OwnedFd, OwnedFd)> {
     Ok(socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?)
 }
 
 /// Sends one packet atomically. Blocks on a full socket only if `blocking`.
-pub(crate) fn send_packet(socket: impl AsFd, packet: &[u8], blocking: bool) -> io::Result<()> {
+pub fn send_packet(socket: impl AsFd, packet: &[u8], blocking: bool) -> io::Result<()> {
     let wait = if blocking { SendFlags::empty() } else { SendFlags::DONTWAIT };
     retry_on_intr(|| send(&socket, packet, SendFlags::NOSIGNAL | wait))?;
     Ok(())
 }
 
 /// Receives one packet, or `None` if the peer has closed. Blocks only if `blocking`.
-pub(crate) fn receive_packet(socket: impl AsFd, blocking: bool) -> io::Result<Option<Vec<u8>>> {
+pub fn receive_packet(socket: impl AsFd, blocking: bool) -> io::Result<Option<Vec<u8>>> {
     receive_with_files(socket, blocking, &mut Vec::new())
 }
 
 /// Receives one packet, and appends its descriptors to `files`.
-pub(super) fn receive_with_files(
+pub(crate) fn receive_with_files(
     socket: impl AsFd,
     blocking: bool,
     files: &mut Vec<OwnedFd>,
@@ -135,7 +135,7 @@ pub(super) fn receive_with_files(
 }
 
 /// Sends an encoded launch, and then `Start` with the run's standard streams.
-pub(crate) fn launch(socket: impl AsFd, launch: &[u8], files: &[OwnedFd]) -> io::Result<()> {
+pub fn launch(socket: impl AsFd, launch: &[u8], files: &[OwnedFd]) -> io::Result<()> {
     for part in launch.chunks(PACKET_BYTES_MAX - 1) {
         send_packet(&socket, &Order::Launch(part.to_vec()).encode(), true)?;
     }
@@ -150,7 +150,7 @@ pub(crate) fn launch(socket: impl AsFd, launch: &[u8], files: &[OwnedFd]) -> io:
 }
 
 impl Order {
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         match self {
             Self::Launch(part) => [b"L", part.as_slice()].concat(),
             Self::Start => b"S".to_vec(),
@@ -166,7 +166,7 @@ impl Order {
         }
     }
 
-    pub(crate) fn decode(packet: &[u8]) -> Option<Self> {
+    pub fn decode(packet: &[u8]) -> Option<Self> {
         let (kind, rest) = packet.split_first()?;
         match kind {
             b'L' => Some(Self::Launch(rest.to_vec())),
@@ -190,7 +190,7 @@ impl Order {
 }
 
 impl Report {
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         match self {
             Self::Started(pid) => [b"P".as_slice(), &Pid::as_raw(*pid).to_le_bytes()].concat(),
             Self::Failed(reason) => [b"F", reason.as_bytes()].concat(),
@@ -211,7 +211,7 @@ impl Report {
         }
     }
 
-    pub(crate) fn decode(packet: &[u8]) -> Option<Self> {
+    pub fn decode(packet: &[u8]) -> Option<Self> {
         let (kind, rest) = packet.split_first()?;
         match kind {
             b'P' => Some(Self::Started(Pid::from_raw(i32::from_le_bytes(rest.try_into().ok()?)))),

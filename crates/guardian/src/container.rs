@@ -14,15 +14,15 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
-use super::begin::Prepared;
-use super::engine::ContainerRef;
-use super::wire::{self, End, Ended, Order, Report};
-use crate::host::clock::Boottime;
-use crate::host::proc;
+use crate::begin::Prepared;
+use crate::clock::Boottime;
+use crate::engine::ContainerRef;
 use crate::limits::ENGINE_PAUSE;
+use crate::proc;
+use crate::wire::{self, End, Ended, Order, Report};
 
 /// Guards the container, and returns when it is removed or at least dead.
-pub(super) fn guard(
+pub(crate) fn guard(
     control: &OwnedFd,
     container: &ContainerRef,
     mut until: Boottime,

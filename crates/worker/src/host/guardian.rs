@@ -1,6 +1,6 @@
 //! Finds and probes the guardian executable.
 //!
-//! Any program that calls [`role`](super::role) first can be a guardian. The main executable works, but it is
+//! Any program that calls [`role`](stint_guardian::role) first can be a guardian. The main executable works, but it is
 //! large: the pages that a guardian touches, plus the kernel's fault-around, take several megabytes per run,
 //! and it loads slowly. So a small dedicated executable is installed next to it.
 
@@ -13,11 +13,8 @@ use std::process::{Child, Command, Stdio};
 
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::process::{Pid, Resource, getppid, getrlimit};
-
-use super::GUARDIAN;
-use super::memory::NOT_LOCKED;
-use super::wire::{self, Report};
-use crate::limits::LAUNCH_TIMEOUT;
+use stint_guardian::wire::{self, Report};
+use stint_guardian::{GUARDIAN, LAUNCH_TIMEOUT, NOT_LOCKED, protocol_hash};
 
 /// The small executable is named like the main one, plus this suffix.
 const SUFFIX: &str = "-guardian";
@@ -25,30 +22,8 @@ const SUFFIX: &str = "-guardian";
 /// The running executable, even if its file has been replaced.
 const THIS: &str = "/proc/self/exe";
 
-/// A hash of the sources that define the guardian protocol. Builds with the same hash are compatible.
-const PROTOCOL_HASH: u64 = hash(include_bytes!("wire.rs"), hash(include_bytes!("launch.rs"), SEED));
-
 /// The initial PID namespace, which has the same inode on every host.
 const INITIAL_PID_NAMESPACE: &str = "pid:[4026531836]";
-
-const SEED: u64 = 0xcbf2_9ce4_8422_2325;
-
-/// Computes FNV-1a, which is enough to detect accidental mismatches.
-const fn hash(text: &[u8], mut hash: u64) -> u64 {
-    let mut rest = text;
-    while let [byte, tail @ ..] = rest {
-        #[expect(clippy::as_conversions, reason = "`u64::from` is not const; a byte fits")]
-        let byte = *byte as u64;
-        hash = (hash ^ byte).wrapping_mul(0x0100_0000_01b3);
-        rest = tail;
-    }
-    hash
-}
-
-/// Returns the protocol hash as the worker passes it to a guardian.
-pub(super) fn protocol_hash() -> String {
-    format!("{PROTOCOL_HASH:016x}")
-}
 
 /// The guardian executable.
 #[derive(Debug)]
@@ -195,13 +170,5 @@ mod tests {
             let error = Program::open(Path::new(path)).unwrap_err().to_string();
             assert!(error.contains(why), "{path}: {error}");
         }
-    }
-
-    #[test]
-    fn the_protocol_hash_is_fnv_1a() {
-        assert_ne!(hash(b"a", SEED), hash(b"b", SEED));
-        // The reference test vector of FNV-1a.
-        assert_eq!(hash(b"foobar", SEED), 0x8594_4171_f739_67e8);
-        assert_eq!(protocol_hash().len(), 16);
     }
 }

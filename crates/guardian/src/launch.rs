@@ -5,140 +5,57 @@ use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 
-use stint_core::LeaseId;
-use stint_declare::Confinement;
-
-use crate::guardian::engine::ContainerRef;
-use crate::guardian::program::Program;
-use crate::host::account::Account;
-use crate::host::cgroup::{Cgroups, Group, Member, MissingControllers};
-use crate::host::clock::Boottime;
-use crate::host::proc;
-use crate::run::invocation::Invocation;
-
-/// Headroom in a run's `RLIMIT_NPROC` for threads that the worker starts, since both may run as the same
-/// user.
-const WORKER_THREADS_RESERVE: u64 = 64;
+use crate::cgroup::{Group, Member};
+use crate::clock::Boottime;
+use crate::engine::ContainerRef;
 
 /// A fully resolved process specification.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Launch {
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Launch {
     /// The lease deadline. It stays in the past until the guardian is subscribed to a lease.
-    pub(crate) until: Boottime,
-    pub(crate) name: String,
-    pub(crate) program: PathBuf,
-    pub(crate) arguments: Vec<String>,
-    pub(crate) environment: BTreeMap<String, String>,
-    pub(crate) working_dir: PathBuf,
+    pub until: Boottime,
+    pub name: String,
+    pub program: PathBuf,
+    pub arguments: Vec<String>,
+    pub environment: BTreeMap<String, String>,
+    pub working_dir: PathBuf,
     /// The account to switch to. `None` keeps the worker's user.
-    pub(crate) account: Option<Account>,
-    pub(crate) limits: Limits,
-    pub(crate) cgroup: Group,
+    pub account: Option<Account>,
+    pub limits: Limits,
+    pub cgroup: Group,
     /// Whether the run gets a PID namespace.
-    pub(crate) has_own_pids: bool,
+    pub has_own_pids: bool,
     /// PIDs in the namespace continue from this one.
-    pub(crate) last_pid: u32,
+    pub last_pid: u32,
     /// If set, the guardian starts no process and guards this container.
-    pub(crate) container: Option<ContainerRef>,
+    pub container: Option<ContainerRef>,
+}
+
+/// The user and groups that a process switches to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Account {
+    pub uid: u32,
+    pub gid: u32,
+    /// The IDs of all of the user's groups.
+    pub groups: Vec<u32>,
+    /// The user and group as configured, for messages.
+    pub label: String,
 }
 
 /// The limits that the forked child sets before it executes the job's program.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Limits {
-    pub(crate) umask: Option<u64>,
+pub struct Limits {
+    pub umask: Option<u64>,
     /// The nice value plus 20, from 0 (highest priority) to 39.
-    pub(crate) nice: Option<u64>,
-    pub(crate) address_space: Option<u64>,
-    pub(crate) processes: Option<u64>,
-    pub(crate) cpu_seconds: Option<u64>,
-    pub(crate) open_files: Option<u64>,
-}
-
-impl Limits {
-    /// Returns the limits of `confinement` that no cgroup enforces.
-    fn new(confinement: &Confinement, missing_controllers: MissingControllers) -> Self {
-        let Confinement { umask, nice, memory_bytes, pids, cpu_time, open_files, .. } =
-            *confinement;
-        Self {
-            umask: umask.map(u64::from),
-            nice: nice.map(|nice| u64::try_from(nice.clamp(-20, 19) + 20).unwrap_or_default()),
-            address_space: memory_bytes.filter(|_| missing_controllers.memory),
-            processes: pids.filter(|_| missing_controllers.pids),
-            // `RLIMIT_CPU` is in whole seconds.
-            cpu_seconds: cpu_time
-                .map(|time| time.as_millis().div_ceil(1_000))
-                .map(|seconds| u64::try_from(seconds).unwrap_or(u64::MAX).max(1)),
-            open_files,
-        }
-    }
-}
-
-/// Counts the user's threads outside the run, which `RLIMIT_NPROC` also includes.
-fn threads_beside_run(account: Option<&Account>) -> u64 {
-    match account {
-        Some(account) => proc::threads_of(account.uid),
-        None => proc::threads_of(rustix::process::getuid().as_raw()) + WORKER_THREADS_RESERVE,
-    }
+    pub nice: Option<u64>,
+    pub address_space: Option<u64>,
+    pub processes: Option<u64>,
+    pub cpu_seconds: Option<u64>,
+    pub open_files: Option<u64>,
 }
 
 impl Launch {
-    /// Builds the launch of a run. Fails if it requires a PID namespace that guardians cannot create.
-    pub(crate) fn new(
-        invocation: Invocation,
-        lease: LeaseId,
-        cgroups: &Cgroups,
-        guardian: &Program,
-    ) -> Result<Self, String> {
-        let Invocation { name, program, arguments, environment, working_dir, account, confinement } =
-            invocation;
-        let mut limits = Limits::new(&confinement, cgroups.missing_controllers(&confinement));
-        limits.processes = limits
-            .processes
-            .map(|count| count.saturating_add(threads_beside_run(account.as_ref())));
-        let cgroup = cgroups.group(lease, &confinement);
-        let has_own_pids = match (confinement.private_pids, guardian.pid_namespace_error()) {
-            (Some(true), Some(why)) => {
-                return Err(format!("cannot start \"{name}\" with private_pids: cannot {why}"));
-            }
-            (wanted, missing_controllers) => {
-                wanted.unwrap_or(true) && missing_controllers.is_none()
-            }
-        };
-        Ok(Self {
-            until: Boottime::now(),
-            name,
-            program,
-            arguments,
-            environment,
-            working_dir,
-            account,
-            limits,
-            cgroup,
-            has_own_pids,
-            last_pid: if has_own_pids { proc::last_pid() } else { 0 },
-            container: None,
-        })
-    }
-
-    /// Builds the launch for the guardian of a container.
-    pub(crate) fn of_container(container: ContainerRef, cgroups: &Cgroups) -> Self {
-        Self {
-            until: Boottime::now(),
-            name: String::new(),
-            program: PathBuf::new(),
-            arguments: Vec::new(),
-            environment: BTreeMap::new(),
-            working_dir: PathBuf::new(),
-            account: None,
-            limits: Limits::default(),
-            cgroup: cgroups.for_guardian(),
-            has_own_pids: false,
-            last_pid: 0,
-            container: Some(container),
-        }
-    }
-
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         let Self {
             until,
             name,
@@ -192,7 +109,7 @@ impl Launch {
     }
 
     /// Returns `None` unless `bytes` came from [`Launch::encode`].
-    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
         let from = &mut Reader(bytes);
         let launch = Self {
             until: Boottime::from_nanoseconds(from.number()?),
@@ -201,23 +118,21 @@ impl Launch {
             arguments: from.list(Reader::text)?,
             environment: from.list(|from| Some((from.text()?, from.text()?)))?,
             working_dir: from.path()?,
-            account: from
-                .list::<_, Vec<_>>(|from| {
-                    Some(Account {
-                        uid: from.small()?,
-                        gid: from.small()?,
-                        groups: from.list(Reader::small)?,
-                        label: from.text()?,
-                    })
-                })?
-                .pop(),
+            account: from.option(|from| {
+                Some(Account {
+                    uid: from.small()?,
+                    gid: from.small()?,
+                    groups: from.list(Reader::small)?,
+                    label: from.text()?,
+                })
+            })?,
             limits: Limits {
-                umask: from.list::<_, Vec<_>>(Reader::number)?.pop(),
-                nice: from.list::<_, Vec<_>>(Reader::number)?.pop(),
-                address_space: from.list::<_, Vec<_>>(Reader::number)?.pop(),
-                processes: from.list::<_, Vec<_>>(Reader::number)?.pop(),
-                cpu_seconds: from.list::<_, Vec<_>>(Reader::number)?.pop(),
-                open_files: from.list::<_, Vec<_>>(Reader::number)?.pop(),
+                umask: from.option(Reader::number)?,
+                nice: from.option(Reader::number)?,
+                address_space: from.option(Reader::number)?,
+                processes: from.option(Reader::number)?,
+                cpu_seconds: from.option(Reader::number)?,
+                open_files: from.option(Reader::number)?,
             },
             cgroup: Group {
                 guardian_dirs: from.list(Reader::path)?,
@@ -229,10 +144,7 @@ impl Launch {
             has_own_pids: from.number()? == 1,
             last_pid: from.small()?,
             container: from
-                .list::<_, Vec<_>>(|from| {
-                    Some(ContainerRef { socket: from.path()?, name: from.text()? })
-                })?
-                .pop(),
+                .option(|from| Some(ContainerRef { socket: from.path()?, name: from.text()? }))?,
         };
         from.0.is_empty().then_some(launch)
     }
@@ -296,6 +208,11 @@ impl Reader<'_> {
 
     fn path(&mut self) -> Option<PathBuf> {
         self.bytes().map(|bytes| PathBuf::from(OsString::from_vec(bytes)))
+    }
+
+    #[expect(clippy::option_option, reason = "the outer option reports invalid input")]
+    fn option<T>(&mut self, take: impl FnMut(&mut Self) -> Option<T>) -> Option<Option<T>> {
+        Some(self.list::<T, Vec<T>>(take)?.pop())
     }
 
     fn list<T, L: FromIterator<T>>(

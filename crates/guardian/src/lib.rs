@@ -1,0 +1,112 @@
+//! The guardian: a small process per run that kills the run when the worker's lease expires.
+//!
+//! A worker can be killed, stopped or frozen, and its jobs must still end before another worker starts them.
+//! So a guardian sits between the worker and each job. It keeps the lease deadline on the boot-time clock and
+//! receives renewals from the worker. It kills the run at the deadline, when the worker dies, or on the
+//! worker's order.
+//!
+//! Where permitted, the guardian is PID 1 of a PID namespace, so the kernel kills the run when the guardian
+//! dies (`pids`). Elsewhere it is the run's subreaper and finds every descendant (`descendants`). If the
+//! guardian itself is stopped, a kernel timer enforces the deadline (`kill_timer`). Containers need another
+//! approach (`container`).
+//!
+//! The guardian is a small executable and does not handle the run's output. It forks to execute
+//! the job's program (`stage`). Starting it costs more than a short job, so it is reused after a run that
+//! ended on its own.
+//!
+//! A hung disk may be why the lease was lost, so it must not delay the kill. The guardian therefore never
+//! logs and makes no blocking call before the kill. Without a PID namespace the kill timer cannot kill the
+//! run, so the guardian also locks itself in memory (`memory`).
+//!
+//! Start at [`main`], then read `run`. The public types are those that the worker shares with it.
+
+mod begin;
+pub mod cgroup;
+mod clock;
+mod container;
+mod descendants;
+pub mod engine;
+mod files;
+mod kill_timer;
+mod launch;
+mod limits;
+mod memory;
+mod pids;
+pub mod proc;
+mod protocol;
+mod run;
+mod stage;
+pub mod wire;
+
+use std::process::ExitCode;
+
+pub use clock::Boottime;
+pub use launch::{Account, Launch, Limits};
+pub use limits::{ENGINE_QUICK_BYTES_MAX, ENGINE_QUICK_TIMEOUT, LAUNCH_TIMEOUT};
+pub use memory::NOT_LOCKED;
+pub use protocol::protocol_hash;
+use wire::Report;
+
+/// The `argv[0]` of a guardian. It differs from the replica's name, so killing replicas by name spares
+/// guardians.
+pub const GUARDIAN: &str = "run-guardian";
+
+/// Runs the guardian if a worker started this process as one. Call it first in `main`, so that guardians stay
+/// small and start quickly.
+pub fn role() -> Option<ExitCode> {
+    run_if_guardian(false)
+}
+
+/// Runs the guardian if `argv[0]` asks for it. `is_small` is true in the dedicated executable.
+fn run_if_guardian(is_small: bool) -> Option<ExitCode> {
+    (std::env::args_os().next()? == GUARDIAN).then(|| guard(is_small))
+}
+
+/// The `main` function of the dedicated guardian executable.
+pub fn main() -> ExitCode {
+    run_if_guardian(true).unwrap_or_else(usage)
+}
+
+fn usage() -> ExitCode {
+    let text = b"this program is started by stint workers; do not run it directly\n";
+    rustix::io::write(rustix::stdio::stderr(), text).ok();
+    ExitCode::from(64)
+}
+
+fn guard(is_small: bool) -> ExitCode {
+    let Ok(control) = files::control() else { return usage() };
+    if std::env::args_os().nth(1).is_none_or(|hash| hash != *protocol_hash()) {
+        let reason = "the guardian and the worker are from different builds".to_owned();
+        wire::send_packet(&control, &Report::Failed(reason).encode(), false).ok();
+        return ExitCode::from(65);
+    }
+    // The guardian was executed as `/proc/self/fd/N`, so its process name would otherwise be a number.
+    rustix::thread::set_name(c"run-guardian").ok();
+    let closed = files::close_all_except(&control)
+        .map_err(|error| format!("the guardian cannot close inherited files: {error}"));
+    let reason = match closed.and_then(|()| begin::receive_launch(&control, None)) {
+        Ok(None) => return begin::probe(&control, is_small),
+        Ok(Some((launch, until))) => match begin::prepare(&launch, until) {
+            Ok(Some(prepared)) => {
+                // The main executable is too large to lock. With a PID namespace no lock is needed, because
+                // the kill timer works even if the guardian is paged out.
+                if is_small && !launch.has_own_pids {
+                    memory::lock();
+                }
+                match &launch.container {
+                    Some(named) => container::guard(&control, named, until, prepared),
+                    None => run::guard(control, launch, until, prepared),
+                }
+                return ExitCode::SUCCESS;
+            }
+            Ok(None) => return ExitCode::SUCCESS,
+            Err(reason) => {
+                launch.cgroup.remove();
+                format!("the guardian cannot {reason}")
+            }
+        },
+        Err(reason) => reason,
+    };
+    wire::send_packet(&control, &Report::Failed(reason).encode(), false).ok();
+    ExitCode::FAILURE
+}
