@@ -1,12 +1,20 @@
 //! Compiles /proto with protox, so that no system protoc is needed.
 
+#[path = "src/descriptor.rs"]
+mod descriptor;
 #[path = "build/json.rs"]
 mod json;
-#[path = "src/presence.rs"]
-mod presence;
+#[path = "build/schema.rs"]
+mod schema;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+
+/// The package of the public API.
+const PACKAGE: &str = "stint.v0";
+
+/// The file that only the `(rule)` option needs.
+const OPTIONS_FILE: &str = "google/protobuf/descriptor.proto";
 
 /// The prefix of lines that only `next-level` builds compile.
 const NEXT_LEVEL: &str = "//next-level: ";
@@ -36,12 +44,22 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     if std::env::var_os("CARGO_FEATURE_NEXT_LEVEL").is_some() {
         root = with_next_level(&root, &out, &files)?;
     }
-    let descriptors = protox::compile(files, [root])?;
+    let mut compiler = protox::Compiler::new([root])?;
+    compiler.include_source_info(true).include_imports(true).open_files(files)?;
+    let pool = compiler.descriptor_pool();
+    fs::write(out.join("schema.rs"), schema::generate(&pool))?;
+    // These descriptors cannot hold the values of custom options, so drop the definition too.
+    let mut descriptors = compiler.file_descriptor_set();
+    descriptors.file.retain(|file| file.name() != OPTIONS_FILE);
+    for file in &mut descriptors.file {
+        file.dependency.retain(|name| name != OPTIONS_FILE);
+        file.extension.clear();
+    }
     // Reflection exposes only the public packages.
     let mut public = descriptors.clone();
-    public.file.retain(|file| matches!(file.package(), "stint.v0" | "google.protobuf"));
+    public.file.retain(|file| matches!(file.package(), PACKAGE | "google.protobuf"));
     fs::write(out.join("public.bin"), prost::Message::encode_to_vec(&public))?;
-    json::derive_serialize(tonic_prost_build::configure(), &descriptors)
+    json::derive_serialize(tonic_prost_build::configure(), &descriptors, &pool)
         .codec_path("crate::codec::Codec")
         .btree_map(".")
         .bytes(".stint.log.v1.Entry.proposal")

@@ -1,5 +1,6 @@
 """Generates `stint.v0` from the repository's proto/ whenever the package is built."""
 
+import re
 import shutil
 import tempfile
 from importlib import resources
@@ -19,6 +20,7 @@ class Generate(BuildHookInterface):  # type: ignore[type-arg]
         package = root / "src/stint/v0"
         shutil.rmtree(package, ignore_errors=True)
         files = compile_protos((root / "../../proto").resolve(), root / "src")
+        fix_stub(package / "jobs_pb2.pyi")
         (package / "__init__.py").write_text(messages(files), encoding="utf-8")
         (package / "rpc.py").write_text(methods(files), encoding="utf-8")
 
@@ -32,6 +34,12 @@ def compile_protos(proto: Path, out: Path) -> list[FileDescriptorProto]:
         if protoc.main(["protoc", *options, *outputs, f"--descriptor_set_out={descriptors}", *sources]):
             raise RuntimeError(f"failed to compile {proto}; build the package from a full checkout of the repository")
         return list(FileDescriptorSet.FromString(descriptors.read_bytes()).file)
+
+
+def fix_stub(path: Path) -> None:
+    """Corrects the type of an extension's number, which protoc declares as a ClassVar outside of any class."""
+    text = re.sub(r"(?m)^(\w+): _ClassVar\[int\]$", r"\1: int", path.read_text(encoding="utf-8"))
+    path.write_text(text, encoding="utf-8")
 
 
 def messages(files: list[FileDescriptorProto]) -> str:

@@ -4,34 +4,6 @@ use std::borrow::Cow;
 
 use stint_core::{AttemptEnd, Job, WaitReason};
 
-/// The names of all attempt outcomes.
-pub(crate) const ENDS: [&str; 7] = [
-    "exited",
-    "signaled",
-    "deadline",
-    "canceled",
-    "could_not_start",
-    "worker_dead",
-    "worker_shutdown",
-];
-
-/// The names of all wait reasons.
-pub(crate) const WAITS: [&str; 13] = [
-    "not_due",
-    "no_worker_offers",
-    "no_worker_has",
-    "capacity_in_use",
-    "draining",
-    "saturated",
-    "paused",
-    "limit",
-    "concurrency_key",
-    "rate",
-    "label",
-    "worker",
-    "soon",
-];
-
 /// Returns the API name of an attempt's outcome.
 pub(crate) const fn name(end: &AttemptEnd) -> &'static str {
     match end {

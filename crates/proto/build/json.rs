@@ -3,14 +3,18 @@
 
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorSet};
+use protox::prost_reflect::DescriptorPool;
 use tonic_prost_build::Builder;
 
-use crate::presence::{MAPS, Presence, type_of};
-
-const PACKAGE: &str = "stint.v0";
+use crate::descriptor::{MAPS, type_of};
+use crate::{PACKAGE, schema};
 
 /// Configures the builder so that response messages implement `Serialize`.
-pub(super) fn derive_serialize(mut builder: Builder, files: &FileDescriptorSet) -> Builder {
+pub(super) fn derive_serialize(
+    mut builder: Builder,
+    files: &FileDescriptorSet,
+    pool: &DescriptorPool,
+) -> Builder {
     let own_files = files.file.iter().filter(|file| file.package() == PACKAGE);
     for message in own_files.flat_map(|file| &file.message_type) {
         let name = message.name();
@@ -24,15 +28,23 @@ pub(super) fn derive_serialize(mut builder: Builder, files: &FileDescriptorSet) 
             builder = builder.type_attribute(&path, "#[serde(transparent)]");
             continue;
         }
+        let resolved = pool.get_message_by_name(&path).expect("the pool has the same files");
         for field in &message.field {
-            let attribute = format!("#[serde({})]", attributes(message, field).join(", "));
+            let rule = resolved.get_field_by_name(field.name()).map(|field| schema::rule(&field));
+            let omit_empty = rule.is_some_and(|rule| rule.has_field_by_name("omit_empty"));
+            let attribute =
+                format!("#[serde({})]", attributes(message, field, omit_empty).join(", "));
             builder = builder.field_attribute(format!("{path}.{}", field.name()), attribute);
         }
     }
     builder
 }
 
-fn attributes(message: &DescriptorProto, field: &FieldDescriptorProto) -> Vec<String> {
+fn attributes(
+    message: &DescriptorProto,
+    field: &FieldDescriptorProto,
+    omit_empty: bool,
+) -> Vec<String> {
     let mut all = vec![format!("rename = \"{}\"", field.json_name())];
     let type_name = type_of(field);
     let is_list = field.label() == Label::Repeated;
@@ -42,8 +54,8 @@ fn attributes(message: &DescriptorProto, field: &FieldDescriptorProto) -> Vec<St
     }
     let is_message = field.r#type() == Type::Message && !is_list;
     // An older server may omit a message field that is normally present. Skip it in that case too.
-    let is_optional = is_message && !MAPS.contains(&type_name);
-    if Presence::of(message, field) == Presence::IfAny || is_optional {
+    let is_optional = (is_message || field.proto3_optional()) && !MAPS.contains(&type_name);
+    if omit_empty || is_optional {
         let is_map = message.nested_type.iter().any(|nested| nested.name() == type_name);
         let is_empty = match field.r#type() {
             _ if is_map => "std::collections::BTreeMap::is_empty",

@@ -8,11 +8,12 @@
 
 mod answer;
 mod codec;
+mod descriptor;
 mod json;
-mod presence;
+pub mod schema;
 
 pub use answer::Answer;
-pub use presence::{MAPS, Presence, type_of};
+pub use descriptor::{MAPS, type_of};
 
 /// The public API, for both gRPC and JSON.
 pub mod v0 {

@@ -135,7 +135,8 @@ fn every_attempt_end_has_a_description() {
             r#""end":"worker_shutdown","reason":"its worker was stopped""#,
         ),
     ] {
-        assert!(reason::ENDS.contains(&reason::name(&end)), "{end:?} is not described");
+        let described = stint_proto::schema::rule("Attempt", "end").unwrap().values;
+        assert!(described.contains(&reason::name(&end)), "{end:?} is not described");
         let mut job = finished();
         for attempt in &mut job.attempts {
             attempt.end = Some((Timestamp::ZERO, end.clone()));

@@ -8,6 +8,7 @@ use prost_types::{
     DescriptorProto, FieldDescriptorProto, FileDescriptorProto, FileDescriptorSet,
     MethodDescriptorProto,
 };
+use stint_proto::schema::{self, Rule};
 use stint_proto::v0;
 
 /// Pairs of messages. An uncommented field of the first inherits the comment of the same field in the second.
@@ -34,6 +35,13 @@ pub(super) struct Message {
     pub(super) comment: String,
     /// The comment of each field, in order.
     comments: Vec<String>,
+}
+
+impl Message {
+    /// Returns the `(rule)` option of one of this message's fields.
+    pub(super) fn rule(&self, field: &FieldDescriptorProto) -> &'static Rule {
+        schema::rule(self.descriptor.name(), field.name()).expect("the tables have every field")
+    }
 }
 
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use prost_types::FieldDescriptorProto;
 use prost_types::field_descriptor_proto::{Label, Type};
 use serde_json::{Map, Value, json};
-use stint_proto::{MAPS, Presence, type_of};
+use stint_proto::{MAPS, type_of};
 
 use super::messages::{Message, Package};
 use super::rules;
@@ -96,12 +96,15 @@ impl<'a> Definitions<'a> {
             if elsewhere.contains(&field.name()) {
                 continue;
             }
+            let rule = message.rule(field);
             let (is_present, may_be_null) = if usage == Usage::Response {
-                let presence = Presence::of(&message.descriptor, field);
-                (presence != Presence::IfAny, presence == Presence::OrNull)
+                // An unset map is null. Any other unset field is omitted.
+                let is_optional = field.proto3_optional();
+                let is_present =
+                    !rule.omit_empty && (!is_optional || MAPS.contains(&type_of(field)));
+                (is_present, is_present && is_optional)
             } else {
-                let is_required = rules::is_required(message.descriptor.name(), field.name());
-                (is_required, !is_required)
+                (rule.required, !rule.required)
             };
             if is_present {
                 required.push(field.json_name());
@@ -131,24 +134,24 @@ impl<'a> Definitions<'a> {
         field: &'a FieldDescriptorProto,
         usage: Usage,
     ) -> Value {
-        let name = message.descriptor.name();
+        let rule = message.rule(field);
         let entry =
             message.descriptor.nested_type.iter().find(|item| item.name() == type_of(field));
         let element = entry.and_then(|entry| entry.field.last()).unwrap_or(field);
         let mut value = self.value(element, usage);
-        let (value_rules, field_rules) = rules::for_field(name, field.name());
-        merge(&mut value, value_rules);
+        rules::constrain_value(&mut value, rule);
         if entry.is_some() && usage == Usage::Body {
-            merge(&mut value, json!({"x-nullable": true}));
+            value["x-nullable"] = true.into();
         }
         let mut all = if entry.is_some() {
             json!({"type": "object", "additionalProperties": value})
-        } else if field.label() == Label::Repeated {
+        } else if field.label() == Label::Repeated || rule.comma_separated && usage == Usage::Query
+        {
             json!({"type": "array", "items": value})
         } else {
             value
         };
-        merge(&mut all, field_rules);
+        rules::constrain_field(&mut all, rule);
         all
     }
 
@@ -183,14 +186,6 @@ impl<'a> Definitions<'a> {
     }
 }
 
-/// Merges constraints into a schema. A null value removes the key.
-fn merge(schema: &mut Value, more: Value) {
-    if let (Some(schema), Value::Object(more)) = (schema.as_object_mut(), more) {
-        schema.extend(more);
-        schema.retain(|_, value| !value.is_null());
-    }
-}
-
 /// Sets the description, unless it is empty.
 pub(super) fn describe(schema: &mut Value, text: &str) {
     if !text.is_empty() {
@@ -205,7 +200,7 @@ pub(super) fn describe_field(
     comment: &str,
     usage: Usage,
 ) -> String {
-    let grammar = if rules::is_duration(message.descriptor.name(), field.name()) {
+    let grammar = if message.rule(field).duration {
         "A duration in Go's syntax, plus d for days and w for weeks (30s, 1h30m, 7d)."
     } else if type_of(field) == "Timestamp" && usage == Usage::Body {
         "An RFC 3339 time. An empty string counts as absent."

@@ -207,3 +207,57 @@ fn response_schemas_match_the_json() {
         }
     }
 }
+
+fn rule(field: &str) -> &'static stint_proto::schema::Rule {
+    let (message, field) = field.split_once('.').unwrap();
+    stint_proto::schema::rule(message, field).unwrap()
+}
+
+#[test]
+fn rules_list_the_values_that_the_code_has() {
+    use stint_core::{Missed, Overlap, Prefer, Role, SkipReason, Status};
+    let mut statuses = Status::ALL.map(Status::name).to_vec();
+    assert_eq!(rule("Job.status").values, statuses);
+    statuses.retain(|name| *name != Status::Deleted.name());
+    assert_eq!(rule("ListJobsRequest.status").values, statuses);
+    assert_eq!(rule("Job.prefer").values, Prefer::ALL.map(Prefer::name));
+    assert_eq!(rule("Cron.missed").values, Missed::ALL.map(Missed::name));
+    assert_eq!(rule("Cron.overlap").values, Overlap::ALL.map(Overlap::name));
+    assert_eq!(rule("CronTick.skip_reason").values, SkipReason::ALL.map(SkipReason::name));
+    assert_eq!(rule("Token.role").values, Role::ALL.map(Role::name));
+}
+
+#[test]
+fn rules_state_the_limits_that_the_code_enforces() {
+    use stint_core::limits as core;
+
+    use crate::limits;
+    let check = |fields: &str, limit: &dyn std::fmt::Display| {
+        for field in fields.split_whitespace() {
+            let stated = rule(field).max_items.or(rule(field).max_length).or(rule(field).maximum);
+            assert_eq!(stated.unwrap().to_string(), limit.to_string(), "{field}");
+        }
+    };
+    let named = "SubmitJobRequest.action PutCronRequest.action PutActionConfigRequest.action \
+                 PreviewScheduleRequest.action CreateTokenRequest.user PutCronRequest.time_zone";
+    check(named, &core::NAME_BYTES_MAX);
+    check("Cron.name", &core::CRON_NAME_BYTES_MAX);
+    check("PutCronRequest.schedule PreviewScheduleRequest.schedule", &core::SCHEDULE_BYTES_MAX);
+    check("PutCronRequest.except PutCronRequest.only", &core::CRON_CALENDARS_MAX);
+    check("SubmitJobRequest.retries PutCronRequest.retries", &core::RETRIES_MAX);
+    check("SubmitJobRequest.unique_key", &core::UNIQUE_KEY_BYTES_MAX);
+    check("Job.priority SubmitJobRequest.priority", &stint_core::Priority::MAX.level());
+    check("Job.where", &core::SELECTOR_BYTES_MAX);
+    check("SubmitJobsRequest.jobs", &core::BATCH_MAX);
+    check("CreateTokenRequest.description", &core::DESCRIPTION_BYTES_MAX);
+    check("PauseQueueRequest.reason", &core::PAUSE_REASON_BYTES_MAX);
+    check("ListJobAttemptsResponse.attempts", &core::ATTEMPTS_MAX);
+    check("WaitDetail.job_ids WaitDetail.worker_ids", &core::WAIT_NAMES_MAX);
+    check("Job.attempts", &limits::ATTEMPTS_SHOWN);
+    check("BulkJobsResponse.ids", &limits::BULK_IDS_SHOWN);
+    check("ListJobsRequest.text JobFilter.text", &limits::TEXT_BYTES_MAX);
+    check("ListJobsRequest.start ListAuditRequest.start", &limits::START_MAX);
+    check("PreviewScheduleRequest.count", &limits::PREVIEW_MAX);
+    check("ChangeSettingsRequest.job_history_to_keep", &limits::HISTORY_TO_KEEP_MAX);
+    assert_eq!(rule("ListJobsRequest.limit").default_value, limits::PAGE_DEFAULT.to_string());
+}
