@@ -324,3 +324,18 @@ async fn next_run_skips_excluded_calendar_days() {
     );
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn docs_list_the_kinds_of_differences() {
+    let cluster = TestCluster::start().await;
+    wait_for_feature_level(&cluster).await;
+    let rules = "[checks.nightly]\nexpect_every = \"1d\"\n[limits.database]\nmax_running = 1\n";
+    let plan = declare(&cluster, &format!("{BACKUP}{rules}"), &json!({"dryRun": true})).await;
+    let document = cluster.get("/api/v0/docs.json").await.json();
+    let listed = document["definitions"]["Difference"]["properties"]["kind"]["enum"].as_array();
+    let differences = plan["differences"].as_array().unwrap();
+    assert!(differences.iter().any(|difference| difference["kind"] == "check"), "{plan}");
+    for difference in differences {
+        assert!(listed.unwrap().contains(&difference["kind"]), "{difference}");
+    }
+}
