@@ -17,9 +17,9 @@ use tokio::time::Instant;
 
 use crate::config::Config;
 use crate::host::proc::RunId;
+use crate::host::wait::sleep_until;
 use crate::limits::{ENDED_MAX, LEFTOVER_PAUSE, PAUSE_MIN};
-use crate::run::{Context, sleep_until};
-use inventory::Inventory;
+use crate::run::Context;
 
 mod claim_count;
 mod declared;
@@ -38,6 +38,7 @@ mod work;
 use declared::{Declared, Refreshed};
 use disconnect::Disconnects;
 use handover::Upgrade;
+use inventory::Inventory;
 use load::{Load, LoadEvent};
 use offer::PendingOffer;
 use phase::{PendingRegistration, Phase, Renewal};

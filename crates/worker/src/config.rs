@@ -1,7 +1,5 @@
 //! The worker's configuration.
 
-pub(crate) mod accepts;
-
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,13 +12,21 @@ use stint_core::{
 use stint_declare::Action;
 
 use crate::error::Error;
-use crate::executors::builtin;
-use crate::executors::container::Containers;
-use crate::executors::simulated::Runner;
-use crate::executors::webhook::Webhooks;
+use crate::host::cgroup::Cgroups;
 use crate::limits;
-use crate::run::secrets::Secrets;
+
+pub(crate) mod accepts;
+mod builtin;
+pub(crate) mod containers;
+pub(crate) mod runner;
+pub(crate) mod secrets;
+pub(crate) mod webhooks;
+
 use accepts::Accepts;
+use containers::Containers;
+use runner::Runner;
+use secrets::Secrets;
+use webhooks::Webhooks;
 
 /// The configuration of a worker.
 #[derive(Debug, Clone)]
@@ -151,4 +157,32 @@ fn in_range(what: &str, got: usize, least: usize, most: usize) -> Result<(), Err
         return Ok(());
     }
     Err(Error::Config(format!("{what} is {got}; it must be {least} to {most}")))
+}
+
+/// Warns about action limits that this host cannot enforce as intended.
+pub(crate) fn warn_about_limits(config: &Config, cgroups: &Cgroups) {
+    for (name, Action { confinement, .. }) in &config.actions {
+        let missing_controllers = cgroups.missing_controllers(confinement);
+        if missing_controllers.memory {
+            tracing::warn!(
+                action = name,
+                "no memory cgroup is available: the memory limit applies to the address space of each \
+                 process instead"
+            );
+        }
+        if missing_controllers.pids {
+            tracing::warn!(
+                action = name,
+                "no pids cgroup is available: the process limit counts all processes of the job's \
+                 user, and does not apply to root"
+            );
+        }
+        let wants_another = confinement.user.is_some() || confinement.group.is_some();
+        if wants_another && !rustix::process::geteuid().is_root() {
+            tracing::warn!(
+                action = name,
+                "the action sets a user or group, but this worker is not root"
+            );
+        }
+    }
 }

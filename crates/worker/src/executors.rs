@@ -1,9 +1,100 @@
 //! The ways to run a job: as a process, in a container, or inside the worker.
 
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use stint_core::{Epoch, Exit};
+use stint_declare::Action;
+use tokio::sync::watch;
+
+use crate::handover::{Files, format};
+use crate::host::proc::RunId;
+use crate::run::access::{self, TokenOutcome};
+use crate::run::orders::Orders;
+use crate::run::pool::Generation;
+use crate::run::stop::Stop;
+use crate::run::warm::Warm;
+use crate::run::{ClaimedJob, Context, Run, Running, could_not_start};
+
 pub(crate) mod builtin;
 pub(crate) mod compaction;
-pub(crate) mod container;
+mod container;
 pub(crate) mod notify;
-pub(crate) mod process;
+mod process;
 pub(crate) mod simulated;
 pub(crate) mod webhook;
+
+use process::Followed;
+
+/// Runs the command of `action` for an attempt of `job`. Returns when the process is gone or idle, and its
+/// output is in the log. Returns `None` if the lease was lost.
+pub(crate) async fn command(
+    context: Context,
+    ClaimedJob { job, attempt }: ClaimedJob,
+    action: Arc<Action>,
+    mut orders: watch::Receiver<Orders>,
+) -> Option<Exit> {
+    let mut current = *orders.borrow_and_update();
+    let mut access = Vec::new();
+    if current == Orders::default() && attempt.traits.has_children {
+        match access::issue_token(&context.cluster, job.id, &attempt, &mut orders).await {
+            TokenOutcome::Access(given) => {
+                access.extend(given.with_ca(context.ca.as_deref()).variables());
+            }
+            TokenOutcome::Lost => return None,
+            TokenOutcome::Stopped(new) => current = new,
+            TokenOutcome::Failed(reason) => return Some(could_not_start(reason)),
+        }
+    }
+    if current != Orders::default() {
+        return current.exit_before_start();
+    }
+    let run = Arc::new(Run { context, job, attempt, action, access, mask: OnceLock::new() });
+    let exit = match &run.action.container {
+        Some(wanted) => Box::pin(container::run(&run, wanted, &mut orders)).await,
+        None => process::run(&run, &mut orders).await,
+    };
+    exit.unwrap_or_else(|failed| failed.exit().map(|exit| run.mask().exit(exit)))
+}
+
+/// Continues a run that the previous program saved. The return value is the same as for
+/// [`command`].
+pub(crate) async fn adopt(
+    context: Context,
+    epoch: Epoch,
+    run_id: RunId,
+    timeout: Duration,
+    saved: format::Run,
+    mut files: Files,
+    mut orders: watch::Receiver<Orders>,
+) -> Option<Exit> {
+    let stop = Stop::restore(saved.stop);
+    let continuing = async {
+        let mut restore =
+            |saved| Running::restore(&context, epoch, run_id, timeout, saved, &mut files);
+        io::Result::Ok(match saved.work {
+            format::Work::Sleep { end } => {
+                let end = end.map(Into::into);
+                builtin::sleep_until_end(run_id, end, stop, &context.parking, &mut orders).await
+            }
+            format::Work::Process { guarded, warm, background } => {
+                let running = restore(guarded)?;
+                let warm =
+                    warm.map(|warm| Warm::restore(&context, warm, &mut files)).transpose()?;
+                // A guardian of another build cannot be given a new run.
+                Followed { context: &context, running, warm, stop, background }
+                    .follow(Generation::PAST, Generation::PAST, &mut orders)
+                    .await
+            }
+            format::Work::Container { guarded, container } => {
+                let running = restore(guarded)?;
+                container::adopt(&context, running, container, files, stop, &mut orders).await?
+            }
+        })
+    };
+    Box::pin(continuing).await.unwrap_or_else(|error| {
+        tracing::error!(job = %run_id.job, %error, "cannot adopt a run after the upgrade");
+        None
+    })
+}

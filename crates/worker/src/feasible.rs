@@ -9,11 +9,10 @@ use std::path::{Path, PathBuf};
 use stint_declare::Action;
 
 use crate::host::account;
+use crate::host::path::find;
 use crate::limits::PATH_DEFAULT;
-use crate::run::invocation::find;
 
 mod abilities;
-pub(crate) mod service;
 
 pub(crate) use abilities::{Abilities, Verdict};
 

@@ -1,7 +1,7 @@
 //! Passing a worker's runs to a new program that replaces this one in the same process.
 //!
 //! The process keeps its ID, so the guardians stay its children, and the worker keeps its epoch, so the cluster
-//! only sees a pause between two renewals. Each run first saves its state and waits (`parking`). The agent then
+//! only sees a pause between two renewals. Each run first saves its state and waits (`run::parking`). The agent then
 //! queues that state (`format`) and the runs' descriptors in a socket that survives `exec` (`parcel`).
 //!
 //! Fencing does not depend on any of this. The guardians keep their kill timers throughout, and if the process
@@ -16,12 +16,10 @@ use crate::error::Error;
 
 pub(crate) mod format;
 mod parcel;
-mod parking;
 #[cfg(test)]
 mod tests;
 
 pub use parcel::{Files, Parcel};
-pub(crate) use parking::{Parked, Parking, Ticket};
 
 /// The state and the runs of a worker, received from the previous program. Dropping it kills the runs.
 #[derive(Debug)]

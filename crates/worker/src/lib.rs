@@ -2,8 +2,8 @@
 //!
 //! `stint-core` decides which worker gets a job. This crate serves no API, and its main state on disk is a
 //! small record per run, with which it finds leftover processes after a crash. Start reading at [`Worker`],
-//! then `agent`, `run`, `stop` and `process`. `guardian` is the separate process that keeps a run within its
-//! lease.
+//! then `agent`, `executors` and `run`. The crate `stint-guardian` is the separate program that keeps a run
+//! within its lease.
 #![deny(missing_docs)]
 
 mod agent;
@@ -23,11 +23,11 @@ mod worker;
 
 pub use config::Config;
 pub use config::accepts::{Accepts, Rule};
+pub use config::containers::Containers;
+pub use config::runner::{RunOutput, Runner};
+pub use config::webhooks::{Allowed, Secret, Webhooks};
 pub use error::Error;
-pub use executors::container::Containers;
 pub use executors::notify::{DirectSender, NotSent};
-pub use executors::simulated::{RunOutput, Runner};
-pub use executors::webhook::{Allowed, Secret, Webhooks};
 pub use feasible::obstacles;
 pub use handover::{
     Adoption, Files, Handover, Parcel, block_signals, forward_sigterm, unblock_signals,

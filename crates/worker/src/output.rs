@@ -12,23 +12,25 @@ use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
 use tokio::time::Instant;
 
-use crate::executors::process::Pipes;
+use crate::handover::format::Held;
+use crate::host::wait::sleep_until;
 use crate::limits::{
     BATCH_BYTES_MAX, BATCH_LINES_MAX, LINE_OVERHEAD_BYTES, PIECE_AFTER, PIECE_AFTER_MAX,
     PIPE_BYTES_MAX, READ_BYTES,
 };
-use crate::run::sleep_until;
-use mask::{Held, Mask};
 
 mod allowance;
 mod escape;
 pub(crate) mod mask;
+mod pipes;
 pub(crate) mod pump;
 mod saved;
 mod splitter;
 mod spool;
 
 use allowance::{Admission, Allowance};
+use mask::Mask;
+pub(crate) use pipes::Pipes;
 use splitter::Splitter;
 use spool::{Spool, Step};
 

@@ -1,4 +1,4 @@
-//! One run of a job's command, from its claim to its exit status.
+//! The parts of a run that all executors share: its inputs, guardian, orders, output and exit status.
 
 use std::cell::RefCell;
 use std::sync::{Arc, OnceLock};
@@ -8,41 +8,34 @@ use stint_core::{Attempt, Exit, ExitCause, Job, JobResult, Line, Stream, Timeout
 use stint_declare::Action;
 use stint_guardian::wire::{End, Ended};
 use tokio::sync::watch;
-use tokio::time::Instant;
 
-use crate::executors::container;
-use crate::handover::format::Background;
 use crate::host::proc::RunId;
+use crate::host::wait::blocking;
 use crate::limits::STOP_TIMEOUT_DEFAULT;
-use crate::output::Output;
 use crate::output::mask::Mask;
 use crate::output::pump::{Lost, OutputSink, Pump};
 
 pub(crate) mod access;
-mod adopt;
 mod context;
-mod follow;
+pub(crate) mod handle;
 pub(crate) mod invocation;
 pub(crate) mod launch;
 pub(crate) mod lease;
 pub(crate) mod orders;
-mod pool;
+pub(crate) mod parking;
+pub(crate) mod pool;
 pub(crate) mod result;
-pub(crate) mod secrets;
-mod start;
+mod running;
+pub(crate) mod start;
 pub(crate) mod stop;
-mod warm;
-mod watched;
+pub(crate) mod warm;
 
-use access::TokenOutcome;
-pub(crate) use adopt::{Running, adopt};
 pub(crate) use context::Context;
-use follow::Followed;
 use invocation::Invocation;
 use lease::Lease;
 use orders::Orders;
 use result::ResultFile;
-use start::Started;
+pub(crate) use running::Running;
 pub(crate) use start::{NotStarted, guard};
 use stop::Stop;
 
@@ -53,66 +46,15 @@ pub(crate) struct Run {
     pub(crate) attempt: Attempt,
     pub(crate) action: Arc<Action>,
     /// The variables that let the job submit children.
-    access: Vec<(String, String)>,
+    pub(crate) access: Vec<(String, String)>,
     /// Set once the run's secrets have been read.
-    mask: OnceLock<Mask>,
+    pub(crate) mask: OnceLock<Mask>,
 }
 
 /// A job and the attempt that this worker has claimed.
 pub(crate) struct ClaimedJob {
     pub(crate) job: Arc<Job>,
     pub(crate) attempt: Attempt,
-}
-
-/// Runs the command of `action` for an attempt of `job`. Returns when the process is gone or idle, and its
-/// output is in the log. Returns `None` if the lease was lost.
-pub(crate) async fn command(
-    context: Context,
-    ClaimedJob { job, attempt }: ClaimedJob,
-    action: Arc<Action>,
-    mut orders: watch::Receiver<Orders>,
-) -> Option<Exit> {
-    let mut current = *orders.borrow_and_update();
-    let mut access = Vec::new();
-    if current == Orders::default() && attempt.traits.has_children {
-        match access::issue_token(&context.cluster, job.id, &attempt, &mut orders).await {
-            TokenOutcome::Access(given) => {
-                access.extend(given.with_ca(context.ca.as_deref()).variables());
-            }
-            TokenOutcome::Lost => return None,
-            TokenOutcome::Stopped(new) => current = new,
-            TokenOutcome::Failed(reason) => return Some(could_not_start(reason)),
-        }
-    }
-    if current != Orders::default() {
-        return current.exit_before_start();
-    }
-    let run = Arc::new(Run { context, job, attempt, action, access, mask: OnceLock::new() });
-    let exit = match &run.action.container {
-        Some(wanted) => Box::pin(container::run(&run, wanted, &mut orders)).await,
-        None => as_process(&run, &mut orders).await,
-    };
-    exit.unwrap_or_else(|failed| failed.exit().map(|exit| run.mask().exit(exit)))
-}
-
-async fn as_process(
-    run: &Arc<Run>,
-    orders: &mut watch::Receiver<Orders>,
-) -> Result<Option<Exit>, NotStarted> {
-    let Run { context, job, action, .. } = &**run;
-    let (spare_generation, warm_generation) =
-        (context.spare.generation(), context.warm.generation());
-    // This can block on files, the user database and the spawn.
-    let Started { guardian, pipes, warm, result_file } = run.blocking(start::process).await?;
-    let output = Output::new(pipes, action.output, job.line_count)
-        .map_err(|error| format!("cannot read the job's output: {error}"))?;
-    let lines = Lines::new(Pump::new(run.sink(), output.masked(run.mask()), job.line_count));
-    let running = Running { run_id: run.run_id(), guardian, lines, result_file };
-    let stop = Stop::new(Instant::now(), deadline(job), stop_timeout(job));
-    let background = if action.waits_for_background { Background::Wait } else { Background::Kill };
-    Ok(Followed { context, running, warm, stop, background }
-        .follow(spare_generation, warm_generation, orders)
-        .await)
 }
 
 impl Run {
@@ -158,16 +100,6 @@ impl Run {
     ) -> T {
         let run = Arc::clone(self);
         blocking(move || work(&run)).await
-    }
-}
-
-/// Runs `work` on a blocking thread.
-pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await {
-        Ok(done) => done,
-        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-        // The runtime is shutting down.
-        Err(_) => std::future::pending().await,
     }
 }
 
@@ -252,7 +184,7 @@ pub(crate) fn exit(finish: RunOutcome, stop: &Stop) -> Exit {
 
 /// A run's output pump and its result.
 pub(crate) struct Lines {
-    pump: Box<Pump>,
+    pub(crate) pump: Box<Pump>,
     /// The pump's result, once it has finished.
     end: Option<Result<(), Lost>>,
 }
@@ -321,16 +253,10 @@ pub(crate) fn could_not_start(reason: String) -> Exit {
     Exit { cause: ExitCause::CouldNotStart(reason), code: 0, signal: None }
 }
 
-/// Sleeps until `instant`, or forever for `None`.
-pub(crate) async fn sleep_until(instant: Option<Instant>) {
-    match instant {
-        Some(instant) => tokio::time::sleep_until(instant).await,
-        None => std::future::pending().await,
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use tokio::time::Instant;
+
     use super::*;
     use crate::run::stop::Due;
 

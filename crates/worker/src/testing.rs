@@ -14,7 +14,7 @@ use stint_guardian::wire::{self, Order};
 use stint_storage::{Identity, Store};
 use tempfile::TempDir;
 
-use crate::executors::process::Link;
+use crate::run::handle::Link;
 
 /// Starts a cluster of one replica, with ID 42, in a temporary directory.
 pub(crate) async fn replica() -> (TempDir, Replica) {

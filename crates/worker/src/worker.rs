@@ -4,22 +4,20 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stint_declare::Action;
 use stint_worker_api::Link;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
 use crate::agent::Agent;
 use crate::agent::handover::Request;
-use crate::config::Config;
+use crate::config::{Config, warn_about_limits};
 use crate::error::Error;
 use crate::executors::notify::DirectSender;
 use crate::handover::{Adoption, Handover, Parcel};
-use crate::host::cgroup::Cgroups;
 use crate::host::guardian::Program;
 use crate::host::orphans::RunRecords;
-use crate::run::Context;
 use crate::run::lease::Lease;
+use crate::run::{Context, result};
 
 /// A running worker.
 ///
@@ -43,6 +41,7 @@ impl Worker {
     pub fn start(link: Link, config: Config) -> Result<Self, Error> {
         config.check()?;
         let records = RunRecords::open(&config.data_dir)?;
+        result::remove_leftovers(&records.dir);
         Ok(Self::spawn(link, config, records, |_| Ok(()))?.0)
     }
 
@@ -62,7 +61,7 @@ impl Worker {
         if ttl != config.ttl {
             tracing::warn!(?ttl, configured = ?config.ttl, "lease_ttl needs a restart to change");
         }
-        let records = RunRecords::reopen(&config.data_dir)?;
+        let records = RunRecords::open(&config.data_dir)?;
         let adopt = |agent: &mut Agent| agent.adopt(handover).map_err(Error::Handover);
         Self::spawn(link, Config { ttl, ..config }, records, adopt)
     }
@@ -167,34 +166,6 @@ impl Reloader {
             *current = Config { data_dir, program, ca, runner, ttl: current.ttl, ..config };
         });
         Ok(())
-    }
-}
-
-/// Warns about action limits that this host cannot enforce as intended.
-pub(crate) fn warn_about_limits(config: &Config, cgroups: &Cgroups) {
-    for (name, Action { confinement, .. }) in &config.actions {
-        let missing_controllers = cgroups.missing_controllers(confinement);
-        if missing_controllers.memory {
-            tracing::warn!(
-                action = name,
-                "no memory cgroup is available: the memory limit applies to the address space of each \
-                 process instead"
-            );
-        }
-        if missing_controllers.pids {
-            tracing::warn!(
-                action = name,
-                "no pids cgroup is available: the process limit counts all processes of the job's \
-                 user, and does not apply to root"
-            );
-        }
-        let wants_another = confinement.user.is_some() || confinement.group.is_some();
-        if wants_another && !rustix::process::geteuid().is_root() {
-            tracing::warn!(
-                action = name,
-                "the action sets a user or group, but this worker is not root"
-            );
-        }
     }
 }
 

@@ -18,15 +18,14 @@ use stint_worker_api::{ActionCatalog, ActionCatalogEntry, Cluster};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::Agent;
+use super::own::OwnVerdicts;
 use crate::config::accepts::Accepts;
 use crate::config::apply_default_user;
-use crate::executors::container::Containers;
+use crate::config::containers::Containers;
 use crate::executors::notify::SendPolicy;
 use crate::feasible::{Abilities, Verdict};
 use crate::limits::{APPEND_RETRY_PAUSE, RECHECK_INTERVAL};
-
-use super::Agent;
-use super::own::OwnVerdicts;
 
 /// The maximum number of action names in one warning.
 const NAMES_MAX: usize = 8;

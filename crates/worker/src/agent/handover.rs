@@ -17,11 +17,12 @@ use tokio::time::Instant;
 use super::Agent;
 use super::phase::Phase;
 use crate::error::Error;
-use crate::executors::process;
-use crate::handover::{Adoption, Handover, Parcel, Parked, format};
+use crate::executors;
+use crate::handover::{Adoption, Handover, Parcel, format};
 use crate::limits::{HANDOVER_JOBS_NAMED_MAX, HANDOVER_WAIT_MAX};
-use crate::run;
 use crate::run::orders::Orders;
+use crate::run::parking::Parked;
+use crate::run::handle;
 
 /// A request to add the worker's state to a parcel and stop.
 #[derive(Debug)]
@@ -233,11 +234,18 @@ impl Agent {
             let timeout = worker.disconnect_timeouts_ms.get(&run_id.lease.0).copied();
             let timeout = Duration::from_millis(timeout.unwrap_or(0));
             self.disconnects.add(run_id.lease, timeout, has_process);
-            let run =
-                run::adopt(self.context.clone(), epoch, run_id, timeout, saved, files, orders);
+            let run = executors::adopt(
+                self.context.clone(),
+                epoch,
+                run_id,
+                timeout,
+                saved,
+                files,
+                orders,
+            );
             self.inventory.begin(run_id, sender, self.runs.spawn(run).id(), has_process);
         }
-        process::reap_children_except(&guardians)?;
+        handle::reap_children_except(&guardians)?;
         let (confirm, confirmed) = oneshot::channel();
         if self.context.lease.is_valid() {
             tracing::info!(%epoch, runs, "adopted the runs of the previous program");

@@ -2,11 +2,10 @@
 
 use stint_core::{Command, Offer};
 
-use crate::worker::warn_about_limits;
-
 use super::phase::Phase;
 use super::proposals::Proposal;
 use super::{Agent, shared};
+use crate::config::warn_about_limits;
 
 /// Tracks whether the cluster has the worker's latest offer.
 #[derive(Debug, Default)]

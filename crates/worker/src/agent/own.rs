@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stint_core::limits::REFUSED_ACTIONS_BYTES_MAX;
 use stint_declare::Action;
 
-use crate::executors::container::Containers;
+use crate::config::containers::Containers;
 use crate::feasible::Abilities;
 
 /// The result of checking the worker's local actions.

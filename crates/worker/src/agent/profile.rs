@@ -16,11 +16,11 @@ use stint_declare::Action;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::config::Config;
-use crate::feasible::{Abilities, obstacles, service};
-use crate::limits::INSPECTION_PAUSE;
-
 use super::Agent;
+use crate::config::Config;
+use crate::feasible::{Abilities, obstacles};
+use crate::host::service;
+use crate::limits::INSPECTION_PAUSE;
 
 /// Facts that the worker has detected about its host.
 #[derive(Debug, Default)]

@@ -11,18 +11,16 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, Id, JoinError};
 use tokio::time::Instant;
 
-use crate::config::accepts::Rule;
-use crate::executors::notify::{self, SendPolicy};
-use crate::executors::{builtin, compaction, simulated, webhook};
-use crate::host::proc::RunId;
-use crate::output::pump::OutputSink;
-use crate::run;
-use crate::run::ClaimedJob;
-use crate::run::orders::Orders;
-
 use super::Agent;
 use super::phase::Phase;
 use super::proposals::Proposal;
+use crate::config::accepts::Rule;
+use crate::executors::notify::{self, SendPolicy};
+use crate::executors::{self, builtin, compaction, simulated, webhook};
+use crate::host::proc::RunId;
+use crate::output::pump::OutputSink;
+use crate::run::orders::Orders;
+use crate::run::{self, ClaimedJob};
 
 impl Agent {
     /// Claims the offered jobs, or tells the dispatcher which kind of work the worker can take.
@@ -207,7 +205,7 @@ impl Agent {
             let page_url = self.config.page_url.clone();
             self.runs.spawn(notify::command(context, claimed, action, what, page_url, orders))
         } else {
-            self.runs.spawn(run::command(context, claimed, action, orders))
+            self.runs.spawn(executors::command(context, claimed, action, orders))
         }
     }
 

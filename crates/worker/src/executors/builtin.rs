@@ -1,58 +1,19 @@
 //! Built-in actions, which run inside the worker without a process.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use stint_core::{
-    ActionOffer, ActionTraits, BUILT_IN_ACTIONS, Backoff, COMPACTION_ACTION, Declaration,
-    Declarations, Exit, ExitCause, Job, OnWorkerLoss,
-};
+use stint_core::{Exit, ExitCause, Job};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::executors::webhook;
-use crate::handover::{Parking, format};
+use crate::handover::format;
 use crate::host::proc::RunId;
+use crate::host::wait::sleep_until;
 use crate::limits::{SLEEP_DEFAULT, STOP_TIMEOUT_DEFAULT};
+use crate::run;
 use crate::run::orders::{self, Orders};
+use crate::run::parking::Parking;
 use crate::run::stop::Stop;
-use crate::run::{self, sleep_until};
-
-/// The traits of all built-in actions.
-pub(crate) const TRAITS: ActionTraits = ActionTraits {
-    on_worker_loss: OnWorkerLoss::Reclaim,
-    disconnect_timeout: None,
-    backoff: Backoff::DEFAULT,
-    has_children: false,
-};
-
-/// Returns the offers of the built-in actions.
-pub(crate) fn offers() -> BTreeMap<String, ActionOffer> {
-    BUILT_IN_ACTIONS.map(|name| (name.to_owned(), offer(name))).into()
-}
-
-fn offer(name: &str) -> ActionOffer {
-    let (description, parameters) = match name {
-        "sleep" => {
-            ("Sleeps for the given time.", vec![("seconds", "Seconds to sleep (default 60).")])
-        }
-        "false" => ("Fails immediately.", Vec::new()),
-        "noop" => ("Succeeds immediately.", Vec::new()),
-        "webhook" => return webhook::offer(),
-        COMPACTION_ACTION => ("Removes old jobs according to the retention settings.", Vec::new()),
-        _ => ("", Vec::new()),
-    };
-    let declared = parameters.into_iter().map(|(name, description): (&str, &str)| {
-        let description = description.to_owned();
-        (name.to_owned(), Declaration { description, ..Declaration::default() })
-    });
-    ActionOffer {
-        traits: TRAITS,
-        description: description.to_owned(),
-        declarations: Declarations { parameters: declared.collect(), is_closed: false },
-        ..ActionOffer::default()
-    }
-}
 
 /// Returns the exit of an action that finishes immediately and so needs no task.
 pub(crate) fn instant(action: &str) -> Option<Exit> {

@@ -15,19 +15,18 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::executors::process::{self, OrderSink as _, Pipes, Process};
-use crate::handover::{Files, Ticket, format};
+use crate::handover::{Files, format};
 use crate::host::proc::RunId;
+use crate::host::wait::{blocking, sleep_until};
 use crate::limits::{KILL_TIMEOUT, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX};
-use crate::output::Output;
 use crate::output::pump::{Lost, Pump};
+use crate::output::{Output, Pipes};
+use crate::run::handle::{self, OrderSink as _, Process};
 use crate::run::orders::{self, Orders, unless_lease_lost, until_stopped};
+use crate::run::parking::Ticket;
 use crate::run::stop::{Due, Stop};
-use crate::run::{
-    self, Context, Lines, NotStarted, Run, RunOutcome, Running, SIGKILL, SIGNALED, sleep_until,
-};
+use crate::run::{self, Context, Lines, NotStarted, Run, RunOutcome, Running, SIGKILL, SIGNALED};
 
-mod allowed;
 mod api;
 mod attached;
 mod cleaner;
@@ -35,9 +34,7 @@ mod created;
 mod image;
 mod plan;
 
-pub use allowed::Containers;
 use attached::Attached;
-pub(crate) use cleaner::Cleaner;
 use created::{Created, Exited};
 use image::Progress;
 use plan::Plan;
@@ -56,7 +53,7 @@ pub(crate) async fn run(
     let creating = async {
         let image = image::ensure_present(run, wanted, &plan, &mut progress).await;
         // Clean up after a failed pull too, since a full disk may be the cause.
-        context.cleaner.begin(run, &plan.api);
+        cleaner::start(run, &plan.api);
         image?;
         Created::new(&plan, &mut progress).await
     };
@@ -262,7 +259,7 @@ async fn remove(
             timeout(KILL_TIMEOUT, final_report(process, false)).await.unwrap_or(RunOutcome::Lost)
         }
     };
-    if reported != RunOutcome::Lost && process::gone(process, ENGINE_QUICK_TIMEOUT, &mut None).await
+    if reported != RunOutcome::Lost && handle::gone(process, ENGINE_QUICK_TIMEOUT, &mut None).await
     {
         context.records.end(run_id.lease);
     } else {
@@ -312,7 +309,7 @@ async fn kill_without_guardian(context: &Context, run_id: RunId) {
     let (mut pause, mut is_logged) = (LEFTOVER_PAUSE, false);
     loop {
         let records = Arc::clone(&context.records);
-        match run::blocking(move || records.end_runs(&BTreeSet::from([run_id]))).await {
+        match blocking(move || records.end_runs(&BTreeSet::from([run_id]))).await {
             Ok(0) => return,
             Err(error) if !is_logged => {
                 is_logged = true;

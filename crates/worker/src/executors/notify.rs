@@ -112,7 +112,7 @@ pub(crate) async fn command(
     // The added parameters need not be declared.
     action.declarations.is_closed = false;
     let claimed = ClaimedJob { job: Arc::new(job), attempt };
-    Box::pin(run::command(context, claimed, Arc::new(action), orders)).await
+    Box::pin(super::command(context, claimed, Arc::new(action), orders)).await
 }
 
 async fn deliver(

@@ -1,284 +1,91 @@
-//! The worker's handle on a run's processes, which it controls through their guardian.
+//! Runs a job as a process on the host.
 
-use std::collections::BTreeSet;
 use std::io;
-use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
-use std::process::Stdio;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
 
-use rustix::io::retry_on_intr;
-use rustix::net::sockopt::{Timeout, set_socket_timeout};
-use rustix::net::{RecvFlags, recv};
-use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
-use stint_guardian::wire::{self, Order, Report};
-use stint_guardian::{LAUNCH_TIMEOUT, Launch};
-use tokio::io::unix::AsyncFd;
+use stint_core::Exit;
+use tokio::sync::watch;
+use tokio::time::Instant;
 
-use crate::host::guardian::Program;
-use crate::host::orphans::RunRecords;
-use crate::host::proc::{self, RunId};
-use crate::limits::{EXIT_TIMEOUT, LEFTOVER_PAUSE};
+use crate::handover::format::Background;
+use crate::host::service;
+use crate::output::pump::Pump;
+use crate::output::{Output, Pipes};
+use crate::run::orders::Orders;
+use crate::run::result::{self, ResultFile};
+use crate::run::start::Guardian;
+use crate::run::stop::Stop;
+use crate::run::warm::{self, Warm};
+use crate::run::{Context, Lines, NotStarted, Run, Running, deadline, guard, launch, stop_timeout};
 
-/// The read ends of a run's output pipes.
-#[derive(Debug)]
-pub(crate) struct Pipes {
-    pub(crate) out: OwnedFd,
-    /// `None` if stderr is merged into stdout.
-    pub(crate) err: Option<OwnedFd>,
+mod follow;
+mod watched;
+
+pub(super) use follow::Followed;
+
+/// Without a CPU cgroup, runs beyond this many start at the lowest priority. Otherwise they could starve
+/// the worker if they all began to compute at once.
+const NORMAL_PRIORITY_RUNS_MAX: usize = 32;
+
+/// The lowest CPU priority.
+const NICE_MAX: i32 = 19;
+
+/// A process that has received its job.
+struct Started {
+    guardian: Guardian,
+    pipes: Pipes,
+    warm: Option<Warm>,
+    result_file: ResultFile,
 }
 
-impl Pipes {
-    /// Creates the pipes, and also returns the write ends for stdout and stderr.
-    pub(crate) fn new(merges_stderr: bool) -> io::Result<(Self, [OwnedFd; 2])> {
-        let (out, to_out) = io::pipe()?;
-        let (err, to_err) = if merges_stderr {
-            (None, to_out.try_clone()?)
-        } else {
-            let (err, to_err) = io::pipe()?;
-            (Some(err.into()), to_err)
-        };
-        Ok((Self { out: out.into(), err }, [to_out.into(), to_err.into()]))
+pub(super) async fn run(
+    run: &Arc<Run>,
+    orders: &mut watch::Receiver<Orders>,
+) -> Result<Option<Exit>, NotStarted> {
+    let Run { context, job, action, .. } = &**run;
+    let (spare_generation, warm_generation) =
+        (context.spare.generation(), context.warm.generation());
+    // This can block on files, the user database and the spawn.
+    let Started { guardian, pipes, warm, result_file } = run.blocking(start).await?;
+    let output = Output::new(pipes, action.output, job.line_count)
+        .map_err(|error| format!("cannot read the job's output: {error}"))?;
+    let lines = Lines::new(Pump::new(run.sink(), output.masked(run.mask()), job.line_count));
+    let running = Running { run_id: run.run_id(), guardian, lines, result_file };
+    let stop = Stop::new(Instant::now(), deadline(job), stop_timeout(job));
+    let background = if action.waits_for_background { Background::Wait } else { Background::Kill };
+    Ok(Followed { context, running, warm, stop, background }
+        .follow(spare_generation, warm_generation, orders)
+        .await)
+}
+
+/// Gives the job to a warm process, or to a new one.
+fn start(run: &Run) -> Result<Started, NotStarted> {
+    let Context { lease, records, program, roots, .. } = &run.context;
+    let mut invocation = run.invocation().map_err(service::with_sandbox)?;
+    let result_file =
+        ResultFile::for_process(&records.dir, run.attempt.lease, invocation.account.as_ref())?;
+    invocation.environment.insert(result::VARIABLE.to_owned(), result_file.path());
+    if !lease.may_start(run.attempt.lease) {
+        return Err(NotStarted::LeaseExpired);
     }
-
-    pub(crate) fn try_clone(&self) -> io::Result<Self> {
-        let err = self.err.as_ref().map(OwnedFd::try_clone).transpose()?;
-        Ok(Self { out: self.out.try_clone()?, err })
-    }
-}
-
-/// The worker's end of the socket to a guardian.
-#[derive(Debug)]
-pub(crate) struct Link(AsyncFd<OwnedFd>);
-
-impl Link {
-    /// Must be called within a runtime.
-    pub(crate) fn new(socket: OwnedFd) -> io::Result<Self> {
-        watched(socket).map(Self)
-    }
-}
-
-/// A receiver of orders and lease renewals: a guardian, or its stand-in in a simulation.
-pub(crate) trait OrderSink: std::fmt::Debug + Send + Sync {
-    /// Sends an order without blocking. It is dropped if the guardian's socket is full.
-    fn send_order(&self, order: &Order);
-}
-
-impl OrderSink for Link {
-    fn send_order(&self, order: &Order) {
-        if let Err(error) = wire::send_packet(&self.0, &order.encode(), false) {
-            // The task that reads this socket notices if the guardian has died.
-            tracing::debug!(%error, ?order, "cannot send an order to a guardian");
+    let is_reused = run.action.reuse > 0;
+    if is_reused {
+        invocation.environment.insert(warm::VARIABLE.to_owned(), "1".to_owned());
+        if let Some((guardian, warm, pipes)) = warm::resume(run, &invocation) {
+            roots.insert(run.attempt.lease, guardian.process.guardian());
+            return Ok(Started { guardian, pipes, warm: Some(warm), result_file });
         }
     }
-}
-
-/// The processes of one run. Dropping this kills them.
-#[derive(Debug)]
-pub(crate) struct Process {
-    link: Arc<Link>,
-    /// A child of this process, possibly started by the previous program.
-    guardian: Pid,
-    /// False once the guardian is reaped or handed over.
-    is_owned: bool,
-    /// Whether the guardian has reported an OOM kill that has not been attributed to a job yet.
-    is_out_of_memory: AtomicBool,
-}
-
-impl Process {
-    /// Starts an idle guardian. Must be called within a runtime.
-    pub(crate) fn new(program: &Program) -> io::Result<Self> {
-        let (ours, theirs) = wire::pair()?;
-        set_socket_timeout(&ours, Timeout::Send, Some(LAUNCH_TIMEOUT))?;
-        let link = Arc::new(Link::new(ours)?);
-        let mut command = program.command();
-        let guardian = command.stdin(theirs).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        Ok(Self {
-            link,
-            guardian: Pid::from_child(&guardian),
-            is_owned: true,
-            is_out_of_memory: AtomicBool::new(false),
-        })
+    let no_files = |error: io::Error| format!("cannot start the guardian process: {error}");
+    let (pipes, ends) = Pipes::new(run.action.merges_stderr).map_err(no_files)?;
+    let warm = is_reused.then(|| Warm::new(run, &invocation, &pipes));
+    let (warm, input) = warm.transpose().map_err(no_files)?.unzip();
+    let files: Vec<_> = ends.into_iter().chain(input).collect();
+    if !records.cgroups.weighs_cpu() && roots.count() >= NORMAL_PRIORITY_RUNS_MAX {
+        invocation.confinement.nice.get_or_insert(NICE_MAX);
     }
-
-    /// Takes over a guardian that the previous program has started. Must be called within a runtime.
-    pub(crate) fn adopt(guardian: Pid, socket: OwnedFd) -> io::Result<Self> {
-        Ok(Self {
-            link: Arc::new(Link::new(socket)?),
-            guardian,
-            is_owned: true,
-            is_out_of_memory: AtomicBool::new(false),
-        })
-    }
-
-    /// Leaves the guardian running for the next program, which has a duplicate of its socket.
-    pub(crate) fn release(mut self) {
-        self.is_owned = false;
-    }
-
-    /// Returns the socket to the guardian.
-    pub(crate) fn socket(&self) -> BorrowedFd<'_> {
-        self.link.0.as_fd()
-    }
-
-    /// Returns the link for sending orders.
-    pub(crate) fn link(&self) -> &Arc<Link> {
-        &self.link
-    }
-
-    /// Returns the guardian's PID.
-    pub(crate) fn guardian(&self) -> Pid {
-        self.guardian
-    }
-
-    /// Sends the launch to the guardian, with `files` as stdout, stderr and stdin.
-    pub(crate) fn launch(&self, launch: &Launch, files: &[OwnedFd]) -> io::Result<()> {
-        wire::launch(&self.link.0, &launch.encode(), files)
-    }
-
-    /// Returns whether the guardian is alive and has no pending report.
-    pub(crate) fn is_unchanged(&self) -> bool {
-        let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
-        recv(&self.link.0, &mut [0_u8; 1], flags) == Err(rustix::io::Errno::AGAIN)
-    }
-
-    /// Sends SIGTERM to the process group, and wakes it if it is stopped.
-    pub(crate) fn terminate(&self) {
-        self.link.send_order(&Order::Terminate);
-    }
-
-    /// Sends SIGKILL to all processes of the run.
-    pub(crate) fn kill(&self) {
-        self.link.send_order(&Order::Kill);
-    }
-
-    /// Waits for the next report. Returns `None` if the guardian is gone, in which case processes may be
-    /// left. Cancel safe.
-    pub(crate) async fn next_report(&self) -> Option<Report> {
-        loop {
-            let Ok(mut ready) = self.link.0.readable().await else {
-                // The runtime is shutting down.
-                return std::future::pending().await;
-            };
-            match wire::receive_packet(&self.link.0, false) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => ready.clear_ready(),
-                Ok(Some(packet)) => {
-                    if let Some(report) = Report::decode(&packet) {
-                        self.is_out_of_memory
-                            .fetch_or(report == Report::OutOfMemory, Ordering::Relaxed);
-                        return Some(report);
-                    }
-                }
-                Ok(None) | Err(_) => return None,
-            }
-        }
-    }
-
-    /// Returns whether the OOM killer has killed a process of the run, and clears the flag.
-    pub(crate) fn take_out_of_memory(&self) -> bool {
-        self.is_out_of_memory.swap(false, Ordering::Relaxed)
-    }
-
-    /// Dismisses and reaps the guardian of a run whose processes are gone.
-    pub(crate) async fn dismiss(mut self) {
-        // The guardian may be waiting for another run.
-        self.kill();
-        // The guardian closes its socket only when it exits, so the wait below is short.
-        while self.next_report().await.is_some() {}
-        self.is_owned = !reap(self.guardian, WaitIdOptions::empty());
-    }
-}
-
-/// Kills a run without its guardian's help. Repeats until no process is found, or until the rest must be
-/// stuck in the kernel.
-pub(crate) fn kill_without_guardian(records: &RunRecords, run_id: RunId) {
-    let give_up_at = Instant::now() + EXIT_TIMEOUT;
-    let run_ids = BTreeSet::from([run_id]);
-    loop {
-        match records.end_runs(&run_ids) {
-            Ok(0) => return,
-            Ok(count) => {
-                tracing::info!(job = %run_id.job, count, "killed processes without their guardian");
-            }
-            Err(error) => {
-                tracing::error!(job = %run_id.job, %error, "cannot list processes");
-            }
-        }
-        if Instant::now() >= give_up_at {
-            return;
-        }
-        std::thread::sleep(LEFTOVER_PAUSE);
-    }
-}
-
-impl Drop for Process {
-    /// Kills the run, which must not continue unsupervised.
-    fn drop(&mut self) {
-        if self.is_owned {
-            self.kill();
-            if !reap(self.guardian, WaitIdOptions::NOHANG) {
-                reap_later(self.guardian());
-            }
-        }
-    }
-}
-
-/// Reaps the children that the previous program left behind and did not hand over, such as idle guardians.
-pub(crate) fn reap_children_except(adopted: &BTreeSet<i32>) -> io::Result<()> {
-    let own = rustix::process::getpid().as_raw_nonzero().get();
-    for child in proc::all()?.into_iter().filter(|process| process.parent == own) {
-        if !adopted.contains(&child.number()) && !reap(child.pid, WaitIdOptions::NOHANG) {
-            reap_later(child.pid);
-        }
-    }
-    Ok(())
-}
-
-/// Returns whether the child has exited and is reaped.
-fn reap(pid: Pid, options: WaitIdOptions) -> bool {
-    let status = retry_on_intr(|| waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | options));
-    matches!(status, Ok(Some(_)))
-}
-
-/// Reaps a guardian on a new thread. The guardian takes a moment to exit, and would otherwise remain a
-/// zombie.
-fn reap_later(pid: Pid) {
-    let wait = move || reap(pid, WaitIdOptions::empty());
-    let thread = std::thread::Builder::new().name("stint-reaper".to_owned()).spawn(wait);
-    if let Err(error) = thread {
-        tracing::warn!(pid = pid.as_raw_nonzero(), %error, "cannot reap a guardian");
-    }
-}
-
-#[expect(
-    deprecated,
-    reason = "its replacement is unsafe because a descriptor could change or \
-              close early, which an OwnedFd rules out"
-)]
-pub(crate) fn watched(file: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
-    AsyncFd::with_interest(file, tokio::io::Interest::READABLE)
-}
-
-/// Waits up to `limit` for all processes of a run to be gone, and returns whether they are. Stores the names
-/// of killed leftovers in `left`.
-pub(crate) async fn gone(process: &Process, limit: Duration, left: &mut Option<String>) -> bool {
-    let until_gone = async {
-        loop {
-            match process.next_report().await {
-                Some(
-                    Report::Started(_)
-                    | Report::Failed(_)
-                    | Report::Ended(_)
-                    | Report::Paused(_)
-                    | Report::OutOfMemory
-                    | Report::Unfenced(_),
-                ) => {}
-                Some(Report::Left(names)) => *left = Some(names),
-                Some(Report::Gone | Report::Spare) => return true,
-                None => return false,
-            }
-        }
-    };
-    tokio::time::timeout(limit, until_gone).await.unwrap_or(false)
+    let launch = launch::for_process(invocation, run.attempt.lease, &records.cgroups, program)?;
+    let guardian = guard(run, launch, &files)?;
+    roots.insert(run.attempt.lease, guardian.process.guardian());
+    Ok(Started { guardian, pipes, warm, result_file })
 }

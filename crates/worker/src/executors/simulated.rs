@@ -3,48 +3,23 @@
 //! Only the process and its guardian are replaced. The lease, orders, deadlines and output path, including
 //! its pipe, are the real ones.
 
-use std::fmt::Debug;
-use std::io::{self, PipeWriter, Write as _};
-use std::pin::Pin;
+use std::io;
 use std::sync::Arc;
 
-use stint_core::{Attempt, Exit, Job};
+use stint_core::Exit;
 use stint_declare::OutputLimits;
 use stint_guardian::wire::Order;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use crate::executors::process::{OrderSink, Pipes};
-use crate::output::Output;
+use crate::config::runner::{RunOutput, Runner, Running};
+use crate::host::wait::sleep_until;
 use crate::output::pump::{Lost, OutputSink, Pump};
+use crate::output::{Output, Pipes};
+use crate::run::handle::OrderSink;
 use crate::run::orders::{self, Orders};
 use crate::run::stop::{Due, Stop};
-use crate::run::{self, ClaimedJob, Context, Lines, could_not_start, sleep_until};
-
-/// A simulated process, which resolves to its exit code. Dropping it kills it.
-type Running = Pin<Box<dyn Future<Output = i32> + Send>>;
-
-/// A factory of simulated runs.
-pub trait Runner: Debug + Send + Sync {
-    /// Starts a run.
-    fn run(&self, job: &Job, attempt: &Attempt, output: RunOutput) -> Running;
-
-    /// Returns whether the machine is overloaded, so that all runs wait for a CPU.
-    fn is_overloaded(&self) -> bool {
-        false
-    }
-}
-
-/// The standard output of a simulated run.
-#[derive(Debug)]
-pub struct RunOutput(PipeWriter);
-
-impl RunOutput {
-    /// Writes a line. It must fit into the pipe, because the reader cannot run while this blocks.
-    pub fn line(&mut self, text: &str) -> io::Result<()> {
-        writeln!(self.0, "{text}")
-    }
-}
+use crate::run::{self, ClaimedJob, Context, Lines, could_not_start};
 
 #[derive(Debug)]
 struct Link(mpsc::UnboundedSender<Order>);

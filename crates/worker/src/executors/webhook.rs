@@ -3,29 +3,22 @@
 //! The job succeeds on a 2xx response. Redirects and proxies are not used, so the worker connects only to the
 //! address that it has checked. A deadline, a cancellation or a lost lease aborts the request.
 
-use std::collections::BTreeMap;
-use std::fmt;
-use std::net::SocketAddr;
-use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use http_body_util::{BodyExt as _, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use stint_core::{
-    ActionOffer, Declaration, Declarations, Exit, ExitCause, Line, SENDER_EXIT_REFUSED, Span,
-    Stream,
-};
+use stint_core::{Exit, ExitCause, Line, SENDER_EXIT_REFUSED, Span, Stream};
 use stint_declare::OutputLimits;
-use stint_tls::{ClientStream, Outgoing};
+use stint_tls::ClientStream;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::executors::builtin::TRAITS;
-use crate::limits::{STOP_TIMEOUT_DEFAULT, WEBHOOK_RESPONSE_BYTES_MAX, WEBHOOK_URL_BYTES_MAX};
+use crate::config::webhooks::{Webhooks, reachable};
+use crate::handover::format::Held;
+use crate::limits::{STOP_TIMEOUT_DEFAULT, WEBHOOK_RESPONSE_BYTES_MAX};
 use crate::output::lines_of;
-use crate::output::mask::Held;
 use crate::output::pump::{OutputSink, append_lines};
 use crate::run::orders::{self, Orders};
 use crate::run::stop::Stop;
@@ -34,87 +27,8 @@ use crate::run::{self, ClaimedJob, Context};
 mod connect;
 mod request;
 mod retry_after;
-mod target;
-
-pub use target::Allowed;
 
 pub(crate) use request::{Delivery, RequestIds, Url};
-
-/// The webhook settings of a worker.
-#[derive(Debug, Default)]
-pub struct Webhooks {
-    /// The internal destinations that webhooks may reach.
-    pub allow: Vec<Allowed>,
-    /// The signing keys, by the names that jobs use.
-    pub secrets: BTreeMap<String, Secret>,
-    /// A PEM file with CA certificates to trust in addition to the system's.
-    pub ca: Option<PathBuf>,
-    /// The TLS connector, created on first use.
-    connector: OnceLock<Result<Outgoing, String>>,
-}
-
-/// A signing key. `Debug` does not show it.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Secret(Vec<u8>);
-
-impl Secret {
-    /// Wraps the bytes of a key.
-    pub fn new(bytes: Vec<u8>) -> Self {
-        Self(bytes)
-    }
-
-    pub(crate) fn bytes(&self) -> &[u8] {
-        &self.0
-    }
-}
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Secret")
-    }
-}
-
-impl Webhooks {
-    /// Creates the settings.
-    pub fn new(
-        allow: Vec<Allowed>,
-        secrets: BTreeMap<String, Secret>,
-        ca: Option<PathBuf>,
-    ) -> Self {
-        Self { allow, secrets, ca, connector: OnceLock::new() }
-    }
-
-    fn connector(&self) -> Result<Outgoing, String> {
-        let load = || Outgoing::load(self.ca.as_deref()).map_err(|error| error.to_string());
-        self.connector.get_or_init(load).clone()
-    }
-}
-
-/// Returns the offer of the `webhook` action.
-pub(crate) fn offer() -> ActionOffer {
-    let declared = [
-        ("url", true, "The https:// or http:// URL to post to."),
-        ("payload", false, "The request body (default empty)."),
-        ("contentType", false, "The type of the body (default application/json)."),
-        ("headers", false, "Additional headers, one Name: value per line."),
-        ("timeout", false, "The request timeout (default 30s, at most 10m)."),
-        ("secret", false, "The name of the worker's secret that signs the request."),
-    ];
-    let declared = declared.map(|(name, is_required, description)| {
-        let description = description.to_owned();
-        let bytes_max = (name == "url").then_some(u64::try_from(WEBHOOK_URL_BYTES_MAX));
-        let bytes_max = bytes_max.and_then(Result::ok);
-        let declared =
-            Declaration { description, is_required, bytes_max, ..Declaration::default() };
-        (name.to_owned(), declared)
-    });
-    ActionOffer {
-        traits: TRAITS,
-        description: "Posts a payload to a URL, and succeeds on a 2xx response.".to_owned(),
-        declarations: Declarations { parameters: declared.into(), is_closed: false },
-        ..ActionOffer::default()
-    }
-}
 
 /// Sends the request of `job`. Returns `None` if the lease was lost.
 pub(crate) async fn deliver(
@@ -247,25 +161,4 @@ pub(crate) async fn exchange(
 /// Returns whether an HTTP status refuses the request itself: a 4xx other than a timeout or a rate limit.
 pub(crate) fn is_permanent(status: u16) -> bool {
     (400..500).contains(&status) && ![408, 429].contains(&status)
-}
-
-/// Resolves a host, and returns its allowed addresses. Fails if there are none.
-pub(crate) async fn reachable(
-    host: &str,
-    port: u16,
-    allow: &[Allowed],
-) -> Result<Vec<SocketAddr>, String> {
-    let resolved = tokio::net::lookup_host((host, port)).await;
-    let resolved = resolved.map_err(|error| format!("{host}: {error}"))?;
-    let may = |address: &SocketAddr| target::may_reach(allow, host, *address);
-    let (reachable, inside): (Vec<_>, Vec<_>) = resolved.partition(may);
-    match inside.first() {
-        _ if !reachable.is_empty() => Ok(reachable),
-        Some(address) => Err(format!(
-            "{host} resolves to the internal address {}; to use it for webhooks or mail, add it to \
-             `allow` in the worker's [webhook] section",
-            address.ip()
-        )),
-        None => Err(format!("{host} has no address")),
-    }
 }

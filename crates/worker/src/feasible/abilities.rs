@@ -8,11 +8,10 @@ use std::collections::BTreeMap;
 use rustix::thread::CapabilitySet;
 use stint_declare::{Action, Confinement};
 
-use super::service;
 use crate::config::Config;
-use crate::host::account;
+use crate::config::secrets::{self, Secrets};
 use crate::host::guardian::Program;
-use crate::run::secrets::{self, Secrets};
+use crate::host::{account, service};
 
 /// A checker that caches lookups, so that each user and secret is read once per round of checks.
 #[derive(Debug)]

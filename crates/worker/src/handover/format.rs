@@ -6,8 +6,8 @@
 //! covers the orders `Renew`, `Terminate` and `Kill`, all reports (`stint_guardian::wire`), and the run records.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::path::PathBuf;
+use std::{fmt, io};
 
 use serde::{Deserialize, Serialize};
 use stint_core::LeaseId;
@@ -15,7 +15,6 @@ use stint_guardian::Boottime;
 use tokio::time::Instant;
 
 use crate::host::proc;
-use crate::output::mask::Held;
 
 /// The index of a descriptor among those of its run.
 pub(crate) type FileIndex = usize;
@@ -147,6 +146,26 @@ pub(crate) struct Source {
     pub(crate) held: Held,
     pub(crate) splitter: Splitter,
     pub(crate) piece_at: Option<Time>,
+}
+
+/// The end of a stream, held back because the next read may complete a secret that starts in it.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Held {
+    pub(crate) bytes: Vec<u8>,
+    /// The number of leading bytes that belong to an already masked secret.
+    pub(crate) replaced: usize,
+}
+
+impl Held {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.bytes.is_empty()
+    }
+}
+
+impl fmt::Debug for Held {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Held")
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]

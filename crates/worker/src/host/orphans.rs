@@ -19,7 +19,6 @@ use stint_guardian::engine::ContainerRef;
 use crate::error::Error;
 use crate::host::cgroup::{self, Cgroups};
 use crate::host::proc::{self, RunId, Stat};
-use crate::run::result;
 
 /// The run records of one worker: one file per run, named after its lease.
 #[derive(Debug)]
@@ -50,13 +49,6 @@ type Identity = (i32, u64);
 impl RunRecords {
     /// Opens the records in `data_dir`, creating the directory if needed.
     pub(crate) fn open(data_dir: &Path) -> Result<Self, Error> {
-        let records = Self::reopen(data_dir)?;
-        result::remove_leftovers(&records.dir);
-        Ok(records)
-    }
-
-    /// Opens the records after an upgrade, keeping the result files of the runs that continue.
-    pub(crate) fn reopen(data_dir: &Path) -> Result<Self, Error> {
         let dir = data_dir.join("runs");
         let cannot = |what, path: &Path| {
             let path = path.to_owned();

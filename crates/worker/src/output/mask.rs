@@ -9,6 +9,7 @@ use aho_corasick::{AhoCorasick, AhoCorasickKind};
 use stint_core::limits::VARIABLE_BYTES_MAX;
 use stint_core::{Exit, ExitCause};
 
+use crate::handover::format::Held;
 use crate::limits::SECRET_WORD_BYTES_MIN;
 
 /// The text that replaces a secret. It is shorter than any pattern, so masking never makes a text longer.
@@ -24,15 +25,6 @@ struct Patterns {
     sorted: Vec<String>,
     longest: usize,
     searcher: AhoCorasick,
-}
-
-/// The end of a stream, held back because the next read may complete a secret that starts in it.
-#[derive(Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(crate) struct Held {
-    // These names are part of the handover format.
-    bytes: Vec<u8>,
-    /// The number of leading bytes that belong to an already masked secret.
-    replaced: usize,
 }
 
 impl Mask {
@@ -116,12 +108,6 @@ impl Patterns {
     }
 }
 
-impl Held {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.bytes.is_empty()
-    }
-}
-
 /// Returns the secret and each of its lines: as they are, as `set -x` quotes them, and as JSON escapes them.
 fn forms(secret: &str) -> impl Iterator<Item = String> {
     let parts = secret.lines().chain([secret]).map(str::trim);
@@ -135,12 +121,6 @@ fn forms(secret: &str) -> impl Iterator<Item = String> {
 impl fmt::Debug for Mask {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Mask")
-    }
-}
-
-impl fmt::Debug for Held {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Held")
     }
 }
 

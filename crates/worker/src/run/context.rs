@@ -12,15 +12,16 @@ use super::start::Guardian;
 use super::warm::{self, Warm};
 use crate::config::Config;
 use crate::config::accepts::Rule;
-use crate::executors::container::{Cleaner, Containers};
-use crate::executors::simulated::Runner;
-use crate::handover::Parking;
+use crate::config::containers::Containers;
+use crate::config::runner::Runner;
+use crate::config::secrets::Secrets;
 use crate::host::admission::Roots;
 use crate::host::guardian::Program;
+use crate::host::images::Images;
 use crate::host::orphans::RunRecords;
 use crate::limits::{SPARE_IDLE_MAX, SPARE_MAX, WARM_IDLE_MAX, WARM_MAX};
 use crate::run::lease::Lease;
-use crate::run::secrets::Secrets;
+use crate::run::parking::Parking;
 
 /// Shared state, plus a snapshot of the configuration from when the run started.
 #[derive(Clone)]
@@ -36,18 +37,18 @@ pub(crate) struct Context {
     pub(crate) runner: Option<Arc<dyn Runner>>,
     pub(crate) secrets: Secrets,
     /// The rule that the run must pass, if its action is declared and this worker restricts those.
-    pub(super) rule: Option<Arc<Rule>>,
+    pub(crate) rule: Option<Arc<Rule>>,
     pub(crate) containers: Arc<Containers>,
-    pub(crate) cleaner: Arc<Cleaner>,
+    pub(crate) images: Arc<Images>,
     /// Where admission control finds the processes of each run.
     pub(crate) roots: Arc<Roots>,
     pub(crate) parking: Parking,
     /// The directory for large results.
-    pub(super) results_dir: Option<Arc<Path>>,
+    pub(crate) results_dir: Option<Arc<Path>>,
     /// Idle guardians.
-    pub(super) spare: Arc<Pool<Guardian>>,
+    pub(crate) spare: Arc<Pool<Guardian>>,
     /// Idle warm processes.
-    pub(super) warm: Arc<Pool<(Guardian, Warm)>>,
+    pub(crate) warm: Arc<Pool<(Guardian, Warm)>>,
     results: Arc<Mutex<BTreeMap<LeaseId, JobResult>>>,
 }
 
@@ -69,7 +70,7 @@ impl Context {
             secrets: config.secrets(),
             rule: None,
             containers: Arc::new(config.containers.clone()),
-            cleaner: Arc::new(Cleaner::new(&config.data_dir)),
+            images: Arc::new(Images::new(&config.data_dir)),
             results_dir: config.results_dir.as_deref().map(Arc::from),
             parking: Parking::default(),
             spare: Pool::new(SPARE_MAX, SPARE_IDLE_MAX, drop),
@@ -90,7 +91,7 @@ impl Context {
         }
     }
 
-    pub(super) fn put_result(&self, lease: LeaseId, result: JobResult) {
+    pub(crate) fn put_result(&self, lease: LeaseId, result: JobResult) {
         self.results.lock().unwrap_or_else(PoisonError::into_inner).insert(lease, result);
     }
 

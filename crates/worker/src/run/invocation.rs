@@ -1,17 +1,16 @@
 //! Resolves a job's program, arguments, environment and working directory.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use stint_core::{Attempt, Job, Mismatch, Parameters, variable_name};
 use stint_declare::{Action, Confinement};
 use stint_guardian::Account;
 
+use crate::config::secrets;
 use crate::host::account::{self, Identity};
+use crate::host::path::{find, not_found};
 use crate::limits::PATH_DEFAULT;
-use crate::run::secrets;
 
 /// Looks up a secret by name.
 pub(crate) type Secret<'a> = &'a dyn Fn(&str) -> Result<String, String>;
@@ -109,33 +108,16 @@ fn environment(
     Ok(variables)
 }
 
-/// Searches for a program in the job's `PATH`, like `execvp`.
-pub(crate) fn find(name: &str, path: &str) -> Result<PathBuf, String> {
-    if name.contains('/') {
-        return Ok(PathBuf::from(name));
-    }
-    path.split(':')
-        .filter(|dir| dir.starts_with('/'))
-        .map(|dir| Path::new(dir).join(name))
-        .find(|file| is_executable(file))
-        .ok_or_else(|| not_found(name, path))
-}
-
-fn not_found(name: &str, path: &str) -> String {
-    format!("cannot start \"{name}\": no such program in the PATH {path}")
-}
-
-fn is_executable(file: &Path) -> bool {
-    fs::metadata(file).is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0)
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
+    use std::path::Path;
+
     use stint_core::{JobId, RetryChain};
 
     use super::*;
     use crate::CommandLine;
-    use crate::run::secrets::Secrets;
+    use crate::config::secrets::Secrets;
     use crate::testing::job;
 
     fn action(command: &[&str]) -> Action {

@@ -18,9 +18,9 @@ use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::executors::process::{OrderSink, watched};
 use crate::host::proc::RunId;
-use crate::run::sleep_until;
+use crate::host::wait::{sleep_until, watched};
+use crate::run::handle::OrderSink;
 
 /// The lease of one worker.
 #[derive(Debug)]

@@ -7,8 +7,8 @@ use stint_core::Exit;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::host::wait::sleep_until;
 use crate::output::pump::Lost;
-use crate::run::sleep_until;
 use crate::run::stop::{Due, Reason, Stop};
 
 /// The current orders of a run. An order is never withdrawn.

@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 /// Idle items that can be reused.
-pub(super) struct Pool<T> {
+pub(crate) struct Pool<T> {
     count_max: usize,
     idle_max: Duration,
     /// Disposes of an item without blocking.
@@ -18,11 +18,11 @@ pub(super) struct Pool<T> {
 
 /// A generation of a pool. Clearing the pool starts the next one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Generation(u64);
+pub(crate) struct Generation(u64);
 
 impl Generation {
     /// A generation that is never current, for processes that must not be reused.
-    pub(super) const PAST: Self = Self(u64::MAX);
+    pub(crate) const PAST: Self = Self(u64::MAX);
 }
 
 struct State<T> {
@@ -34,18 +34,18 @@ struct State<T> {
 }
 
 impl<T: Send + 'static> Pool<T> {
-    pub(super) fn new(count_max: usize, idle_max: Duration, dispose: fn(T)) -> Arc<Self> {
+    pub(crate) fn new(count_max: usize, idle_max: Duration, dispose: fn(T)) -> Arc<Self> {
         let state =
             Mutex::new(State { generation: Generation(0), waiting: VecDeque::new(), timer: None });
         Arc::new(Self { count_max, idle_max, dispose, state })
     }
 
-    pub(super) fn generation(&self) -> Generation {
+    pub(crate) fn generation(&self) -> Generation {
         self.lock().generation
     }
 
     /// Adds an item, or disposes of it if the pool was cleared after it was started or taken.
-    pub(super) fn put(self: &Arc<Self>, generation: Generation, item: T) {
+    pub(crate) fn put(self: &Arc<Self>, generation: Generation, item: T) {
         let mut state = self.lock();
         if generation != state.generation {
             return (self.dispose)(item);
@@ -62,14 +62,14 @@ impl<T: Send + 'static> Pool<T> {
     }
 
     /// Takes the newest matching item, so that surplus ones expire.
-    pub(super) fn take(&self, fits: impl Fn(&T) -> bool) -> Option<T> {
+    pub(crate) fn take(&self, fits: impl Fn(&T) -> bool) -> Option<T> {
         let waiting = &mut self.lock().waiting;
         let index = waiting.iter().rposition(|(_, item)| fits(item))?;
         waiting.remove(index).map(|(_, item)| item)
     }
 
     /// Disposes of all items and starts the next generation.
-    pub(super) fn clear(&self) {
+    pub(crate) fn clear(&self) {
         let mut state = self.lock();
         state.generation.0 += 1;
         state.waiting.drain(..).for_each(|(_, item)| (self.dispose)(item));

@@ -1,4 +1,4 @@
-//! Starts a run's guardian and process. Everything here may block on the disk.
+//! Starts a run's guardian. Everything here may block on the disk.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -8,39 +8,21 @@ use stint_core::Exit;
 use stint_failpoint::failpoint;
 use stint_guardian::Launch;
 
-use super::warm::{self, Warm};
 use super::{Context, Run, could_not_start, disconnect_timeout};
-use crate::executors::process::{Pipes, Process};
-use crate::feasible::service;
 use crate::host::proc::RunId;
+use crate::run::handle::Process;
 use crate::run::lease::Subscription;
-use crate::run::result::{self, ResultFile};
-
-/// Without a CPU cgroup, runs beyond this many start at the lowest priority. Otherwise they could starve
-/// the worker if they all began to compute at once.
-const NORMAL_PRIORITY_RUNS_MAX: usize = 32;
-
-/// The lowest CPU priority.
-const NICE_MAX: i32 = 19;
 
 /// A guardian that receives the worker's lease renewals.
 pub(crate) struct Guardian {
     pub(crate) process: Process,
     /// The run ID of its record. For a warm process, that of its first job.
-    pub(super) run_id: RunId,
-    pub(super) has_own_pids: bool,
+    pub(crate) run_id: RunId,
+    pub(crate) has_own_pids: bool,
     /// The timeout that is added to the guardian's kill deadline. That deadline never moves earlier, so the
     /// guardian can be reused only for runs with the same timeout.
-    pub(super) disconnect_timeout: Duration,
-    pub(super) _guarded: Subscription,
-}
-
-/// A process that has received its job.
-pub(super) struct Started {
-    pub(super) guardian: Guardian,
-    pub(super) pipes: Pipes,
-    pub(super) warm: Option<Warm>,
-    pub(super) result_file: ResultFile,
+    pub(crate) disconnect_timeout: Duration,
+    pub(crate) _guarded: Subscription,
 }
 
 /// The reason why a run did not start.
@@ -51,7 +33,7 @@ pub(crate) enum NotStarted {
 }
 
 impl NotStarted {
-    pub(super) fn exit(self) -> Option<Exit> {
+    pub(crate) fn exit(self) -> Option<Exit> {
         match self {
             Self::Failed(reason) => Some(could_not_start(reason)),
             Self::LeaseExpired => None,
@@ -63,39 +45,6 @@ impl From<String> for NotStarted {
     fn from(reason: String) -> Self {
         Self::Failed(reason)
     }
-}
-
-/// Gives the job to a warm process, or to a new one.
-pub(super) fn process(run: &Run) -> Result<Started, NotStarted> {
-    let Context { lease, records, program, roots, .. } = &run.context;
-    let mut invocation = run.invocation().map_err(service::with_sandbox)?;
-    let result_file =
-        ResultFile::for_process(&records.dir, run.attempt.lease, invocation.account.as_ref())?;
-    invocation.environment.insert(result::VARIABLE.to_owned(), result_file.path());
-    if !lease.may_start(run.attempt.lease) {
-        return Err(NotStarted::LeaseExpired);
-    }
-    let is_reused = run.action.reuse > 0;
-    if is_reused {
-        invocation.environment.insert(warm::VARIABLE.to_owned(), "1".to_owned());
-        if let Some((guardian, warm, pipes)) = warm::resume(run, &invocation) {
-            roots.insert(run.attempt.lease, guardian.process.guardian());
-            return Ok(Started { guardian, pipes, warm: Some(warm), result_file });
-        }
-    }
-    let no_files = |error: io::Error| format!("cannot start the guardian process: {error}");
-    let (pipes, ends) = Pipes::new(run.action.merges_stderr).map_err(no_files)?;
-    let warm = is_reused.then(|| Warm::new(run, &invocation, &pipes));
-    let (warm, input) = warm.transpose().map_err(no_files)?.unzip();
-    let files: Vec<_> = ends.into_iter().chain(input).collect();
-    if !records.cgroups.weighs_cpu() && roots.count() >= NORMAL_PRIORITY_RUNS_MAX {
-        invocation.confinement.nice.get_or_insert(NICE_MAX);
-    }
-    let launch =
-        super::launch::for_process(invocation, run.attempt.lease, &records.cgroups, program)?;
-    let guardian = guard(run, launch, &files)?;
-    roots.insert(run.attempt.lease, guardian.process.guardian());
-    Ok(Started { guardian, pipes, warm, result_file })
 }
 
 /// Records the run, and hands it to a guardian with its standard streams.

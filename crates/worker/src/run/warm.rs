@@ -15,20 +15,21 @@ use stint_guardian::wire::Order;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
+use super::handle::{Descendants, clear};
 use super::start::Guardian;
-use super::watched::{Descendants, clear};
 use super::{Context, Run};
-use crate::executors::process::{OrderSink as _, Pipes};
 use crate::handover::{Files, format};
 use crate::host::orphans::RunRecords;
 use crate::limits::WARM_ANSWER_BYTES_MAX;
+use crate::output::Pipes;
+use crate::run::handle::OrderSink as _;
 use crate::run::invocation::Invocation;
 
 /// The variable that tells a process that it may be reused.
-pub(super) const VARIABLE: &str = "STINT_REUSE";
+pub(crate) const VARIABLE: &str = "STINT_REUSE";
 
 /// The worker's connection to a warm process.
-pub(super) struct Warm {
+pub(crate) struct Warm {
     /// `None` after an upgrade: the process finishes its job and gets no other.
     reuse: Option<Reuse>,
     records: Arc<RunRecords>,
@@ -61,7 +62,7 @@ enum Turn {
 }
 
 /// Gives the job to an idle warm process of its action, if one matches.
-pub(super) fn resume(run: &Run, invocation: &Invocation) -> Option<(Guardian, Warm, Pipes)> {
+pub(crate) fn resume(run: &Run, invocation: &Invocation) -> Option<(Guardian, Warm, Pipes)> {
     loop {
         let fits = |reuse: &Reuse| reuse.action_name == run.job.spec.action;
         let (guardian, mut warm) =
@@ -85,7 +86,7 @@ pub(super) fn resume(run: &Run, invocation: &Invocation) -> Option<(Guardian, Wa
 
 /// Kills an idle warm process in the background. That is safe because its record stays until it is gone, and
 /// a new epoch starts only when no records are left.
-pub(super) fn end((guardian, warm): (Guardian, Warm)) {
+pub(crate) fn end((guardian, warm): (Guardian, Warm)) {
     guardian.process.kill();
     tokio::spawn(clear(guardian.process, Descendants::Ending, warm.records, guardian.run_id));
 }
@@ -119,7 +120,7 @@ impl Reuse {
 
 impl Warm {
     /// Creates the connection for a new process, and returns its standard input too.
-    pub(super) fn new(
+    pub(crate) fn new(
         run: &Run,
         invocation: &Invocation,
         pipes: &Pipes,
@@ -144,7 +145,7 @@ impl Warm {
         Ok((warm, theirs.into()))
     }
 
-    pub(super) fn save(&self, files: &mut Files) -> io::Result<format::Warm> {
+    pub(crate) fn save(&self, files: &mut Files) -> io::Result<format::Warm> {
         let turn = match self.turn {
             Turn::Working => format::Turn::Working,
             Turn::Answered => format::Turn::Answered,
@@ -155,7 +156,7 @@ impl Warm {
         Ok(format::Warm { socket: files.add(&self.socket)?, unsent, received, turn })
     }
 
-    pub(super) fn restore(
+    pub(crate) fn restore(
         context: &Context,
         saved: format::Warm,
         files: &mut Files,
@@ -180,7 +181,7 @@ impl Warm {
 
     /// Waits for the job's exit code, or an error for an invalid reply. Waits forever if there is no reply or
     /// no warm process. Cancel safe.
-    pub(super) async fn answer(warm: Option<&mut Self>) -> Result<u8, String> {
+    pub(crate) async fn answer(warm: Option<&mut Self>) -> Result<u8, String> {
         if let Some(warm) = warm.filter(|warm| warm.turn == Turn::Working) {
             warm.turn = warm.exchange().await.unwrap_or(Turn::Deaf);
             if warm.turn == Turn::Answered {
@@ -211,7 +212,7 @@ impl Warm {
     }
 
     /// Returns whether the process has finished its job and may run another.
-    pub(super) fn takes_another(&self) -> bool {
+    pub(crate) fn takes_another(&self) -> bool {
         let has_jobs_left = |reuse: &Reuse| reuse.jobs < reuse.action.reuse;
         self.turn == Turn::Answered
             && self.code().is_ok()
@@ -220,7 +221,7 @@ impl Warm {
 
     /// Returns whether the process exited without reading its job, in which case its exit code is not the
     /// job's. The kernel reports an error when a socket is closed with unread data.
-    pub(super) fn has_missed_its_job(&self) -> bool {
+    pub(crate) fn has_missed_its_job(&self) -> bool {
         self.turn == Turn::Deaf
             || !self.unsent.is_empty()
             || matches!(socket_error(&self.socket), Ok(Err(_)))

@@ -8,8 +8,8 @@ use std::path::{Component, Path, PathBuf};
 
 use stint_declare::Action;
 
+use crate::host::path::find;
 use crate::limits::PATH_DEFAULT;
-use crate::run::invocation::find;
 
 /// Variables that make the loader, a shell or a common interpreter load extra code before the program starts.
 /// A trailing `*` matches any suffix.

@@ -16,9 +16,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use tokio::net::unix::pipe::Sender;
 
-use crate::executors::process::watched;
 use crate::handover::{Files, format};
 use crate::host::proc::Stat;
+use crate::host::wait::watched;
 use crate::limits::{ENGINE_RESPONSE_BYTES_MAX, READ_BYTES};
 
 const HEADER_BYTES: usize = 8;

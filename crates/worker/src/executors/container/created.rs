@@ -85,7 +85,7 @@ impl Created {
     async fn terminate_podman_group(&self) -> Option<()> {
         self.api.get("/libpod/_ping".to_owned()).await.ok()?;
         let init = first_process(&self.inspect().await.ok()?)?;
-        let processes = crate::run::blocking(proc::all).await.ok()?;
+        let processes = crate::host::wait::blocking(proc::all).await.ok()?;
         // Any later children of init are adopted orphans.
         let children = processes.iter().filter(|process| process.parent == init.number());
         let program = children.min_by_key(|child| (child.started, child.number()))?;

@@ -63,7 +63,7 @@ pub(super) async fn ensure_present(
         }
     };
     let is_new = before.as_ref() != Some(&id);
-    run.blocking(move |run| run.context.cleaner.record_use(&id, is_new)).await;
+    run.blocking(move |run| run.context.images.record_use(&id, is_new)).await;
     Ok(())
 }
 

@@ -9,9 +9,9 @@ use stint_declare::{Encoding, Field, Form};
 
 use super::message::Message;
 use super::plain;
+use crate::config::secrets;
 use crate::limits::{NTFY_BYTES_MAX, SLACK_OUTPUT_BYTES_MAX, TEAMS_OUTPUT_BYTES_MAX};
 use crate::run::invocation::Secret;
-use crate::run::secrets;
 
 /// The body of a request, and the headers that belong to it.
 pub(super) struct Body {

@@ -22,7 +22,8 @@ use stint_declare::{Mail, MailTls, Mailbox};
 use super::message::Message;
 use super::note;
 use super::policy::Permit;
-use crate::executors::webhook::{Outcome, reachable};
+use crate::config::webhooks::reachable;
+use crate::executors::webhook::Outcome;
 use crate::limits::{MAIL_CONNECT_MAX, MAIL_QUIT_MAX, MESSAGE_BYTES_MAX};
 
 /// Why a mail was not sent.

@@ -14,9 +14,9 @@ use stint_declare::{Destination, Sender};
 use super::{mail, plain, post};
 use crate::config::Config;
 use crate::config::accepts::{Accepts, Rule};
-use crate::executors::webhook::{Allowed, Webhooks};
+use crate::config::secrets::{self, Secrets};
+use crate::config::webhooks::{Allowed, Webhooks};
 use crate::limits::{REPLY_BYTES_MAX, SECRET_WORD_BYTES_MIN};
-use crate::run::secrets::{self, Secrets};
 
 /// The worker's policy for notifiers.
 #[derive(Debug, Clone)]

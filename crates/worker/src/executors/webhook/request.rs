@@ -11,7 +11,7 @@ use sha2::Sha256;
 use stint_core::{Attempt, Job, JobId, Parameters};
 use stint_declare::is_reserved_header;
 
-use super::{Secret, Webhooks};
+use crate::config::webhooks::{Secret, Webhooks};
 use crate::limits::{
     WEBHOOK_HEADERS_MAX, WEBHOOK_TIMEOUT_DEFAULT, WEBHOOK_TIMEOUT_MAX, WEBHOOK_URL_BYTES_MAX,
 };

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::{fmt, fs};
 
-use crate::executors::webhook::Webhooks;
+use crate::config::webhooks::Webhooks;
 
 /// The start of a placeholder.
 const PLACEHOLDER_PREFIX: &str = "{secret:";
@@ -75,7 +75,7 @@ pub(crate) fn fill(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::executors::webhook::Secret;
+    use crate::config::webhooks::Secret;
 
     #[test]
     fn secrets_are_looked_up_by_name() {

@@ -8,7 +8,7 @@ use rustix::thread::CapabilitySet;
 use stint_declare::{Action, Container, Volume};
 use stint_guardian::engine;
 
-use crate::feasible::service;
+use crate::host::service;
 use crate::limits::{CLEANUP_INTERVAL, KEEP_IMAGES_DEFAULT};
 
 /// The container settings of a worker.

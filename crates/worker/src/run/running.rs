@@ -4,23 +4,16 @@ use std::io;
 use std::time::Duration;
 
 use rustix::process::Pid;
-use stint_core::{Epoch, Exit};
+use stint_core::Epoch;
 use stint_guardian::wire::Order;
-use tokio::sync::watch;
 
-use super::follow::Followed;
-use super::pool::Generation;
 use super::start::Guardian;
-use super::warm::Warm;
 use super::{Context, Lines};
-use crate::executors::process::{OrderSink as _, Process};
-use crate::executors::{builtin, container};
 use crate::handover::{Files, format};
 use crate::host::proc::RunId;
 use crate::output::pump::{OutputSink, Pump};
-use crate::run::orders::Orders;
+use crate::run::handle::{OrderSink as _, Process};
 use crate::run::result::ResultFile;
-use crate::run::stop::Stop;
 
 /// A process or container that has a guardian.
 pub(crate) struct Running {
@@ -28,47 +21,6 @@ pub(crate) struct Running {
     pub(crate) guardian: Guardian,
     pub(crate) lines: Lines,
     pub(crate) result_file: ResultFile,
-}
-
-/// Continues a run that the previous program saved. The return value is the same as for
-/// [`command`](super::command).
-pub(crate) async fn adopt(
-    context: Context,
-    epoch: Epoch,
-    run_id: RunId,
-    timeout: Duration,
-    saved: format::Run,
-    mut files: Files,
-    mut orders: watch::Receiver<Orders>,
-) -> Option<Exit> {
-    let stop = Stop::restore(saved.stop);
-    let continuing = async {
-        let mut restore =
-            |saved| Running::restore(&context, epoch, run_id, timeout, saved, &mut files);
-        io::Result::Ok(match saved.work {
-            format::Work::Sleep { end } => {
-                let end = end.map(Into::into);
-                builtin::sleep_until_end(run_id, end, stop, &context.parking, &mut orders).await
-            }
-            format::Work::Process { guarded, warm, background } => {
-                let running = restore(guarded)?;
-                let warm =
-                    warm.map(|warm| Warm::restore(&context, warm, &mut files)).transpose()?;
-                // A guardian of another build cannot be given a new run.
-                Followed { context: &context, running, warm, stop, background }
-                    .follow(Generation::PAST, Generation::PAST, &mut orders)
-                    .await
-            }
-            format::Work::Container { guarded, container } => {
-                let running = restore(guarded)?;
-                container::adopt(&context, running, container, files, stop, &mut orders).await?
-            }
-        })
-    };
-    Box::pin(continuing).await.unwrap_or_else(|error| {
-        tracing::error!(job = %run_id.job, %error, "cannot adopt a run after the upgrade");
-        None
-    })
 }
 
 impl Running {
@@ -92,7 +44,7 @@ impl Running {
         std::mem::forget(self.result_file);
     }
 
-    fn restore(
+    pub(crate) fn restore(
         context: &Context,
         epoch: Epoch,
         run_id: RunId,

@@ -6,15 +6,17 @@ use stint_core::{Exit, ExitCause, JobResult};
 use stint_guardian::wire::{End, Ended};
 use tokio::sync::watch;
 
-use super::pool::Generation;
-use super::warm::{self, Warm};
-use super::watched::{Descendants, Watched, clear};
-use super::{Context, RunOutcome, Running, conclude, exit};
-use crate::feasible::service;
+use super::watched::Watched;
+use crate::handover::Files;
 use crate::handover::format::{self, Background};
-use crate::handover::{Files, Ticket};
+use crate::host::service;
+use crate::run::handle::{Descendants, clear};
 use crate::run::orders::Orders;
+use crate::run::parking::Ticket;
+use crate::run::pool::Generation;
 use crate::run::stop::Stop;
+use crate::run::warm::{self, Warm};
+use crate::run::{Context, RunOutcome, Running, conclude, exit};
 
 /// The failure reason for a job that the kernel's OOM killer has killed.
 const OUT_OF_MEMORY: &str = "out of memory: the kernel killed the job at the action's `memory` limit, or because the host ran low on memory";
@@ -24,12 +26,12 @@ const EVICTED: &str =
     "out of memory: the host was running out of memory, so the worker killed its largest job";
 
 /// A process that is running a job.
-pub(super) struct Followed<'a> {
-    pub(super) context: &'a Context,
-    pub(super) running: Running,
-    pub(super) warm: Option<Warm>,
-    pub(super) stop: Stop,
-    pub(super) background: Background,
+pub(crate) struct Followed<'a> {
+    pub(crate) context: &'a Context,
+    pub(crate) running: Running,
+    pub(crate) warm: Option<Warm>,
+    pub(crate) stop: Stop,
+    pub(crate) background: Background,
 }
 
 /// The state of a run after its first process has exited, or a warm process has replied.
@@ -48,7 +50,7 @@ struct Finished {
 impl Followed<'_> {
     /// Returns when the process is gone or waits for another job, and its output is in the log. Returns `None` if
     /// the lease is lost or the run is handed over.
-    pub(super) async fn follow(
+    pub(crate) async fn follow(
         mut self,
         spare_generation: Generation,
         warm_generation: Generation,

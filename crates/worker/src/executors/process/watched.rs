@@ -1,36 +1,23 @@
 //! Supervises an active run: sends its signals and handles its guardian's reports.
 
-use std::sync::Arc;
-
 use stint_core::ExitCause;
 use stint_guardian::wire::{End, Ended, Order, Report};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::start::Guardian;
-use super::warm::Warm;
-use super::{Context, Lines, RunOutcome, sleep_until};
-use crate::executors::process::{self, OrderSink as _, Process};
-use crate::handover::{Parking, Ticket};
 use crate::host::orphans::RunRecords;
 use crate::host::proc::RunId;
+use crate::host::wait::sleep_until;
 use crate::limits::{DESCENDANTS_IDLE_TIMEOUT, DESCENDANTS_TIMEOUT, EXIT_TIMEOUT, KILL_TIMEOUT};
 use crate::output::Activity;
 use crate::output::pump::Lost;
+use crate::run::handle::{Descendants, OrderSink as _, Process};
 use crate::run::orders::{self, Orders};
+use crate::run::parking::{Parking, Ticket};
+use crate::run::start::Guardian;
 use crate::run::stop::{Due, Stop};
-
-/// The state of a run's other processes after the first has exited.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Descendants {
-    Gone,
-    /// The processes are gone, and the guardian can be reused.
-    Spare,
-    /// The guardian is killing the processes.
-    Ending,
-    /// The guardian has not reported.
-    Unknown,
-}
+use crate::run::warm::Warm;
+use crate::run::{Context, Lines, RunOutcome};
 
 /// The supervisor of an active run.
 pub(super) struct Watched<'a> {
@@ -248,30 +235,4 @@ impl<'a> Watched<'a> {
             Some(Report::Gone | Report::Spare) | None => Some(RunOutcome::Lost),
         }
     }
-}
-
-/// Waits until the run's processes are gone or stuck in the kernel. Returns the names of those that outlived
-/// the first one and were killed.
-pub(super) async fn clear(
-    process: Process,
-    rest: Descendants,
-    records: Arc<RunRecords>,
-    run_id: RunId,
-) -> Option<String> {
-    let mut left = None;
-    let is_gone = match rest {
-        Descendants::Gone | Descendants::Spare => true,
-        Descendants::Ending => process::gone(&process, EXIT_TIMEOUT, &mut left).await,
-        Descendants::Unknown => false,
-    };
-    if is_gone {
-        process.dismiss().await;
-        records.end(run_id.lease);
-    } else {
-        let ending = move || process::kill_without_guardian(&records, run_id);
-        // Only a bug can make this fail, and the agent searches again anyway.
-        tokio::task::spawn_blocking(ending).await.ok();
-        drop(process);
-    }
-    left
 }

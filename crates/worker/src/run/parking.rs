@@ -8,7 +8,7 @@ use std::io;
 use stint_core::LeaseId;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::{Files, format};
+use crate::handover::{Files, format};
 use crate::host::proc::RunId;
 use crate::run::stop::Stop;
 

@@ -1,0 +1,25 @@
+//! Finds programs in a `PATH`.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+/// Searches for a program in the job's `PATH`, like `execvp`.
+pub(crate) fn find(name: &str, path: &str) -> Result<PathBuf, String> {
+    if name.contains('/') {
+        return Ok(PathBuf::from(name));
+    }
+    path.split(':')
+        .filter(|dir| dir.starts_with('/'))
+        .map(|dir| Path::new(dir).join(name))
+        .find(|file| is_executable(file))
+        .ok_or_else(|| not_found(name, path))
+}
+
+pub(crate) fn not_found(name: &str, path: &str) -> String {
+    format!("cannot start \"{name}\": no such program in the PATH {path}")
+}
+
+fn is_executable(file: &Path) -> bool {
+    fs::metadata(file).is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0)
+}

@@ -1,0 +1,35 @@
+//! Helpers for waiting on timers, descriptors and blocking calls.
+
+use std::io;
+use std::os::fd::OwnedFd;
+
+use tokio::io::unix::AsyncFd;
+use tokio::time::Instant;
+
+/// Sleeps until `instant`, or forever for `None`.
+pub(crate) async fn sleep_until(instant: Option<Instant>) {
+    match instant {
+        Some(instant) => tokio::time::sleep_until(instant).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Runs `work` on a blocking thread.
+pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(done) => done,
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        // The runtime is shutting down.
+        Err(_) => std::future::pending().await,
+    }
+}
+
+/// Registers a descriptor with the runtime, to wait until it is readable.
+#[expect(
+    deprecated,
+    reason = "its replacement is unsafe because a descriptor could change or \
+              close early, which an OwnedFd rules out"
+)]
+pub(crate) fn watched(file: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
+    AsyncFd::with_interest(file, tokio::io::Interest::READABLE)
+}
