@@ -23,4 +23,13 @@ pub enum Error {
         /// The problem, and how to fix it.
         reason: String,
     },
+    /// A key or certificate cannot be generated.
+    #[error("cannot generate a certificate: {0}")]
+    Generation(String),
+}
+
+impl From<rcgen::Error> for Error {
+    fn from(error: rcgen::Error) -> Self {
+        Self::Generation(error.to_string())
+    }
 }

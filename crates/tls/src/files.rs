@@ -2,8 +2,8 @@
 
 use std::fs::File;
 use std::hash::{BuildHasher as _, RandomState};
-use std::io::Read as _;
-use std::os::unix::fs::PermissionsExt as _;
+use std::io::{Read as _, Write as _};
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use rustls::RootCertStore;
@@ -62,6 +62,11 @@ impl Pem {
         }
         let text = stint_text::pem(&bytes).map_err(|error| unusable(error.to_string()))?;
         Ok(Self { file: file.to_owned(), text, mode })
+    }
+
+    /// Wraps generated text. Errors name `source`.
+    pub(crate) fn in_memory(source: PathBuf, text: String) -> Self {
+        Self { file: source, text, mode: 0 }
     }
 
     pub(crate) fn unusable(&self, reason: impl Into<String>) -> Error {
@@ -125,4 +130,24 @@ pub(crate) fn fingerprint(hasher: &RandomState, read: &Result<Vec<Pem>, Error>) 
         Ok(files) => hasher.hash_one(files),
         Err(error) => hasher.hash_one(error.to_string()),
     }
+}
+
+/// Replaces a file atomically and durably. The temporary file has the extension `new`.
+pub fn replace_file(file: &Path, contents: &[u8], mode: u32) -> Result<(), Error> {
+    let new = file.with_extension("new");
+    let write = || {
+        // A leftover may have another mode, or be a link.
+        std::fs::remove_file(&new).ok();
+        let mut opened = File::options().write(true).create_new(true).mode(mode).open(&new)?;
+        opened.set_permissions(std::fs::Permissions::from_mode(mode))?;
+        opened.write_all(contents)?;
+        opened.sync_all()?;
+        std::fs::rename(&new, file)?;
+        let dir = file.parent().filter(|dir| !dir.as_os_str().is_empty());
+        File::open(dir.unwrap_or(Path::new(".")))?.sync_all()
+    };
+    write().map_err(|error| Error::Unusable {
+        file: file.to_owned(),
+        reason: format!("cannot be written: {error}"),
+    })
 }

@@ -3,16 +3,21 @@
 //! This is a separate crate because the peer service, the gateway and their tests share this code. It knows
 //! nothing about application protocols. [`Server`] accepts clients and workers, and [`Peers`] provides mutual
 //! TLS between replicas. Both reload their files at runtime. Start at [`Peers`]; `name.rs` defines the names
-//! in replica certificates.
+//! in replica certificates. With [`Managed`], a replica signs its certificates itself.
 #![deny(missing_docs)]
 
 mod accept;
+mod applicant;
+mod authority;
 mod error;
 mod expiry;
 mod explain;
 mod files;
+mod fingerprint;
+mod keyring;
 mod limits;
 mod listener;
+mod managed;
 mod name;
 mod outgoing;
 mod peers;
@@ -27,10 +32,14 @@ use tokio::net::TcpStream;
 use tokio_util::either::Either;
 
 pub use accept::Refused;
+pub use applicant::Applicant;
 pub use error::Error;
 pub use expiry::{Notice, Urgency};
-pub use files::{Files, PeerFiles};
+pub use files::{Files, PeerFiles, replace_file};
+pub use fingerprint::Fingerprint;
+pub use keyring::{KEYRING_FILE, Keyring, Rotation};
 pub use listener::{BoundListener, Carrier, Listener, Network, Socket};
+pub use managed::{CA_FILE, Managed, ManagedConfig};
 pub use name::PeerName;
 pub use outgoing::{ClientStream, Outgoing};
 pub use peers::Peers;

@@ -19,3 +19,19 @@ pub(crate) const PLAIN_TEXT_DRAINED_BYTES_MAX: usize = 64 * 1024;
 
 /// The timeout for discarding them.
 pub(crate) const PLAIN_TEXT_DRAIN_MAX: Duration = Duration::from_secs(1);
+
+/// The lifetime of a managed authority. It is replaced by a rotation, and must never expire unnoticed.
+pub(crate) const AUTHORITY_LIFETIME: Duration = Duration::from_hours(50 * 365 * 24);
+
+/// How long before its creation an authority becomes valid, for clients whose clocks are behind.
+pub(crate) const BACKDATING: Duration = Duration::from_hours(48);
+
+/// The lifetime of a joining replica's certificate, within which an interrupted join can be repeated.
+pub(crate) const APPLICANT_LIFETIME: Duration = Duration::from_hours(24);
+
+/// Certificates are renewed after a third of their lifetime, which leaves the rest for clock differences.
+pub(crate) const RENEWALS_PER_LIFETIME: u32 = 3;
+
+/// The number of replaced client authorities that can still verify the replicas. Each adds an intermediate
+/// certificate, and rustls accepts six.
+pub(crate) const PREDECESSORS_MAX: usize = 4;

@@ -20,7 +20,7 @@ use crate::files::{Files, Pem};
 /// An outbound plaintext or TLS connection.
 pub type ClientStream = Either<TcpStream, TlsStream<TcpStream>>;
 
-/// A TLS client. Certificate verification cannot be disabled.
+/// A TLS client. No setting disables certificate verification.
 #[derive(Clone)]
 pub struct Outgoing(Arc<ClientConfig>);
 
@@ -63,6 +63,25 @@ impl Outgoing {
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Self(Arc::new(config)))
+    }
+
+    /// Creates a client for replicas that trusts only `authorities`, which are in PEM.
+    ///
+    /// # Errors
+    /// If there is no valid certificate among them.
+    pub fn trusting(authorities: &str) -> Result<Self, Error> {
+        let pem = Pem::in_memory("the cluster's authority".into(), authorities.to_owned());
+        let mut config = client_builder(pem.roots()?).with_no_client_auth();
+        config.alpn_protocols = vec![b"h2".to_vec()];
+        Ok(Self(Arc::new(config)))
+    }
+
+    /// Creates a client that accepts any server. Use it only to fetch an authority that is then compared with
+    /// its [`crate::Fingerprint`], and send nothing secret.
+    pub fn unverified() -> Self {
+        let mut config = crate::unverified::config();
+        config.alpn_protocols = vec![b"h2".to_vec()];
+        Self(Arc::new(config))
     }
 
     /// Performs the handshake with `host`, which is a DNS name or an IP address.

@@ -22,6 +22,7 @@ use crate::error::Error;
 use crate::expiry::Notice;
 use crate::explain::explain;
 use crate::files::{PeerFiles, Pem};
+use crate::managed::Managed;
 use crate::name::PeerName;
 use crate::reloadable::Reloadable;
 use crate::trusted::Encrypted;
@@ -37,6 +38,7 @@ pub struct Peers {
     live: Arc<Reloadable<Configs>>,
     /// Canceled and replaced when the CAs change, which closes existing connections.
     trust: Arc<Mutex<CancellationToken>>,
+    managed: Option<Arc<Managed>>,
 }
 
 /// The server and client configurations, built from the same files.
@@ -61,7 +63,33 @@ impl Peers {
         let live = Reloadable::load("the certificate for peers", files, move |files| {
             build_configs(me, files)
         })?;
-        Ok(Self { me, live: Arc::new(live), trust: Arc::default() })
+        Ok(Self { me, live: Arc::new(live), trust: Arc::default(), managed: None })
+    }
+
+    /// Uses a generated certificate, key and list of CAs.
+    pub(crate) fn of_pems(me: PeerName, pems: &[Pem; 3]) -> Result<Self, Error> {
+        let live = Reloadable::in_memory(pems, move |pems| build_configs(me, pems))?;
+        Ok(Self { me, live: Arc::new(live), trust: Arc::default(), managed: None })
+    }
+
+    pub(crate) fn managed_by(self, managed: Arc<Managed>) -> Self {
+        Self { managed: Some(managed), ..self }
+    }
+
+    /// Returns the source of the certificates, unless they come from files.
+    pub fn managed(&self) -> Option<&Arc<Managed>> {
+        self.managed.as_ref()
+    }
+
+    /// Switches to a generated certificate. Connections are closed only if a CA is no longer trusted.
+    pub(crate) fn replace(&self, pems: &[Pem; 3]) -> Result<(), Error> {
+        let before = self.live.current();
+        self.live.replace(pems)?;
+        let after = self.live.current();
+        if !before.authorities.iter().all(|one| after.authorities.contains(one)) {
+            self.close_connections();
+        }
+        Ok(())
     }
 
     /// See [`crate::Server::reload`]. If the CAs have changed, all existing connections are closed, so both
@@ -69,9 +97,12 @@ impl Peers {
     pub fn reload(&self, force: bool) {
         let before = self.live.current();
         self.live.reload(force);
-        if self.live.current().authorities == before.authorities {
-            return;
+        if self.live.current().authorities != before.authorities {
+            self.close_connections();
         }
+    }
+
+    fn close_connections(&self) {
         // Replace the token after the reload, so that a connection with the new token also has the new CAs.
         let previous = std::mem::take(&mut *self.trust());
         previous.cancel();

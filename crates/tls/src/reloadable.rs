@@ -53,6 +53,29 @@ impl<T> Reloadable<T> {
         })
     }
 
+    /// Builds a value that has no files, and only changes by [`Self::replace`].
+    pub(crate) fn in_memory(
+        pems: &[Pem],
+        make: impl Fn(&[Pem]) -> Result<T, Error> + Send + Sync + 'static,
+    ) -> Result<Self, Error> {
+        Ok(Self {
+            what: "a generated certificate",
+            files: Vec::new(),
+            current: RwLock::new(Arc::new(make(pems)?)),
+            make: Box::new(make),
+            hasher: RandomState::new(),
+            seen: Mutex::new(LastRead { fingerprint: 0, is_valid: true }),
+            expiries: Mutex::default(),
+        })
+    }
+
+    /// Rebuilds the value from `pems`.
+    pub(crate) fn replace(&self, pems: &[Pem]) -> Result<(), Error> {
+        let made = Arc::new((self.make)(pems)?);
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = made;
+        Ok(())
+    }
+
     /// Returns the current value.
     pub(crate) fn current(&self) -> Arc<T> {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
@@ -67,6 +90,9 @@ impl<T> Reloadable<T> {
     /// Reloads the files, and keeps the current value if they are invalid. That error is logged once for each
     /// change, or on every explicitly requested reload. Blocks on the disk.
     pub(crate) fn reload(&self, force: bool) {
+        if self.files.is_empty() {
+            return;
+        }
         let read = read(&self.files);
         let found = fingerprint(&self.hasher, &read);
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);

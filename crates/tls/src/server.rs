@@ -57,6 +57,17 @@ impl Server {
         Ok(Self { live: Arc::new(live), trust: Arc::default() })
     }
 
+    /// Uses a generated certificate and key.
+    pub(crate) fn of_pems(pems: &[Pem; 2]) -> Result<Self, Error> {
+        let live = Reloadable::in_memory(pems, build_configs)?;
+        Ok(Self { live: Arc::new(live), trust: Arc::default() })
+    }
+
+    /// Switches to a generated certificate and key.
+    pub(crate) fn replace(&self, pems: &[Pem; 2]) -> Result<(), Error> {
+        self.live.replace(pems)
+    }
+
     /// Reloads the files, and keeps the current ones if the new ones are invalid. That error is logged once,
     /// or on every explicitly requested reload. Blocks on the disk.
     pub fn reload(&self, force: bool) {

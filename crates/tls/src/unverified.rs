@@ -20,15 +20,18 @@ use tokio_rustls::client::TlsStream;
 /// # Errors
 /// If the other side does not speak TLS.
 pub async fn connect_unverified(stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+    let name = ServerName::try_from("localhost").expect("a valid DNS name");
+    TlsConnector::from(Arc::new(config())).connect(name, stream).await
+}
+
+pub(crate) fn config() -> ClientConfig {
     let provider = Arc::new(default_provider());
-    let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
+    ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .expect("ring has the ciphers of TLS 1.2 and 1.3")
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(AcceptAny(provider)))
-        .with_no_client_auth();
-    let name = ServerName::try_from("localhost").expect("a valid DNS name");
-    TlsConnector::from(Arc::new(config)).connect(name, stream).await
+        .with_no_client_auth()
 }
 
 #[derive(Debug)]

@@ -1,0 +1,111 @@
+//! A certificate authority that stint creates, with its key.
+
+use std::fmt;
+use std::time::{Duration, SystemTime};
+
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose, PublicKeyData,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::fingerprint::Fingerprint;
+use crate::limits::{AUTHORITY_LIFETIME, BACKDATING};
+
+/// A self-signed certificate and its private key, both in PEM.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Authority {
+    pub(crate) certificate: String,
+    key: String,
+    /// The subject's common name.
+    name: String,
+    /// The start of its validity, in seconds since the Unix epoch. The certificates that it signs have the
+    /// same start, so that a signer whose clock is ahead does not produce certificates that are not valid yet.
+    valid_from: u64,
+}
+
+/// The contents of a certificate to sign.
+pub(crate) struct Subject {
+    /// DNS names and IP addresses.
+    pub(crate) names: Vec<String>,
+    /// Whether the certificate can also authenticate the side that connects.
+    pub(crate) is_peer: bool,
+    pub(crate) lifetime: Duration,
+}
+
+impl fmt::Debug for Authority {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Authority({})", self.name)
+    }
+}
+
+impl Authority {
+    /// Generates an authority. `purpose` appears in its name.
+    pub(crate) fn generate(purpose: &str) -> Result<Self, rcgen::Error> {
+        let key = KeyPair::generate()?;
+        // Verifiers look up issuers by name, so each key needs its own.
+        let name = format!("stint {purpose} {}", Fingerprint::of(key.public_key_raw()).short());
+        let valid_from = now().saturating_sub(BACKDATING).as_secs();
+        let mut new =
+            Self { certificate: String::new(), key: key.serialize_pem(), name, valid_from };
+        new.certificate = new.params().self_signed(&key)?.pem();
+        Ok(new)
+    }
+
+    /// Signs a certificate for `key`, and returns it in PEM.
+    pub(crate) fn sign(
+        &self,
+        subject: Subject,
+        key: &impl PublicKeyData,
+    ) -> Result<String, rcgen::Error> {
+        let mut params = CertificateParams::new(subject.names)?;
+        params.distinguished_name = common_name("stint replica");
+        self.set_validity(&mut params, now() + subject.lifetime);
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+        if subject.is_peer {
+            params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
+        }
+        params.use_authority_key_identifier_extension = true;
+        Ok(params.signed_by(key, &self.issuer()?)?.pem())
+    }
+
+    /// Signs `successor` as an intermediate authority, so that clients that trust only this authority accept
+    /// the successor's certificates.
+    pub(crate) fn cross_sign(&self, successor: &Self) -> Result<String, rcgen::Error> {
+        let mut params = successor.params();
+        params.use_authority_key_identifier_extension = true;
+        Ok(params.signed_by(&KeyPair::from_pem(&successor.key)?, &self.issuer()?)?.pem())
+    }
+
+    fn issuer(&self) -> Result<Issuer<'static, KeyPair>, rcgen::Error> {
+        Ok(Issuer::new(self.params(), KeyPair::from_pem(&self.key)?))
+    }
+
+    fn params(&self) -> CertificateParams {
+        let mut params = CertificateParams::default();
+        params.distinguished_name = common_name(&self.name);
+        self.set_validity(&mut params, Duration::from_secs(self.valid_from) + AUTHORITY_LIFETIME);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        params
+    }
+
+    /// Sets the validity period. `end` counts from the Unix epoch.
+    fn set_validity(&self, params: &mut CertificateParams, end: Duration) {
+        let epoch = rcgen::date_time_ymd(1970, 1, 1);
+        params.not_before = epoch + Duration::from_secs(self.valid_from);
+        params.not_after = epoch + Duration::from_secs(end.as_secs());
+    }
+}
+
+fn common_name(name: &str) -> DistinguishedName {
+    let mut all = DistinguishedName::new();
+    all.push(DnType::CommonName, name);
+    all
+}
+
+fn now() -> Duration {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
+}
