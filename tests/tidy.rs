@@ -119,7 +119,10 @@ const LAYERS: &[(&str, &[&str])] = &[
             "raft_types",
         ],
     ),
-    ("gateway", &["serve", "http", "grpc", "shape", "api", "metrics", "admission", "identity"]),
+    (
+        "gateway",
+        &["serve", "http", "grpc", "handlers", "shape", "api", "metrics", "admission", "identity"],
+    ),
 ];
 
 const FILE_LINES_MAX: usize = 500;

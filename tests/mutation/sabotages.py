@@ -139,7 +139,7 @@ SABOTAGES = [
      "        job.status = Status::Deleted;",
      consensus("compaction::")),
     # The gateway.
-    ("roles are not checked", "crates/gateway/src/api/access.rs",
+    ("roles are not checked", "crates/gateway/src/api/authorize.rs",
      "Auth::User(token) if token.role >= needed => return Ok(()),",
      "Auth::User(token) if token.role <= needed || token.role >= needed => return Ok(()),",
      gateway("access::")),

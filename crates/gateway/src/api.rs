@@ -1,10 +1,11 @@
-//! The API operations, independent of protocol. The HTTP and gRPC handlers decode a request and call these.
+//! The API operations, independent of protocol. `handlers` authorizes a request and then calls these.
 
 mod access;
 mod action_configs;
 mod actions;
 mod attention;
 mod audit;
+mod authorize;
 mod backup;
 mod batch;
 mod bulk;
@@ -26,9 +27,10 @@ mod notches;
 mod notifiers;
 mod patterns;
 mod queues;
-mod selection;
+pub(crate) mod selection;
 mod settings;
 mod statistics;
+mod submission;
 mod tokens;
 mod warnings;
 mod workers;
@@ -41,30 +43,28 @@ use stint_core::{Command, Refusal, Reply, State};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 pub(crate) use access::{Caller, CallerInfo, RequestContext};
-pub(crate) use action_configs::ActionConfigForm;
-pub(crate) use actions::{ActionView, ActionsQuery};
+pub(crate) use actions::ActionView;
 pub(crate) use attention::Attention;
-pub(crate) use audit::{AuditQuery, result};
+pub(crate) use audit::result;
+pub(crate) use authorize::{Call, Resource};
 pub(crate) use backup::BackupReader;
 pub(crate) use batch::Batch;
-pub(crate) use bulk::{BulkForm, BulkView};
-pub(crate) use checks::{CheckView, PING_PATH, ReportForm};
-pub(crate) use crons::{
-    CronForm, CronRuns, CronView, CronsQuery, Preview, PreviewQuery, missed_window,
-};
-pub(crate) use declarations::{DeclareForm, Declared, Difference, Prune};
+pub(crate) use bulk::BulkView;
+pub(crate) use checks::{CheckView, PING_PATH};
+pub(crate) use crons::{CronRuns, CronView, Preview, missed_window};
+pub(crate) use declarations::{Declared, Difference};
 pub(crate) use diagnostics::Diagnostics;
 pub(crate) use events::{Message, Position, Subject, Topics, WatchQuery, WatchReader};
 pub(crate) use idempotency::IdempotencyKey;
-pub(crate) use jobs::{JobView, JobsQuery, JobsReader, Submission, latest};
+pub(crate) use jobs::{JobView, JobsReader, latest};
 pub(crate) use logs::{LogQuery, LogReader, Page, source};
 pub(crate) use members::Invited;
 pub(crate) use notifiers::NotifierView;
-pub(crate) use selection::{Selection, cursor_after};
-pub(crate) use settings::{SettingsForm, SettingsView};
+pub(crate) use selection::cursor_after;
+pub(crate) use settings::SettingsView;
 pub(crate) use statistics::Statistics;
-pub(crate) use tokens::TokenRequest;
-pub(crate) use workers::{InvitationForm, WorkersPage, WorkersQuery};
+pub(crate) use submission::Submission;
+pub(crate) use workers::WorkersPage;
 
 pub(crate) use crate::api_error::ApiError;
 

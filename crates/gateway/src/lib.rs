@@ -5,8 +5,8 @@
 //! with the content type `application/grpc` go to the services of `proto/stint/v0`, and all others to the
 //! HTTP routes.
 //!
-//! Start with [`Operation`], the table of all operations. Then read `api`, which implements each of them, and
-//! `http` and `grpc`, which decode requests and encode responses.
+//! Start with [`Operation`], the table of all operations. `http` and `grpc` decode a request into its protobuf
+//! message and pass it to the operation's function in `handlers`, which authorizes it and calls `api`.
 #![deny(missing_docs)]
 
 mod admission;
@@ -15,6 +15,7 @@ mod api_error;
 mod config;
 mod error;
 mod grpc;
+mod handlers;
 mod http;
 mod identity;
 mod limits;

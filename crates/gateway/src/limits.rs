@@ -412,3 +412,6 @@ pub(crate) const REFUSALS_WARNED_MAX: usize = 20;
 
 /// Declared actions that a list of workers names for each worker. A cluster can have 10,000.
 pub(crate) const WORKER_ACTIONS_LISTED_MAX: usize = 32;
+
+/// The last second that `google.protobuf.Timestamp` allows: the end of the year 9999.
+pub(crate) const LAST_SECOND: i64 = 253_402_300_799;

@@ -109,17 +109,4 @@ impl Operation {
         let (service, method) = path.strip_prefix('/')?.split_once('/')?;
         Self::ALL.into_iter().find(|operation| operation.grpc() == (service, method))
     }
-
-    /// Returns whether a run token allows the operation, limited to the run's job and its descendants.
-    pub const fn allows_run_tokens(self) -> bool {
-        matches!(
-            self,
-            Self::SubmitJob
-                | Self::SubmitJobs
-                | Self::GetJob
-                | Self::CancelJob
-                | Self::GetJobLogs
-                | Self::ListJobAttempts
-        )
-    }
 }

@@ -1,17 +1,21 @@
-//! Parses the string values of requests into core types, for both protocols.
+//! Parses the values of requests into core types.
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
-use std::sync::Arc;
 
+use prost_types::Timestamp as ProtoTimestamp;
 use stint_core::limits::{CRON_NAME_BYTES_MAX, NAME_BYTES_MAX, TIMEOUT_BYTES_MAX};
 use stint_core::{
-    CronKey, CronPolicy, JobId, Missed, Order, Overlap, ParseTimeoutError, Placement, Prefer,
-    Priority, Role, Selector, Span, Timeout, TokenId, WorkerId, WorkerStatus,
+    CapacityMap, CronKey, CronPolicy, JobId, JobOptions, Missed, Order, Overlap, Parameters,
+    ParseTimeoutError, Priority, Role, Selector, Span, Timeout, Timestamp, TokenId, WorkerId,
+    WorkerStatus,
 };
+use stint_proto::v0;
 
 use crate::api_error::ApiError;
-use crate::limits;
+use crate::limits::{self, LAST_SECOND};
+
+/// Go's zero time, the start of year 1, which some clients send for an unset time.
+pub(crate) const GO_ZERO: ProtoTimestamp = ProtoTimestamp { seconds: -62_135_596_800, nanos: 0 };
 
 /// Returns `None` for an empty string or `any`, which mean no filter.
 pub(crate) fn optional_filter(text: &str) -> Option<&str> {
@@ -133,29 +137,68 @@ pub(crate) fn label(field: &str, text: &str) -> Result<Option<String>, ApiError>
     Err(ApiError::field(field, expected, quoted(text)))
 }
 
-/// The unparsed policy fields of a cron request.
-pub(crate) struct CronPolicyFields<'a> {
-    pub(crate) missed: &'a str,
-    pub(crate) window: &'a str,
-    pub(crate) overlap: &'a str,
-    pub(crate) jitter: &'a str,
-    pub(crate) except: BTreeSet<String>,
-    pub(crate) only: BTreeSet<String>,
-    pub(crate) everywhere: bool,
+/// Parses a cron's policy for missed ticks, overlap, jitter and calendars. Empty values select the defaults.
+pub(crate) fn cron_policy(request: &v0::PutCronRequest) -> Result<CronPolicy, ApiError> {
+    Ok(CronPolicy {
+        missed: one_of("missed", Missed::ALL.map(|one| (one.name(), one)), &request.missed)?,
+        window: timeout("missedWindow", &request.missed_window)?,
+        overlap: one_of("overlap", Overlap::ALL.map(|one| (one.name(), one)), &request.overlap)?,
+        jitter: timeout("jitter", &request.jitter)?,
+        except: request.except.iter().cloned().collect(),
+        only: request.only.iter().cloned().collect(),
+        everywhere: request.everywhere,
+    })
 }
 
-/// Parses a cron's policy for missed ticks, overlap, jitter and calendars. Empty values select the defaults.
-pub(crate) fn cron_policy(fields: CronPolicyFields<'_>) -> Result<CronPolicy, ApiError> {
-    let CronPolicyFields { missed, window, overlap, jitter, except, only, everywhere } = fields;
-    Ok(CronPolicy {
-        missed: one_of("missed", Missed::ALL.map(|one| (one.name(), one)), missed)?,
-        window: timeout("missedWindow", window)?,
-        overlap: one_of("overlap", Overlap::ALL.map(|one| (one.name(), one)), overlap)?,
-        jitter: timeout("jitter", jitter)?,
-        except,
-        only,
-        everywhere,
+/// Parses the options that submissions and crons share.
+pub(crate) fn job_options(
+    capacity_map: Option<v0::CapacityMap>,
+    deadline: &str,
+    stop_timeout: &str,
+    retries: Option<u32>,
+) -> Result<JobOptions, ApiError> {
+    Ok(JobOptions {
+        capacity_map: capacity(capacity_map)?,
+        deadline: timeout("deadline", deadline)?,
+        stop_timeout: timeout("stopTimeout", stop_timeout)?,
+        retries,
     })
+}
+
+/// Converts parameters. An unset map stays `None`.
+pub(crate) fn parameters(map: Option<v0::StringMap>) -> Option<Parameters> {
+    map.map(|map| map.entries.into())
+}
+
+/// Converts a capacity map, rejecting negative amounts. An unset map stays `None`.
+pub(crate) fn capacity(map: Option<v0::CapacityMap>) -> Result<Option<CapacityMap>, ApiError> {
+    let Some(map) = map else { return Ok(None) };
+    let amounts = map.entries.into_iter().map(|(name, amount)| {
+        if let Ok(amount) = u64::try_from(amount) {
+            return Ok((name, amount));
+        }
+        let field = format!("capacityMap.{}", shown(&name));
+        Err(ApiError::field(field, "an integer of at least 0", format!("the number {amount}")))
+    });
+    amounts.collect::<Result<_, _>>().map(Some)
+}
+
+/// Converts a timestamp, truncating it to milliseconds. Go's zero time counts as unset.
+pub(crate) fn instant(
+    field: &str,
+    at: Option<ProtoTimestamp>,
+) -> Result<Option<Timestamp>, ApiError> {
+    let Some(at) = at.filter(|at| *at != GO_ZERO) else { return Ok(None) };
+    let invalid = || {
+        let got = format!("{} s and {} ns", at.seconds, at.nanos);
+        ApiError::field(field, "a time from 1970 to 9999", got)
+    };
+    let seconds = u64::try_from(at.seconds).map_err(|_| invalid())?;
+    let nanos = u64::try_from(at.nanos).map_err(|_| invalid())?;
+    if at.seconds > LAST_SECOND || nanos >= 1_000_000_000 {
+        return Err(invalid());
+    }
+    Ok(Some(Timestamp::from_ms(seconds * 1_000 + nanos / 1_000_000)))
 }
 
 /// Returns the start index of a watch, which can be given as `from` or `from_index`.
@@ -173,19 +216,14 @@ pub(crate) fn selector(text: &str) -> Result<Option<Selector>, ApiError> {
     read.map_err(|error| ApiError::invalid_value("where", error.to_string()))
 }
 
-/// Parses a job's `where` and `prefer`.
-pub(crate) fn placement(among: &str, prefer: &str) -> Result<Option<Arc<Placement>>, ApiError> {
-    let prefer = one_of("prefer", Prefer::ALL.map(|one| (one.name(), Some(one))), prefer)?;
-    Ok(Placement::of(selector(among)?, prefer))
-}
-
 /// Parses a worker status filter. An empty string matches all.
 pub(crate) fn worker_status(text: &str) -> Result<Option<WorkerStatus>, ApiError> {
     let all = [WorkerStatus::Running, WorkerStatus::Dead, WorkerStatus::Shutdown];
     one_of("status", all.map(|one| (one.name(), Some(one))), text)
 }
 
-fn one_of<T: Default, const N: usize>(
+/// Looks up a value by name. An empty string selects the default.
+pub(crate) fn one_of<T: Default, const N: usize>(
     field: &str,
     known: [(&'static str, T); N],
     text: &str,
@@ -206,9 +244,9 @@ pub(crate) fn role(text: &str) -> Result<Role, ApiError> {
 }
 
 /// Validates a priority. `None` selects the default.
-pub(crate) fn priority(level: Option<u64>) -> Result<Priority, ApiError> {
+pub(crate) fn priority(level: Option<u32>) -> Result<Priority, ApiError> {
     let Some(level) = level else { return Ok(Priority::default()) };
-    Priority::new(level).ok_or_else(|| {
+    Priority::new(level.into()).ok_or_else(|| {
         ApiError::field("priority", "an integer from 0 to 100", format!("the number {level}"))
     })
 }
@@ -233,6 +271,43 @@ pub(crate) fn truncate_action(text: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shape::timestamp;
+
+    #[test]
+    fn accepts_timestamps_from_1970_to_9999() {
+        let at = |seconds, nanos| instant("at", Some(ProtoTimestamp { seconds, nanos }));
+        assert_eq!(at(1_487_293_787, 771_999_999), Ok(Some(Timestamp::from_ms(1_487_293_787_771))));
+        assert_eq!(at(LAST_SECOND, 0), Ok(Some(Timestamp::from_ms(253_402_300_799_000))));
+        assert_eq!(at(GO_ZERO.seconds, 0), Ok(None));
+        assert_eq!(instant("at", None), Ok(None));
+        for (seconds, nanos) in [
+            (-1, 0),
+            (0, -1),
+            (0, 1_000_000_000),
+            (LAST_SECOND + 1, 0),
+            (i64::MAX, i32::MAX),
+            (i64::MIN, i32::MIN),
+        ] {
+            assert_eq!(at(seconds, nanos).unwrap_err().code(), "INVALID_PARAMETERS");
+        }
+    }
+
+    #[test]
+    fn timestamps_round_trip() {
+        for ms in [0, 1_487_293_787_771, 253_402_300_799_999] {
+            let at = Timestamp::from_ms(ms);
+            assert_eq!(instant("at", Some(timestamp(at))), Ok(Some(at)));
+        }
+        assert_eq!(timestamp(Timestamp::from_ms(u64::MAX)).seconds, LAST_SECOND);
+    }
+
+    #[test]
+    fn negative_capacity_error_names_the_entry() {
+        let entries = [("scan".to_owned(), 1), ("gpu".to_owned(), -2)].into();
+        let error = capacity(Some(v0::CapacityMap { entries })).unwrap_err();
+        let text = "capacityMap.gpu: expected an integer of at least 0, got the number -2";
+        assert_eq!(error.to_string(), text);
+    }
 
     #[test]
     fn booleans_parse_like_go() {

@@ -20,7 +20,7 @@ use stint_proto::v0;
 
 pub(crate) use action::action;
 pub(crate) use attention::{attention, check, check_url, notifications, notifiers};
-pub(crate) use batch::{submission, submitted};
+pub(crate) use batch::submitted;
 pub(crate) use cluster::{cluster, diagnostics, statistics};
 pub(crate) use configuration::{
     action_config, cron, declarations, declared, history, preview, settings, tick,
@@ -32,10 +32,8 @@ use crate::api::{
     self, CallerInfo, CronView, Invited, JobView, Page, Subject, latest, result, source,
 };
 use crate::identity::Secret;
+use crate::limits::LAST_SECOND;
 use crate::reason;
-
-/// The last second that `google.protobuf.Timestamp` allows: the end of the year 9999.
-pub(crate) const LAST_SECOND: i64 = 253_402_300_799;
 
 pub(crate) fn audit(record: AuditRecord) -> v0::AuditRecord {
     let result = result(&record).to_owned();

@@ -1,34 +1,22 @@
-//! Authentication and authorization.
+//! Authentication. `authorize` decides what a caller may do.
 
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 
 use stint_consensus::Origin;
-use stint_core::limits::GENERATIONS_MAX;
 use stint_core::{JobId, Parent, Role, State, Timestamp, Token, TokenHash, TokenId};
 use subtle::ConstantTimeEq as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::foreign::HIDDEN_ID;
 use super::{Api, ApiError};
 use crate::admission::Client;
 use crate::identity::{Credentials, PresentedToken};
 use crate::limits::{self, TOKEN_CHECK_INTERVAL};
-use crate::operation::Operation;
 
 /// The error for a run token that is no longer valid.
 pub(super) const INVALID_RUN_TOKEN: &str =
     "the token is not valid: its run has ended or does not exist";
-
-/// The jobs that a run token may access.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum RunScope {
-    /// The run's own job and its descendants.
-    Itself,
-    /// Only the descendants of the run's job.
-    Descendants,
-}
 
 /// Per-request information that does not depend on authentication.
 #[derive(Debug, Clone)]
@@ -46,7 +34,7 @@ pub(crate) struct RequestContext {
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     context: RequestContext,
-    auth: Auth,
+    pub(super) auth: Auth,
 }
 
 /// The caller's identity, as `GET /caller` reports it.
@@ -64,30 +52,33 @@ pub(crate) struct CallerInfo {
 
 /// How a caller was authenticated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Auth {
+pub(super) enum Auth {
     /// The cluster is open and needs no token.
     Open,
     /// A user's token.
     User(Arc<Token>),
     /// A run token, which a job's process holds.
     Run(Run),
-    /// A check URL, valid for one report. Holds the user name `check:NAME`.
-    Check(String),
+    /// A check URL, valid for one report. The user name is `check:NAME`.
+    Check { user: String, check: String },
 }
 
 /// The identity behind a run token.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Run {
+pub(super) struct Run {
     parent: Parent,
     token: TokenId,
     /// `job:ID`, used in place of a user name. It cannot collide, because user names have no colon.
-    name: String,
+    pub(super) name: String,
 }
 
 impl Caller {
     /// Creates the caller for a request that presented this check's secret.
     pub(super) fn for_check(context: RequestContext, name: &str) -> Self {
-        Self { context, auth: Auth::Check(format!("check:{name}")) }
+        Self {
+            context,
+            auth: Auth::Check { user: format!("check:{name}"), check: name.to_owned() },
+        }
     }
 
     /// Records the request's job for the log and the trace. Only the first call has an effect.
@@ -113,7 +104,7 @@ impl Caller {
         Origin {
             user: self.user().unwrap_or_default().to_owned(),
             token: match &self.auth {
-                Auth::Open | Auth::Check(_) => None,
+                Auth::Open | Auth::Check { .. } => None,
                 Auth::User(token) => Some(token.id),
                 Auth::Run(run) => Some(run.token),
             },
@@ -128,7 +119,7 @@ impl Caller {
             Auth::Open => None,
             Auth::User(token) => Some(&token.user),
             Auth::Run(run) => Some(&run.name),
-            Auth::Check(name) => Some(name),
+            Auth::Check { user, .. } => Some(user),
         }
     }
 
@@ -145,7 +136,7 @@ impl Caller {
                 token: Some(token.id),
                 expires_at: token.expires_at,
             },
-            Auth::Check(name) => CallerInfo { user: name.clone(), ..CallerInfo::default() },
+            Auth::Check { user, .. } => CallerInfo { user: user.clone(), ..CallerInfo::default() },
             Auth::Open => CallerInfo { role: Some(Role::Admin), ..CallerInfo::default() },
             Auth::Run(run) => CallerInfo {
                 user: run.name.clone(),
@@ -163,28 +154,6 @@ impl Caller {
     /// Returns the calling run, if any. Jobs that it submits become its children.
     pub(crate) fn parent(&self) -> Option<Parent> {
         if let Auth::Run(run) = &self.auth { Some(run.parent) } else { None }
-    }
-
-    /// Checks that the caller's role or run token allows the operation.
-    pub(crate) fn may(&self, operation: Operation) -> Result<(), ApiError> {
-        let needed = operation.role();
-        let reason = match &self.auth {
-            Auth::Open => return Ok(()),
-            Auth::User(token) if token.role >= needed => return Ok(()),
-            Auth::Run(_) if operation.allows_run_tokens() => return Ok(()),
-            Auth::User(token) => {
-                let (user, role) = (&token.user, token.role);
-                format!(
-                    "user {user}: this operation requires the role {needed}, but the token has {role}"
-                )
-            }
-            Auth::Check(name) => format!("{name}: a check URL can only be used to send reports"),
-            Auth::Run(run) => format!(
-                "{}: a run token can only submit jobs, and read or cancel the job's descendants",
-                run.name
-            ),
-        };
-        Err(ApiError::NotAuthorized(reason))
     }
 }
 
@@ -264,36 +233,6 @@ impl Api {
             .ok_or(ApiError::NotAuthenticated(reason))
     }
 
-    /// Restricts a run token to its job's descendants and, if the scope allows, the job itself.
-    pub(super) async fn check_run_scope(
-        &self,
-        caller: &Caller,
-        id: JobId,
-        reach: RunScope,
-    ) -> Result<(), ApiError> {
-        let Some(Parent { job: own, .. }) = caller.parent() else { return Ok(()) };
-        if id == HIDDEN_ID {
-            return Err(ApiError::NotAuthorized(format!(
-                "the job with this unique key is not a descendant of job {own}, which owns this token"
-            )));
-        }
-        let is_live = |state: &State| state.ancestors(id).any(|job| job.id == own);
-        if reach == RunScope::Itself && id == own || self.replica.with_state(is_live) {
-            return Ok(());
-        }
-        // A finished job's ancestors may be in history. `GENERATIONS_MAX` bounds the chain.
-        let mut parent = self.existing(id).await?.parent;
-        for _ in 0..GENERATIONS_MAX {
-            let Some(id) = parent.filter(|id| *id != own) else { break };
-            parent = self.existing(id).await?.parent;
-        }
-        if parent == Some(own) {
-            return Ok(());
-        }
-        let message = format!("job {id} is not a descendant of job {own}, which owns this token");
-        Err(ApiError::NotAuthorized(message))
-    }
-
     /// Looks up a token in the local state.
     fn token(&self, id: TokenId) -> Option<Arc<Token>> {
         self.replica.with_state(|state| state.token(id).map(Arc::clone))
@@ -333,7 +272,7 @@ impl Api {
     fn is_still_authorized(&self, caller: &Caller) -> bool {
         match &caller.auth {
             Auth::Open => self.is_open(),
-            Auth::Check(_) => false,
+            Auth::Check { .. } => false,
             Auth::User(token) => {
                 token.is_valid_at(self.replica.now()) && self.token(token.id).is_some()
             }

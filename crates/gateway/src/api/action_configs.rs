@@ -3,20 +3,13 @@
 use std::sync::Arc;
 
 use stint_core::limits::NAME_BYTES_MAX;
-use stint_core::{ActionConfig, ActionConfigId, Command, Parameters, State};
+use stint_core::{ActionConfig, ActionConfigId, Command, State};
+use stint_proto::v0;
 use uuid::Uuid;
 
 use super::jobs::{bytes_of_parameters, check_size, require_action};
 use super::{Api, ApiError, Caller};
-use crate::parse::truncate_action;
-
-/// A request to set the default parameters of an action.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ActionConfigForm {
-    pub(crate) action: String,
-    /// `None` if unset, which differs from empty.
-    pub(crate) parameters: Option<Parameters>,
-}
+use crate::parse::{self, truncate_action};
 
 impl Api {
     /// Lists the configs of actions that sort after `after`.
@@ -44,9 +37,9 @@ impl Api {
     pub(crate) async fn put_action_config(
         &self,
         caller: &Caller,
-        form: ActionConfigForm,
+        request: v0::PutActionConfigRequest,
     ) -> Result<ActionConfig, ApiError> {
-        let ActionConfigForm { action, parameters } = form;
+        let (action, parameters) = (request.action, parse::parameters(request.parameters));
         require_action(&action)?;
         check_size("action config", action.len() + bytes_of_parameters(parameters.as_ref()))?;
         let id = ActionConfigId::from_bytes(Uuid::now_v7().into_bytes());

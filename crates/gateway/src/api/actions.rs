@@ -3,6 +3,7 @@
 use stint_core::{
     ActionOffer, BUILT_IN_ACTIONS, SENDER_PREFIX, Span, State, WorkerId, WorkerStatus, limits,
 };
+use stint_proto::v0;
 
 use super::{Api, ApiError, Caller};
 use crate::limits::{ACTION_WORKERS_SHOWN, NAMES_STEP, WORKERS_PER_NAME, listed};
@@ -19,17 +20,6 @@ pub(crate) struct ActionView {
     pub(crate) workers: Vec<WorkerId>,
     /// The total number of such workers.
     pub(crate) worker_count: usize,
-}
-
-/// The filter for listing actions.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct ActionsQuery<'a> {
-    /// Only names that sort after this one.
-    pub(crate) after: &'a str,
-    /// Only names that contain this text.
-    pub(crate) text: &'a str,
-    /// The maximum number of results, or 0 for all.
-    pub(crate) limit: u64,
 }
 
 impl ActionView {
@@ -61,10 +51,10 @@ impl Api {
     pub(crate) async fn list_actions(
         &self,
         caller: &Caller,
-        query: ActionsQuery<'_>,
+        request: &v0::ListActionsRequest,
     ) -> Result<Vec<ActionView>, ApiError> {
-        let ActionsQuery { after, text, limit } = query;
-        let limit = listed(limit);
+        let v0::ListActionsRequest { after, text, limit } = request;
+        let limit = listed(*limit);
         self.list_by_name(caller, after, |state, after, all| {
             // Each action scans all workers, so take smaller steps when there are many.
             let step = (NAMES_STEP / (1 + state.workers().count() / WORKERS_PER_NAME)).max(1);

@@ -46,6 +46,10 @@ impl Batch {
         Err(ApiError::field("jobs", format!("1 to {BATCH_MAX} jobs"), jobs.to_string()))
     }
 
+    pub(crate) fn jobs(&self) -> &[Submission] {
+        &self.jobs
+    }
+
     pub(crate) fn with_key(self, key: Option<IdempotencyKey>) -> Self {
         Self { key, ..self }
     }

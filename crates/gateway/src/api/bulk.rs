@@ -11,12 +11,13 @@ use stint_core::{
     Bulk, Command, Filter, Job, JobId, JobSpec, Level, NewJob, Policy, Reply, Status,
     limits::BULK_MAX,
 };
+use stint_proto::v0;
 use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::jobs::{bytes_of_parameters, unexpected_reply};
-use super::selection::{format_cursor, parse_cursor};
-use super::{Api, ApiError, Caller, IdempotencyKey, JobView, Selection};
+use super::selection::{self, format_cursor, parse_cursor};
+use super::{Api, ApiError, Caller, IdempotencyKey, JobView};
 use crate::limits;
 use crate::parse::quoted;
 
@@ -52,19 +53,6 @@ impl BulkOperation {
             Self::Retry => job.is_over() && job.status != Status::Deleted,
         }
     }
-}
-
-/// A bulk request.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct BulkForm {
-    pub(crate) operation: String,
-    pub(crate) selection: Selection,
-    /// Confirms that an empty filter is meant to select all jobs.
-    pub(crate) is_all: bool,
-    pub(crate) is_dry_run: bool,
-    /// The cursor from the previous response, or empty to start.
-    pub(crate) next: String,
-    pub(crate) key: Option<IdempotencyKey>,
 }
 
 /// The progress of one bulk call.
@@ -119,19 +107,21 @@ impl Api {
     pub(crate) async fn bulk_jobs(
         &self,
         caller: &Caller,
-        form: BulkForm,
+        request: v0::BulkJobsRequest,
     ) -> Result<BulkView, ApiError> {
         let started = Instant::now();
-        let operation = BulkOperation::from_name(&form.operation)?;
-        if form.selection == Selection::default() && !form.is_all {
+        let key = IdempotencyKey::from_field(&request.idempotency_key)?;
+        let operation = BulkOperation::from_name(&request.operation)?;
+        let filter = request.filter.unwrap_or_default();
+        if selection::is_empty(&filter) && !request.all {
             let message = "an empty filter selects all jobs; add a filter, or set \"all\" to true";
             return Err(ApiError::InvalidParameters(message.to_owned()));
         }
-        let mut cursor = match Cursor::parse(&form.next)? {
+        let mut cursor = match Cursor::parse(&request.next)? {
             Some(cursor) => cursor,
-            None => self.begin_bulk(caller, form.key).await?,
+            None => self.begin_bulk(caller, key).await?,
         };
-        let is_dry_run = form.is_dry_run;
+        let is_dry_run = request.dry_run;
         let mut view = BulkView {
             operation,
             is_dry_run,
@@ -141,7 +131,7 @@ impl Api {
             ids: Vec::new(),
             next: None,
         };
-        let Some(filter) = form.selection.read()? else { return Ok(view) };
+        let Some(filter) = selection::read(filter)? else { return Ok(view) };
         let filter = Filter { created_up_to: Some(cursor.up_to), ..filter };
         loop {
             let (filter, from) = (filter.clone(), cursor.from);

@@ -6,6 +6,7 @@ use stint_core::limits::{CHECK_RUN_ID_BYTES_MAX, REPORT_OUTPUT_BYTES_MAX};
 use stint_core::{
     Command, DeclaredRule, Health, Level, Report, Rule, RuleKey, Span, State, Subject,
 };
+use stint_proto::v0;
 use subtle::ConstantTimeEq as _;
 
 use super::{Api, ApiError, Caller, RequestContext};
@@ -26,14 +27,6 @@ pub(crate) struct CheckView {
     pub(crate) health: Arc<Health>,
 }
 
-/// An unvalidated check report.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ReportForm {
-    pub(crate) event: String,
-    pub(crate) exit_code: Option<u32>,
-    pub(crate) output: String,
-}
-
 impl Api {
     /// Lists the checks whose name sorts after `after`. A limit of 0 returns all.
     pub(crate) async fn list_checks(
@@ -52,11 +45,10 @@ impl Api {
     pub(crate) async fn report_check(
         &self,
         caller: &Caller,
-        name: &str,
-        form: ReportForm,
+        request: &v0::ReportCheckRequest,
         run: &[u8],
     ) -> Result<CheckView, ApiError> {
-        let (report, run) = (form.read()?, run_id(run)?);
+        let (name, report, run) = (request.name.as_str(), report(request)?, run_id(run)?);
         let check = self.find(caller, |state| CheckView::named(state, name)).await??.name;
         let run = run.filter(|_| self.replica.with_state(State::level) >= Level::SIXTH);
         self.execute(caller, Command::Report { check, report, run }).await?;
@@ -131,23 +123,21 @@ impl CheckView {
     }
 }
 
-impl ReportForm {
-    fn read(self) -> Result<Report, ApiError> {
-        let Self { event, exit_code, output } = self;
-        let invalid = |expected, code| ApiError::field("exitCode", expected, format!("{code}"));
-        match (event.as_str(), exit_code) {
-            (_, Some(code @ 256..)) => Err(invalid("an integer from 0 to 255", code)),
-            ("start" | "success", Some(code @ 1..)) => {
-                Err(invalid("0 unless the event is failure", code))
-            }
-            ("start", _) => Ok(Report::Start),
-            ("" | "success", None | Some(0)) => Ok(Report::Success),
-            ("" | "failure", code) => Ok(Report::Failure {
-                exit_code: code.map(u32::cast_signed),
-                output: output_tail(&output),
-            }),
-            _ => Err(ApiError::field("event", "start, success or failure", quoted(&event))),
+fn report(request: &v0::ReportCheckRequest) -> Result<Report, ApiError> {
+    let v0::ReportCheckRequest { event, exit_code, output, .. } = request;
+    let invalid = |expected, code| ApiError::field("exitCode", expected, format!("{code}"));
+    match (event.as_str(), *exit_code) {
+        (_, Some(code @ 256..)) => Err(invalid("an integer from 0 to 255", code)),
+        ("start" | "success", Some(code @ 1..)) => {
+            Err(invalid("0 unless the event is failure", code))
         }
+        ("start", _) => Ok(Report::Start),
+        ("" | "success", None | Some(0)) => Ok(Report::Success),
+        ("" | "failure", code) => Ok(Report::Failure {
+            exit_code: code.map(u32::cast_signed),
+            output: output_tail(output),
+        }),
+        _ => Err(ApiError::field("event", "start, success or failure", quoted(event))),
     }
 }
 

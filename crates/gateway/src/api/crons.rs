@@ -1,83 +1,35 @@
 //! Operations on crons.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stint_consensus::{Error, blocking};
 use stint_core::limits::{CRON_CALENDARS_MAX, NAME_BYTES_MAX};
 use stint_core::{
-    AllowedDays, Command, Cron, CronId, CronKey, CronPolicy, Firing, JobId, JobSpec, Level,
-    NewCron, Refusal, State, Timestamp,
+    AllowedDays, Command, Cron, CronId, CronKey, CronPolicy, Firing, JobId, Level, NewCron,
+    Refusal, State, Timestamp,
 };
+use stint_proto::v0;
 use stint_schedule::Schedule;
 use uuid::Uuid;
 
 use super::jobs::{check_spec_size, expect_done};
 use super::{Api, ApiError, Caller, JobView};
 use crate::limits;
-use crate::parse::{quoted, truncate_action};
+use crate::parse::{self, quoted, truncate_action};
 
 mod next;
 mod view;
 
 pub(crate) use view::{CronPut, CronRuns, CronView, missed_window};
 
-/// A request to create or update a cron.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct CronForm {
-    /// `None` for the action's unnamed cron.
-    pub(crate) name: Option<String>,
-    /// `None` keeps the current pause state.
-    pub(crate) paused: Option<bool>,
-    pub(crate) spec: JobSpec,
-    /// `None` selects the action's default.
-    pub(crate) retries: Option<u32>,
-    pub(crate) schedule: String,
-    /// An IANA time zone name, or empty for UTC.
-    pub(crate) time_zone: String,
-    pub(crate) policy: CronPolicy,
-}
-
-/// The filter for listing crons, which are sorted by action and name.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct CronsQuery {
-    /// Whether to include named crons.
-    pub(crate) is_all: bool,
-    /// Only crons of this action. Empty matches all.
-    pub(crate) action: String,
-    /// Only crons whose name or action contains this text.
-    pub(crate) text: String,
-    /// Only crons that sort after this one.
-    pub(crate) after: CronKey,
-    /// The maximum number of results, or 0 for all.
-    pub(crate) limit: u64,
-}
-
-impl CronsQuery {
-    fn matches(&self, cron: &Cron) -> bool {
-        let Self { is_all, action, text, after, limit: _ } = self;
-        let (cron_action, name) = (&cron.spec.action, &cron.name);
-        (*is_all || name.is_none())
-            && (action.is_empty() || cron_action == action)
-            && (cron_action.contains(text) || name.as_ref().is_some_and(|name| name.contains(text)))
-            && (cron_action, name) > (&after.action, &after.name)
-    }
-}
-
-/// A request for the next ticks of an existing cron, or of a schedule that starts now.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct PreviewQuery {
-    /// The cron to preview. Its action is empty if `schedule` is given instead.
-    pub(crate) cron: CronKey,
-    pub(crate) schedule: String,
-    /// Empty means UTC.
-    pub(crate) time_zone: String,
-    /// The number of ticks, [`limits::PREVIEW_DEFAULT`] by default.
-    pub(crate) count: Option<u64>,
-    /// With `schedule`, the calendars whose days are excluded.
-    pub(crate) except: BTreeSet<String>,
-    /// With `schedule`, the calendars to whose days it is restricted.
-    pub(crate) only: BTreeSet<String>,
+/// Returns whether a cron passes the filter of a list, and sorts after `after`.
+fn matches(request: &v0::ListCronsRequest, after: &CronKey, cron: &Cron) -> bool {
+    let v0::ListCronsRequest { all: is_all, action, text, .. } = request;
+    let (cron_action, name) = (&cron.spec.action, &cron.name);
+    (*is_all || name.is_none())
+        && (action.is_empty() || cron_action == action)
+        && (cron_action.contains(text) || name.as_ref().is_some_and(|name| name.contains(text)))
+        && (cron_action, name) > (&after.action, &after.name)
 }
 
 /// The upcoming ticks of a schedule.
@@ -93,11 +45,17 @@ impl Api {
     pub(crate) async fn list_crons(
         &self,
         caller: &Caller,
-        query: CronsQuery,
+        request: &v0::ListCronsRequest,
     ) -> Result<Vec<CronRuns>, ApiError> {
-        let limit = limits::listed(query.limit);
+        let after = parse::cron_key(&request.after, &request.after_name)?;
+        let limit = limits::listed(request.limit);
         let find = |state: &State| {
-            state.crons().filter(|cron| query.matches(cron)).take(limit).cloned().collect()
+            state
+                .crons()
+                .filter(|cron| matches(request, &after, cron))
+                .take(limit)
+                .cloned()
+                .collect()
         };
         self.with_last_runs(self.list(caller, find).await?).await
     }
@@ -116,15 +74,20 @@ impl Api {
     pub(crate) async fn put_cron(
         &self,
         caller: &Caller,
-        form: CronForm,
+        key: CronKey,
+        request: v0::PutCronRequest,
     ) -> Result<CronPut, ApiError> {
-        check_spec_size("cron", &form.spec)?;
-        let CronForm { name, paused, spec, mut retries, schedule, time_zone, policy } = form;
+        let policy = parse::cron_policy(&request)?;
+        let v0::PutCronRequest { capacity_map, deadline, stop_timeout, paused, .. } = request;
+        let retries = Some(request.retries).filter(|retries| *retries > 0 || request.no_retries);
+        let (spec, mut retries) =
+            parse::job_options(capacity_map, &deadline, &stop_timeout, retries)?
+                .into_spec(request.action, parse::parameters(request.parameters));
+        check_spec_size("cron", &spec)?;
         if self.replica.with_state(|state| can_use_default_retries(state, &spec.action, retries)) {
             retries = None;
         }
-        let schedule = Schedule::parse(&schedule, Some(&time_zone))?;
-        let key = CronKey { action: spec.action.clone(), name };
+        let schedule = Schedule::parse(&request.schedule, Some(&request.time_zone))?;
         let id = CronId::from_bytes(Uuid::now_v7().into_bytes());
         // The first tick must be later than any time that the log has already processed.
         let new = |undecided| -> Result<NewCron, ApiError> {
@@ -238,13 +201,15 @@ impl Api {
         self.created(caller, command, job).await
     }
 
-    /// Computes the next ticks of a cron or schedule.
+    /// Computes the next ticks of the cron `key` or, if its action is empty, of a schedule that starts now.
     pub(crate) async fn preview(
         &self,
         caller: &Caller,
-        query: PreviewQuery,
+        key: CronKey,
+        request: v0::PreviewScheduleRequest,
     ) -> Result<Preview, ApiError> {
-        let PreviewQuery { cron: key, schedule, time_zone, count, except, only } = query;
+        let v0::PreviewScheduleRequest { schedule, time_zone, count, except, only, .. } = request;
+        let (except, only) = (except.into_iter().collect(), only.into_iter().collect());
         let policy = CronPolicy { except, only, ..CronPolicy::default() };
         let max = limits::PREVIEW_MAX;
         let count = count.unwrap_or(limits::PREVIEW_DEFAULT);

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use stint_consensus::{Error, blocking};
 use stint_core::{Command, Declare, Refusal, Reply};
 use stint_declare::{File, Problem, Source};
+use stint_proto::v0;
 
 use super::jobs::expect_done;
-use super::{Api, ApiError, Caller};
-use crate::limits;
+use super::{Api, ApiError, Caller, Resource};
+use crate::operation::Operation;
+use crate::{limits, parse};
 
 mod affected;
 mod collisions;
@@ -24,21 +26,6 @@ pub(crate) use plan::Difference;
 
 use current::CurrentDeclarations;
 use plan::Plan;
-
-/// A request to apply declarations.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct DeclareForm {
-    /// The declarations in TOML.
-    pub(crate) text: String,
-    /// Overrides the set name in the text.
-    pub(crate) set: Option<String>,
-    pub(crate) is_dry_run: bool,
-    pub(crate) prune: Prune,
-    /// Whether declarations may be moved to or from an exclusive set.
-    pub(crate) take_over: bool,
-    /// The fingerprint of the differences that the user approved. Empty skips the check.
-    pub(crate) plan: String,
-}
 
 /// Which declarations of a set are removed when the new file no longer has them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -109,9 +96,10 @@ impl Api {
     pub(crate) async fn declare(
         &self,
         caller: &Caller,
-        form: DeclareForm,
+        request: v0::DeclareRequest,
     ) -> Result<Declared, ApiError> {
-        let DeclareForm { text, set, is_dry_run, prune, take_over, plan: agreed } = form;
+        let v0::DeclareRequest { text, dry_run: is_dry_run, take_over, plan: agreed, .. } = request;
+        let set = parse::label("set", &request.set)?;
         if text.is_empty() {
             return Err(ApiError::field("text", "actions and schedules in TOML", "nothing"));
         }
@@ -122,9 +110,9 @@ impl Api {
             wanted(&read, set)
         };
         let wanted = Arc::new(self.run_blocking(caller, parse).await?);
-        let prune = Arc::new(prune);
-        let required_level = wanted.needs_level();
-        let mut refusal = None;
+        self.authorize(caller, Operation::Declare, Resource::Set(&wanted.set)).await?;
+        let prune = Arc::new(Prune::from_request(request.prune, request.action));
+        let (required_level, mut refusal) = (wanted.needs_level(), None);
         for _ in 0..limits::DECLARE_TRIES_MAX {
             self.barrier().await?;
             let level = self.replica.with_state(stint_core::State::level);

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use stint_consensus::{EntryEvents, Events};
 use stint_core::{Cron, Event, TickRecord, Timestamp, Topic, Worker};
+use stint_proto::v0;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::{Api, ApiError, Caller, JobView, StreamPermits};
 use crate::limits;
-use crate::parse::quoted;
+use crate::parse::{self, quoted};
 use crate::stopping::stopped;
 
 /// The parameters of a watch.
@@ -21,6 +22,13 @@ pub(crate) struct WatchQuery {
     /// The last event that the client received, if it received only part of that entry.
     pub(crate) seen: Option<Position>,
     pub(crate) topics: Topics,
+}
+
+impl WatchQuery {
+    pub(crate) fn from_request(request: &v0::WatchRequest) -> Result<Self, ApiError> {
+        let topics = Topics::named(request.kinds.iter().map(String::as_str), request.all)?;
+        Ok(Self { from: parse::first_index(request.from, request.from_index)?, seen: None, topics })
+    }
 }
 
 /// An event's position: its log index and its number within the entry.

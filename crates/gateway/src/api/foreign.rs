@@ -1,15 +1,15 @@
 //! Hides foreign jobs from the token of a run: all jobs but its own and those that descend from it.
 //!
-//! `access` refuses requests for such jobs. They can also appear in answers to requests that are allowed: as the holder
-//! of a unique key, as the user of a capacity, or as the match of an id prefix.
+//! `authorize` refuses requests for such jobs. They can also appear in answers to requests that are allowed: as the
+//! holder of a unique key, as the user of a capacity, or as the match of an id prefix.
 
 use std::sync::Arc;
 
 use stint_core::{Accepted, Job, JobId, JobSpec, Policy, State, WaitReason};
 
-use super::access::RunScope;
 use super::jobs::JobView;
-use super::{Api, ApiError, Caller};
+use super::{Api, ApiError, Caller, Resource};
+use crate::operation::Operation;
 use crate::parse::quoted;
 
 /// Stands for the id of a foreign job. It is a valid UUID, so that clients can parse it.
@@ -62,7 +62,7 @@ impl Api {
         let if_live = |state: &State| state.job(id).map(|_| !is_in_family(state, own.job, id));
         match self.replica.with_state(if_live) {
             Some(is_foreign) => is_foreign,
-            None => self.check_run_scope(caller, id, RunScope::Itself).await.is_err(),
+            None => self.authorize(caller, Operation::GetJob, Resource::Job(id)).await.is_err(),
         }
     }
 }

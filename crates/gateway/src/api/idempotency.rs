@@ -41,6 +41,11 @@ impl IdempotencyKey {
         Err(ApiError::field(field, expected, format!("{got} ({} bytes)", bytes.len())))
     }
 
+    /// Validates a request's `idempotency_key`. An empty string means no key.
+    pub(crate) fn from_field(text: &str) -> Result<Option<Self>, ApiError> {
+        (!text.is_empty()).then(|| Self::parse("idempotencyKey", text.as_bytes())).transpose()
+    }
+
     /// Derives the job id for this key and user: a version 8 UUID (RFC 9562) from a truncated SHA-256.
     /// Another user cannot find a key that yields the same id.
     pub(crate) fn job_of(&self, user: &str) -> JobId {

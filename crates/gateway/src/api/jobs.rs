@@ -4,16 +4,18 @@ use std::sync::Arc;
 
 use stint_consensus::{JobPage, List, PageStart};
 use stint_core::{
-    Attempt, CapacityMap, Command, Job, JobId, JobSpec, NewJob, Order, Parameters, Policy, Refusal,
-    Reply, Status, Timestamp, WaitReason, Waits,
+    Attempt, CapacityMap, Command, Job, JobId, JobSpec, NewJob, Parameters, Refusal, Reply, Status,
+    WaitReason, Waits,
 };
+use stint_proto::v0;
 use uuid::Uuid;
 
-use super::access::{INVALID_RUN_TOKEN, RunScope};
+use super::access::INVALID_RUN_TOKEN;
 use super::patterns::Patterns;
-use super::selection::{format_cursor, parse_cursor};
-use super::{Api, ApiError, Caller, IdempotencyKey, Selection};
+use super::selection::{self, format_cursor, parse_cursor};
+use super::{Api, ApiError, Caller, Resource, Submission};
 use crate::limits;
+use crate::operation::Operation;
 use crate::parse::{self, quoted, shown};
 
 /// A job as clients see it.
@@ -29,50 +31,6 @@ impl JobView {
     /// Creates a view without a wait reason.
     pub(crate) fn new(job: Arc<Job>) -> Self {
         Self { job, wait_reason: None, is_existing: false }
-    }
-}
-
-/// The filter, order and page of a job list.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct JobsQuery {
-    pub(crate) selection: Selection,
-    pub(crate) order: Order,
-    /// The cursor from the previous page, or empty for the first.
-    pub(crate) after: String,
-    /// The number of jobs to skip.
-    pub(crate) start: u64,
-    /// The page size. `None` means [`limits::PAGE_DEFAULT`], and 0 means [`limits::PAGE_MAX`].
-    pub(crate) limit: Option<u64>,
-}
-
-/// A request to run a job.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Submission {
-    pub(crate) spec: JobSpec,
-    /// `None` selects the action's default.
-    pub(crate) retries: Option<u32>,
-    /// The earliest start time. `None` means now.
-    pub(crate) scheduled_at: Option<Timestamp>,
-    pub(crate) policy: Policy,
-    pub(crate) key: Option<IdempotencyKey>,
-}
-
-impl Submission {
-    /// Builds the job to propose, given its id and the state sequence number at which the id was generated.
-    pub(super) fn into_job(self, caller: &Caller, id: JobId, generated: u64) -> NewJob {
-        let Self { spec, retries, scheduled_at, policy, key: _ } = self;
-        let (retry_from, retry_chain, parent) = (None, None, caller.parent());
-        NewJob {
-            id,
-            id_sequence: generated,
-            spec,
-            scheduled_at,
-            retries,
-            parent,
-            policy,
-            retry_from,
-            retry_chain,
-        }
     }
 }
 
@@ -121,20 +79,17 @@ impl Api {
     pub(crate) async fn list_jobs(
         self: &Arc<Self>,
         caller: &Caller,
-        query: JobsQuery,
+        request: v0::ListJobsRequest,
     ) -> Result<JobsReader, ApiError> {
-        if query.start > limits::START_MAX {
-            let expected = format!("an integer of at most {}", limits::START_MAX);
-            return Err(ApiError::field("start", expected, query.start.to_string()));
-        }
-        let PageStart { after, skip } = parse_cursor("after", &query.after)?;
+        let order = parse::order(&request.order)?;
+        let (start, limit) = (page_start(request.start)?, page_limit(request.limit));
+        let PageStart { after, skip } = parse_cursor("after", &request.after)?;
         let (api, caller) = (Arc::clone(self), caller.clone());
-        let Some(filter) = query.selection.read()? else {
+        let Some(filter) = selection::read(selection::filter_of(request))? else {
             return Ok(JobsReader { api, caller, page: None });
         };
-        let skip = skip.saturating_add(usize::try_from(query.start).unwrap_or(usize::MAX));
-        let from = PageStart { after, skip };
-        let list = List { filter, order: query.order, from, limit: page_limit(query.limit) };
+        let from = PageStart { after, skip: skip.saturating_add(start) };
+        let list = List { filter, order, from, limit };
         let _slot = self.acquire_page_slot(&caller).await?;
         let page = self.replica.page_jobs(&list).await;
         Ok(JobsReader { api, caller, page: Some(page.map_err(ApiError::from_read_error)?) })
@@ -189,7 +144,12 @@ impl Api {
             caller.set_job(job.id);
             Ok(JobView { is_existing: job.id != id, ..self.view(job) })
         } else if let Reply::SubmittedBefore(id) = reply {
-            self.get_job(caller, id).await.map_err(|error| ApiError::SubmissionUnknown {
+            let read = async {
+                caller.set_job(id);
+                self.authorize(caller, Operation::GetJob, Resource::Job(id)).await?;
+                self.get_job(caller, id).await
+            };
+            read.await.map_err(|error| ApiError::SubmissionUnknown {
                 job: id,
                 why: format!("the job was submitted and has finished, but cannot be read: {error}"),
             })
@@ -227,7 +187,6 @@ impl Api {
     /// Returns a job from the state or from history. A deleted job is returned as its tombstone.
     pub(crate) async fn get_job(&self, caller: &Caller, id: JobId) -> Result<JobView, ApiError> {
         caller.set_job(id);
-        self.check_run_scope(caller, id, RunScope::Itself).await?;
         let _slot = self.acquire_call_slot(caller).await?;
         let view = self.view(self.existing(id).await?);
         Ok(self.without_foreign(caller, view).await)
@@ -236,7 +195,6 @@ impl Api {
     /// Cancels an unfinished job. Repeating the call has no further effect.
     pub(crate) async fn cancel_job(&self, caller: &Caller, id: JobId) -> Result<(), ApiError> {
         caller.set_job(id);
-        self.check_run_scope(caller, id, RunScope::Descendants).await?;
         match self.propose(caller, Command::Cancel { job: id }).await? {
             Ok(reply) => expect_done(&reply),
             Err(Refusal::NoSuchJob(_)) => {
@@ -289,9 +247,18 @@ pub(super) fn submission_refusal(refusal: Refusal) -> ApiError {
     }
 }
 
+/// Validates the number of items to skip.
+pub(super) fn page_start(start: u32) -> Result<usize, ApiError> {
+    if u64::from(start) > limits::START_MAX {
+        let expected = format!("an integer of at most {}", limits::START_MAX);
+        return Err(ApiError::field("start", expected, start.to_string()));
+    }
+    Ok(usize::try_from(start).unwrap_or(usize::MAX))
+}
+
 /// Resolves a page size: 10 by default, and the maximum for 0.
-pub(super) fn page_limit(limit: Option<u64>) -> usize {
-    let limit = match limit.unwrap_or(limits::PAGE_DEFAULT) {
+pub(super) fn page_limit(limit: Option<u32>) -> usize {
+    let limit = match limit.map_or(limits::PAGE_DEFAULT, u64::from) {
         0 => limits::PAGE_MAX,
         limit => limit.min(limits::PAGE_MAX),
     };

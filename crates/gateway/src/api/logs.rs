@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{Job, JobId, Line, Status, Stream};
+use stint_proto::v0;
 
-use super::access::RunScope;
 use super::follow::{Following, JobUpdate};
 use super::{Api, ApiError, Caller, StreamPermits};
 use crate::limits;
@@ -18,6 +18,12 @@ pub(crate) struct LogQuery {
     pub(crate) limit: u64,
     /// Whether to wait for new lines until the job ends.
     pub(crate) is_followed: bool,
+}
+
+impl LogQuery {
+    pub(crate) fn from_request(request: &v0::GetJobLogsRequest) -> Self {
+        Self { offset: request.offset, limit: request.limit, is_followed: request.stream }
+    }
 }
 
 /// Lines with their numbers, in order.
@@ -51,7 +57,6 @@ impl Api {
         id: JobId,
         query: LogQuery,
     ) -> Result<LogReader, ApiError> {
-        self.check_run_scope(caller, id, RunScope::Itself).await?;
         let (job, is_final, follower) = if query.is_followed {
             // Subscribe before reading the job, so that no update is missed in between.
             let follower = self.follow(caller, id).await?;

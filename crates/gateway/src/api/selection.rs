@@ -4,61 +4,75 @@ use std::collections::BTreeSet;
 
 use stint_consensus::PageStart;
 use stint_core::{CronId, Filter, Job, JobId, ListKey, Status, Timestamp};
+use stint_proto::v0;
 
 use super::ApiError;
 use crate::limits;
 use crate::parse::{self, quoted};
 
-/// An unvalidated job filter. An empty string or `any` matches everything.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Selection {
-    pub(crate) action: String,
-    pub(crate) worker: String,
-    pub(crate) running: String,
-    /// One or more comma-separated statuses.
-    pub(crate) status: String,
-    pub(crate) since: Option<Timestamp>,
-    pub(crate) until: Option<Timestamp>,
-    pub(crate) started_since: Option<Timestamp>,
-    pub(crate) started_until: Option<Timestamp>,
-    pub(crate) ended_since: Option<Timestamp>,
-    pub(crate) ended_until: Option<Timestamp>,
-    pub(crate) parent: String,
-    pub(crate) cron: String,
-    pub(crate) text: String,
-    pub(crate) priority: Option<u64>,
-    pub(crate) unique_key: String,
-    /// Only jobs that failed and were not retried.
-    pub(crate) is_failed: bool,
+/// Validates a filter, in which an empty string or `any` matches everything. Returns `None` if the worker id is
+/// malformed, so that no job can match.
+pub(crate) fn read(request: v0::JobFilter) -> Result<Option<Filter>, ApiError> {
+    let worker = parse::optional_filter(&request.worker).map(|text| parse::replica(text).ok_or(()));
+    let worker = worker.transpose();
+    let filter = Filter {
+        action: parse::optional_filter(&request.action).map(str::to_owned),
+        worker: None,
+        is_running: parse::optional_boolean("running", &request.running)?,
+        statuses: statuses(&request.status)?,
+        since: parse::instant("since", request.since)?,
+        until: parse::instant("until", request.until)?,
+        started_since: parse::instant("startedSince", request.started_since)?,
+        started_until: parse::instant("startedUntil", request.started_until)?,
+        ended_since: parse::instant("endedSince", request.ended_since)?,
+        ended_until: parse::instant("endedUntil", request.ended_until)?,
+        parent: parent(&request.parent)?,
+        cron: cron(&request.cron)?,
+        text: text(request.text)?,
+        priority: request.priority.map(|level| parse::priority(Some(level))).transpose()?,
+        unique_key: Some(request.unique_key).filter(|key| !key.is_empty()),
+        is_failed: request.failed,
+        created_up_to: None,
+    };
+    Ok(worker.ok().map(|worker| Filter { worker, ..filter }))
 }
 
-impl Selection {
-    /// Validates the filter. Returns `None` if the worker id is malformed, so that no job can match.
-    pub(crate) fn read(self) -> Result<Option<Filter>, ApiError> {
-        let worker =
-            parse::optional_filter(&self.worker).map(|text| parse::replica(text).ok_or(()));
-        let worker = worker.transpose();
-        let filter = Filter {
-            action: parse::optional_filter(&self.action).map(str::to_owned),
-            worker: None,
-            is_running: parse::optional_boolean("running", &self.running)?,
-            statuses: statuses(&self.status)?,
-            since: self.since,
-            until: self.until,
-            started_since: self.started_since,
-            started_until: self.started_until,
-            ended_since: self.ended_since,
-            ended_until: self.ended_until,
-            parent: parent(&self.parent)?,
-            cron: cron(&self.cron)?,
-            text: text(self.text)?,
-            priority: self.priority.map(|level| parse::priority(Some(level))).transpose()?,
-            unique_key: Some(self.unique_key).filter(|key| !key.is_empty()),
-            is_failed: self.is_failed,
-            created_up_to: None,
-        };
-        Ok(worker.ok().map(|worker| Filter { worker, ..filter }))
+/// Returns the filter fields of a list request.
+pub(crate) fn filter_of(request: v0::ListJobsRequest) -> v0::JobFilter {
+    v0::JobFilter {
+        action: request.action,
+        worker: request.worker,
+        running: request.running,
+        status: request.status,
+        since: request.since,
+        until: request.until,
+        started_since: request.started_since,
+        started_until: request.started_until,
+        ended_since: request.ended_since,
+        ended_until: request.ended_until,
+        parent: request.parent,
+        cron: request.cron,
+        text: request.text,
+        priority: request.priority,
+        unique_key: request.unique_key,
+        failed: request.failed,
     }
+}
+
+/// Returns whether no field of a filter is set. Go's zero time counts as unset.
+pub(super) fn is_empty(filter: &v0::JobFilter) -> bool {
+    let mut it = filter.clone();
+    for at in [
+        &mut it.since,
+        &mut it.until,
+        &mut it.started_since,
+        &mut it.started_until,
+        &mut it.ended_since,
+        &mut it.ended_until,
+    ] {
+        at.take_if(|at| *at == parse::GO_ZERO);
+    }
+    it == v0::JobFilter::default()
 }
 
 fn statuses(text: &str) -> Result<BTreeSet<Status>, ApiError> {
@@ -127,6 +141,13 @@ pub(crate) fn parse_cursor(field: &str, text: &str) -> Result<PageStart, ApiErro
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn zero_time_leaves_a_filter_empty() {
+        let until = |at| v0::JobFilter { ended_until: Some(at), ..v0::JobFilter::default() };
+        assert!(is_empty(&until(parse::GO_ZERO)));
+        assert!(!is_empty(&until(prost_types::Timestamp::default())));
+    }
 
     #[test]
     fn cursors_round_trip() {

@@ -5,23 +5,12 @@ use stint_core::{
     COMPACTION_ACTION, Change, Command, CronId, CronPolicy, JobSpec, Level, NewCron, Settings,
     SettingsChange, Span, State, Timeout, WorkerId,
 };
+use stint_proto::v0;
 use stint_schedule::Schedule;
 use uuid::Uuid;
 
 use super::{Api, ApiError, Caller};
 use crate::{limits, parse};
-
-/// A request to change settings. `None` leaves a setting unchanged.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct SettingsForm {
-    pub(crate) compaction_enabled: Option<bool>,
-    /// The maximum number of jobs in history. 0 means no limit.
-    pub(crate) to_keep: Option<u64>,
-    /// How long history keeps a job. An empty or zero duration means no limit.
-    pub(crate) max_age: Option<String>,
-    /// How long a remote worker may be offline. Empty selects the default.
-    pub(crate) forget_workers_after: Option<String>,
-}
 
 /// The settings and the responding replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,10 +29,10 @@ impl Api {
     pub(crate) async fn change_settings(
         &self,
         caller: &Caller,
-        form: SettingsForm,
+        request: &v0::ChangeSettingsRequest,
     ) -> Result<SettingsView, ApiError> {
-        let mut change = change(&form)?;
-        if form.compaction_enabled == Some(true) {
+        let mut change = change(request)?;
+        if request.job_history_compaction_enabled == Some(true) {
             change.compaction_cron = Some(Box::new(self.compaction_cron()?));
         }
         // Clients send back what they have read. Before feature level 5, the default must not be written to
@@ -88,13 +77,15 @@ impl Api {
 /// due.
 const COMPACTION_SCHEDULE: &str = "0 30 3 * * *";
 
-fn change(form: &SettingsForm) -> Result<SettingsChange, ApiError> {
+fn change(request: &v0::ChangeSettingsRequest) -> Result<SettingsChange, ApiError> {
     Ok(SettingsChange {
-        job_history_compaction_enabled: to_change(form.compaction_enabled),
-        job_history_to_keep: to_change(form.to_keep.map(history_limit).transpose()?),
-        job_history_max_age: to_change(form.max_age.as_deref().map(parse_max_age).transpose()?),
+        job_history_compaction_enabled: to_change(request.job_history_compaction_enabled),
+        job_history_to_keep: to_change(request.job_history_to_keep.map(history_limit).transpose()?),
+        job_history_max_age: to_change(
+            request.job_history_max_age.as_deref().map(parse_max_age).transpose()?,
+        ),
         forget_workers_after: to_change(
-            form.forget_workers_after.as_deref().map(parse_forget_after).transpose()?,
+            request.forget_workers_after.as_deref().map(parse_forget_after).transpose()?,
         ),
         compaction_cron: None,
     })
@@ -135,27 +126,30 @@ mod tests {
 
     #[test]
     fn omitted_settings_are_unchanged() {
-        assert_eq!(change(&SettingsForm::default()), Ok(SettingsChange::default()));
-        let form = SettingsForm { to_keep: Some(7), ..SettingsForm::default() };
+        assert_eq!(change(&v0::ChangeSettingsRequest::default()), Ok(SettingsChange::default()));
+        let request = v0::ChangeSettingsRequest {
+            job_history_to_keep: Some(7),
+            ..v0::ChangeSettingsRequest::default()
+        };
         let expected =
             SettingsChange { job_history_to_keep: Change::To(Some(7)), ..Default::default() };
-        assert_eq!(change(&form), Ok(expected));
+        assert_eq!(change(&request), Ok(expected));
     }
 
     #[test]
     fn zero_or_empty_removes_a_limit() {
         for max_age in ["", "0", "0s", "0h0m"] {
-            let form = SettingsForm {
-                to_keep: Some(0),
-                max_age: Some(max_age.to_owned()),
-                ..SettingsForm::default()
+            let request = v0::ChangeSettingsRequest {
+                job_history_to_keep: Some(0),
+                job_history_max_age: Some(max_age.to_owned()),
+                ..v0::ChangeSettingsRequest::default()
             };
             let expected = SettingsChange {
                 job_history_to_keep: Change::To(None),
                 job_history_max_age: Change::To(None),
                 ..Default::default()
             };
-            assert_eq!(change(&form), Ok(expected), "{max_age}");
+            assert_eq!(change(&request), Ok(expected), "{max_age}");
         }
     }
 }

@@ -2,20 +2,12 @@
 
 use std::sync::Arc;
 
-use stint_core::{Command, NewToken, Role, State, Timeout, Token, TokenId};
+use stint_core::{Command, NewToken, State, Token, TokenId};
+use stint_proto::v0;
 
 use super::{Api, ApiError, Caller};
 use crate::identity::Secret;
-
-/// A request to create a token.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct TokenRequest {
-    pub(crate) user: String,
-    pub(crate) role: Role,
-    /// `None` creates a token that never expires.
-    pub(crate) expires_in: Option<Timeout>,
-    pub(crate) description: String,
-}
+use crate::parse;
 
 impl Api {
     /// Lists all tokens, including expired ones, oldest first.
@@ -30,12 +22,13 @@ impl Api {
     pub(crate) async fn create_token(
         &self,
         caller: &Caller,
-        new: TokenRequest,
+        request: v0::CreateTokenRequest,
     ) -> Result<(Arc<Token>, Secret), ApiError> {
+        let v0::CreateTokenRequest { user, role, expires_in, description } = request;
+        let (role, expires_in) = (parse::role(&role)?, parse::timeout("expiresIn", &expires_in)?);
         let secret = Secret::generate().map_err(|error| {
             ApiError::internal(&format!("failed to generate random bytes: {error}"))
         })?;
-        let TokenRequest { user, role, expires_in, description } = new;
         let expires_at = expires_in.map(|timeout| self.replica.now().plus(timeout.span()));
         let hash = secret.hash();
         let id = TokenId::of(hash);

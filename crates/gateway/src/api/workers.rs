@@ -3,26 +3,15 @@
 use std::sync::Arc;
 
 use stint_core::{
-    CapacityMap, Command, Disconnect, Labels, RemoteWorkersChange, State, Timeout, WORKER_REFUSED,
-    Worker, WorkerId, WorkerStatus, check_labels,
+    CapacityMap, Command, Disconnect, RemoteWorkersChange, State, Timeout, WORKER_REFUSED, Worker,
+    WorkerId, WorkerStatus, check_labels,
 };
+use stint_proto::v0;
 
 use super::jobs::{bytes_of, check_size};
 use super::{Api, ApiError, Caller, Invited, issues};
 use crate::metrics::offers::DeclaredActions;
 use crate::{limits, parse};
-
-/// The filter for listing workers. Empty fields match everything.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct WorkersQuery<'a> {
-    pub(crate) selector: &'a str,
-    pub(crate) status: &'a str,
-    pub(crate) id: &'a str,
-    /// Only ids that sort after this one.
-    pub(crate) after: &'a str,
-    /// The maximum number of results, or 0 for all.
-    pub(crate) limit: u64,
-}
 
 /// A page of workers, sorted by id.
 pub(crate) struct WorkersPage {
@@ -36,23 +25,15 @@ pub(crate) struct WorkersPage {
     pub(crate) refused: Vec<String>,
 }
 
-/// A request to invite remote workers.
-#[derive(Debug)]
-pub(crate) struct InvitationForm {
-    pub(crate) labels: Labels,
-    /// `None` means 1.
-    pub(crate) uses: Option<u32>,
-    pub(crate) expires_in: Option<Timeout>,
-}
-
 impl Api {
     /// Lists the matching workers, including dead ones that are still registered.
     pub(crate) async fn list_workers(
         &self,
         caller: &Caller,
-        query: WorkersQuery<'_>,
+        request: &v0::ListWorkersRequest,
     ) -> Result<WorkersPage, ApiError> {
-        let WorkersQuery { selector, status, id, after, limit } = query;
+        let v0::ListWorkersRequest { r#where: selector, status, id, .. } = request;
+        let (after, limit) = (request.after.as_str(), request.limit);
         let (selector, status) = (parse::selector(selector)?, parse::worker_status(status)?);
         let only = parse::replica(id);
         let read = |state: &State| -> (Vec<_>, Vec<_>) {
@@ -90,13 +71,14 @@ impl Api {
     pub(crate) async fn invite_worker(
         &self,
         caller: &Caller,
-        form: InvitationForm,
+        request: v0::InviteWorkerRequest,
     ) -> Result<(Invited, u32), ApiError> {
-        let InvitationForm { labels, uses, expires_in } = form;
+        let labels = request.labels.unwrap_or_default().entries;
+        let expires_in = parse::timeout("expiresIn", &request.expires_in)?;
         check_labels(&labels).map_err(|problem| ApiError::invalid_value("labels", problem))?;
         let invited = self.generate_invitation(expires_in, |one| one.member.client_address).await?;
         let (hash, expires_at) = (invited.invitation.secret.hash(), invited.expires_at);
-        let uses = uses.unwrap_or(1);
+        let uses = request.uses.unwrap_or(1);
         let change = RemoteWorkersChange::Invite { hash, labels, uses, expires_at };
         self.execute(caller, Command::RemoteWorkers(Box::new(change))).await?;
         Ok((invited, uses))

@@ -3,6 +3,7 @@
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use axum::Router;
@@ -14,7 +15,7 @@ use stint_consensus::in_place;
 use tower::Service as _;
 
 use crate::admission::Slot;
-use crate::api::{Api, ApiError, Caller};
+use crate::api::{Api, ApiError, Call, Caller};
 use crate::limits;
 use crate::operation::Operation;
 
@@ -27,16 +28,17 @@ struct BufferedBody {
     _slot: Slot,
 }
 
-/// Buffers the single request message of an operation and passes it to the router.
+/// Begins the call of an operation, buffers its single request message and passes it to the router.
 pub(crate) async fn forward(
-    api: &Api,
-    caller: &Caller,
+    api: &Arc<Api>,
+    caller: Caller,
     operation: Operation,
     request: Request<Body>,
     mut router: Router,
 ) -> Result<Response<Body>, ApiError> {
+    let call = Call::begin(Arc::clone(api), caller, operation).await?;
     let may_be_compressed = may_be_compressed(request.headers());
-    let (head, body) = request.into_parts();
+    let (mut head, body) = request.into_parts();
     let max = if operation == Operation::Declare {
         limits::DECLARATIONS_BYTES_MAX
     } else {
@@ -44,10 +46,12 @@ pub(crate) async fn forward(
     };
     let bytes = read(body, max).await?;
     if bytes.len() <= limits::SMALL_BODY_BYTES_MAX && !may_be_compressed {
+        head.extensions.insert(call);
         let response = router.call(Request::from_parts(head, Body::from(bytes))).await;
         return Ok(response.unwrap_or_else(|never| match never {}));
     }
-    let slot = Box::pin(api.acquire_page_slot(caller)).await?;
+    let slot = Box::pin(call.acquire_page_slot()).await?;
+    head.extensions.insert(call);
     if operation == Operation::SubmitJobs {
         in_place(|| super::batch::check_count(&bytes))?;
     }

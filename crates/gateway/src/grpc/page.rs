@@ -79,7 +79,7 @@ mod tests {
     use stint_core::limits as core;
 
     use super::*;
-    use crate::shape::LAST_SECOND;
+    use crate::limits::LAST_SECOND;
 
     #[test]
     fn largest_unpaged_lists_fit_in_one_message() {

@@ -12,6 +12,13 @@ pub(super) fn json(status: StatusCode, value: &impl Serialize) -> Response {
     json_bytes(status, text(value))
 }
 
+/// Builds a JSON response that contains a secret and must not be cached (RFC 9111, 5.2.2.5).
+pub(super) fn secret(status: StatusCode, value: &impl Serialize) -> Response {
+    let mut response = json(status, value);
+    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
+}
+
 /// Serializes a value with a trailing newline, so that a shell prompt starts on its own line.
 pub(super) fn text(value: &impl Serialize) -> Vec<u8> {
     let mut bytes = serde_json::to_vec(value)

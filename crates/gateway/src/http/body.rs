@@ -6,73 +6,36 @@ use bytes::{Bytes, BytesMut};
 use http::{HeaderMap, header};
 use stint_consensus::blocking;
 
-use super::form::Json;
-use crate::api::{Api, ApiError, Caller};
+use crate::api::{ApiError, Call};
 use crate::identity::session::is_from_program;
 use crate::limits;
 use crate::parse::quoted;
 
-/// Reads a body and parses it as a JSON object.
-pub(super) async fn form<T: Send + 'static>(
-    api: &Api,
-    caller: &Caller,
-    request: Request,
-    shape: fn(Json<'_>) -> Result<T, ApiError>,
-) -> Result<T, ApiError> {
-    let body = read(request, limits::BODY_BYTES_MAX).await?;
-    parsed(api, caller, body, move |body| shape(Json(body))).await
-}
-
-/// Like `form`, with a custom size limit.
-pub(super) async fn form_up_to<T: Send + 'static>(
-    api: &Api,
-    caller: &Caller,
-    request: Request,
-    bytes_max: usize,
-    shape: fn(Json<'_>) -> Result<T, ApiError>,
-) -> Result<T, ApiError> {
-    let body = read(request, bytes_max).await?;
-    parsed(api, caller, body, move |body| shape(Json(body))).await
-}
-
-/// Like `form`, but treats an empty body as `{}`.
-pub(super) async fn form_or_none<T: Send + 'static>(
-    api: &Api,
-    caller: &Caller,
-    request: Request,
-    shape: fn(Json<'_>) -> Result<T, ApiError>,
-) -> Result<T, ApiError> {
-    let body = read(request, limits::BODY_BYTES_MAX).await?;
-    parsed(api, caller, body, move |body| shape(Json::or_none(body))).await
-}
-
 /// Parses a body. A large one takes milliseconds and several times its size in memory, so it is parsed on a
 /// blocking thread, in a page slot.
-async fn parsed<T: Send + 'static>(
-    api: &Api,
-    caller: &Caller,
+pub(super) async fn parse<T: Send + 'static>(
+    call: &Call,
     body: Bytes,
     parse: impl FnOnce(&[u8]) -> Result<T, ApiError> + Send + 'static,
 ) -> Result<T, ApiError> {
     if body.len() <= limits::SMALL_BODY_BYTES_MAX {
         return parse(&body);
     }
-    let _slot = api.acquire_page_slot(caller).await?;
+    let _slot = call.acquire_page_slot().await?;
     let parsed = blocking(move || parse(&body)).await;
     parsed.unwrap_or_else(|_| Err(stint_consensus::Error::ShuttingDown.into()))
 }
 
 /// Reads a whole body of at most `limit` bytes.
-async fn read(request: Request, limit: usize) -> Result<Bytes, ApiError> {
-    let (head, body) = request.into_parts();
+pub(super) async fn read(headers: &HeaderMap, body: Body, limit: usize) -> Result<Bytes, ApiError> {
     if !body.is_end_stream() {
-        check_kind(&head.headers)?;
+        check_kind(headers)?;
     }
     let declared = body.size_hint().lower();
     let readable = limit.saturating_add(limits::BODY_DRAINED_BYTES_MAX);
     let is_finished = |max: usize| u64::try_from(max).is_ok_and(|max| declared > max);
     // Reject before reading if the client waits for `100 Continue`, or if the body is too large to drain.
-    if is_finished(readable) || is_finished(limit) && head.headers.contains_key(header::EXPECT) {
+    if is_finished(readable) || is_finished(limit) && headers.contains_key(header::EXPECT) {
         return Err(ApiError::TooLarge { what: "the body", limit });
     }
     collect(body, limit, readable).await

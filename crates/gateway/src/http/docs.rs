@@ -43,6 +43,11 @@ struct Errors {
 
 static DOCUMENT: LazyLock<Vec<u8>> = LazyLock::new(|| answer::text(&document()));
 
+/// Returns the status of an operation's successful response.
+pub(super) fn success_status(operation: Operation) -> StatusCode {
+    StatusCode::from_u16(paths::response_spec(operation).0).expect("the table has valid statuses")
+}
+
 /// Serves the document without authentication, as v0 does.
 pub(super) fn router() -> Router {
     let mut router = Router::new();

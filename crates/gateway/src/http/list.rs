@@ -2,41 +2,42 @@
 
 use std::convert::Infallible;
 use std::iter::Peekable;
-use std::vec::IntoIter;
 
 use axum::body::Body;
+use axum::response::Response;
 use futures_util::{StreamExt as _, stream};
+use http::StatusCode;
+use serde::Serialize;
+use stint_proto::v0;
 
+use super::answer;
+use crate::handlers::Items;
 use crate::limits;
 
-/// The items that remain to be written, and the function that writes one.
-struct Rest<T, W> {
-    items: Peekable<IntoIter<T>>,
-    write: W,
+/// The items that remain to be written.
+struct Rest<T> {
+    items: Peekable<Items<T>>,
     /// The bytes that follow the last item.
     end: Vec<u8>,
 }
 
-/// Builds the body `{"name":[...]}`. The JSON is never held in memory as a whole, because a thousand jobs or
-/// crons can have 250 MB of parameters.
-pub(super) fn body<T, W>(name: &str, items: Vec<T>, write: W) -> Body
-where
-    T: Send + 'static,
-    W: Fn(&mut Vec<u8>, &T) -> serde_json::Result<()> + Send + 'static,
-{
-    within(format!("{{\"{name}\":[]}}\n").into_bytes(), items, write)
+/// Responds with `{"name":[...]}`. The JSON is never held in memory as a whole.
+pub(super) fn of<T: Serialize + Send + 'static>(name: &str, items: Items<T>) -> Response {
+    answer::json_bytes(StatusCode::OK, within(format!("{{\"{name}\":[]}}\n").into_bytes(), items))
+}
+
+pub(super) fn workers(
+    (envelope, workers): (v0::ListWorkersResponse, Items<v0::Worker>),
+) -> Response {
+    answer::json_bytes(StatusCode::OK, within(answer::text(&envelope), workers))
 }
 
 /// Inserts the items into a serialized response whose first field is an empty list.
-pub(super) fn within<T, W>(mut first: Vec<u8>, items: Vec<T>, write: W) -> Body
-where
-    T: Send + 'static,
-    W: Fn(&mut Vec<u8>, &T) -> serde_json::Result<()> + Send + 'static,
-{
+fn within<T: Serialize + Send + 'static>(mut first: Vec<u8>, items: Items<T>) -> Body {
     let end = first.iter().position(|byte| *byte == b']').expect("the response has a list");
-    let mut rest = Rest { items: items.into_iter().peekable(), write, end: first.split_off(end) };
+    let mut rest = Rest { items: items.peekable(), end: first.split_off(end) };
     rest.fill(&mut first);
-    if rest.items.len() == 0 {
+    if rest.items.peek().is_none() {
         return first.into();
     }
     let rest = stream::unfold(rest, async |mut rest| {
@@ -48,11 +49,11 @@ where
     Body::from_stream(stream::iter([first]).chain(rest).map(Ok::<_, Infallible>))
 }
 
-impl<T, W: Fn(&mut Vec<u8>, &T) -> serde_json::Result<()>> Rest<T, W> {
+impl<T: Serialize> Rest<T> {
     /// Appends items until the chunk is large enough, and the closing bytes after the last item.
     fn fill(&mut self, chunk: &mut Vec<u8>) {
         while let Some(item) = self.items.next() {
-            (self.write)(chunk, &item)
+            serde_json::to_writer(&mut *chunk, &item)
                 .expect("API types have string keys, and writing to memory cannot fail");
             if self.items.peek().is_none() {
                 break;
@@ -71,9 +72,7 @@ mod tests {
     use super::*;
 
     async fn pieces(count: usize, bytes: usize) -> Vec<Vec<u8>> {
-        let body = body("things", vec!["x".repeat(bytes); count], |chunk, item| {
-            serde_json::to_writer(chunk, item)
-        });
+        let body = of("things", Box::new(vec!["x".repeat(bytes); count].into_iter())).into_body();
         body.into_data_stream().map(|chunk| chunk.unwrap().to_vec()).collect().await
     }
 

@@ -2,7 +2,6 @@
 //! events.
 
 use std::io::Write as _;
-use std::sync::Arc;
 
 use axum::body::Body;
 use axum::response::Response;
@@ -11,11 +10,11 @@ use futures_util::{Stream, StreamExt as _, stream};
 use http::{HeaderMap, StatusCode};
 use serde::Serialize;
 use stint_core::Line;
+use stint_proto::v0;
 
 use super::accept::Kind;
-use super::query::Query;
 use super::{answer, sse};
-use crate::api::{Api, ApiError, Caller, LogQuery, LogReader, Page, source};
+use crate::api::{ApiError, Call, LogQuery, LogReader, Page, source};
 use crate::limits::HEARTBEAT_INTERVAL;
 use crate::parse::quoted;
 
@@ -43,26 +42,19 @@ impl<'a> LogLine<'a> {
 
 /// Handles `GET /jobs/{id}/logs`. A single page is buffered, and longer output is streamed.
 pub(super) async fn get(
-    api: &Arc<Api>,
-    caller: &Caller,
-    id: &str,
+    call: &Call,
+    request: v0::GetJobLogsRequest,
     kind: Kind,
-    query: &str,
     headers: &HeaderMap,
 ) -> Result<Response, ApiError> {
-    let id = api.resolve_job_id(caller, id).await?;
-    let query = Query::parse(query)?;
-    let is_followed = query.boolean("stream")?;
-    let offset = query.number("offset")?.unwrap_or(0);
-    let limit = query.number("limit")?.unwrap_or(0);
-    let query = LogQuery { offset, limit, is_followed };
+    let (id, query) = (&request.id, LogQuery::from_request(&request));
     match kind {
-        Kind::Events => events(api, caller, id, query, sse::last_id(headers)?).await,
-        Kind::Json if is_followed => {
-            let reader = api.job_logs(caller, id, query).await?;
+        Kind::Events => events(call, id, query, sse::last_id(headers)?).await,
+        Kind::Json if query.is_followed => {
+            let reader = call.get_job_logs(id, query).await?;
             Ok(answer::lines(Body::from_stream(pages(reader, lines))))
         }
-        Kind::Json => array(api.job_logs(caller, id, query).await?).await,
+        Kind::Json => array(call.get_job_logs(id, query).await?).await,
     }
 }
 
@@ -90,9 +82,8 @@ fn lines(page: &Page) -> Vec<u8> {
 /// Sends an event for each line after `last_id`, then an `end` event. A client that reconnects after the end
 /// gets a 204, which makes browsers stop reconnecting.
 async fn events(
-    api: &Arc<Api>,
-    caller: &Caller,
-    id: stint_core::JobId,
+    call: &Call,
+    id: &str,
     query: LogQuery,
     last_id: &str,
 ) -> Result<Response, ApiError> {
@@ -100,7 +91,7 @@ async fn events(
     let Some(query) = after(query, last_id)? else {
         return Ok(answer::empty(StatusCode::NO_CONTENT));
     };
-    let reader = api.job_logs(caller, id, query).await?;
+    let reader = call.get_job_logs(id, query).await?;
     if is_resuming && reader.is_at_end() {
         return Ok(answer::empty(StatusCode::NO_CONTENT));
     }

@@ -13,7 +13,7 @@ use stint_web::{Asset, Frame, Login, Notice, Page, VERSION as ASSETS};
 use super::query::Query;
 use super::{answer, body};
 use crate::VERSION;
-use crate::api::{Api, ApiError, Caller, RequestContext};
+use crate::api::{Api, ApiError, Caller, RequestContext, Resource};
 use crate::identity::session::{RequestSite, Session};
 use crate::identity::{Credentials, PresentedToken, Secret};
 use crate::operation::Operation;
@@ -97,7 +97,8 @@ pub(crate) async fn receive(
         Visit::Page(page) => {
             let credentials = session.for_navigation(request.headers());
             let caller = api.authenticate(context, credentials).await;
-            show(api, page, caller, &request)
+            let url = request.uri().path_and_query().map_or("/", |url| url.as_str());
+            show(api, page, caller, url).await
         }
         Visit::Moved(address) => redirect(&address),
         Visit::Login if api.is_open() => redirect("/"),
@@ -121,26 +122,25 @@ pub(crate) async fn receive(
 }
 
 /// Renders a page for a signed-in user, and redirects anyone else to the sign-in form.
-fn show(
+async fn show(
     api: &Api,
     page: Page,
     caller: Result<Caller, ApiError>,
-    request: &Request<Body>,
+    current_url: &str,
 ) -> Response {
     let caller = match caller {
         Ok(caller) => caller,
         Err(ApiError::NotAuthenticated(_)) => {
-            let current_url =
-                request.uri().path_and_query().map_or("/", |current_url| current_url.as_str());
             return redirect(&format!("{LOGIN_PATH}?next={}", encode(current_url)));
         }
         Err(error) => return error_page(&error),
     };
-    let allowed: Vec<_> = Operation::ALL
-        .into_iter()
-        .filter(|operation| caller.may(*operation).is_ok())
-        .map(|operation| operation.grpc().1)
-        .collect();
+    let mut allowed = Vec::new();
+    for operation in Operation::ALL {
+        if api.authorize(&caller, operation, Resource::Any).await.is_ok() {
+            allowed.push(operation.grpc().1);
+        }
+    }
     let frame = Frame {
         page,
         user: caller.user().unwrap_or_default(),

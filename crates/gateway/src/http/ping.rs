@@ -2,20 +2,23 @@
 //!
 //! The secret in the URL is the only credential, so it never appears in a response or a log line.
 
+use std::sync::Arc;
+
 use axum::extract::Request;
 use axum::response::{IntoResponse as _, Response};
 use http::{HeaderValue, Method, header};
 use stint_core::limits::REPORT_OUTPUT_BYTES_MAX;
+use stint_proto::v0;
 
 use super::query::Query;
 use super::{body, status};
-use crate::api::{Api, ApiError, PING_PATH, ReportForm, RequestContext};
+use crate::api::{Api, ApiError, Call, PING_PATH, RequestContext};
 use crate::identity::Secret;
 use crate::operation::Operation;
 use crate::parse::shown;
 
 /// Handles a request whose path begins with [`PING_PATH`].
-pub(crate) async fn receive(api: &Api, context: RequestContext, request: Request) -> Response {
+pub(crate) async fn receive(api: &Arc<Api>, context: RequestContext, request: Request) -> Response {
     let mut response = match report(api, context, request).await {
         Ok(()) => "ok\n".into_response(),
         Err(error) => status::response(&error),
@@ -27,7 +30,7 @@ pub(crate) async fn receive(api: &Api, context: RequestContext, request: Request
     response
 }
 
-async fn report(api: &Api, context: RequestContext, request: Request) -> Result<(), ApiError> {
+async fn report(api: &Arc<Api>, context: RequestContext, request: Request) -> Result<(), ApiError> {
     let (head, body) = request.into_parts();
     if ![Method::GET, Method::HEAD, Method::POST].contains(&head.method) {
         return Err(ApiError::NotAllowed(shown(head.method.as_str()).to_owned()));
@@ -53,11 +56,17 @@ async fn report(api: &Api, context: RequestContext, request: Request) -> Result<
         }
     };
     let output = body::end(body, REPORT_OUTPUT_BYTES_MAX).await;
-    let form = ReportForm { event: event.to_owned(), exit_code, output };
+    let report = v0::ReportCheckRequest {
+        name: name.to_owned(),
+        event: event.to_owned(),
+        exit_code,
+        output,
+    };
     // Other parameters were always ignored, so a query that cannot be decoded still is.
     let query = Query::parse(head.uri.query().unwrap_or_default());
     let run = query.as_ref().map_or("", |query| query.text("rid"));
-    api.report_check(&caller, name, form, run.as_bytes()).await.map(drop)
+    let call = Call::begin(Arc::clone(api), caller, Operation::ReportCheck).await?;
+    call.report_check(report, run.as_bytes()).await.map(drop)
 }
 
 /// Truncates a path for logging before anything that may be a secret, even in a mistyped URL.

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::docs::{self, API_VERSION};
 use super::{answer, status};
 use crate::VERSION;
-use crate::api::{Api, Caller};
+use crate::api::{Api, Caller, Resource};
 use crate::metrics::CONTENT_TYPE;
 use crate::operation::Operation;
 
@@ -46,7 +46,7 @@ pub(super) fn router(api: &Arc<Api>) -> Router {
             .route(
                 &format!("{METRICS_PATH}{slash}"),
                 get(move |Extension(caller): Extension<Caller>| async move {
-                    metrics(&metrics_api, &caller)
+                    metrics(&metrics_api, &caller).await
                 }),
             )
             .route(&format!("{ALIVE_PATH}{slash}"), get(|| async { "ok\n" }))
@@ -75,8 +75,8 @@ async fn health(api: Arc<Api>) -> Response {
     answer::json(status, &json!({"Healthy": status == StatusCode::OK, "Error": error}))
 }
 
-fn metrics(api: &Api, caller: &Caller) -> Response {
-    if let Err(error) = caller.may(Operation::GetStatistics) {
+async fn metrics(api: &Api, caller: &Caller) -> Response {
+    if let Err(error) = api.authorize(caller, Operation::GetStatistics, Resource::Cluster).await {
         return status::response(&error);
     }
     ([(header::CONTENT_TYPE, CONTENT_TYPE)], api.metrics.text()).into_response()

@@ -1,38 +1,32 @@
 //! Serves a watch as newline-delimited JSON or as server-sent events.
 
-use std::sync::Arc;
-
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
 use futures_util::{Stream, stream};
 use http::HeaderMap;
+use stint_proto::v0;
 
 use super::accept::Kind;
-use super::query::Query;
 use super::{answer, sse, status};
-use crate::api::{Api, ApiError, Caller, Message, Position, Topics, WatchQuery, WatchReader};
+use crate::api::{ApiError, Call, Message, Position, Topics, WatchQuery, WatchReader};
 use crate::limits::HEARTBEAT_INTERVAL;
-use crate::parse::{first_index, quoted};
+use crate::parse::quoted;
 use crate::shape;
 
 /// Handles `GET /watch`. An error after the response has started is sent as the last message.
 pub(super) async fn get(
-    api: &Arc<Api>,
-    caller: &Caller,
+    call: &Call,
+    request: v0::WatchRequest,
     kind: Kind,
-    query: &str,
     headers: &HeaderMap,
 ) -> Result<Response, ApiError> {
-    let query = Query::parse(query)?;
-    let names = query.text("kinds").split(',').map(str::trim).filter(|name| !name.is_empty());
-    let topics = Topics::named(names, query.boolean("all")?)?;
-    let from = first_index(query.number("from")?, query.number("fromIndex")?)?;
+    let query = WatchQuery::from_request(&request)?;
     let query = match sse::last_id(headers)? {
-        "" => WatchQuery { from, seen: None, topics },
-        id => after(id, topics)?,
+        "" => query,
+        id => after(id, query.topics)?,
     };
-    let reader = api.watch(caller, query).await?;
+    let reader = call.watch(query).await?;
     let chunks = chunks(reader, kind);
     Ok(match kind {
         Kind::Json => answer::lines(Body::from_stream(chunks)),

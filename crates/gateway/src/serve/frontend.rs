@@ -279,9 +279,8 @@ impl Frontend {
                 let unary_operation = Operation::of_grpc(request.uri().path());
                 match (caller, unary_operation.filter(|_| protocol == Protocol::Grpc)) {
                     (Some(caller), Some(operation)) => {
-                        request.extensions_mut().insert(caller.clone());
                         let response =
-                            grpc::forward(&self.api, &caller, operation, request, router).await;
+                            grpc::forward(&self.api, caller, operation, request, router).await;
                         return response.unwrap_or_else(|error| protocol.refusal(&error));
                     }
                     (Some(caller), None) => drop(request.extensions_mut().insert(caller)),
@@ -320,8 +319,7 @@ impl Frontend {
         self.session.credentials(request)
     }
 
-    /// Applies the per-client limits and authenticates the caller. Returns `None` for public paths. For gRPC
-    /// it also authorizes the operation; HTTP does that after routing.
+    /// Applies the per-client limits and authenticates the caller. Returns `None` for public paths.
     async fn admit(
         &self,
         protocol: Protocol,
@@ -341,14 +339,10 @@ impl Frontend {
         if protocol.is_public(path) {
             return Ok(None);
         }
-        let caller = match known {
+        Ok(Some(match known {
             Some(caller) => caller,
             None => Box::pin(self.api.authenticate(context, credentials)).await?,
-        };
-        if let (Protocol::Grpc, Some(operation)) = (protocol, Operation::of_grpc(path)) {
-            caller.may(operation)?;
-        }
-        Ok(Some(caller))
+        }))
     }
 }
 

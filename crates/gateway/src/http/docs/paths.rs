@@ -6,15 +6,13 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value, json};
 
 use super::schema::{Definitions, Usage, describe, describe_field};
+use crate::http::decode::{Location, is_body_optional};
 use crate::limits::IDEMPOTENCY_KEY_BYTES_MAX;
 use crate::operation::Operation;
 
-/// The field that HTTP carries in a header.
-const KEY: &str = "idempotency_key";
-
 /// Returns an operation's success status, its description, and any error statuses beyond the common ones.
 #[rustfmt::skip]
-const fn response_spec(operation: Operation) -> (u16, &'static str, &'static [u16]) {
+pub(super) const fn response_spec(operation: Operation) -> (u16, &'static str, &'static [u16]) {
     match operation {
         Operation::ListJobs => (200, "A page of jobs.", &[]),
         Operation::SubmitJob => (202, "The job, accepted and durable.", &[404, 409]),
@@ -173,12 +171,12 @@ pub(super) fn describe_operation(operation: Operation, definitions: &mut Definit
 /// Assigns each request field to the path, a header, the query or the body.
 fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Value> {
     let package = definitions.package;
-    let (http_method, path) = operation.http();
     let name = strip_package(package.method(operation.grpc().1).descriptor.input_type());
     let message = package.message(name);
     let (mut all, mut elsewhere) = (Vec::new(), Vec::new());
-    for (field, comment) in package.fields(message) {
-        if field.number() == 1 && path.contains("{id}") {
+    for (index, (field, comment)) in package.fields(message).enumerate() {
+        let location = Location::of(operation, index, field.name());
+        if location == Location::Path {
             elsewhere.push(field.name());
             all.push(json!({
                 "name": "id",
@@ -188,7 +186,7 @@ fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Va
                 "type": "string",
                 "maxLength": 200,
             }));
-        } else if field.name() == KEY {
+        } else if location == Location::Header {
             elsewhere.push(field.name());
             all.push(json!({
                 "name": "Idempotency-Key",
@@ -199,7 +197,7 @@ fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Va
                 "maxLength": IDEMPOTENCY_KEY_BYTES_MAX,
                 "pattern": "^[!-~]+$",
             }));
-        } else if http_method == http::Method::GET || is_id_field(path, field.name()) {
+        } else if location == Location::Query {
             elsewhere.push(field.name());
             let mut query = definitions.field(message, field, Usage::Query);
             query["name"] = field.json_name().into();
@@ -212,25 +210,12 @@ fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Va
             all.push(query);
         }
     }
-    if http_method != http::Method::GET && message.descriptor.field.len() > elsewhere.len() {
-        let is_optional = matches!(
-            operation,
-            Operation::InviteReplica
-                | Operation::InviteWorker
-                | Operation::PauseQueue
-                | Operation::DrainWorker
-                | Operation::ReportCheck
-        );
+    if message.descriptor.field.len() > elsewhere.len() {
+        let is_optional = is_body_optional(operation);
         let schema = definitions.reference(name, Usage::Body, &elsewhere);
         all.push(json!({"name": "body", "in": "body", "required": !is_optional, "schema": schema}));
     }
     all
-}
-
-/// Returns whether a field is a query parameter that completes the path's id. An action can have several
-/// crons.
-fn is_id_field(path: &str, field: &str) -> bool {
-    path.starts_with("/crons/{id}") && field == "name"
 }
 
 /// Strips the package from a qualified message name.

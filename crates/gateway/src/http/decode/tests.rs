@@ -1,12 +1,28 @@
 //! Tests of parsing literal request bodies, and of the errors for invalid ones.
 
-use stint_core::{Parameters, Timestamp};
+use stint_core::{CapacityMap, Parameters, Timestamp};
 
 use super::*;
 use crate::http::docs::document;
 
 fn read(body: &str) -> Result<Submission, ApiError> {
-    submission(Json(body.as_bytes()))
+    job(body.as_bytes())
+}
+
+pub(super) fn job(body: &[u8]) -> Result<Submission, ApiError> {
+    submission(body_fields(Operation::SubmitJob, v0::SubmitJobRequest::FIELDS, body)?)
+}
+
+pub(super) fn put_cron(body: &[u8]) -> Result<v0::PutCronRequest, ApiError> {
+    cron(body_fields(Operation::PutCron, v0::PutCronRequest::FIELDS, body)?)
+}
+
+pub(super) fn request<M: Request>(operation: Operation, body: &[u8]) -> Result<M, ApiError> {
+    body_fields(operation, M::FIELDS, body)?.into_request()
+}
+
+fn bulk(body: &[u8]) -> Result<v0::BulkJobsRequest, ApiError> {
+    request(Operation::BulkJobs, body)
 }
 
 #[test]
@@ -106,7 +122,7 @@ fn errors_truncate_long_values() {
 
 #[test]
 fn rejects_bodies_that_are_not_objects() {
-    let code = |bytes: &[u8]| submission(Json(bytes)).unwrap_err();
+    let code = |bytes: &[u8]| job(bytes).unwrap_err();
     for (bytes, message) in [
         (&b""[..], "the body is empty; a JSON object is needed"),
         (b"[]", "the body is an array, not an object"),
@@ -176,12 +192,12 @@ fn names_ignore_case_and_the_last_duplicate_wins() {
     assert_eq!((job.spec.action.as_str(), job.retries), ("noop", Some(3)));
     assert_eq!(job.scheduled_at, Some(Timestamp::from_ms(1_924_992_000_000)));
     let berlin = br#"{"action":"noop","schedule":"30 3 * * *","timezone":"Europe/Berlin"}"#;
-    assert_eq!(cron(Json(berlin)).unwrap().time_zone, "Europe/Berlin");
+    assert_eq!(put_cron(berlin).unwrap().time_zone, "Europe/Berlin");
     let twice = r#"{"retries":1,"Retries":2,"action":"a","ACTION":"b"}"#;
     let twice = read(twice).unwrap();
     assert_eq!((twice.spec.action.as_str(), twice.retries), ("b", Some(2)));
     let filter = br#"{"operation":"cancel","Filter":{"Status":"waiting"}}"#;
-    assert_eq!(bulk(Json(filter)).unwrap().selection.status, "waiting");
+    assert_eq!(bulk(filter).unwrap().filter.unwrap().status, "waiting");
     // Parameter names stay case-sensitive, because the job's command reads them.
     let parameters = read(r#"{"action":"a","Parameters":{"Action":"x","action":"y"}}"#).unwrap();
     assert_eq!(parameters.spec.parameters.unwrap().len(), 2);
@@ -201,7 +217,7 @@ fn misspelled_names_are_rejected_with_a_suggestion() {
         let message = format!("{sent}: there is no such field; do you mean {meant}?");
         assert_eq!((error.code(), error.to_string()), ("INVALID_PARAMETERS", message));
     }
-    let error = bulk(Json(br#"{"operation":"cancel","filter":{"statuss":"waiting"}}"#));
+    let error = bulk(br#"{"operation":"cancel","filter":{"statuss":"waiting"}}"#);
     let message = "filter.statuss: there is no such field; do you mean filter.status?";
     assert_eq!(error.unwrap_err().to_string(), message);
     for other in ["x", "option", "schedule", "retry_policy", "runAs", "任务", ""] {
@@ -218,11 +234,40 @@ fn responses_are_valid_request_bodies() {
         serde_json::to_vec(&fields).unwrap()
     };
     for name in ["Job", "Cron"] {
-        submission(Json(&response(name))).unwrap();
+        job(&response(name)).unwrap();
     }
-    cron(Json(&response("Cron"))).unwrap();
-    capacity(Json(&response("Worker"))).unwrap();
-    action_config(Json(&response("ActionConfig"))).unwrap();
+    put_cron(&response("Cron")).unwrap();
+    request::<v0::SetWorkerCapacityRequest>(Operation::SetWorkerCapacity, &response("Worker"))
+        .unwrap();
+    request::<v0::PutActionConfigRequest>(Operation::PutActionConfig, &response("ActionConfig"))
+        .unwrap();
     // `ignored` appears only in the response to a change, and only if it is not empty.
-    assert_eq!(settings(Json(&response("Settings"))).unwrap().1, ["ignored"]);
+    let (known, body) = (v0::ChangeSettingsRequest::FIELDS, response("Settings"));
+    assert_eq!(body_fields(Operation::ChangeSettings, known, &body).unwrap().unknown, ["ignored"]);
+}
+
+#[test]
+fn explicit_zero_retries_disable_a_crons_retries() {
+    for (fields, no_retries) in [
+        ("", false),
+        (r#""retries":0"#, true),
+        (r#""retries":2"#, false),
+        (r#""retries":0,"noRetries":false"#, false),
+        (r#""noRetries":true"#, true),
+    ] {
+        let cron = put_cron(format!("{{{fields}}}").as_bytes()).unwrap();
+        assert_eq!(cron.no_retries, no_retries, "{fields}");
+    }
+    assert!(put_cron(br#"{"retries":2,"noRetries":true}"#).is_err());
+}
+
+#[test]
+fn queries_accept_numbers_beyond_32_bits() {
+    let value = |name: &str| {
+        let field = v0::ListJobsRequest::FIELDS.iter().find(|field| field.name == name).unwrap();
+        query_value(&Query::parse(&format!("{name}=5000000000")).unwrap(), field)
+    };
+    assert_eq!(value("limit"), Ok(u32::MAX.into()));
+    let message = "start: expected an integer of at most 1000000, got 5000000000";
+    assert_eq!(value("start").unwrap_err().to_string(), message);
 }

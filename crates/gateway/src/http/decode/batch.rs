@@ -4,19 +4,21 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::Value;
 use serde_json::value::RawValue;
+use stint_core::Timeout;
+use stint_proto::schema::Request as _;
 use stint_proto::v0;
 
-use super::fields::{Fields, Json, wrong};
-use super::read::{JOB, job};
-use crate::api::{ApiError, Batch, IdempotencyKey, Submission};
+use super::fields::{Fields, wrong};
+use super::json;
+use crate::api::{ApiError, Batch, Submission};
 use crate::limits::BODY_BYTES_MAX;
 use crate::parse::{quoted, shown};
-use crate::shape;
 
 /// Parses a batch. Its idempotency key is in a header and is not set here.
-pub(in crate::http) fn batch(body: Json<'_>) -> Result<Batch, ApiError> {
-    let text = body.text()?;
+pub(super) fn batch(body: &[u8]) -> Result<Batch, ApiError> {
+    let text = json::text(body)?;
     let not_json = |error: serde_json::Error| {
         let reason =
             if error.is_data() { "expected an object".to_owned() } else { error.to_string() };
@@ -37,7 +39,7 @@ pub(in crate::http) fn batch(body: Json<'_>) -> Result<Batch, ApiError> {
         let is_object = |_| ApiError::field("jobs", "an array of objects", "an object");
         jobs = serde_json::from_str(value.get()).map_err(is_object)?;
     }
-    Batch::read(jobs.unwrap_or_default(), |job| with_key(fields_of(job.get())?))
+    Batch::read(jobs.unwrap_or_default(), |job| Submission::from_request(request_of(job.get())?))
 }
 
 /// Parses one job's JSON as `POST /jobs/batch` does, and converts it to a gRPC request. The action may be
@@ -46,13 +48,21 @@ pub(in crate::http) fn batch(body: Json<'_>) -> Result<Batch, ApiError> {
 /// # Errors
 /// Returns a message that names the invalid field and the expected value.
 pub fn job_of_json(text: &str) -> Result<v0::SubmitJobRequest, String> {
-    let fields = fields_of(text).map_err(|error| error.to_string())?;
-    let has_priority = fields.has("priority");
-    let job = shape::submission(with_key(fields).map_err(|error| error.to_string())?);
-    Ok(v0::SubmitJobRequest { priority: job.priority.filter(|_| has_priority), ..job })
+    let request = request_of(text).map_err(|error| error.to_string())?;
+    let job = Submission::from_request(request.clone()).map_err(|error| error.to_string())?;
+    // The command line derives idempotency keys from the request, so equal values must be spelled alike.
+    let duration =
+        |timeout: Option<Timeout>| timeout.map(|it| it.text().to_owned()).unwrap_or_default();
+    let selector = job.policy.placement.as_ref().and_then(|it| it.selector.as_ref());
+    Ok(v0::SubmitJobRequest {
+        deadline: duration(job.spec.deadline),
+        stop_timeout: duration(job.spec.stop_timeout),
+        r#where: selector.map(ToString::to_string).unwrap_or_default(),
+        ..request
+    })
 }
 
-fn fields_of(text: &str) -> Result<Fields, ApiError> {
+fn request_of(text: &str) -> Result<v0::SubmitJobRequest, ApiError> {
     if !text.starts_with('{') {
         let reason =
             format!("expected an object like {{\"action\":\"noop\"}}, got {}", quoted(text));
@@ -62,16 +72,13 @@ fn fields_of(text: &str) -> Result<Fields, ApiError> {
         let reason = format!("the job has more than {BODY_BYTES_MAX} bytes");
         return Err(ApiError::InvalidParameters(reason));
     }
-    let fields = Json(text.as_bytes()).fields(JOB)?;
-    let Some(name) = fields.others.first() else { return Ok(fields) };
+    let names = v0::SubmitJobRequest::FIELDS.iter().map(|field| (field.json_name, Value::Null));
+    let fields = json::parse(text.as_bytes(), Fields::new(names.collect()))?;
+    let Some(name) = fields.unknown.first() else { return fields.into_request() };
+    let mut names: Vec<_> = fields.names().collect();
+    names.sort_by_key(|name| *name != "idempotencyKey");
     Err(ApiError::invalid_value(
         name,
-        format!("there is no such field; a job has {}", JOB.join(", ")),
+        format!("there is no such field; a job has {}", names.join(", ")),
     ))
-}
-
-fn with_key(mut fields: Fields) -> Result<Submission, ApiError> {
-    let key = Some(fields.text("idempotencyKey")?).filter(|key| !key.is_empty());
-    let key = key.map(|key| IdempotencyKey::parse("idempotencyKey", key.as_bytes())).transpose()?;
-    Ok(Submission { key, ..job(&mut fields)? })
 }

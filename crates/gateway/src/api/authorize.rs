@@ -1,0 +1,174 @@
+//! Authorization: [`Api::authorize`] decides whether a caller may apply an operation to a resource.
+//!
+//! Each request passes through it twice. [`Call::begin`] rejects a caller that may never use the operation, before the
+//! body is read. The handler then names the resource, which is the only way for it to reach the [`Api`].
+
+use std::fmt;
+use std::sync::Arc;
+
+use stint_core::limits::GENERATIONS_MAX;
+use stint_core::{CronKey, JobId, State, WorkerId};
+
+use super::access::Auth;
+use super::foreign::HIDDEN_ID;
+use super::{Api, ApiError, Caller};
+use crate::admission::Slot;
+use crate::operation::Operation;
+use crate::parse::{shown, truncate_action};
+
+/// The operations that a run token allows, limited to the run's job and its descendants.
+const RUN_OPERATIONS: [Operation; 6] = [
+    Operation::SubmitJob,
+    Operation::SubmitJobs,
+    Operation::GetJob,
+    Operation::CancelJob,
+    Operation::GetJobLogs,
+    Operation::ListJobAttempts,
+];
+
+/// The object of an operation. It need not exist.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Resource<'a> {
+    /// No particular resource: the operation covers many, or its request has not been read yet.
+    Any,
+    /// The cluster as a whole, with its members, settings and tokens.
+    Cluster,
+    Job(JobId),
+    /// An action, with its queue, its config and its new jobs.
+    Action(&'a str),
+    Cron(&'a CronKey),
+    Set(&'a str),
+    Worker(WorkerId),
+    Check(&'a str),
+    Notifier(&'a str),
+}
+
+impl Api {
+    /// Checks that the caller may apply the operation to the resource.
+    pub(crate) async fn authorize(
+        &self,
+        caller: &Caller,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> Result<(), ApiError> {
+        let mut outcome = check_rights(&caller.auth, operation, resource);
+        if let (Ok(()), Some(run), Resource::Job(id)) = (&outcome, caller.parent(), resource) {
+            // A run may read its own job, but not cancel it.
+            if id != run.job || operation == Operation::CancelJob {
+                outcome = Box::pin(self.check_descendant(run.job, id)).await;
+            }
+        }
+        outcome.inspect_err(|error| tracing::debug!(?operation, %resource, %error, "access denied"))
+    }
+
+    /// Checks that the job `id` descends from the job `own`.
+    async fn check_descendant(&self, own: JobId, id: JobId) -> Result<(), ApiError> {
+        if id == HIDDEN_ID {
+            return Err(ApiError::NotAuthorized(format!(
+                "the job with this unique key is not a descendant of job {own}, which owns this token"
+            )));
+        }
+        let is_live = |state: &State| state.ancestors(id).any(|job| job.id == own);
+        if self.replica.with_state(is_live) {
+            return Ok(());
+        }
+        // A finished job's ancestors may be in history. `GENERATIONS_MAX` bounds the chain.
+        let mut parent = self.existing(id).await?.parent;
+        for _ in 0..GENERATIONS_MAX {
+            let Some(id) = parent.filter(|id| *id != own) else { break };
+            parent = self.existing(id).await?.parent;
+        }
+        if parent == Some(own) {
+            return Ok(());
+        }
+        let message = format!("job {id} is not a descendant of job {own}, which owns this token");
+        Err(ApiError::NotAuthorized(message))
+    }
+}
+
+/// Makes the part of the decision that needs no state.
+fn check_rights(auth: &Auth, operation: Operation, resource: Resource<'_>) -> Result<(), ApiError> {
+    let needed = operation.role();
+    let reason = match auth {
+        Auth::Open => return Ok(()),
+        Auth::User(token) if token.role >= needed => return Ok(()),
+        Auth::User(token) => {
+            let (user, role) = (&token.user, token.role);
+            format!(
+                "user {user}: this operation requires the role {needed}, but the token has {role}"
+            )
+        }
+        Auth::Run(_) if RUN_OPERATIONS.contains(&operation) => return Ok(()),
+        Auth::Run(run) => format!(
+            "{}: a run token can only submit jobs, and read or cancel the job's descendants",
+            run.name
+        ),
+        Auth::Check { user, check } => match (operation, resource) {
+            (Operation::ReportCheck, Resource::Any) => return Ok(()),
+            (Operation::ReportCheck, Resource::Check(name)) if name == check => return Ok(()),
+            _ => format!("{user}: a check URL can only be used to send reports"),
+        },
+    };
+    Err(ApiError::NotAuthorized(reason))
+}
+
+/// One call of an operation, by a caller that may use the operation on at least some resource.
+#[derive(Clone)]
+pub(crate) struct Call {
+    api: Arc<Api>,
+    caller: Caller,
+    operation: Operation,
+}
+
+impl Call {
+    pub(crate) async fn begin(
+        api: Arc<Api>,
+        caller: Caller,
+        operation: Operation,
+    ) -> Result<Self, ApiError> {
+        api.authorize(&caller, operation, Resource::Any).await?;
+        Ok(Self { api, caller, operation })
+    }
+
+    pub(crate) fn operation(&self) -> Operation {
+        self.operation
+    }
+
+    /// Authorizes the call for a resource, and returns what a handler needs to carry it out.
+    pub(crate) async fn authorize(
+        &self,
+        resource: Resource<'_>,
+    ) -> Result<(&Arc<Api>, &Caller), ApiError> {
+        let outcome = self.api.authorize(&self.caller, self.operation, resource).await;
+        if let (Err(_), Resource::Job(id)) = (&outcome, resource) {
+            self.caller.set_job(id);
+        }
+        outcome.map(|()| (&self.api, &self.caller))
+    }
+
+    /// Resolves a full job id or a unique prefix, so that the job can be authorized.
+    pub(crate) async fn resolve_job_id(&self, text: &str) -> Result<JobId, ApiError> {
+        self.api.resolve_job_id(&self.caller, text).await
+    }
+
+    /// Waits for the slot that decoding a large request needs.
+    pub(crate) async fn acquire_page_slot(&self) -> Result<Slot, stint_consensus::Error> {
+        self.api.acquire_page_slot(&self.caller).await
+    }
+}
+
+impl fmt::Display for Resource<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Any => f.write_str("any"),
+            Self::Cluster => f.write_str("cluster"),
+            Self::Job(id) => write!(f, "job {id}"),
+            Self::Action(name) => write!(f, "action {:?}", truncate_action(name)),
+            Self::Cron(key) => write!(f, "cron of {:?}", truncate_action(&key.action)),
+            Self::Set(name) => write!(f, "set {:?}", shown(name)),
+            Self::Worker(id) => write!(f, "worker {id}"),
+            Self::Check(name) => write!(f, "check {:?}", shown(name)),
+            Self::Notifier(name) => write!(f, "notifier {:?}", shown(name)),
+        }
+    }
+}

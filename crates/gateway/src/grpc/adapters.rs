@@ -1,0 +1,194 @@
+//! The methods for which gRPC adds something to the handler: truncated lists, streams with a deadline, metadata, and
+//! the status of a submission whose outcome is unknown.
+
+use std::pin::Pin;
+
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use prost::Message as _;
+use stint_consensus::Error;
+use stint_proto::v0;
+use tonic::{Request, Status};
+
+use super::deadline::Deadline;
+use super::page;
+use super::status::for_submission;
+use crate::api::{ApiError, Batch, Call, IdempotencyKey, LogQuery, Submission, WatchQuery};
+use crate::shape;
+
+type Result<T> = std::result::Result<T, Status>;
+
+/// The responses of a streaming method.
+pub(super) type Messages<T> = Pin<Box<dyn Stream<Item = Result<T>> + Send>>;
+
+pub(super) async fn submit_job(
+    call: &Call,
+    request: Request<v0::SubmitJobRequest>,
+) -> Result<v0::Job> {
+    let has_key = !request.get_ref().idempotency_key.is_empty();
+    let job = Submission::from_request(request.into_inner())?;
+    call.submit_job(job).await.map_err(|error| for_submission(has_key, &error))
+}
+
+pub(super) async fn submit_jobs(
+    call: &Call,
+    request: Request<v0::SubmitJobsRequest>,
+) -> Result<v0::SubmitJobsResponse> {
+    let v0::SubmitJobsRequest { jobs, idempotency_key } = request.into_inner();
+    let batch = Batch::read(jobs, Submission::from_request)?;
+    let batch = batch.with_key(IdempotencyKey::from_field(&idempotency_key)?);
+    let is_repeatable = batch.is_repeatable();
+    call.submit_jobs(batch).await.map_err(|error| for_submission(is_repeatable, &error))
+}
+
+pub(super) async fn retry_job(
+    call: &Call,
+    request: Request<v0::RetryJobRequest>,
+) -> Result<v0::Job> {
+    let has_key = !request.get_ref().idempotency_key.is_empty();
+    call.retry_job(request.into_inner()).await.map_err(|error| for_submission(has_key, &error))
+}
+
+pub(super) async fn bulk_jobs(
+    call: &Call,
+    request: Request<v0::BulkJobsRequest>,
+) -> Result<v0::BulkJobsResponse> {
+    let has_key = !request.get_ref().idempotency_key.is_empty();
+    call.bulk_jobs(request.into_inner()).await.map_err(|error| for_submission(has_key, &error))
+}
+
+pub(super) async fn report_check(
+    call: &Call,
+    request: Request<v0::ReportCheckRequest>,
+) -> Result<v0::Check> {
+    let run = request.metadata().get("stint-run-id").map(|id| id.as_encoded_bytes().to_vec());
+    Ok(call.report_check(request.into_inner(), &run.unwrap_or_default()).await?)
+}
+
+pub(super) async fn list_jobs(
+    call: &Call,
+    request: Request<v0::ListJobsRequest>,
+) -> Result<v0::ListJobsResponse> {
+    let mut reader = call.list_jobs(request.into_inner()).await?;
+    let mut page = page::JobsPage::default();
+    while !reader.is_at_end() {
+        let added = move |views: &[_]| {
+            let has_space = page.add(views);
+            (page, has_space)
+        };
+        let has_space;
+        (page, has_space) = reader.next(added).await?;
+        if !has_space {
+            return Ok(page.cut());
+        }
+    }
+    Ok(page.end(reader.rest()))
+}
+
+pub(super) async fn list_workers(
+    call: &Call,
+    request: Request<v0::ListWorkersRequest>,
+) -> Result<v0::ListWorkersResponse> {
+    let (list, workers) = call.list_workers(request.into_inner()).await?;
+    let (workers, cut) =
+        page::take_page_with_overhead(list.encoded_len(), workers, |worker| &worker.id);
+    let next = if cut.is_empty() { list.next } else { cut };
+    Ok(v0::ListWorkersResponse { workers, next, ..list })
+}
+
+pub(super) async fn list_crons(
+    call: &Call,
+    request: Request<v0::ListCronsRequest>,
+) -> Result<v0::ListCronsResponse> {
+    let all = call.list_crons(request.into_inner()).await?;
+    let (crons, next) = page::take_page(all, |cron| &cron.action);
+    let last = crons.last().filter(|_| !next.is_empty());
+    let next_name = last.map(|cron| cron.name.clone()).unwrap_or_default();
+    Ok(v0::ListCronsResponse { crons, next, next_name })
+}
+
+pub(super) async fn list_queues(
+    call: &Call,
+    request: Request<v0::ListQueuesRequest>,
+) -> Result<v0::ListQueuesResponse> {
+    let all = call.list_queues(request.into_inner()).await?;
+    let (queues, next) = page::take_page(all, |item| &item.action);
+    Ok(v0::ListQueuesResponse { queues, next })
+}
+
+pub(super) async fn list_actions(
+    call: &Call,
+    request: Request<v0::ListActionsRequest>,
+) -> Result<v0::ListActionsResponse> {
+    let all = call.list_actions(request.into_inner()).await?;
+    let (actions, next) = page::take_page(all, |item| &item.name);
+    Ok(v0::ListActionsResponse { actions, next })
+}
+
+pub(super) async fn list_action_configs(
+    call: &Call,
+    request: Request<v0::ListActionConfigsRequest>,
+) -> Result<v0::ListActionConfigsResponse> {
+    let all = call.list_action_configs(request.into_inner()).await?;
+    let (action_configs, next) = page::take_page(all, |item| &item.action);
+    Ok(v0::ListActionConfigsResponse { action_configs, next })
+}
+
+pub(super) async fn list_checks(
+    call: &Call,
+    request: Request<v0::ListChecksRequest>,
+) -> Result<v0::ListChecksResponse> {
+    let all = call.list_checks(request.into_inner()).await?;
+    let (checks, next) = page::take_page(all, |item| &item.name);
+    Ok(v0::ListChecksResponse { checks, next })
+}
+
+pub(super) async fn get_job_logs(
+    call: &Call,
+    request: Request<v0::GetJobLogsRequest>,
+) -> Result<Messages<v0::GetJobLogsResponse>> {
+    let deadline = request.extensions().get::<Deadline>().copied();
+    let request = request.into_inner();
+    let reader = call.get_job_logs(&request.id, LogQuery::from_request(&request)).await?;
+    Ok(Box::pin(stream::try_unfold(reader, move |mut reader| async move {
+        let page = until(deadline, reader.next()).await?;
+        Ok::<_, Status>(page.map(|page| (shape::lines(page), reader)))
+    })))
+}
+
+pub(super) async fn backup(
+    call: &Call,
+    request: Request<v0::BackupRequest>,
+) -> Result<Messages<v0::BackupResponse>> {
+    let deadline = request.extensions().get::<Deadline>().copied();
+    let reader = call.backup(request.into_inner()).await?;
+    Ok(Box::pin(stream::try_unfold(reader, move |mut reader| async move {
+        let chunk = until(deadline, reader.next()).await?;
+        Ok::<_, Status>(chunk.map(|data| (v0::BackupResponse { data }, reader)))
+    })))
+}
+
+pub(super) async fn watch(
+    call: &Call,
+    request: Request<v0::WatchRequest>,
+) -> Result<Messages<v0::WatchResponse>> {
+    let deadline = request.extensions().get::<Deadline>().copied();
+    let query = WatchQuery::from_request(request.get_ref())?;
+    let batches = stream::try_unfold(call.watch(query).await?, move |mut reader| async move {
+        // A watch never ends with OK, which would imply that there are no more events.
+        let batch = until(deadline, reader.next()).await?;
+        let batch = batch.ok_or_else(|| ApiError::from(Error::ShuttingDown))?;
+        Ok::<_, Status>(Some((batch, reader)))
+    });
+    let messages =
+        batches.map_ok(|batch| stream::iter(batch).map(|message| Ok(shape::message(&message))));
+    Ok(Box::pin(messages.try_flatten()))
+}
+
+/// Awaits the next part of a stream, or fails at the client's deadline.
+async fn until<T>(
+    deadline: Option<Deadline>,
+    next: impl Future<Output = std::result::Result<T, ApiError>>,
+) -> Result<T> {
+    let Some(Deadline(at)) = deadline else { return Ok(next.await?) };
+    Ok(tokio::time::timeout_at(at, next).await.map_err(|_| Deadline::exceeded())??)
+}

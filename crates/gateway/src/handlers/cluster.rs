@@ -1,0 +1,133 @@
+//! Handlers for the cluster as a whole: status, members, settings, tokens, events and the audit log.
+
+use stint_proto::v0;
+
+use super::Result;
+use crate::api::{BackupReader, Call, Resource, WatchQuery, WatchReader};
+use crate::{parse, shape};
+
+impl Call {
+    pub(crate) async fn get_attention(
+        &self,
+        _: v0::GetAttentionRequest,
+    ) -> Result<v0::GetAttentionResponse> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        Ok(shape::attention(api.attention(caller).await?))
+    }
+
+    pub(crate) async fn get_settings(
+        &self,
+        _: v0::GetSettingsRequest,
+    ) -> Result<v0::ClusterSettings> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        Ok(shape::settings(&api.settings(caller).await?))
+    }
+
+    pub(crate) async fn change_settings(
+        &self,
+        request: v0::ChangeSettingsRequest,
+    ) -> Result<v0::ClusterSettings> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        Ok(shape::settings(&api.change_settings(caller, &request).await?))
+    }
+
+    pub(crate) async fn get_cluster_status(
+        &self,
+        _: v0::GetClusterStatusRequest,
+    ) -> Result<v0::GetClusterStatusResponse> {
+        let (api, _) = self.authorize(Resource::Cluster).await?;
+        Ok(shape::cluster(api.cluster_status()))
+    }
+
+    pub(crate) async fn get_statistics(
+        &self,
+        request: v0::GetStatisticsRequest,
+    ) -> Result<v0::GetStatisticsResponse> {
+        let (api, _) = self.authorize(Resource::Cluster).await?;
+        Ok(shape::statistics(api.statistics(parse::instant("since", request.since)?).await))
+    }
+
+    pub(crate) async fn get_diagnostics(
+        &self,
+        _: v0::GetDiagnosticsRequest,
+    ) -> Result<v0::DiagnosticsResponse> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        Ok(shape::diagnostics(api.diagnostics(caller).await?))
+    }
+
+    pub(crate) async fn backup(&self, _: v0::BackupRequest) -> Result<BackupReader> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        api.backup(caller).await
+    }
+
+    pub(crate) async fn invite_replica(
+        &self,
+        request: v0::InviteReplicaRequest,
+    ) -> Result<v0::InviteReplicaResponse> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        let expires_in = parse::timeout("expiresIn", &request.expires_in)?;
+        Ok(shape::invited(&api.invite_replica(caller, expires_in).await?))
+    }
+
+    pub(crate) async fn remove_replica(
+        &self,
+        request: v0::RemoveReplicaRequest,
+    ) -> Result<v0::RemoveReplicaResponse> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        api.remove_replica(caller, parse::member_id(&request.id)?).await?;
+        Ok(v0::RemoveReplicaResponse {})
+    }
+
+    pub(crate) async fn transfer_leader(
+        &self,
+        request: v0::TransferLeaderRequest,
+    ) -> Result<v0::TransferLeaderResponse> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        api.transfer_leader(caller, parse::member_id(&request.id)?).await?;
+        Ok(v0::TransferLeaderResponse {})
+    }
+
+    pub(crate) async fn watch(&self, query: WatchQuery) -> Result<WatchReader> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        api.watch(caller, query).await
+    }
+
+    pub(crate) async fn list_tokens(
+        &self,
+        _: v0::ListTokensRequest,
+    ) -> Result<v0::ListTokensResponse> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        Ok(shape::tokens(&api.list_tokens(caller).await?))
+    }
+
+    pub(crate) async fn create_token(
+        &self,
+        request: v0::CreateTokenRequest,
+    ) -> Result<v0::CreateTokenResponse> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        let (token, secret) = api.create_token(caller, request).await?;
+        Ok(shape::new_token(&token, &secret))
+    }
+
+    pub(crate) async fn revoke_token(
+        &self,
+        request: v0::RevokeTokenRequest,
+    ) -> Result<v0::RevokeTokenResponse> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        api.revoke_token(caller, parse::token_id(&request.id)?).await?;
+        Ok(v0::RevokeTokenResponse {})
+    }
+
+    pub(crate) async fn get_caller(&self, _: v0::GetCallerRequest) -> Result<v0::Caller> {
+        let (_, caller) = self.authorize(Resource::Any).await?;
+        Ok(shape::caller_info(caller.info()))
+    }
+
+    pub(crate) async fn list_audit(
+        &self,
+        request: v0::ListAuditRequest,
+    ) -> Result<v0::ListAuditResponse> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        Ok(shape::audit_page(api.list_audit(caller, request).await?))
+    }
+}

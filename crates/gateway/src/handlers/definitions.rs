@@ -1,0 +1,181 @@
+//! Handlers for crons, actions, checks, notifiers and the declarations that define them.
+
+use stint_proto::v0;
+
+use super::{Items, Result};
+use crate::api::{Call, Resource};
+use crate::{parse, shape};
+
+impl Call {
+    pub(crate) async fn list_crons(
+        &self,
+        request: v0::ListCronsRequest,
+    ) -> Result<Items<v0::Cron>> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        let crons = api.list_crons(caller, &request).await?;
+        Ok(Box::new(crons.into_iter().map(|cron| shape::cron((&cron).into()))))
+    }
+
+    pub(crate) async fn put_cron(&self, request: v0::PutCronRequest) -> Result<v0::Cron> {
+        let key = parse::cron_key(&request.action, &request.name)?;
+        let (api, caller) = self.authorize(Resource::Cron(&key)).await?;
+        Ok(shape::cron(api.put_cron(caller, key, request).await?.view()))
+    }
+
+    pub(crate) async fn get_cron(&self, request: v0::GetCronRequest) -> Result<v0::Cron> {
+        let key = parse::cron_key(&request.action, &request.name)?;
+        let (api, caller) = self.authorize(Resource::Cron(&key)).await?;
+        Ok(shape::cron((&api.get_cron(caller, &key).await?).into()))
+    }
+
+    pub(crate) async fn delete_cron(
+        &self,
+        request: v0::DeleteCronRequest,
+    ) -> Result<v0::DeleteCronResponse> {
+        let key = parse::cron_key(&request.action, &request.name)?;
+        let (api, caller) = self.authorize(Resource::Cron(&key)).await?;
+        api.delete_cron(caller, key).await?;
+        Ok(v0::DeleteCronResponse {})
+    }
+
+    pub(crate) async fn pause_cron(&self, request: v0::PauseCronRequest) -> Result<v0::Cron> {
+        let key = parse::cron_key(&request.action, &request.name)?;
+        let (api, caller) = self.authorize(Resource::Cron(&key)).await?;
+        Ok(shape::cron((&api.pause_cron(caller, key).await?).into()))
+    }
+
+    pub(crate) async fn resume_cron(&self, request: v0::ResumeCronRequest) -> Result<v0::Cron> {
+        let key = parse::cron_key(&request.action, &request.name)?;
+        let (api, caller) = self.authorize(Resource::Cron(&key)).await?;
+        Ok(shape::cron((&api.resume_cron(caller, key).await?).into()))
+    }
+
+    pub(crate) async fn run_cron(&self, request: v0::RunCronRequest) -> Result<v0::Job> {
+        let key = parse::cron_key(&request.action, &request.name)?;
+        let (api, caller) = self.authorize(Resource::Cron(&key)).await?;
+        Ok(shape::job(&api.run_cron(caller, key).await?))
+    }
+
+    pub(crate) async fn get_cron_history(
+        &self,
+        request: v0::GetCronHistoryRequest,
+    ) -> Result<v0::GetCronHistoryResponse> {
+        let key = parse::cron_key(&request.action, &request.name)?;
+        let (api, caller) = self.authorize(Resource::Cron(&key)).await?;
+        Ok(shape::history(&api.get_cron(caller, &key).await?))
+    }
+
+    pub(crate) async fn preview_schedule(
+        &self,
+        request: v0::PreviewScheduleRequest,
+    ) -> Result<v0::PreviewScheduleResponse> {
+        let key = parse::cron_key(&request.action, &request.name)?;
+        let resource = if key.action.is_empty() { Resource::Any } else { Resource::Cron(&key) };
+        let (api, caller) = self.authorize(resource).await?;
+        Ok(shape::preview(api.preview(caller, key, request).await?))
+    }
+
+    pub(crate) async fn list_actions(
+        &self,
+        request: v0::ListActionsRequest,
+    ) -> Result<Items<v0::Action>> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        Ok(Box::new(api.list_actions(caller, &request).await?.into_iter().map(shape::action)))
+    }
+
+    pub(crate) async fn get_action(&self, request: v0::GetActionRequest) -> Result<v0::Action> {
+        let (api, caller) = self.authorize(Resource::Action(&request.action)).await?;
+        Ok(shape::action(api.get_action(caller, &request.action).await?))
+    }
+
+    pub(crate) async fn list_action_configs(
+        &self,
+        request: v0::ListActionConfigsRequest,
+    ) -> Result<Items<v0::ActionConfig>> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        let configs = api.list_action_configs(caller, &request.after).await?;
+        Ok(Box::new(configs.into_iter().map(|config| shape::action_config(&config))))
+    }
+
+    pub(crate) async fn put_action_config(
+        &self,
+        request: v0::PutActionConfigRequest,
+    ) -> Result<v0::ActionConfig> {
+        let (api, caller) = self.authorize(Resource::Action(&request.action)).await?;
+        Ok(shape::action_config(&api.put_action_config(caller, request).await?))
+    }
+
+    pub(crate) async fn get_action_config(
+        &self,
+        request: v0::GetActionConfigRequest,
+    ) -> Result<v0::ActionConfig> {
+        let (api, caller) = self.authorize(Resource::Action(&request.action)).await?;
+        let config = api.get_action_config(caller, &request.action).await?;
+        Ok(shape::action_config(&config))
+    }
+
+    pub(crate) async fn delete_action_config(
+        &self,
+        request: v0::DeleteActionConfigRequest,
+    ) -> Result<v0::DeleteActionConfigResponse> {
+        let (api, caller) = self.authorize(Resource::Action(&request.action)).await?;
+        api.delete_action_config(caller, request.action).await?;
+        Ok(v0::DeleteActionConfigResponse {})
+    }
+
+    pub(crate) async fn get_declarations(
+        &self,
+        request: v0::GetDeclarationsRequest,
+    ) -> Result<v0::GetDeclarationsResponse> {
+        let set = parse::label("set", &request.set)?;
+        let resource = set.as_deref().map_or(Resource::Any, Resource::Set);
+        let (api, caller) = self.authorize(resource).await?;
+        Ok(shape::declarations(api.declarations(caller, set, request.action).await?))
+    }
+
+    /// The text may name the set, so `Api::declare` authorizes the set once it has parsed the text.
+    pub(crate) async fn declare(&self, request: v0::DeclareRequest) -> Result<v0::DeclareResponse> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        Ok(shape::declared(api.declare(caller, request).await?))
+    }
+
+    pub(crate) async fn list_checks(
+        &self,
+        request: v0::ListChecksRequest,
+    ) -> Result<Items<v0::Check>> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        let checks = api.list_checks(caller, &request.after, request.limit).await?;
+        Ok(Box::new(checks.into_iter().map(|check| shape::check(&check))))
+    }
+
+    /// `run` is the id that pairs the start of a run with its end, or empty.
+    pub(crate) async fn report_check(
+        &self,
+        request: v0::ReportCheckRequest,
+        run: &[u8],
+    ) -> Result<v0::Check> {
+        let (api, caller) = self.authorize(Resource::Check(&request.name)).await?;
+        Ok(shape::check(&api.report_check(caller, &request, run).await?))
+    }
+
+    pub(crate) async fn create_check_url(
+        &self,
+        request: v0::CreateCheckUrlRequest,
+    ) -> Result<v0::CreateCheckUrlResponse> {
+        let (api, caller) = self.authorize(Resource::Check(&request.name)).await?;
+        Ok(shape::check_url(api.create_check_url(caller, &request.name).await?))
+    }
+
+    pub(crate) async fn list_notifiers(
+        &self,
+        _: v0::ListNotifiersRequest,
+    ) -> Result<v0::ListNotifiersResponse> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        Ok(shape::notifiers(api.list_notifiers(caller).await?))
+    }
+
+    pub(crate) async fn test_notifier(&self, request: v0::TestNotifierRequest) -> Result<v0::Job> {
+        let (api, caller) = self.authorize(Resource::Notifier(&request.name)).await?;
+        Ok(shape::job(&api.test_notifier(caller, &request.name).await?))
+    }
+}

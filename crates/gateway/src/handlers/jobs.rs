@@ -1,0 +1,113 @@
+//! Handlers for jobs, their output and their queues.
+
+use stint_proto::v0;
+
+use super::{Items, Result};
+use crate::api::{
+    Batch, Call, IdempotencyKey, JobsReader, LogQuery, LogReader, Resource, Submission,
+};
+use crate::{parse, shape};
+
+impl Call {
+    pub(crate) async fn list_jobs(&self, request: v0::ListJobsRequest) -> Result<JobsReader> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        api.list_jobs(caller, request).await
+    }
+
+    pub(crate) async fn submit_job(&self, request: Submission) -> Result<v0::Job> {
+        let (api, caller) = self.authorize(Resource::Action(&request.spec.action)).await?;
+        Ok(shape::job(&api.submit_job(caller, request).await?))
+    }
+
+    pub(crate) async fn submit_jobs(&self, request: Batch) -> Result<v0::SubmitJobsResponse> {
+        for job in request.jobs() {
+            self.authorize(Resource::Action(&job.spec.action)).await?;
+        }
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        Ok(shape::submitted(&api.submit_jobs(caller, request).await?))
+    }
+
+    pub(crate) async fn get_job(&self, request: v0::GetJobRequest) -> Result<v0::Job> {
+        let id = self.resolve_job_id(&request.id).await?;
+        let (api, caller) = self.authorize(Resource::Job(id)).await?;
+        Ok(shape::job(&api.get_job(caller, id).await?))
+    }
+
+    pub(crate) async fn delete_job(
+        &self,
+        request: v0::DeleteJobRequest,
+    ) -> Result<v0::DeleteJobResponse> {
+        let id = parse::job_id(&request.id)?;
+        let (api, caller) = self.authorize(Resource::Job(id)).await?;
+        api.delete_job(caller, id).await?;
+        Ok(v0::DeleteJobResponse {})
+    }
+
+    pub(crate) async fn cancel_job(
+        &self,
+        request: v0::CancelJobRequest,
+    ) -> Result<v0::CancelJobResponse> {
+        let id = parse::job_id(&request.id)?;
+        let (api, caller) = self.authorize(Resource::Job(id)).await?;
+        api.cancel_job(caller, id).await?;
+        Ok(v0::CancelJobResponse {})
+    }
+
+    pub(crate) async fn retry_job(&self, request: v0::RetryJobRequest) -> Result<v0::Job> {
+        let key = IdempotencyKey::from_field(&request.idempotency_key)?;
+        let id = parse::job_id(&request.id)?;
+        let (api, caller) = self.authorize(Resource::Job(id)).await?;
+        Ok(shape::job(&api.retry_job(caller, id, key).await?))
+    }
+
+    pub(crate) async fn bulk_jobs(
+        &self,
+        request: v0::BulkJobsRequest,
+    ) -> Result<v0::BulkJobsResponse> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        Ok(shape::bulk(api.bulk_jobs(caller, request).await?))
+    }
+
+    pub(crate) async fn get_job_logs(&self, id: &str, query: LogQuery) -> Result<LogReader> {
+        let id = self.resolve_job_id(id).await?;
+        let (api, caller) = self.authorize(Resource::Job(id)).await?;
+        api.job_logs(caller, id, query).await
+    }
+
+    pub(crate) async fn list_job_attempts(
+        &self,
+        request: v0::ListJobAttemptsRequest,
+    ) -> Result<v0::ListJobAttemptsResponse> {
+        let id = self.resolve_job_id(&request.id).await?;
+        let (api, caller) = self.authorize(Resource::Job(id)).await?;
+        Ok(shape::attempts(&api.get_job(caller, id).await?))
+    }
+
+    pub(crate) async fn list_job_notifications(
+        &self,
+        request: v0::ListJobNotificationsRequest,
+    ) -> Result<v0::ListJobNotificationsResponse> {
+        let id = self.resolve_job_id(&request.id).await?;
+        let (api, caller) = self.authorize(Resource::Job(id)).await?;
+        Ok(shape::notifications(&api.job_notifications(caller, id).await?))
+    }
+
+    pub(crate) async fn list_queues(
+        &self,
+        request: v0::ListQueuesRequest,
+    ) -> Result<Items<v0::Queue>> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        let queues = api.list_queues(caller, &request.after).await?;
+        Ok(Box::new(queues.into_iter().map(|queue| shape::queue(&queue))))
+    }
+
+    pub(crate) async fn pause_queue(&self, request: v0::PauseQueueRequest) -> Result<v0::Queue> {
+        let (api, caller) = self.authorize(Resource::Action(&request.action)).await?;
+        Ok(shape::queue(&api.pause_queue(caller, &request.action, request.reason).await?))
+    }
+
+    pub(crate) async fn resume_queue(&self, request: v0::ResumeQueueRequest) -> Result<v0::Queue> {
+        let (api, caller) = self.authorize(Resource::Action(&request.action)).await?;
+        Ok(shape::queue(&api.resume_queue(caller, &request.action).await?))
+    }
+}

@@ -1,0 +1,82 @@
+//! Handlers for workers.
+
+use stint_proto::v0;
+
+use super::{Items, Result};
+use crate::api::{Call, Resource};
+use crate::{parse, shape};
+
+impl Call {
+    /// Returns the response without its workers, and the workers.
+    pub(crate) async fn list_workers(
+        &self,
+        request: v0::ListWorkersRequest,
+    ) -> Result<(v0::ListWorkersResponse, Items<v0::Worker>)> {
+        let (api, caller) = self.authorize(Resource::Any).await?;
+        let page = api.list_workers(caller, &request).await?;
+        let (envelope, declared) = (shape::workers_envelope(&page), page.declared);
+        let workers = page.workers.into_iter();
+        Ok((envelope, Box::new(workers.map(move |one| shape::listed_worker(&one, &declared)))))
+    }
+
+    pub(crate) async fn set_worker_capacity(
+        &self,
+        request: v0::SetWorkerCapacityRequest,
+    ) -> Result<v0::SetWorkerCapacityResponse> {
+        let worker = parse::worker_id(&request.id)?;
+        let (api, caller) = self.authorize(Resource::Worker(worker)).await?;
+        // Like any missing field, a missing map takes its default, which is empty.
+        let capacity = parse::capacity(request.capacity_map)?.unwrap_or_default();
+        api.set_worker_capacity(caller, worker, capacity).await?;
+        Ok(v0::SetWorkerCapacityResponse {})
+    }
+
+    pub(crate) async fn drain_worker(
+        &self,
+        request: v0::DrainWorkerRequest,
+    ) -> Result<v0::DrainWorkerResponse> {
+        let worker = parse::worker_id(&request.id)?;
+        let (api, caller) = self.authorize(Resource::Worker(worker)).await?;
+        api.drain_worker(caller, worker, parse::timeout("limit", &request.limit)?).await?;
+        Ok(v0::DrainWorkerResponse {})
+    }
+
+    pub(crate) async fn resume_worker(
+        &self,
+        request: v0::ResumeWorkerRequest,
+    ) -> Result<v0::ResumeWorkerResponse> {
+        let worker = parse::worker_id(&request.id)?;
+        let (api, caller) = self.authorize(Resource::Worker(worker)).await?;
+        api.resume_worker(caller, worker).await?;
+        Ok(v0::ResumeWorkerResponse {})
+    }
+
+    pub(crate) async fn invite_worker(
+        &self,
+        request: v0::InviteWorkerRequest,
+    ) -> Result<v0::InviteWorkerResponse> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        let (invited, uses) = api.invite_worker(caller, request).await?;
+        Ok(shape::worker_invited(&invited, uses))
+    }
+
+    pub(crate) async fn revoke_worker(
+        &self,
+        request: v0::RevokeWorkerRequest,
+    ) -> Result<v0::RevokeWorkerResponse> {
+        let worker = parse::worker_id(&request.id)?;
+        let (api, caller) = self.authorize(Resource::Worker(worker)).await?;
+        api.revoke_worker(caller, worker).await?;
+        Ok(v0::RevokeWorkerResponse {})
+    }
+
+    pub(crate) async fn confirm_worker_off(
+        &self,
+        request: v0::ConfirmWorkerOffRequest,
+    ) -> Result<v0::ConfirmWorkerOffResponse> {
+        let worker = parse::worker_id(&request.id)?;
+        let (api, caller) = self.authorize(Resource::Worker(worker)).await?;
+        api.confirm_worker_off(caller, worker).await?;
+        Ok(v0::ConfirmWorkerOffResponse {})
+    }
+}
