@@ -4,7 +4,7 @@ An entry has a name and a list of patches: a file, the original text (which must
 replacement. `SABOTAGED` becomes an expression that is true when this bug is enabled.
 """
 
-SABOTAGES = [
+BUGS = [
     # The state machine.
     ("a stale lease is accepted", [
         ("core/src/state.rs",

@@ -21,7 +21,7 @@ def gateway(name):
     return ("stint-gateway", ["--test", "protocols", name])
 
 
-SABOTAGES = [
+BUGS = [
     # The state machine.
     ("claims ignore capacity in use", "crates/core/src/record/capacity.rs",
      "amount <= total.saturating_sub(in_use.amount(name))",
