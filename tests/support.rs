@@ -19,7 +19,6 @@ pub(crate) mod program;
 pub(crate) mod records;
 pub(crate) mod reflection;
 pub(crate) mod remote;
-pub(crate) mod rng;
 pub(crate) mod stall;
 pub(crate) mod tls;
 pub(crate) mod wait;

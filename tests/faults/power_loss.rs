@@ -12,8 +12,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
+use stint_test_rng::Rng;
+
 use crate::support::number;
-use crate::support::rng::Rng;
 
 use self::setup::{DiskFault, PowerCluster};
 

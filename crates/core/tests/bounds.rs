@@ -1,9 +1,6 @@
 //! Tests that each limit is exact, that bad input is refused, and that a state restored from a checkpoint
 //! behaves like the original.
 
-#[path = "simulation/rng.rs"]
-mod rng;
-
 mod bounds {
     mod abuse;
     mod alerts;

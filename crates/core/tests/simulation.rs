@@ -27,7 +27,6 @@ mod simulation {
     pub(crate) mod play;
     mod promises;
     mod resolve;
-    mod rng;
     pub(crate) mod script;
     pub(crate) mod shrink;
 }

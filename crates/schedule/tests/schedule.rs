@@ -9,7 +9,7 @@ mod schedule {
     mod line;
     mod months;
     mod oracle;
-    mod rng;
+    mod seeds;
     mod times;
     mod wall;
 }

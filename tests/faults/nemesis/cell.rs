@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use stint_checkers::{Answer, Ask, Call};
+use stint_test_rng::Rng;
 
 use crate::faults::crons::counted::{assert_each_tick_once, put_every_second};
 use crate::faults::fencing::beats::Beats;
 use crate::support::program::STINT;
 use crate::support::records::{id, is_finished};
-use crate::support::rng::Rng;
 use crate::support::wait_for;
 use crate::support::watcher::{Watcher, now};
 

@@ -1,11 +1,11 @@
 //! Injects and heals each fault.
 
 use rustix::process::Signal;
+use stint_test_rng::Rng;
 
 use crate::support::freezer::{Frozen, freezers};
 use crate::support::guardians::{guardians, signal};
 use crate::support::remote::RemoteWorker;
-use crate::support::rng::Rng;
 use crate::support::wait_for;
 use crate::support::worker_fault::{ActiveFault, Direction, WorkerFault};
 

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use stint_checkers::{Ask, Call, KEY};
 use stint_client::{Client, LogRange};
 use stint_core::JobId;
+use stint_test_rng::Rng;
 
 use crate::support::http::Response;
 use crate::support::records::id_of;
-use crate::support::rng::Rng;
 use crate::support::watcher::now;
 use crate::support::{TIMEOUT, number, tls, wait_for};
 

@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 use stint_checkers::{Call, FinalJob, History, KEPT, judge};
+use stint_test_rng::Rng;
 
 use crate::faults::crons::counted::{assert_each_tick_once, put_every_second};
 use crate::support::load::{Accepted, Load};
 use crate::support::records::{accepted, end};
-use crate::support::rng::Rng;
 use crate::support::{Cluster, http, wait_for};
 
 /// Number of jobs from earlier rounds that are checked again after a cut.

@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use stint_checkers::KEY;
+use stint_test_rng::Rng;
 
 use crate::support::cluster::path;
 use crate::support::disk::{Disk, corrupt_occurrences, cut_power};
 use crate::support::joining::Layout;
 use crate::support::load::{Clients, Load};
 use crate::support::program::stint;
-use crate::support::rng::Rng;
 use crate::support::{Cluster, Options};
 
 use super::ledger::Ledger;

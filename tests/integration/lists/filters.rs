@@ -3,22 +3,18 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use stint_test_rng::Rng;
 
 use crate::support::program::stint;
-use crate::support::rng::Rng;
 use crate::support::{Cluster, Options, wait_for};
 
 const SEED: u64 = 20_261_126;
 
 const FILTERS: usize = 30;
 
-fn pick<'a, T>(rng: &mut Rng, all: &'a [T]) -> &'a T {
-    &all[rng.index(all.len())]
-}
-
 fn job(rng: &mut Rng, number: usize) -> Value {
-    let action = *pick(rng, &["noop", "noop", "false", "rest", "say"]);
-    let mut job = json!({"action": action, "priority": pick(rng, &[0, 50, 50, 90])});
+    let action = *rng.one_of(&["noop", "noop", "false", "rest", "say"]);
+    let mut job = json!({"action": action, "priority": rng.one_of( &[0, 50, 50, 90])});
     if rng.index(3) == 0 {
         job["parameters"] = json!({"FILE": format!("photo{}.jpg", number % 7), "SIZE": "3600"});
     }
@@ -37,7 +33,7 @@ fn job(rng: &mut Rng, number: usize) -> Value {
 
 /// Generates a random filter as query pairs, with values taken from one of the jobs.
 fn filter(rng: &mut Rng, jobs: &[Value]) -> Vec<(&'static str, String)> {
-    let sample = pick(rng, jobs).clone();
+    let sample = rng.one_of(jobs).clone();
     let text = |name: &str| sample[name].as_str().unwrap_or_default().to_owned();
     let mut pairs = Vec::new();
     for _ in 0..=rng.index(3) {
@@ -46,10 +42,10 @@ fn filter(rng: &mut Rng, jobs: &[Value]) -> Vec<(&'static str, String)> {
             1 => ("status", text("status")),
             2 => ("status", "error,cancel,running".to_owned()),
             3 => ("worker", text("workerID")),
-            4 => ("running", (*pick(rng, &["true", "false"])).to_owned()),
+            4 => ("running", (*rng.one_of(&["true", "false"])).to_owned()),
             5 => ("since", text("scheduledAt")),
             6 => ("until", text("scheduledAt")),
-            7 => ("text", (*pick(rng, &["photo3", "FILE", "3600", "nothing"])).to_owned()),
+            7 => ("text", (*rng.one_of(&["photo3", "FILE", "3600", "nothing"])).to_owned()),
             8 => ("priority", sample["priority"].to_string()),
             9 => ("failed", "true".to_owned()),
             10 => ("startedSince", started(&sample).unwrap_or_default()),

@@ -11,10 +11,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use stint_client::Client;
+use stint_test_rng::Rng;
 
 use crate::support::records::{is_finished, ms_of, now_ms};
 use crate::support::remote::RemoteWorker;
-use crate::support::rng::Rng;
 use crate::support::watcher::Watcher;
 use crate::support::worker_fault::{ActiveFault, Direction, WorkerFault};
 use crate::support::{Cluster, Options, TIMEOUT, number, wait_for};

@@ -9,10 +9,10 @@ use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use stint_checkers::{Answer, Ask, Call, JobResponse, KEY};
 use stint_core::{JobId, Timestamp};
+use stint_test_rng::Rng;
 use turmoil::net::TcpStream;
 
 use crate::replica::{ACTION, CAPACITY, CLIENTS, CRONS};
-use crate::rng::Rng;
 use crate::trace::{Trace, now};
 
 /// How long a client waits for a response.
@@ -102,7 +102,7 @@ impl Client {
         body: Option<Value>,
         key: Option<&str>,
     ) -> (RequestStart, Response) {
-        let host = self.rng.of(&self.hosts).clone();
+        let host = self.rng.one_of(&self.hosts).clone();
         let began = now();
         let answer = ask(&host, method.clone(), path, body, key).await;
         let brief = match &answer {
@@ -123,8 +123,8 @@ impl Client {
 
     /// Submits a job, retrying a few times with the same idempotency key until it is accepted.
     async fn submit(&mut self, number: u64) {
-        let ms = *self.rng.of(&[0, 50, 500, 2_000, 2_500, 6_000]);
-        let lines = *self.rng.of(&[0, 1, 2, 3, 5, 12]);
+        let ms = *self.rng.one_of(&[0, 50, 500, 2_000, 2_500, 6_000]);
+        let lines = *self.rng.one_of(&[0, 1, 2, 3, 5, 12]);
         let code = u64::from(self.rng.one_in(5));
         let key = format!("{}-{number}", self.name);
         let parameters = json!({
@@ -198,7 +198,7 @@ impl Client {
 
     /// Creates, pauses or resumes a cron.
     async fn change_cron(&mut self) {
-        let (action, more) = *self.rng.of(&CRONS);
+        let (action, more) = *self.rng.one_of(&CRONS);
         let (path, body) = match self.rng.below(4) {
             0 => (format!("/crons/{action}/pause"), None),
             1 => (format!("/crons/{action}/resume"), None),
@@ -219,7 +219,7 @@ impl Client {
         // Pick a recent job, since those change the most.
         let from = self.jobs.len().saturating_sub(6);
         let latest = self.jobs.get(from..).filter(|latest| !latest.is_empty())?;
-        Some(*self.rng.of(latest))
+        Some(*self.rng.one_of(latest))
     }
 }
 

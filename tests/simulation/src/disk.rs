@@ -13,8 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use stint_storage::{Disk, FileHook, FreeSpace, Scheduler, WritePermit};
-
-use crate::rng::Rng;
+use stint_test_rng::Rng;
 
 const SECTOR: usize = 512;
 /// The free space in bytes of a disk that is not full.

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::rng::Rng;
+use stint_test_rng::Rng;
+
 use crate::scenario::INITIAL_MEMBERS;
 
 /// The maximum message latency and sync time of a healthy, fast cluster.
@@ -68,15 +69,15 @@ pub(crate) struct FaultProfile {
 
 impl FaultProfile {
     pub(crate) fn generate(rng: &mut Rng) -> Self {
-        let mut weights = WEIGHTS.map(|weight| weight * *rng.of(&[0_u64, 1, 1, 3]));
+        let mut weights = WEIGHTS.map(|weight| weight * *rng.one_of(&[0_u64, 1, 1, 3]));
         if weights.iter().all(|weight| *weight == 0) {
             weights = WEIGHTS;
         }
-        let pause_ms = *rng.of(&[(300, 3_000), (300, 3_000), (150, 1_200), (1_000, 5_000)]);
+        let pause_ms = *rng.one_of(&[(300, 3_000), (300, 3_000), (150, 1_200), (1_000, 5_000)]);
         let wrong_clock = [Some(0), Some(1), Some(2), None, None, None];
-        let wrong_clock = *rng.of(&wrong_clock);
-        let latency_ms = *rng.of(&[LATENCY_MS, LATENCY_MS, 40, 100]);
-        let sync_ms = *rng.of(&[SYNC_MS, SYNC_MS, 30, 200]);
+        let wrong_clock = *rng.one_of(&wrong_clock);
+        let latency_ms = *rng.one_of(&[LATENCY_MS, LATENCY_MS, 40, 100]);
+        let sync_ms = *rng.one_of(&[SYNC_MS, SYNC_MS, 30, 200]);
         Self { weights, pause_ms, wrong_clock, latency_ms, sync_ms }
     }
 
@@ -128,7 +129,7 @@ impl Fault {
                 ms => Self::SlowReplica(one, ms),
             },
             // Below 64 MiB a replica rejects new work, and below 32 MiB it rejects all writes.
-            12 => Self::FullDisk(one, rng.of(&[48, 20]) << 20),
+            12 => Self::FullDisk(one, rng.one_of(&[48, 20]) << 20),
             13 => {
                 let (bytes, refusals) = (rng.below(1 << 12), rng.between(1, 4));
                 Self::ShortWrite { host: one, bytes, refusals }

@@ -4,11 +4,11 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use stint_test_rng::Rng;
 use turmoil::Sim;
 
 use crate::fault::{Fault, FaultProfile, LATENCY_MS, SYNC_MS, kind};
 use crate::replica::Host;
-use crate::rng::Rng;
 use crate::scenario::EPOCH_MS;
 use crate::trace::Trace;
 

@@ -22,7 +22,6 @@ mod observer;
 mod operator;
 mod remote_worker;
 mod replica;
-mod rng;
 mod scenario;
 mod trace;
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use stint_core::WorkerId;
+use stint_test_rng::Rng;
 
 use crate::client::ask;
 use crate::replica::{ACTION, Invitation, NOTIFIER};
-use crate::rng::Rng;
 use crate::trace::{Trace, now};
 
 const PAUSE: Duration = Duration::from_millis(400);
@@ -98,7 +98,7 @@ impl Operator {
         path: &str,
         body: Option<Value>,
     ) -> Option<(StatusCode, Value)> {
-        let (host, _) = self.rng.of(&self.hosts).clone();
+        let (host, _) = self.rng.one_of(&self.hosts).clone();
         let response = ask(&host, method.clone(), path, body, None).await;
         let brief = match &response {
             Ok((code, body)) => {
@@ -138,7 +138,7 @@ impl Operator {
     }
 
     async fn transfer(&mut self) {
-        let (_, to) = self.rng.of(&self.hosts).clone();
+        let (_, to) = self.rng.one_of(&self.hosts).clone();
         let response = self.ask(Method::POST, &format!("/meta/members/{to}/lead"), None).await;
         if response.is_some_and(|(code, _)| code == StatusCode::NO_CONTENT) {
             self.trace.count("leader transfer");
@@ -146,7 +146,7 @@ impl Operator {
     }
 
     async fn drain(&mut self) {
-        let (_, target) = self.rng.of(&self.hosts).clone();
+        let (_, target) = self.rng.one_of(&self.hosts).clone();
         let body = json!({"limit": format!("{}ms", self.rng.between(50, 800))});
         // The drain may take effect even if the request fails.
         self.draining.push((now() + self.rng.ms(300, 3_000), target));

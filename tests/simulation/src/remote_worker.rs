@@ -10,13 +10,13 @@ use serde_json::json;
 use stint_core::WorkerId;
 use stint_dispatch::{Identity, Route, connect, join};
 use stint_gateway::Invitation;
+use stint_test_rng::Rng;
 use stint_worker::Worker;
 use turmoil::Sim;
 
 use crate::client::ask;
 use crate::net;
 use crate::replica::{CLIENTS, CLUSTER, Outcome, member, worker};
-use crate::rng::Rng;
 use crate::trace::{Trace, now};
 
 pub(crate) const REMOTE_WORKERS: [&str; 2] = ["mill", "forge"];
@@ -116,14 +116,14 @@ impl RemoteWorkers {
         }
         self.heal(sim);
         self.next = now + self.rng.ms(200, 5_000);
-        let name = *self.rng.of(&REMOTE_WORKERS);
-        let (fault, kind) = *self.rng.of(&[
+        let name = *self.rng.one_of(&REMOTE_WORKERS);
+        let (fault, kind) = *self.rng.one_of(&[
             (WorkerFault::Kill, "remote worker killed"),
             (WorkerFault::Cut, "remote worker cut off"),
             (WorkerFault::Mute, "remote worker half open"),
             (WorkerFault::Hold, "remote worker held"),
         ]);
-        let one = self.rng.of(&self.replicas).clone();
+        let one = self.rng.one_of(&self.replicas).clone();
         let from = if self.rng.one_in(2) { vec![one] } else { self.replicas.clone() };
         self.trace.count(kind);
         self.trace.log(now, "FAULT", &format!("{name}: {fault:?} {from:?}"));

@@ -12,6 +12,7 @@ use nix::sys::time::TimeSpec;
 use nix::time::{ClockId, clock_settime};
 use stint_consensus::LogRetention;
 use stint_core::{Timestamp, WorkerId};
+use stint_test_rng::Rng;
 use tempfile::TempDir;
 use turmoil::Sim;
 
@@ -21,7 +22,6 @@ use crate::injector::FaultInjector;
 use crate::operator::{Changes, Operator};
 use crate::remote_worker::{REMOTE_WORKERS, RemoteWorkers};
 use crate::replica::{Host, Invitation, lease, member};
-use crate::rng::Rng;
 use crate::trace::Trace;
 use crate::{audit, client};
 
@@ -71,7 +71,7 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
         .enable_tokio_io()
         .build();
     set_clock(Duration::ZERO)?;
-    let mut rng = Rng::new(plan.seed, 2);
+    let mut rng = Rng::stream(plan.seed, 2);
     let changes = if plan.has_faults { Changes::generate(&mut rng) } else { Changes::default() };
     // In half of the seeds, the log is compacted so early that a lagging replica needs a snapshot.
     let retention = if rng.one_in(2) { SHORT_RETENTION } else { LogRetention::default() };
@@ -94,9 +94,9 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
     start_clients(plan, &mut sim, &hosts, &trace, changes, invitation);
     let names = hosts.iter().map(|host| host.name.clone()).collect();
     let mut remote_workers =
-        RemoteWorkers::start(&mut sim, dir.path(), names, Rng::new(plan.seed, 4), &trace);
+        RemoteWorkers::start(&mut sim, dir.path(), names, Rng::stream(plan.seed, 4), &trace);
     let mut injector = FaultInjector::new(
-        Rng::new(plan.seed, 1),
+        Rng::stream(plan.seed, 1),
         hosts,
         CLIENT_NAMES
             .iter()
@@ -129,7 +129,7 @@ fn start_clients(
         let client = client::Client {
             name: name.to_owned(),
             hosts: names.clone(),
-            rng: Rng::new(plan.seed, number),
+            rng: Rng::stream(plan.seed, number),
             trace: trace.clone(),
             jobs: Vec::new(),
         };
@@ -140,7 +140,7 @@ fn start_clients(
     }
     let operator = Operator {
         hosts: hosts.iter().map(|host| (host.name.clone(), host.id)).collect(),
-        rng: Rng::new(plan.seed, 3),
+        rng: Rng::stream(plan.seed, 3),
         trace: trace.clone(),
         changes,
         invitation,
@@ -198,7 +198,7 @@ fn hosts(plan: Plan, dir: &TempDir, trace: &Trace, retention: LogRetention) -> V
     let all = all.map(|((id, name), number)| Host {
         name: name.to_owned(),
         id,
-        sim_disk: SimDisk::new(&dir.path().join(name), Rng::new(plan.seed, 10 + number)),
+        sim_disk: SimDisk::new(&dir.path().join(name), Rng::stream(plan.seed, 10 + number)),
         skew_ms: Arc::new(AtomicI64::new(0)),
         initial_members: initial_members.clone(),
         trace: trace.clone(),

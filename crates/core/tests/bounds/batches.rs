@@ -1,10 +1,10 @@
 //! A batch has the same effect as its submissions in order, or no effect at all.
 
 use stint_core::{Accepted, Command, NewJob, Parent, Parts, Refusal, Reply, limits};
+use stint_test_rng::Rng;
 
 use super::cluster::{ACTION, Cluster, job, needing, new_job, number};
 use super::fleet::placed;
-use crate::rng::Rng;
 
 #[test]
 fn a_batch_equals_its_submissions_or_has_no_effect() {

@@ -2,12 +2,12 @@
 
 use stint_core::Prefer::{Pack, Same, Spread};
 use stint_core::{ActionLimits, Command, Event, Overlap, PerKey, Refusal, Rule, Selector, limits};
+use stint_test_rng::Rng;
 
 use super::cluster::{ACTION, Cluster, job, new_job, number, worker};
 use super::everywhere::put_everywhere;
 use super::fleet::{labels, placed, revoke};
 use super::rules::put;
-use crate::rng::Rng;
 
 #[test]
 fn selectors_match_or_report_the_error_position() {

@@ -10,10 +10,10 @@ use stint_core::{
     KeyPart, Limit, NewJob, Occasion, PerKey, Policy, Priority, Rate, Registration, Rule, RuleKey,
     Span, WaitReason,
 };
+use stint_test_rng::Rng;
 
 use super::cluster::{ACTION, Cluster, amounts, exit, new_job, number, registration, worker};
 use super::rules::{action, by, nonzero, notify_rule, put};
-use crate::rng::Rng;
 
 const ACTIONS: [&str; 2] = [ACTION, "mix"];
 const SEEDS: u64 = 30;

@@ -5,9 +5,9 @@ use stint_core::{
     Finished, Incarnation, Job, JobId, JobSpec, LeaseId, Line, NewJob, Parameters, Parent,
     Previous, Profile, Registration, Retention, Span, Stream, Timeout, Timestamp, WorkerId, limits,
 };
+use stint_test_rng::scramble;
 
 use super::model::Model;
-use super::rng::scramble;
 use super::script::{Caller, Fault, First, JobRole, Op, WORKERS, When, WhichEpoch};
 
 mod actions;

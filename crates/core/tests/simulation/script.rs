@@ -5,7 +5,6 @@ mod scenarios;
 
 use stint_core::Status;
 
-use super::rng::Rng;
 use scenarios::{
     as_declared, family, new_worker, newcomer, repeated_losses, with_calendars, worker_returns,
 };
@@ -14,6 +13,7 @@ mod configuration;
 mod ticks;
 
 use configuration::{action_config, cron, token};
+use stint_test_rng::Rng;
 use ticks::{late_ticks, of_ticks};
 
 /// One log entry and the clock change before it.

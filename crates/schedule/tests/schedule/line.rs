@@ -1,6 +1,6 @@
 //! Generates random cron expressions in both our dialect and croner's.
 
-use super::rng::Rng;
+use stint_test_rng::Rng;
 
 /// One expression in both dialects.
 pub(crate) struct Expression {
@@ -54,7 +54,7 @@ pub(crate) fn random(rng: &mut Rng) -> Expression {
         unwrap_ranges(&month, 1, 12, MONTHS)
     );
     let blanks = *rng.one_of(&[" ", " ", "  ", " \t "]);
-    let (ours, theirs) = match rng.from(0, 5) {
+    let (ours, theirs) = match rng.between(0, 5) {
         0 | 1 => (format!("{rest} {weekday}"), format!("0 {theirs}")),
         // With a year, weekdays must be names.
         2 if !weekday.contains(|c: char| c.is_ascii_digit()) => {
@@ -86,10 +86,10 @@ fn unwrap_ranges(field: &str, min: u64, max: u64, names: &[&str]) -> String {
 
 /// Generates a seconds, minutes or hours field. A larger `stars` makes `*` more likely.
 fn time_field(rng: &mut Rng, max: u64, stars: u64) -> String {
-    match rng.from(0, 9) {
+    match rng.between(0, 9) {
         roll if roll < stars => "*".to_owned(),
-        4 | 5 => format!("*/{}", rng.from(1, max + 1)),
-        6 | 7 => rng.from(0, max).to_string(),
+        4 | 5 => format!("*/{}", rng.between(1, max + 1)),
+        6 | 7 => rng.between(0, max).to_string(),
         _ => list(rng, 0, max, &[], max + 1),
     }
 }
@@ -100,27 +100,27 @@ fn transition_hours(rng: &mut Rng) -> String {
 }
 
 fn day_field(rng: &mut Rng) -> String {
-    match rng.from(0, 13) {
+    match rng.between(0, 13) {
         0..=4 => "*".to_owned(),
         12 => "LW".to_owned(),
-        13 => format!("{}W", rng.from(1, 31)),
+        13 => format!("{}W", rng.between(1, 31)),
         5 => "?".to_owned(),
-        6 => format!("*/{}", rng.from(1, 31)),
+        6 => format!("*/{}", rng.between(1, 31)),
         7 => "L".to_owned(),
         8 => format!("{},L", list(rng, 1, 31, &[], 31)),
-        9 => rng.from(28, 31).to_string(),
+        9 => rng.between(28, 31).to_string(),
         _ => list(rng, 1, 31, &[], 31),
     }
 }
 
 fn weekday_field(rng: &mut Rng) -> String {
-    match rng.from(0, 8) {
+    match rng.between(0, 8) {
         0 => "?".to_owned(),
-        7 => format!("{}#{}", rng.one_of(DAYS), rng.from(1, 5)),
+        7 => format!("{}#{}", rng.one_of(DAYS), rng.between(1, 5)),
         8 => format!("{}L", rng.one_of(DAYS)),
-        1 => format!("*/{}", rng.from(1, 7)),
+        1 => format!("*/{}", rng.between(1, 7)),
         2 => "7".to_owned(),
-        3 => format!("{}-7", rng.from(0, 7)),
+        3 => format!("{}-7", rng.between(0, 7)),
         4 => format!("{}-SUN", rng.one_of(DAYS)),
         _ => list(rng, 0, 6, DAYS, 7),
     }
@@ -128,25 +128,25 @@ fn weekday_field(rng: &mut Rng) -> String {
 
 /// Generates a list of one to three items, sometimes including a star.
 fn list(rng: &mut Rng, min: u64, max: u64, names: &[&str], step_max: u64) -> String {
-    let count = rng.from(1, 3);
+    let count = rng.between(1, 3);
     let items: Vec<_> = (0..count).map(|_| item(rng, min, max, names, step_max)).collect();
     items.join(",")
 }
 
 fn item(rng: &mut Rng, min: u64, max: u64, names: &[&str], step_max: u64) -> String {
-    let low = rng.from(min, max);
-    let high = if rng.chance(1, 8) { rng.from(min, max) } else { rng.from(low, max) };
+    let low = rng.between(min, max);
+    let high = if rng.chance(1, 8) { rng.between(min, max) } else { rng.between(low, max) };
     let is_named = !names.is_empty() && rng.chance(1, 2);
     let write = |value: u64| match names.get(usize::try_from(value - min).expect("an index")) {
         Some(name) if is_named => (*name).to_owned(),
         _ => value.to_string(),
     };
-    match rng.from(0, 9) {
+    match rng.between(0, 9) {
         0..=3 => write(low),
         4 | 5 => format!("{}-{}", write(low), write(high)),
-        6 | 7 => format!("{}-{}/{}", write(low), write(high), rng.from(1, step_max)),
-        8 => format!("{}/{}", write(low), rng.from(1, step_max)),
-        _ => format!("*/{}", rng.from(1, step_max)),
+        6 | 7 => format!("{}-{}/{}", write(low), write(high), rng.between(1, step_max)),
+        8 => format!("{}/{}", write(low), rng.between(1, step_max)),
+        _ => format!("*/{}", rng.between(1, step_max)),
     }
 }
 

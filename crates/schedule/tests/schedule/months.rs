@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use chrono::{Datelike as _, NaiveDate, Weekday};
 use stint_core::Timestamp;
+use stint_test_rng::Rng;
 
-use super::rng::{Rng, cases, seed};
+use super::seeds::{cases, seed};
 use super::times::{schedule, timestamp, utc};
 
 const DAYS: [(&str, Weekday); 7] = [
@@ -33,9 +34,9 @@ fn nearest(month: &[NaiveDate], wanted: Option<usize>) -> Option<NaiveDate> {
 }
 
 fn day_of_month(rng: &mut Rng) -> (String, Meaning) {
-    let day = usize::try_from(rng.from(1, 31)).expect("a day");
-    let before = usize::try_from(rng.from(1, 30)).expect("a day");
-    match rng.from(0, 4) {
+    let day = usize::try_from(rng.between(1, 31)).expect("a day");
+    let before = usize::try_from(rng.between(1, 30)).expect("a day");
+    match rng.between(0, 4) {
         0 => ("L".to_owned(), Box::new(|month| month.last().copied())),
         1 => ("lw".to_owned(), Box::new(|month| nearest(month, month.len().checked_sub(1)))),
         2 => {
@@ -55,14 +56,14 @@ fn day_of_week(rng: &mut Rng) -> (String, Meaning) {
     if rng.chance(1, 3) {
         return (format!("{name}L"), Box::new(move |month| month.iter().rfind(is_on).copied()));
     }
-    let nth = usize::try_from(rng.from(1, 5)).expect("a number");
+    let nth = usize::try_from(rng.between(1, 5)).expect("a number");
     let of = move |month: &[NaiveDate]| month.iter().filter(is_on).nth(nth - 1).copied();
     (format!("{name}#{nth}"), Box::new(of))
 }
 
 /// Generates a field of one or two items, and their reference implementations.
 fn field(rng: &mut Rng, item: fn(&mut Rng) -> (String, Meaning)) -> (String, Vec<Meaning>) {
-    let count = rng.from(1, 2);
+    let count = rng.between(1, 2);
     let (texts, meanings): (Vec<_>, Vec<_>) = (0..count).map(|_| item(rng)).unzip();
     (texts.join(","), meanings)
 }
@@ -72,10 +73,10 @@ fn relative_days_match_a_brute_force_search() {
     let seed = seed();
     let mut ticks = 0;
     for number in 0..cases(300) {
-        let rng = &mut Rng::new(seed, number);
+        let rng = &mut Rng::for_case(seed, number);
         let (days, mut meanings) = field(rng, day_of_month);
         let (weekdays, others) = field(rng, day_of_week);
-        let text = match rng.from(0, 2) {
+        let text = match rng.between(0, 2) {
             0 => format!("0 0 {days} * *"),
             1 => {
                 meanings = others;
@@ -86,7 +87,7 @@ fn relative_days_match_a_brute_force_search() {
                 format!("0 0 {days} * {weekdays}")
             }
         };
-        let year = i32::try_from(rng.from(1971, 2098)).expect("a year");
+        let year = i32::try_from(rng.between(1971, 2098)).expect("a year");
         let dates = NaiveDate::from_ymd_opt(year, 1, 1).expect("a date").iter_days();
         let dates: Vec<_> = dates.take_while(|date| date.year() == year).collect();
         let months = dates.chunk_by(|one, next| one.month() == next.month());

@@ -24,7 +24,7 @@ fn read(bytes: &[u8]) -> Result<Blocks, Error> {
 }
 
 fn some() -> Blocks {
-    let mut rng = Rng::new(5);
+    let mut rng = Rng::xorshift(5);
     (1..=5).map(|kind| (kind, rng.bytes(usize::from(kind) * 40))).collect()
 }
 

@@ -46,7 +46,7 @@ fn dir_with(files: &Files) -> TestDir {
 }
 
 fn entry(index: u64) -> Vec<u8> {
-    Rng::new(index).bytes(usize::try_from(index % 200).unwrap())
+    Rng::xorshift(index).bytes(usize::try_from(index % 200).unwrap())
 }
 
 fn append(log: &Log, indexes: impl Iterator<Item = u64>) -> Result<(), Error> {

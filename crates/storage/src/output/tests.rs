@@ -28,7 +28,7 @@ fn open(temp: &TestDir) -> Output {
 
 fn lines(first_line: u64, line_count: u32) -> Vec<u8> {
     let count = usize::try_from(line_count).unwrap();
-    Rng::new(first_line).bytes(count * 50)
+    Rng::xorshift(first_line).bytes(count * 50)
 }
 
 fn append(output: &Output, job: &[u8; 16], first_line: u64, line_count: u32) {
@@ -90,7 +90,7 @@ fn a_read_stops_at_a_gap() {
 fn batches_up_to_the_size_limit_round_trip() {
     let (temp, output) = fresh();
     let sizes = [0, 1, 32 * 1024, 32 * 1024 + 1, 200_000, BATCH_BYTES_MAX];
-    let batches: Vec<Vec<u8>> = sizes.iter().map(|size| Rng::new(5).bytes(*size)).collect();
+    let batches: Vec<Vec<u8>> = sizes.iter().map(|size| Rng::xorshift(5).bytes(*size)).collect();
     for (line, batch) in (0..).zip(&batches) {
         output.append(DAY, &JOB, line, 1, batch).unwrap();
     }

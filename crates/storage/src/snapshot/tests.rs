@@ -198,7 +198,7 @@ fn a_corrupt_or_incomplete_stream_changes_nothing() {
         assert_eq!(receiver.checkpoint().unwrap().unwrap().header, b"old", "{what}");
         assert_eq!(names(&temp), ["state.redb"], "{what}");
     };
-    let mut rng = Rng::new(1);
+    let mut rng = Rng::xorshift(1);
     for _ in 0..30 {
         let mut damaged = frames.clone();
         let frame = rng.index(damaged.len());

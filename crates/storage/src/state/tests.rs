@@ -149,7 +149,7 @@ fn filters() -> Vec<Filter> {
 #[test]
 fn history_matches_a_simple_model() {
     for seed in 1..=5 {
-        let mut rng = Rng::new(seed);
+        let mut rng = Rng::xorshift(seed);
         let (temp, mut state) = fresh();
         let mut model = Model::default();
         for step in 0..60 {
@@ -183,7 +183,7 @@ fn history_matches_a_simple_model() {
 #[test]
 fn stale_counts_are_recounted() {
     let (temp, state) = fresh();
-    let mut rng = Rng::new(4);
+    let mut rng = Rng::xorshift(4);
     let mut model = Model::default();
     let mut some = |count: usize| (0..count).map(|_| any_record(&mut rng)).collect::<Vec<_>>();
     let records = some(40);
@@ -208,7 +208,7 @@ fn stale_counts_are_recounted() {
     // Simulate an older version, which leaves stale counts behind.
     let previous = state.database().read(super::counts::counted).unwrap();
     let (stamp, then) = previous.expect("stored counts");
-    let last = Record { ended_at: 99, listed: true, ..any_record(&mut Rng::new(5)) };
+    let last = Record { ended_at: 99, listed: true, ..any_record(&mut Rng::xorshift(5)) };
     state.put_records(std::slice::from_ref(&last)).unwrap();
     model.put(&[last]);
     let forge = |txn: &_| super::counts::begin(txn, stamp, &then);
@@ -221,7 +221,7 @@ fn stale_counts_are_recounted() {
 #[test]
 fn pages_follow_each_other_without_gap_or_overlap() {
     let (_temp, state) = fresh();
-    let mut rng = Rng::new(1);
+    let mut rng = Rng::xorshift(1);
     let mut model = Model::default();
     let records: Vec<Record> = (0..200).map(|_| any_record(&mut rng)).collect();
     state.put_records(&records).unwrap();
@@ -252,7 +252,7 @@ fn pages_follow_each_other_without_gap_or_overlap() {
 #[test]
 fn a_tombstone_is_found_only_by_id() {
     let (_temp, state) = fresh();
-    let mut record = any_record(&mut Rng::new(3));
+    let mut record = any_record(&mut Rng::xorshift(3));
     record.listed = true;
     state.put_records(std::slice::from_ref(&record)).unwrap();
     assert_eq!(state.list(&Filter::default(), None, 9).unwrap(), [key(&record)]);
@@ -310,7 +310,7 @@ fn a_callback_error_stops_reading_a_checkpoint() {
 #[test]
 fn records_can_be_put_while_a_checkpoint_is_written() {
     let (temp, state) = fresh();
-    let record = any_record(&mut Rng::new(1));
+    let record = any_record(&mut Rng::xorshift(1));
     let chunks = (0..3_u8).map(|number| {
         state.put_records(std::slice::from_ref(&record)).unwrap();
         vec![number]

@@ -58,9 +58,9 @@ fn write(dir: &Path, seed: u64) {
     let store = Store::open(dir, IDENTITY).unwrap();
     acknowledge("open");
     thread::scope(|scope| {
-        scope.spawn(|| write_log(&store.log, Rng::new(seed)).unwrap());
-        scope.spawn(|| write_state(&store.state, Rng::new(seed + 1)).unwrap());
-        scope.spawn(|| write_output(&store.output, Rng::new(seed + 2)).unwrap());
+        scope.spawn(|| write_log(&store.log, Rng::xorshift(seed)).unwrap());
+        scope.spawn(|| write_state(&store.state, Rng::xorshift(seed + 1)).unwrap());
+        scope.spawn(|| write_output(&store.output, Rng::xorshift(seed + 2)).unwrap());
     });
 }
 

@@ -14,7 +14,7 @@ use crate::{
 fn acknowledged_writes_survive_a_kill() {
     let dir = TempDir::new().unwrap();
     let mut acknowledged = Acknowledged::default();
-    let mut rng = Rng::new(1);
+    let mut rng = Rng::xorshift(1);
     for round in 1..=rounds(25) {
         let mut child = ChildProcess::start("write", dir.path(), round);
         let mut lines = child.acknowledged_until(wanted(round), 1 + rng.below(80));
@@ -28,7 +28,7 @@ fn acknowledged_writes_survive_a_kill() {
 
 #[test]
 fn a_killed_creation_leaves_a_new_or_complete_store() {
-    let mut rng = Rng::new(2);
+    let mut rng = Rng::xorshift(2);
     for round in 1..=rounds(12) {
         let dir = TempDir::new().unwrap();
         let mut child = ChildProcess::start("create", dir.path(), round);

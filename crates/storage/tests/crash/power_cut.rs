@@ -23,7 +23,7 @@ fn acknowledged_writes_survive_a_power_cut() {
     let mut disk = Disk::new(dir.path(), DISK_BYTES);
     let data = disk.mount.join("data");
     let mut acknowledged = Acknowledged::default();
-    let mut rng = Rng::new(3);
+    let mut rng = Rng::xorshift(3);
     for round in 1..=rounds(15) {
         let mut child = ChildProcess::start("write", &data, round);
         let mut lines = child.acknowledged_until(wanted(round), 1 + rng.below(300));

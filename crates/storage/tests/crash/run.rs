@@ -10,6 +10,7 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process};
 use stint_storage::Identity;
+pub(crate) use stint_test_rng::Rng;
 
 /// The environment variables that give the child its task, directory and seed.
 pub(crate) const TASK: &str = "STINT_STORAGE_CHILD_TASK";
@@ -35,25 +36,9 @@ pub(crate) fn wanted(round: u64) -> &'static str {
 
 pub(crate) const IDENTITY: Identity = Identity { replica: 0x0123_4567_89ab, cluster: [7; 16] };
 
-/// A seeded random generator (xorshift64*).
-pub(crate) struct Rng(u64);
-
-impl Rng {
-    pub(crate) fn new(seed: u64) -> Self {
-        Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
-    }
-
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        (self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 16) % bound
-    }
-}
-
 /// Returns deterministic contents that identify their seed.
 pub(crate) fn content(of: u64, len_max: u64) -> Vec<u8> {
-    let mut rng = Rng::new(of);
+    let mut rng = Rng::xorshift(of);
     let len = rng.below(len_max);
     let mut bytes = of.to_le_bytes().to_vec();
     bytes.extend((0..len).map(|_| rng.below(256).to_le_bytes()[0]));

@@ -9,10 +9,10 @@ use stint_core::{
     JobSpec, KeyPart, Level, Limit, NewCron, NewJob, Notification, Notifier, Offer, Parameters,
     PerKey, Rate, Rule, RuleKey, SET_DEFAULT, Span, Subject,
 };
+use stint_test_rng::Rng;
 
 use super::{by, nonzero, notifier, notify_rule, put};
 use crate::bounds::cluster::{ACTION, Cluster, exit, job, new_cron, new_job, registration, worker};
-use crate::rng::Rng;
 
 /// Returns a cluster whose worker runs all declared actions.
 fn cluster(level: Level) -> Cluster {

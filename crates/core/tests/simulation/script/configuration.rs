@@ -1,7 +1,8 @@
 //! Generates steps for crons, action configs, declarations, members and tokens.
 
+use stint_test_rng::Rng;
+
 use super::Op;
-use crate::simulation::rng::Rng;
 
 pub(super) fn cron(rng: &mut Rng) -> Op {
     match rng.below(8) {

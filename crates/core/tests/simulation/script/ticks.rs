@@ -1,7 +1,8 @@
 //! Generates steps that fire, pause and delay cron ticks.
 
+use stint_test_rng::Rng;
+
 use super::{Op, WORKERS};
-use crate::simulation::rng::Rng;
 
 pub(super) fn of_ticks(rng: &mut Rng) -> Op {
     match rng.below(12) {

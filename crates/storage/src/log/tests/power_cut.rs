@@ -149,7 +149,7 @@ fn change(log: &Log, model: &mut Model, rng: &mut Rng) -> Result<(), Error> {
 /// Opens these files, makes some changes and checks every crash state. Returns a late one for the next round.
 fn run_until_cut(start: Files, rng: &mut Rng, seed: u64) -> Files {
     let temp = dir_with(&start);
-    let (dir, own) = (temp.file("log"), Rng::new(rng.next()));
+    let (dir, own) = (temp.file("log"), Rng::xorshift(rng.next()));
     let disk = SimulatedDisk { dir, rng: own, synced: start, cuts: Vec::new(), may_be_full: false };
     let disk = Arc::new(Mutex::new(disk));
     let hook = Arc::new(SimulatedFile(Arc::clone(&disk), String::new()));
@@ -185,7 +185,7 @@ fn run_until_cut(start: Files, rng: &mut Rng, seed: u64) -> Files {
 fn a_power_cut_keeps_every_acknowledged_change() {
     let seeds = std::env::var("STINT_LOG_SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
     for seed in 1..=seeds {
-        let (mut rng, (temp, _)) = (Rng::new(seed), fresh());
+        let (mut rng, (temp, _)) = (Rng::xorshift(seed), fresh());
         (0..8).fold(files(&temp.file("log")), |left, _| run_until_cut(left, &mut rng, seed));
     }
 }

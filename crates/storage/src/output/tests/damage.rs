@@ -110,7 +110,7 @@ fn flipped_bytes_are_never_read_as_lines() {
     let mut losses = 0;
     for seed in 1..=12 {
         let temp = closed();
-        let mut rng = Rng::new(seed);
+        let mut rng = Rng::xorshift(seed);
         let count = [1, 10, 100][rng.index(3)];
         flip(&db(&temp), &mut rng, count);
         losses += usize::from(opens_and_works(&temp, &format!("seed {seed}, {count} flips")));

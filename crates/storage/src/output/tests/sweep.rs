@@ -151,7 +151,7 @@ fn writes_during_a_rewrite_are_kept() {
                 }
                 rounds
             });
-            let mut rng = Rng::new(seed);
+            let mut rng = Rng::xorshift(seed);
             let mut kept = BTreeSet::new();
             for _ in 0..600 {
                 let number = rng.below(500);

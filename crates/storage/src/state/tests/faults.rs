@@ -24,7 +24,7 @@ fn on_recorder() -> (TestDir, Arc<Recorder<()>>, StateStore) {
 #[test]
 fn checkpoints_resume_after_a_full_disk() {
     let (temp, recorder, state) = on_recorder();
-    let record = any_record(&mut Rng::new(1));
+    let record = any_record(&mut Rng::xorshift(1));
     state.put_records(std::slice::from_ref(&record)).unwrap();
     state.write_checkpoint(1, b"", [vec![1; 100_000]].into_iter()).unwrap();
     recorder.set_full(true);
@@ -44,7 +44,7 @@ fn checkpoints_resume_after_a_full_disk() {
 fn losing_visible_records_to_a_full_disk_is_permanent() {
     let (temp, recorder, state) = on_recorder();
     state.write_checkpoint(1, b"", std::iter::empty()).unwrap();
-    let record = any_record(&mut Rng::new(1));
+    let record = any_record(&mut Rng::xorshift(1));
     state.put_records(std::slice::from_ref(&record)).unwrap();
     recorder.set_full(true);
     assert!(state.make_durable().unwrap_err().is_permanent());
@@ -69,7 +69,7 @@ fn a_failed_sync_is_permanent() {
 #[test]
 fn records_are_synced_only_above_the_unsynced_limit() {
     let (_temp, recorder, state) = on_recorder();
-    let mut record = any_record(&mut Rng::new(1));
+    let mut record = any_record(&mut Rng::xorshift(1));
     record.body = vec![1; 4096];
     let put_all = |record: &mut Record| {
         for number in 0..100 {
@@ -94,7 +94,7 @@ fn records_are_synced_only_above_the_unsynced_limit() {
 #[test]
 fn corrupt_records_and_chunks_are_errors() {
     let (temp, state) = fresh();
-    let record = any_record(&mut Rng::new(1));
+    let record = any_record(&mut Rng::xorshift(1));
     state.put_records(std::slice::from_ref(&record)).unwrap();
     state.write_checkpoint(1, b"", [vec![1], vec![2]].into_iter()).unwrap();
     drop(state);

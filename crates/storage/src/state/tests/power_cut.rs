@@ -69,7 +69,7 @@ fn a_power_cut_keeps_every_durable_change() {
     const SEEDS: u64 = 4;
     const CUTS: usize = 50;
     for seed in 1..=SEEDS {
-        let mut rng = Rng::new(seed);
+        let mut rng = Rng::xorshift(seed);
         let (recorder, expected) = run_changes(&mut rng, 60);
         for _ in 0..CUTS {
             let at = rng.index(recorder.len() + 1);

@@ -96,7 +96,7 @@ fn writes_during_a_rewrite_are_kept() {
         remove(&state, 1_000..6_000);
         let model = thread::scope(|scope| {
             let writer = scope.spawn(|| {
-                let mut rng = Rng::new(seed);
+                let mut rng = Rng::xorshift(seed);
                 let mut model = Model::default();
                 for _ in 0..300 {
                     let records: Vec<Record> = (0..3).map(|_| any_record(&mut rng)).collect();
@@ -146,7 +146,7 @@ fn removed_jobs_are_counted_by_period() {
 #[test]
 fn missing_end_time_indexes_are_rebuilt() {
     let (temp, state) = fresh();
-    let mut rng = Rng::new(3);
+    let mut rng = Rng::xorshift(3);
     let mut model = Model::default();
     for _ in 0..20 {
         let records = [any_record(&mut rng)];
