@@ -1,7 +1,5 @@
 //! The gateway's configuration.
 
-pub(crate) mod process_info;
-
 use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +8,11 @@ use stint_trace::Traces;
 use tonic::service::Routes;
 
 use crate::limits;
-use crate::serve::Origin;
+
+pub(crate) mod origin;
+pub(crate) mod process_info;
+
+use origin::Origin;
 use process_info::ProcessInfo;
 
 /// The gateway's resource limits and access settings. The default limits suit most hosts.

@@ -31,12 +31,13 @@ mod stopping;
 
 pub use admission::raise_open_files;
 pub use config::Config;
+pub use config::origin::{BadOrigin, Origin};
 pub use config::process_info::ProcessInfo;
 pub use error::Error;
 pub use http::job_of_json;
 pub use identity::{Invitation, Secret};
 pub use operation::Operation;
-pub use serve::{BadOrigin, Gateway, Origin};
+pub use serve::Gateway;
 
 /// The stint version.
 const VERSION: &str = stint_consensus::VERSION;

@@ -10,5 +10,4 @@ mod protocol;
 mod stream;
 mod workers;
 
-pub use cors::{BadOrigin, Origin};
 pub use gateway::Gateway;

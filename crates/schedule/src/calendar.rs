@@ -5,7 +5,8 @@ use std::str::FromStr as _;
 use chrono::{Datelike as _, NaiveDate, NaiveDateTime};
 
 use crate::error::{ScheduleError, truncated};
-use crate::field::{Dialect, Field, Values};
+use crate::field::{Dialect, Field};
+use crate::values::Values;
 
 /// The wall-clock times that a cron expression matches, without a time zone.
 #[derive(Debug, Clone, PartialEq, Eq)]

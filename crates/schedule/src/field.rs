@@ -1,9 +1,6 @@
-//! Parses one field of a cron expression into a set of values.
+//! The fields of a cron expression, and the values that each accepts.
 
 use std::fmt;
-
-use crate::error::{FieldProblem, ScheduleError, truncated};
-use crate::month_day::MonthDay;
 
 /// A field of a cron expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,21 +30,9 @@ pub(crate) enum Dialect {
     Stored,
 }
 
-/// The values that one field allows.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Values {
-    /// Bit n is set if the value n is allowed. Sunday is 0.
-    bits: u64,
-    /// Whether the field starts with `*` or `?`, which crontab treats as unrestricted.
-    pub(crate) is_starred: bool,
-    /// The month-relative days, such as `L` or `MON#1`.
-    pub(crate) month_days: Vec<MonthDay>,
-    /// Whether it uses syntax that the first release does not support.
-    pub(crate) needs_newer_level: bool,
-}
-
 const MONTHS: &[&str] =
     &["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
+
 const DAYS: &[&str] = &["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
 /// The alternative number for Sunday, as the last day of the week.
@@ -66,13 +51,13 @@ impl Field {
     }
 
     /// Returns the number of values in the field.
-    const fn count(self) -> u8 {
+    pub(crate) const fn count(self) -> u8 {
         let (min, max) = self.bounds();
         max - min + 1
     }
 
     /// Returns the largest number that may be written, which is 7 for Sunday.
-    const fn written_max(self) -> u8 {
+    pub(crate) const fn written_max(self) -> u8 {
         match self {
             Self::DayOfWeek => SUNDAY_AS_SEVEN,
             Self::Second | Self::Minute | Self::Hour | Self::DayOfMonth | Self::Month => {
@@ -82,7 +67,7 @@ impl Field {
     }
 
     /// Returns the names of the values in ascending order.
-    const fn names(self) -> &'static [&'static str] {
+    pub(crate) const fn names(self) -> &'static [&'static str] {
         match self {
             Self::Month => MONTHS,
             Self::DayOfWeek => DAYS,
@@ -90,7 +75,7 @@ impl Field {
         }
     }
 
-    const fn expected(self) -> &'static str {
+    pub(crate) const fn expected(self) -> &'static str {
         match self {
             Self::Second | Self::Minute => "a number from 0 to 59, a range like 0-9, *, or */5",
             Self::Hour => "a number from 0 to 23, a range like 0-9, *, or */5",
@@ -115,114 +100,5 @@ impl fmt::Display for Field {
             Self::Month => "month",
             Self::DayOfWeek => "day of week",
         })
-    }
-}
-
-impl Values {
-    /// Parses a field's comma-separated items.
-    pub(crate) fn parse(field: Field, text: &str, dialect: Dialect) -> Result<Self, ScheduleError> {
-        let mut values = Self { is_starred: text.starts_with(['*', '?']), ..Self::default() };
-        for item in text.split(',') {
-            values.add(field, item, dialect).map_err(|problem| ScheduleError::Field {
-                field,
-                text: truncated(text),
-                problem,
-            })?;
-        }
-        Ok(values)
-    }
-
-    fn add(&mut self, field: Field, item: &str, dialect: Dialect) -> Result<(), FieldProblem> {
-        if let Some(month_day) = MonthDay::parse(field, item, dialect) {
-            self.month_days.push(month_day?);
-            self.needs_newer_level |= !item.eq_ignore_ascii_case("L");
-            return Ok(());
-        }
-        let hashed = item.strip_prefix(['H', 'h']);
-        let is_hashed = hashed.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '(']));
-        if is_hashed || item.contains('~') {
-            return Err(FieldProblem::RandomValue { item: truncated(item) });
-        }
-        let (bits, wraps) = item_bits(field, item, dialect)?;
-        self.bits |= bits;
-        self.needs_newer_level |= wraps;
-        Ok(())
-    }
-
-    pub(crate) const fn contains(&self, value: u8) -> bool {
-        self.bits & (1 << value) != 0
-    }
-
-    /// Returns the number of values, excluding month-relative days.
-    pub(crate) const fn count(&self) -> u32 {
-        self.bits.count_ones()
-    }
-}
-
-/// Parses a value, a range or `*` with an optional step. Returns its bits, and whether the range wraps
-/// around.
-fn item_bits(field: Field, item: &str, dialect: Dialect) -> Result<(u64, bool), FieldProblem> {
-    if item.is_empty() {
-        return Err(FieldProblem::Empty);
-    }
-    let (range, step) = match item.split_once('/') {
-        Some((range, step)) => (range, Some(parse_step(field, step)?)),
-        None => (item, None),
-    };
-    let is_day = matches!(field, Field::DayOfMonth | Field::DayOfWeek);
-    if range == "?" && !is_day && dialect != Dialect::Stored {
-        return Err(FieldProblem::MisplacedQuestionMark);
-    }
-    let (min, max) = field.bounds();
-    let count = field.count();
-    let mut wraps = false;
-    let (start, end) = if range == "*" || range == "?" {
-        (min, max)
-    } else if let Some((first, last)) = range.split_once('-') {
-        let (start, end) = (value(field, first, dialect)?, value(field, last, dialect)?);
-        // Sunday can be either end of a week, so such a range does not count as wrapping.
-        let is_a_week = field == Field::DayOfWeek
-            && (start == SUNDAY_AS_SEVEN || last.eq_ignore_ascii_case("SUN"));
-        wraps = start > end && !is_a_week;
-        (start, end)
-    } else {
-        let start = value(field, range, dialect)?;
-        (start, if step.is_some() { max } else { start })
-    };
-    // A range that passes the field's end continues from its start.
-    let length = if end < start { end + count - start } else { end - start };
-    let bit = |steps: u8| 1_u64 << (min + (start - min + steps) % count);
-    let bits = (0..=length).step_by(step.unwrap_or(1)).map(bit).fold(0, |bits, bit| bits | bit);
-    Ok((bits, wraps))
-}
-
-/// Parses a number or a name.
-pub(crate) fn value(field: Field, text: &str, dialect: Dialect) -> Result<u8, FieldProblem> {
-    let (min, _) = field.bounds();
-    if let Some(name) = field.names().iter().position(|name| text.eq_ignore_ascii_case(name)) {
-        return Ok(u8::try_from(name).unwrap_or(u8::MAX).saturating_add(min));
-    }
-    if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
-        let expected = field.expected();
-        return Err(FieldProblem::Invalid { item: truncated(text), expected });
-    }
-    if field == Field::DayOfWeek && dialect == Dialect::Quartz {
-        return Err(FieldProblem::NumberedDay { item: truncated(text) });
-    }
-    let max = field.written_max();
-    match text.parse() {
-        Ok(value) if (min..=max).contains(&value) => Ok(value),
-        Ok(_) | Err(_) => Err(FieldProblem::OutOfBounds { item: truncated(text), min, max }),
-    }
-}
-
-/// Parses a step. A step as large as the field (`*/60` minutes, `*/24` hours) selects only the first value,
-/// as users intend. A larger one (`*/90`) never does what it suggests, and is rejected.
-fn parse_step(field: Field, text: &str) -> Result<usize, FieldProblem> {
-    let max = field.count();
-    let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
-    match text.parse::<usize>() {
-        Ok(step) if is_number && (1..=usize::from(max)).contains(&step) => Ok(step),
-        Ok(_) | Err(_) => Err(FieldProblem::Step { item: truncated(text), max }),
     }
 }

@@ -13,10 +13,10 @@ mod error;
 mod field;
 #[cfg(test)]
 mod fuzz;
-mod month_day;
 mod rules;
 mod schedule;
 mod undecided;
+mod values;
 mod wall;
 mod zone;
 

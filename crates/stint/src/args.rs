@@ -168,7 +168,7 @@ pub(crate) enum Command {
     /// The process checks the program at the path it was started from, executes it in place, and
     /// keeps its process ID. If the check fails, the old program keeps running and the exit code is 1.
     /// Run this on the same machine, as root or as the user of the process.
-    Upgrade(crate::upgrade::Upgrade),
+    Upgrade(Upgrade),
     /// Initialize the data directory of a NEW replica in a NEW cluster.
     ///
     /// Run this once per replica. Never initialize a replica that lost its disk under its old ID: the other
@@ -453,6 +453,18 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
 /// also accept.
 pub(crate) fn duration_text(text: &str) -> Result<String, String> {
     stint_declare::duration(text).map(|duration| duration.text().to_owned())
+}
+
+/// `stint upgrade`.
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub(crate) struct Upgrade {
+    /// The systemd unit to upgrade, such as `stint` or `stint-worker`.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) unit: Option<String>,
+    /// The process ID of `stint serve` or `stint worker run`.
+    #[arg(long, value_name = "PID")]
+    pub(crate) pid: Option<u32>,
 }
 
 #[cfg(test)]

@@ -1,5 +1,17 @@
 //! The subcommands that call a cluster's API.
 
+use std::collections::BTreeMap;
+use std::io::{self, BufRead as _, IsTerminal as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use stint_client::Client;
+
+use crate::args::Global;
+use crate::exit::Usage;
+use crate::print::{self, Printer};
+
 pub(crate) mod action;
 pub(crate) mod action_config;
 pub(crate) mod audit;
@@ -23,19 +35,6 @@ pub(crate) mod token;
 pub(crate) mod top;
 pub(crate) mod watch;
 pub(crate) mod worker;
-
-use std::collections::BTreeMap;
-use std::io::{self, BufRead as _, IsTerminal as _};
-use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-use anyhow::Context as _;
-use stint_client::Client;
-use tokio::runtime::{Builder, Runtime};
-
-use crate::args::Global;
-use crate::exit::Usage;
-use crate::print::{self, Printer};
 
 /// Default time to keep trying replicas: long enough for an election, short enough for a user who forgot to
 /// start the cluster.
@@ -124,9 +123,4 @@ fn confirm(question: &str) -> anyhow::Result<bool> {
     let mut answer = String::new();
     io::stdin().lock().read_line(&mut answer).context("cannot read the confirmation")?;
     Ok(matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes"))
-}
-
-/// Builds a single-threaded runtime.
-pub(crate) fn runtime() -> anyhow::Result<Runtime> {
-    Builder::new_current_thread().enable_all().build().context("cannot start the async runtime")
 }

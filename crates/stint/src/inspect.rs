@@ -46,9 +46,9 @@ fn check(layered: &Layered) -> anyhow::Result<Exit> {
             "{dir}: the directory belongs to replica {:012x} of cluster {}, but the \
              configuration is for replica {} of cluster {}",
             owner.replica,
-            init::hex(owner.cluster),
+            print::hex(owner.cluster),
             config.id,
-            init::hex(config.cluster)
+            print::hex(config.cluster)
         ),
         Some(_) => {}
     }

@@ -24,6 +24,7 @@ mod limits;
 mod local;
 mod print;
 mod remote_worker;
+mod runtime;
 mod serve;
 mod setup;
 mod upgrade;
@@ -32,6 +33,7 @@ use std::process::ExitCode;
 
 use args::{Cli, Command, token};
 use exit::Exit;
+use runtime::block_on;
 use tikv_jemallocator::Jemalloc;
 
 /// jemalloc returns freed pages to the system, so a long-running replica's memory follows current use instead
@@ -68,59 +70,43 @@ fn run(cli: Cli) -> anyhow::Result<Exit> {
     let caller = || command::Caller::new(&global);
     match command {
         Command::Serve(args) => serve::run(&args),
-        Command::Upgrade(args) => command::runtime()?.block_on(upgrade::run(&args)),
+        Command::Upgrade(args) => block_on(upgrade::run(&args))?,
         Command::Init(args) => setup::init::run(&args),
         Command::Config(args) => inspect::run(args),
-        Command::Health(args) => command::runtime()?.block_on(command::health::run(&args)),
+        Command::Health(args) => block_on(command::health::run(&args))?,
         Command::Action(args::action::Command::Check(args)) => {
             command::action::check(args, global.output)
         }
-        Command::Action(args) => {
-            command::runtime()?.block_on(command::action::run(&caller()?, args))
-        }
-        Command::Apply(args) => {
-            command::runtime()?.block_on(command::declarations::apply(&caller()?, args))
-        }
-        Command::Export(args) => {
-            command::runtime()?.block_on(command::declarations::export(&caller()?, args))
-        }
+        Command::Action(args) => block_on(command::action::run(&caller()?, args))?,
+        Command::Apply(args) => block_on(command::declarations::apply(&caller()?, args))?,
+        Command::Export(args) => block_on(command::declarations::export(&caller()?, args))?,
         Command::Import(args) => command::import::run(args),
-        Command::Dev(args) => command::runtime()?.block_on(dev::run(args)),
-        Command::Status => command::runtime()?.block_on(command::status::run(&caller()?)),
-        Command::Check(args) => command::runtime()?.block_on(command::check::run(&global, args)),
-        Command::Notifier(args) => {
-            command::runtime()?.block_on(command::notifier::run(&caller()?, args))
-        }
-        Command::Job(args) => command::runtime()?.block_on(command::job::run(&caller()?, args)),
-        Command::Queue(args) => command::runtime()?.block_on(command::queue::run(&caller()?, args)),
+        Command::Dev(args) => block_on(dev::run(args))?,
+        Command::Status => block_on(command::status::run(&caller()?))?,
+        Command::Check(args) => block_on(command::check::run(&global, args))?,
+        Command::Notifier(args) => block_on(command::notifier::run(&caller()?, args))?,
+        Command::Job(args) => block_on(command::job::run(&caller()?, args))?,
+        Command::Queue(args) => block_on(command::queue::run(&caller()?, args))?,
         Command::Worker(args::worker::Command::Run(args)) => remote_worker::run(&args),
         Command::Worker(args::worker::Command::RemoveContainers { data_dir }) => {
             remote_worker::remove_containers(&data_dir)
         }
         Command::Worker(args::worker::Command::Call(args)) => {
-            command::runtime()?.block_on(command::worker::run(&caller()?, args))
+            block_on(command::worker::run(&caller()?, args))?
         }
-        Command::Cron(args) => command::runtime()?.block_on(command::cron::run(&caller()?, args)),
-        Command::ActionConfig(args) => {
-            command::runtime()?.block_on(command::action_config::run(&caller()?, args))
-        }
-        Command::Settings(args) => {
-            command::runtime()?.block_on(command::settings::run(&caller()?, args))
-        }
+        Command::Cron(args) => block_on(command::cron::run(&caller()?, args))?,
+        Command::ActionConfig(args) => block_on(command::action_config::run(&caller()?, args))?,
+        Command::Settings(args) => block_on(command::settings::run(&caller()?, args))?,
         Command::Cluster(args::cluster::Command::Join(args)) => setup::join::run(&args),
-        Command::Cluster(args) => {
-            command::runtime()?.block_on(command::cluster::run(&caller()?, args))
-        }
-        Command::Debug(args) => command::runtime()?.block_on(command::debug::run(&caller()?, args)),
-        Command::Watch(args) => command::runtime()?.block_on(command::watch::run(&caller()?, args)),
-        Command::Top(args) => command::runtime()?.block_on(command::top::run(&global, &args)),
+        Command::Cluster(args) => block_on(command::cluster::run(&caller()?, args))?,
+        Command::Debug(args) => block_on(command::debug::run(&caller()?, args))?,
+        Command::Watch(args) => block_on(command::watch::run(&caller()?, args))?,
+        Command::Top(args) => block_on(command::top::run(&global, &args))?,
         Command::Token(token::Command::ResetAdmin(args)) => setup::reset_admin::run(&args),
-        Command::Token(args) => command::runtime()?.block_on(command::token::run(&caller()?, args)),
-        Command::Audit(args) => command::runtime()?.block_on(command::audit::run(&caller()?, args)),
+        Command::Token(args) => block_on(command::token::run(&caller()?, args))?,
+        Command::Audit(args) => block_on(command::audit::run(&caller()?, args))?,
         Command::Backup(args) if args.check => command::backup::check(&args, global.output),
-        Command::Backup(args) => {
-            command::runtime()?.block_on(command::backup::run(&caller()?, &args))
-        }
+        Command::Backup(args) => block_on(command::backup::run(&caller()?, &args))?,
         Command::Restore(args) => setup::restore::run(&args),
         Command::Repair(args) => setup::repair::run(&args),
         Command::Bench(args) => bench::run(&global, args),

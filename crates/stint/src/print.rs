@@ -12,6 +12,7 @@ use thiserror::Error;
 use crate::args::Output;
 
 mod attention;
+mod cluster;
 pub(crate) mod documents;
 mod load;
 mod table;
@@ -19,6 +20,7 @@ mod terminal;
 mod workers;
 
 pub(crate) use attention::shell_word;
+pub(crate) use cluster::{ClusterView, describe_backup, hex, rfc3339};
 pub(crate) use load::{Better, Compared, Row, Unit};
 pub(crate) use table::plain;
 
@@ -425,7 +427,7 @@ impl Printer {
         }
     }
 
-    pub(crate) fn cluster(self, view: &crate::command::cluster::ClusterView) -> Result<(), Error> {
+    pub(crate) fn cluster(self, view: &ClusterView) -> Result<(), Error> {
         match self.0 {
             Output::Table => line(&table::cluster(view)),
             Output::Json => json(&view.status),

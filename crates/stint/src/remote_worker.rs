@@ -1,66 +1,32 @@
 //! `stint worker run`: a remote worker, which stores no cluster data. It joins once, then runs until it is
 //! stopped or revoked.
 
-mod data_dir;
-mod enroll;
-mod routing;
-
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
-use clap::Args;
 use stint_worker::Error::Stopped;
 use stint_worker::Worker;
 use stint_worker_api::Error::{Forgotten, Refused, Revoked};
 use stint_worker_api::Update;
 
-use crate::args;
+use crate::args::worker::Run;
 use crate::config::{self, Layers, LogFormat, RemoteWorker};
 use crate::daemon::reload::Reload;
 use crate::daemon::stops::StopRequests;
 use crate::daemon::{certificates, logging, supervisor};
 use crate::exit::{Exit, Usage};
 use crate::limits::{UPGRADE_CONNECT_MAX, WORKER_SHUTDOWN_TIMEOUT, WORKER_THREADS};
+use crate::runtime;
 use crate::upgrade::{self, End, Pinned, Requester, Resumed, Upgrades};
+
+mod data_dir;
+mod enroll;
+mod routing;
+
 use data_dir::{DataDir, Saved, Stage};
 use enroll::Enrollment;
-
 pub(crate) use enroll::generate_identity;
-
-/// `stint worker run`.
-#[derive(Debug, Args)]
-pub(crate) struct Run {
-    /// Configuration file, described in deploy/worker.example.toml. Without one, the worker runs all actions
-    /// declared in the cluster.
-    #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = args::file())]
-    config: Option<PathBuf>,
-    /// Invitation from `stint worker invite`, needed for the first start. Arguments are visible to other
-    /// users of this machine, so pass a multi-use invitation in the environment variable or a file.
-    #[arg(long, env = "STINT_INVITATION", hide_env_values = true, value_name = "TEXT")]
-    invitation: Option<String>,
-    /// Read the invitation from this file, or from standard input with `-`.
-    #[arg(long, value_name = "FILE")]
-    invitation_file: Option<PathBuf>,
-    /// Directory for the worker's identity [default: /var/lib/stint-worker for root, otherwise
-    /// ~/.local/state/stint-worker].
-    #[arg(long, value_name = "DIR")]
-    data_dir: Option<PathBuf>,
-    #[arg(from_global)]
-    ca: Option<PathBuf>,
-    /// Connect to replicas on other hosts without TLS. Only use this on a private network.
-    #[arg(long)]
-    insecure_plain_text: bool,
-    /// Override one configuration key, such as `--set worker.labels.zone=eu`.
-    #[arg(long, value_name = "KEY=VALUE", value_parser = args::pair)]
-    set: Vec<(String, String)>,
-    /// Shut down gracefully when standard input closes, so that the worker exits with its parent.
-    #[arg(long, hide = true)]
-    stop_on_stdin_eof: bool,
-    /// Only check that this program can take over from the running one. `stint upgrade` uses it.
-    #[arg(long, hide = true)]
-    check_upgrade: bool,
-}
 
 pub(crate) fn run(args: &Run) -> anyhow::Result<Exit> {
     let layers = args.layers()?;
@@ -68,7 +34,7 @@ pub(crate) fn run(args: &Run) -> anyhow::Result<Exit> {
     if args.check_upgrade {
         logging::filter(&config.log)?;
         check(&config)?;
-        crate::command::runtime()?.block_on(check_connection(&config))?;
+        runtime::block_on(check_connection(&config))??;
         return upgrade::accept(&Pinned::of_remote_worker(&config));
     }
     logging::start(&config.log, &Arc::default())?;

@@ -12,12 +12,12 @@ use std::os::unix::net::SocketAddr;
 use std::process::Command;
 
 use anyhow::{Context as _, bail};
-use clap::Args;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
+use crate::args::Upgrade;
 use crate::exit::{Exit, Usage};
 use crate::limits::UPGRADE_ANSWER_MAX;
 use crate::print;
@@ -32,18 +32,6 @@ pub(crate) use switch::{End, Requester, Resumed};
 
 /// The request that `stint upgrade` sends. The protocol has no other.
 const REQUEST: &[u8; 8] = b"upgrade\n";
-
-/// `stint upgrade`.
-#[derive(Debug, Args)]
-#[group(required = true, multiple = false)]
-pub(crate) struct Upgrade {
-    /// The systemd unit to upgrade, such as `stint` or `stint-worker`.
-    #[arg(long, value_name = "NAME")]
-    unit: Option<String>,
-    /// The process ID of `stint serve` or `stint worker run`.
-    #[arg(long, value_name = "PID")]
-    pid: Option<u32>,
-}
 
 /// One JSON line of the response. The two ends are different builds, so the format must stay compatible.
 #[derive(Debug, Serialize, Deserialize)]

@@ -13,7 +13,7 @@ use std::{
 };
 
 use crate::directory::reserve;
-use crate::{database::StorageBackend, error::is_full};
+use crate::error::is_full;
 
 /// The I/O health of a file, ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -110,7 +110,7 @@ impl DiskFile {
 }
 
 /// There is no file locking here, because the data directory's lock excludes other processes.
-impl StorageBackend for DiskFile {
+impl redb::StorageBackend for DiskFile {
     fn len(&self) -> io::Result<u64> {
         self.health.record(self.file.metadata().map(|metadata| metadata.len()), false)
     }

@@ -189,7 +189,7 @@ impl Error {
     /// Returns whether the state file is corrupt or missing. Peers have the same data.
     pub fn is_in_state_file(&self) -> bool {
         let (Self::Damaged { path, .. } | Self::Missing { path }) = self else { return false };
-        path.file_name().is_some_and(|name| name == crate::store::STATE)
+        path.file_name().is_some_and(|name| name == crate::limits::STATE)
     }
 
     /// Returns whether data on disk is corrupt or missing.

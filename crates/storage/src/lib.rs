@@ -29,7 +29,6 @@ mod limits;
 mod log;
 mod metrics;
 mod output;
-mod snapshot;
 mod state;
 mod store;
 #[cfg(test)]
@@ -50,7 +49,7 @@ pub use limits::{
 pub use log::{Durable, Log, Scheduler, WritePermit};
 pub use metrics::{Counter, Distribution, LatencyHistogram};
 pub use output::{Batch, Loss, Output, Swept};
-pub use snapshot::{Received, SnapshotReader, SnapshotWriter};
+pub use state::snapshot::{Received, SnapshotReader, SnapshotWriter};
 pub use state::{
     Audited, CheckpointHeader, Counted, Counts, Ended, Filter, Key, Kind, Oldest, Record, Removed,
     StateStore,

@@ -174,3 +174,6 @@ pub(crate) const LOCK_WAIT_MS: u64 = 25;
 /// How far ahead of ours a format number may be and still count as a newer format. A higher one is
 /// corruption.
 pub(crate) const FORMATS_AHEAD_MAX: u32 = 4;
+
+/// The name of the state file in a data directory.
+pub(crate) const STATE: &str = "state.redb";

@@ -7,6 +7,7 @@ mod garbage;
 mod history;
 mod record;
 mod shrink;
+pub(crate) mod snapshot;
 
 #[cfg(test)]
 mod fuzz;
@@ -25,6 +26,7 @@ use std::{
 
 use stint_failpoint::failpoint;
 
+use self::snapshot::{Incoming, Received, SnapshotReader, SnapshotWriter};
 use crate::{
     Error,
     database::{Commit, Database, Fault, WriteTransaction},
@@ -34,7 +36,6 @@ use crate::{
         AUDIT_BYTES_MAX, CHUNK_BYTES_MAX, HEADER_BYTES_MAX, REMOVAL_BYTES, STATE_CACHE_BYTES,
         UNSYNCED_BYTES_MAX,
     },
-    snapshot::{Incoming, Received, SnapshotReader, SnapshotWriter},
 };
 
 pub use self::{

@@ -19,6 +19,7 @@ use crate::{
         DirLock, create_dir, free_and_total_bytes, free_bytes, io_error, lock_mutex, names,
         remove_dir, remove_file, rename, with_suffix,
     },
+    limits::STATE,
     limits::{AMPLE_FREE_BYTES, AMPLE_FREE_TTL, ESSENTIAL_FREE_BYTES, NEW_WORK_FREE_BYTES},
     log::RedbFile,
 };
@@ -243,8 +244,6 @@ pub struct Usage {
 
 const LOG: &str = "log";
 const REDB_LOG: &str = "log.redb";
-pub(crate) const STATE: &str = "state.redb";
-
 /// The names allowed in a directory that has no identity yet. A dedicated file system has `lost+found`.
 const IGNORED: [&str; 5] = ["LOCK", "log.redb.new", "state.redb.new", "output", "lost+found"];
 

@@ -2,10 +2,6 @@
 //!
 //! It does no I/O. [`App::query`] says what to fetch, and [`App::take_operations`] which operations to run.
 
-mod keys;
-#[cfg(test)]
-mod tests;
-
 use std::collections::BTreeMap;
 use std::time::{Instant, SystemTime};
 
@@ -19,36 +15,11 @@ use crate::filter::Filter;
 use crate::limits;
 use crate::operation::{CronName, Operation};
 use crate::output::Output;
-use crate::screen;
+use crate::screen::{self, Tab};
 
-/// A top-level list.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Tab {
-    Jobs,
-    Workers,
-    Queues,
-    Crons,
-    Cluster,
-}
-
-impl Tab {
-    pub(crate) const ALL: [Self; 5] =
-        [Self::Jobs, Self::Workers, Self::Queues, Self::Crons, Self::Cluster];
-
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Jobs => "jobs",
-            Self::Workers => "workers",
-            Self::Queues => "queues",
-            Self::Crons => "crons",
-            Self::Cluster => "cluster",
-        }
-    }
-
-    pub(crate) fn position(self) -> usize {
-        Self::ALL.iter().position(|tab| *tab == self).unwrap_or_default()
-    }
-}
+mod keys;
+#[cfg(test)]
+mod tests;
 
 /// A modal element that receives all keys.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,12 +1,17 @@
 //! Renders the application state into a terminal buffer.
 
-use ratatui::buffer::Buffer;
+use ratatui::buffer::{Buffer, Cell as BufferCell};
 use ratatui::layout::Rect;
 use ratatui::style::{Color, Modifier, Style};
+use ratatui::text::Span;
 
-use crate::app::{App, Dialog, Tab};
+use crate::app::{App, Dialog};
 use crate::cells::{Column, Row, Tone};
-use crate::{limits, screen};
+use crate::limits;
+use crate::screen::{self, Tab};
+
+mod head;
+mod help;
 
 /// Draws one frame.
 pub(crate) fn draw(app: &mut App, buffer: &mut Buffer) {
@@ -16,9 +21,9 @@ pub(crate) fn draw(app: &mut App, buffer: &mut Buffer) {
         return put(buffer, area, 0, &text, Style::new());
     }
     let theme = Theme { has_colours: app.has_colours };
-    let (text, tone) = screen::head::cluster(app);
+    let (text, tone) = head::cluster(app);
     put(buffer, area, 0, &text, theme.style(tone).add_modifier(Modifier::BOLD));
-    let (text, tone) = screen::head::state(app);
+    let (text, tone) = head::state(app);
     put(buffer, area, 1, &text, theme.style(tone));
     tabs(app, buffer, area);
     let body = Rect { y: area.y + 3, height: area.height - 5, ..area };
@@ -29,12 +34,12 @@ pub(crate) fn draw(app: &mut App, buffer: &mut Buffer) {
     } else {
         list(app, buffer, body, theme);
     }
-    match (&app.note, screen::head::warning(app)) {
+    match (&app.note, head::warning(app)) {
         (Some((text, _)), _) => put(buffer, area, area.height - 2, text, theme.style(Tone::Good)),
         (None, Some(text)) => put(buffer, area, area.height - 2, &text, theme.style(Tone::Bad)),
         (None, None) => {}
     }
-    put(buffer, area, area.height - 1, &screen::help::offered(app), theme.style(Tone::Faint));
+    put(buffer, area, area.height - 1, &help::offered(app), theme.style(Tone::Faint));
     dialog(app, buffer, area, theme);
 }
 
@@ -237,7 +242,7 @@ fn output(app: &mut App, buffer: &mut Buffer, area: Rect, theme: Theme) {
 fn dialog(app: &App, buffer: &mut Buffer, area: Rect, theme: Theme) {
     let lines = match &app.dialog {
         None | Some(Dialog::Typing(_)) => return,
-        Some(Dialog::Help) => screen::help::lines(app),
+        Some(Dialog::Help) => help::lines(app),
         Some(Dialog::Confirm(operation)) => {
             let mut lines = wrapped(
                 &format!("{}?", operation.describe()),
@@ -296,7 +301,7 @@ fn wrapped(text: &str, width: usize) -> Vec<String> {
 /// Renders all tabs one after another at their full height.
 pub(crate) fn as_text(app: &mut App, columns: u16) -> String {
     let theme = Theme { has_colours: false };
-    let mut text = vec![screen::head::cluster(app).0, screen::head::state(app).0];
+    let mut text = vec![head::cluster(app).0, head::state(app).0];
     for tab in Tab::ALL {
         app.tab = tab;
         let rows = app.rows().len().max(3) + 1 + below(app).len();
@@ -305,7 +310,23 @@ pub(crate) fn as_text(app: &mut App, columns: u16) -> String {
         let area = buffer.area;
         list(app, &mut buffer, area, theme);
         text.push(String::new());
-        text.extend(crate::once::lines(&buffer).into_iter().filter(|line| !line.is_empty()));
+        text.extend(buffer_lines(&buffer).into_iter().filter(|line| !line.is_empty()));
     }
     text.join("\n")
+}
+
+/// Returns a buffer's lines without trailing spaces.
+pub(crate) fn buffer_lines(buffer: &Buffer) -> Vec<String> {
+    let Rect { width, height, .. } = buffer.area;
+    let line = |y: u16| {
+        let mut line = String::new();
+        let mut x = 0;
+        while let Some(symbol) = buffer.cell((x, y)).filter(|_| x < width).map(BufferCell::symbol) {
+            line.push_str(symbol);
+            // A wide character takes two cells, and the second is blank.
+            x += u16::try_from(Span::raw(symbol).width()).unwrap_or(1).max(1);
+        }
+        line.trim_end().to_owned()
+    };
+    (0..height).map(line).collect()
 }

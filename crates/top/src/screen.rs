@@ -1,10 +1,8 @@
 //! The contents of each tab: its columns and rows.
 
-mod cluster;
+pub(crate) mod cluster;
 mod crons;
 pub(crate) mod details;
-pub(crate) mod head;
-pub(crate) mod help;
 mod jobs;
 pub(crate) mod output;
 mod queues;
@@ -15,9 +13,37 @@ use std::time::SystemTime;
 pub(crate) use cluster::lines as cluster_lines;
 pub(crate) use workers::lines as worker_lines;
 
-use crate::app::Tab;
 use crate::cells::{Column, Row, Tone};
 use crate::data::ClusterData;
+
+/// A top-level list.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Tab {
+    Jobs,
+    Workers,
+    Queues,
+    Crons,
+    Cluster,
+}
+
+impl Tab {
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Jobs, Self::Workers, Self::Queues, Self::Crons, Self::Cluster];
+
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Jobs => "jobs",
+            Self::Workers => "workers",
+            Self::Queues => "queues",
+            Self::Crons => "crons",
+            Self::Cluster => "cluster",
+        }
+    }
+
+    pub(crate) fn position(self) -> usize {
+        Self::ALL.iter().position(|tab| *tab == self).unwrap_or_default()
+    }
+}
 
 /// Returns a tab's columns.
 pub(crate) const fn columns(tab: Tab) -> &'static [Column] {

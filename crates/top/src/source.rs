@@ -1,9 +1,5 @@
 //! The background tasks that fetch data, watch for changes and run operations. They stop when dropped.
 
-mod changes;
-mod fetcher;
-mod follow;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,10 +8,16 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::app::{Query, Tab};
+use crate::app::Query;
 use crate::data::{Topic, Update};
 use crate::operation::Operation;
+use crate::screen::Tab;
 use crate::{Options, limits};
+
+mod changes;
+mod fetcher;
+mod follow;
+
 use changes::Changes;
 pub(crate) use fetcher::Fetcher;
 

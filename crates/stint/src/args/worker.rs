@@ -1,5 +1,7 @@
 //! Arguments of `stint worker`.
 
+use std::path::PathBuf;
+
 use clap::{Args, Subcommand};
 
 use super::{amount, duration_text, selector};
@@ -12,7 +14,7 @@ pub(crate) enum Command {
     /// Run a remote worker on this machine until SIGTERM or SIGINT.
     ///
     /// The first start needs an invitation from `stint worker invite`.
-    Run(crate::remote_worker::Run),
+    Run(Run),
     /// Remove the containers that a stopped worker or replica has left running.
     ///
     /// The packaged units run this whenever they stop. If the worker still runs, its container jobs fail.
@@ -106,4 +108,38 @@ pub(crate) struct Invite {
     /// How long the invitation is valid, at most 366d. Workers that have joined are not affected.
     #[arg(long, alias = "expires-in", value_name = "DURATION", default_value = "1h", value_parser = duration_text)]
     pub(crate) expires: String,
+}
+
+/// `stint worker run`.
+#[derive(Debug, Args)]
+pub(crate) struct Run {
+    /// Configuration file, described in deploy/worker.example.toml. Without one, the worker runs all actions
+    /// declared in the cluster.
+    #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = super::file())]
+    pub(crate) config: Option<PathBuf>,
+    /// Invitation from `stint worker invite`, needed for the first start. Arguments are visible to other
+    /// users of this machine, so pass a multi-use invitation in the environment variable or a file.
+    #[arg(long, env = "STINT_INVITATION", hide_env_values = true, value_name = "TEXT")]
+    pub(crate) invitation: Option<String>,
+    /// Read the invitation from this file, or from standard input with `-`.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) invitation_file: Option<PathBuf>,
+    /// Directory for the worker's identity [default: /var/lib/stint-worker for root, otherwise
+    /// ~/.local/state/stint-worker].
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data_dir: Option<PathBuf>,
+    #[arg(from_global)]
+    pub(crate) ca: Option<PathBuf>,
+    /// Connect to replicas on other hosts without TLS. Only use this on a private network.
+    #[arg(long)]
+    pub(crate) insecure_plain_text: bool,
+    /// Override one configuration key, such as `--set worker.labels.zone=eu`.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = super::pair)]
+    pub(crate) set: Vec<(String, String)>,
+    /// Shut down gracefully when standard input closes, so that the worker exits with its parent.
+    #[arg(long, hide = true)]
+    pub(crate) stop_on_stdin_eof: bool,
+    /// Only check that this program can take over from the running one. `stint upgrade` uses it.
+    #[arg(long, hide = true)]
+    pub(crate) check_upgrade: bool,
 }

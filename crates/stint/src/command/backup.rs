@@ -14,7 +14,6 @@ use crate::args::disaster::Backup;
 use crate::command::Caller;
 use crate::exit::Exit;
 use crate::print;
-use crate::setup::init;
 
 /// Downloads a backup to a temporary file, verifies it, and renames it into place.
 pub(crate) async fn run(caller: &Caller, args: &Backup) -> anyhow::Result<Exit> {
@@ -99,12 +98,12 @@ struct Summary<'a> {
 
 fn print_summary(info: &BackupInfo, output: Output) -> Result<(), print::Error> {
     match output {
-        Output::Table => print::text(&text(info)),
+        Output::Table => print::text(&print::describe_backup(info)),
         Output::Json => print::json(&Summary {
-            cluster_id: init::hex(info.cluster),
+            cluster_id: print::hex(info.cluster),
             replica_id: format!("{:012x}", info.replica),
             version: &info.version,
-            at: time(info),
+            at: print::rfc3339(info.at),
             index: info.index,
             term: info.term,
             jobs_live: info.jobs_live,
@@ -114,41 +113,4 @@ fn print_summary(info: &BackupInfo, output: Output) -> Result<(), print::Error> 
             bytes: info.bytes,
         }),
     }
-}
-
-/// Formats the human-readable summary of a backup.
-pub(crate) fn text(info: &BackupInfo) -> String {
-    let missing = match info.lines_missing {
-        0 => String::new(),
-        1 => "1 line of output is missing: no reachable replica had it\n".to_owned(),
-        lines => {
-            format!("{lines} lines of output are missing: no reachable replica had them\n")
-        }
-    };
-    format!(
-        "cluster {} at {}, log index {}, from replica {:012x} with stint {}\n\
-         {} unfinished, {} finished, {} of output, {} bytes; all checksums match\n{}",
-        init::hex(info.cluster),
-        time(info),
-        info.index,
-        info.replica,
-        info.version,
-        print::counted(info.jobs_live, "job"),
-        info.jobs_over,
-        print::counted(info.lines, "line"),
-        info.bytes,
-        missing,
-    )
-}
-
-fn time(info: &BackupInfo) -> String {
-    rfc3339(info.at)
-}
-
-/// Formats a log timestamp as RFC 3339.
-pub(crate) fn rfc3339(at: stint_core::Timestamp) -> String {
-    let (seconds, ms) = (at.as_ms() / 1_000, at.as_ms() % 1_000);
-    let seconds = i64::try_from(seconds).unwrap_or(i64::MAX);
-    let nanos = i32::try_from(ms * 1_000_000).unwrap_or(0);
-    stint_client::Timestamp { seconds, nanos }.to_string()
 }

@@ -4,26 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use stint_client::v0::{GetClusterStatusResponse, Worker};
+use stint_client::v0::GetClusterStatusResponse;
 
 use super::{Caller, client, ids};
 use crate::args::cluster::Command;
 use crate::exit::Exit;
-use crate::print;
+use crate::print::{self, ClusterView};
 
 /// Timeout for the other replicas once one has responded.
 const OTHERS_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The cluster status, as reported by every reachable replica.
-#[derive(Debug)]
-pub(crate) struct ClusterView {
-    /// The status from the leader, or else from the first replica that responded.
-    pub(crate) status: GetClusterStatusResponse,
-    /// Each replica's own status by ID, which is the best source for its health.
-    pub(crate) own: BTreeMap<String, GetClusterStatusResponse>,
-    /// The workers in the replicated state. Empty while there is no leader.
-    pub(crate) workers: Vec<Worker>,
-}
 
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
     match command {

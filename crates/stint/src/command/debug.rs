@@ -3,8 +3,6 @@
 //! It must work on a broken cluster, so every request has a timeout and missing parts are listed with the
 //! reason.
 
-mod archive;
-
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -13,11 +11,13 @@ use futures_util::future::join_all;
 use stint_client::Timestamp;
 use stint_client::v0::{DiagnosticsResponse, GetClusterStatusResponse, Member};
 
-use super::cluster::{self, ClusterView};
-use super::{Caller, client};
+use super::{Caller, client, cluster};
 use crate::args::debug::Command;
 use crate::exit::Exit;
-use crate::print::{self, documents};
+use crate::print::{self, ClusterView, documents};
+
+mod archive;
+
 use archive::{Archive, Part};
 
 /// Timeout for each request. On a broken cluster, most are answered either immediately or never.

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use super::replica::Replica;
 use crate::args::Dev;
 use crate::config;
-use crate::setup::init::hex;
+use crate::print::hex;
 
 /// The number of replicas: the fewest that survive the loss of one.
 const COUNT: u16 = 3;

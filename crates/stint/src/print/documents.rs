@@ -5,7 +5,7 @@ use serde_json::Value;
 use stint_client::v0;
 
 use super::{table, wrap_list};
-use crate::command::cluster::ClusterView;
+use crate::print::ClusterView;
 
 pub(crate) fn cluster_table(view: &ClusterView) -> String {
     table::cluster(view) + "\n"

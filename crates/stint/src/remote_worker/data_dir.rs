@@ -15,6 +15,7 @@ use stint_gateway::Secret;
 
 use crate::exit::Usage;
 use crate::limits::ADDRESSES_KEPT;
+use crate::print;
 use crate::setup::{init, ownership};
 
 const FILE: &str = "identity.json";
@@ -90,7 +91,7 @@ impl DataDir {
     pub(super) fn save(&self, saved: &Saved) -> anyhow::Result<()> {
         let text = serde_json::to_string_pretty(&IdentityFile {
             id: saved.identity.worker.to_string(),
-            cluster: init::hex(saved.identity.cluster),
+            cluster: print::hex(saved.identity.cluster),
             token: saved.identity.token.clone(),
             stage: saved.stage,
             invited_by: saved.invited_by.clone(),

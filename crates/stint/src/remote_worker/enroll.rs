@@ -15,7 +15,7 @@ use super::routing;
 use crate::config::RemoteWorker;
 use crate::exit::Usage;
 use crate::limits::JOIN_RETRY_DELAY;
-use crate::setup::init::hex;
+use crate::print::hex;
 
 /// The inputs for joining, apart from the data directory.
 pub(super) struct Enrollment<'a> {

@@ -9,8 +9,9 @@ use crate::args::Init;
 use crate::config::Config;
 use crate::daemon::certificates::Certificates;
 use crate::exit::Exit;
+use crate::print::{self, hex};
+use crate::runtime;
 use crate::setup::{first_token, ownership};
-use crate::{command, print};
 
 pub(crate) fn run(args: &Init) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;
@@ -49,7 +50,7 @@ fn check_with_peers(config: &Config) -> anyhow::Result<()> {
     };
     let (id, initial_members, peers) = (config.id, &config.initial_members, certificates.peers);
     let check = stint_consensus::check_can_bootstrap(id, config.cluster, initial_members, peers);
-    Ok(command::runtime()?.block_on(check)?)
+    Ok(runtime::block_on(check)??)
 }
 
 /// Initializes a new data directory. Fails without changes if it is already initialized.
@@ -78,9 +79,4 @@ pub(crate) fn owner(dir: &Path) -> anyhow::Result<Option<Identity>> {
     let owner = Store::identity_of(dir)?;
     stint_consensus::check_level(dir)?;
     Ok(owner)
-}
-
-/// Formats a cluster ID.
-pub(crate) fn hex(id: [u8; 16]) -> String {
-    format!("{:032x}", u128::from_be_bytes(id))
 }

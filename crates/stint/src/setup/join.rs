@@ -11,9 +11,9 @@ use crate::args::cluster::Join;
 use crate::config::Config;
 use crate::daemon::certificates::Certificates;
 use crate::exit::{Exit, Usage};
-use crate::setup::init::hex;
+use crate::print::{self, hex};
+use crate::runtime;
 use crate::setup::{init, ownership};
-use crate::{command, print};
 
 pub(crate) fn run(args: &Join) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;
@@ -43,7 +43,7 @@ pub(crate) fn run(args: &Join) -> anyhow::Result<Exit> {
         peers: invitation.peers,
         peer_tls: certificates.peers,
     };
-    let members = command::runtime()?.block_on(join(joining, &store))?;
+    let members = runtime::block_on(join(joining, &store))??;
     print::note(&format!(
         "replica {} joined cluster {}, which now has {members} members; start it with: stint \
          serve --config {}",

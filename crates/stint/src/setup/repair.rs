@@ -14,12 +14,11 @@ use stint_core::{Level, Timestamp};
 use stint_storage::Store;
 
 use crate::args::disaster::Repair;
-use crate::command::backup;
 use crate::config::Config;
 use crate::daemon::certificates::Certificates;
 use crate::exit::Exit;
-use crate::setup::{init, ownership};
-use crate::{command, print};
+use crate::setup::ownership;
+use crate::{print, runtime};
 
 pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;
@@ -41,9 +40,9 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
              for replica {} of cluster {}",
             dir.display(),
             own.identity.replica,
-            init::hex(own.identity.cluster),
+            print::hex(own.identity.cluster),
             config.id,
-            init::hex(config.cluster)
+            print::hex(config.cluster)
         );
     }
     print::text(&describe_survivor(dir, &own))?;
@@ -86,7 +85,7 @@ fn from_peers(args: &Repair, config: &Config) -> anyhow::Result<Exit> {
         peers: args.peer.iter().cloned().chain(initial_members).collect(),
         peer_tls: Certificates::load(config)?.peers,
     };
-    let recovered = command::runtime()?.block_on(stint_consensus::recover(recovering));
+    let recovered = runtime::block_on(stint_consensus::recover(recovering))?;
     let dir = config.data_dir.display();
     let Recovered { from, index, last, kept } =
         recovered.with_context(|| format!("{dir}: repair failed"))?;
@@ -127,7 +126,7 @@ fn downgrade(config: &Config) -> anyhow::Result<Exit> {
 
 fn describe_survivor(dir: &Path, survivor: &SurvivorInfo) -> String {
     let (term, index) = survivor.last;
-    let at = survivor.last_at.map_or_else(|| "an unknown time".to_owned(), backup::rfc3339);
+    let at = survivor.last_at.map_or_else(|| "an unknown time".to_owned(), print::rfc3339);
     let mut text = format!(
         "{}: replica {:012x} of cluster {}\n\
          \x20 its last entry is {index} of term {term}, written at {at}; its current term is {}\n\
@@ -135,7 +134,7 @@ fn describe_survivor(dir: &Path, survivor: &SurvivorInfo) -> String {
          \x20 known members:",
         dir.display(),
         survivor.identity.replica,
-        init::hex(survivor.identity.cluster),
+        print::hex(survivor.identity.cluster),
         survivor.term,
         survivor.committed,
         survivor.uncertain(),

@@ -39,9 +39,9 @@ pub(crate) fn run(args: &ResetAdmin) -> anyhow::Result<Exit> {
              of cluster {}; nothing was changed",
             dir.display(),
             owner.replica,
-            init::hex(owner.cluster),
+            print::hex(owner.cluster),
             args.layered.config.display(),
-            init::hex(config.cluster)
+            print::hex(config.cluster)
         ),
         None => bail!("{}: there is no data of replica {id}; nothing was changed", dir.display()),
     }

@@ -3,11 +3,10 @@
 use anyhow::Context as _;
 
 use crate::args::disaster::Restore;
-use crate::command::backup;
 use crate::config::Config;
 use crate::exit::Exit;
 use crate::print;
-use crate::setup::{init, ownership};
+use crate::setup::ownership;
 
 pub(crate) fn run(args: &Restore) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;
@@ -16,13 +15,13 @@ pub(crate) fn run(args: &Restore) -> anyhow::Result<Exit> {
     let info =
         stint_consensus::restore(&args.file, dir, config.identity(), &config.initial_members)
             .with_context(|| format!("{}: restore failed", args.file.display()))?;
-    print::text(&backup::text(&info))?;
+    print::text(&print::describe_backup(&info))?;
     let file = args.layered.config.display();
     print::note(&format!(
         "{}: restored for replica {} of the new cluster {}; start it with: stint serve --config {file}",
         dir.display(),
         config.id,
-        init::hex(config.cluster),
+        print::hex(config.cluster),
     ));
     let others = config.initial_members.keys().filter(|id| **id != config.id);
     let others: Vec<_> = others.map(ToString::to_string).collect();

@@ -10,12 +10,12 @@ use std::{
     time::Instant,
 };
 
+use crate::state::snapshot::Incoming;
 use crate::{
     Error, Record, StateStore,
     database::{Commit, Database},
     directory::{check_free_space, lock_mutex},
     limits::SHRINK_STEP_BYTES,
-    snapshot::Incoming,
 };
 
 use super::{

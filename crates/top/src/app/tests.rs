@@ -1,7 +1,5 @@
 //! Tests of rendering and key handling, without a cluster or a terminal.
 
-mod workers;
-
 use std::time::{Duration, UNIX_EPOCH};
 
 use ratatui::Terminal;
@@ -13,7 +11,9 @@ use stint_client::v0::{Attempt, Cron, Disk, GetClusterStatusResponse, LogLine, M
 use super::*;
 use crate::command::Key;
 use crate::data::{ClusterReport, Detail, Topic};
-use crate::{draw, once};
+use crate::draw;
+
+mod workers;
 
 const NOW_S: i64 = 1_800_000_000;
 
@@ -120,7 +120,7 @@ fn report(responder: &str, leader: &str) -> ClusterReport {
 fn shown(app: &mut App, columns: u16, rows: u16) -> Vec<String> {
     let mut terminal = Terminal::new(TestBackend::new(columns, rows)).expect("a terminal");
     let frame = terminal.draw(|frame| draw::draw(app, frame.buffer_mut())).expect("a frame");
-    once::lines(frame.buffer)
+    draw::buffer_lines(frame.buffer)
 }
 
 fn row<'a>(lines: &'a [String], text: &str) -> &'a str {

@@ -104,7 +104,7 @@ pub(crate) fn lines(data: &ClusterData) -> Vec<(String, Tone)> {
 }
 
 /// Returns the distinct warnings from all replicas.
-pub(super) fn warnings(report: &ClusterReport) -> Vec<String> {
+pub(crate) fn warnings(report: &ClusterReport) -> Vec<String> {
     let mut all: Vec<String> = Vec::new();
     let own = report.own.values().flat_map(|own| &own.warnings);
     for warning in report.status.cluster_warnings.iter().chain(own) {

@@ -7,9 +7,10 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
 use super::send;
-use crate::app::{Query, Tab};
+use crate::app::Query;
 use crate::data::{Topic, Update};
 use crate::limits;
+use crate::screen::Tab;
 
 /// Event counters by subject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -7,8 +7,9 @@ use futures_util::future::join_all;
 use stint_client::v0::{GetClusterStatusResponse, Job, ListJobsRequest, Queue};
 use stint_client::{Client, Code, Error, Timestamp};
 
-use crate::app::{Query, Tab};
+use crate::app::Query;
 use crate::data::{ClusterReport, Detail, Update};
+use crate::screen::Tab;
 use crate::{Options, limits};
 
 /// Maximum queues for which a wait reason is fetched: about one screen.

@@ -4,7 +4,7 @@
 use stint_client::v0;
 
 use super::{at, new, or_dash, plain, text, worker_status};
-use crate::command::cluster::ClusterView;
+use crate::print::ClusterView;
 
 /// Formats the table of replicas, followed by any problems.
 pub(in crate::print) fn cluster(view: &ClusterView) -> String {

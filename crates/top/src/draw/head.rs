@@ -4,7 +4,7 @@ use crate::app::App;
 use crate::cells::Tone;
 use crate::text;
 
-use super::cluster::warnings;
+use crate::screen::cluster::warnings;
 
 /// Returns the first line, which names the leader and the connected replica.
 pub(crate) fn cluster(app: &App) -> (String, Tone) {

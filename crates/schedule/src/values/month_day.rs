@@ -3,7 +3,7 @@
 use chrono::{Datelike as _, NaiveDate, Weekday};
 
 use crate::error::{FieldProblem, truncated};
-use crate::field::{self, Dialect, Field, SUNDAY_AS_SEVEN};
+use crate::field::{Dialect, Field, SUNDAY_AS_SEVEN};
 
 /// A day that is defined relative to its month. Some months may not have it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl MonthDay {
             return None;
         }
         let weekday = |text: &str| {
-            field::value(field, text, dialect).map(|weekday| weekday % SUNDAY_AS_SEVEN)
+            super::value(field, text, dialect).map(|weekday| weekday % SUNDAY_AS_SEVEN)
         };
         if let Some((day, nth)) = upper.split_once('#') {
             return Some(weekday(day).and_then(|day| Ok(Self::Nth(day, number(nth, 1, NTH_MAX)?))));
