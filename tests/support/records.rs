@@ -152,7 +152,7 @@ fn job(received: &v0::Job) -> Arc<Job> {
         id: id(&received.id),
         retry_from: id(&received.retry_from_id),
         spec: JobSpec {
-            action: received.action.clone(),
+            action: received.action.as_str().into(),
             parameters,
             capacity_map: Some(capacity.collect()),
             deadline: None,

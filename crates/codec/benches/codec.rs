@@ -23,7 +23,7 @@ fn commands() -> [(&'static str, Command); 3] {
         id: job(7),
         id_sequence: 0,
         spec: JobSpec {
-            action: "noop".to_owned(),
+            action: "noop".into(),
             parameters: Some([("input".to_owned(), "/srv/scans/0001".to_owned())].into()),
             capacity_map: None,
             deadline: None,

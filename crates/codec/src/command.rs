@@ -207,9 +207,9 @@ fn from_wire(command: Wire) -> Decoded<Command> {
         Wire::SubmitAll(all) => Command::SubmitAll(submit_all_of(all)?),
         Wire::Bulk(jobs) => Command::Bulk(Box::new(bulk_of(jobs)?)),
         Wire::PauseQueue(of) => {
-            Command::PauseQueue { action: of.action, by: of.by, reason: of.reason }
+            Command::PauseQueue { action: of.action.into(), by: of.by, reason: of.reason }
         }
-        Wire::ResumeQueue(of) => Command::ResumeQueue { action: of.action },
+        Wire::ResumeQueue(of) => Command::ResumeQueue { action: of.action.into() },
         Wire::Cancel(of) => Command::Cancel { job: job_id(&of.job)? },
         Wire::Delete(of) => Command::Delete { job: job_id(&of.job)? },
         Wire::SetCapacity(set) => Command::SetCapacity {
@@ -253,7 +253,7 @@ fn from_wire(command: Wire) -> Decoded<Command> {
             Command::RunCron { cron, job, id_sequence: run.drawn }
         }
         Wire::PutActionConfig(config) => Command::PutActionConfig(action_config_of(config)?),
-        Wire::DeleteActionConfig(of) => Command::DeleteActionConfig { action: of.action },
+        Wire::DeleteActionConfig(of) => Command::DeleteActionConfig { action: of.action.into() },
         Wire::Declare(new) => Command::Declare(Box::new(declare_of(new)?)),
         Wire::Report(report) => health::report_of(report)?,
         Wire::ReportConditions(all) => Command::ReportConditions(all.entries),

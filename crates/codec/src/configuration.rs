@@ -10,7 +10,7 @@ use super::{Decoded, strings, uuid};
 pub(super) fn action_config(config: &ActionConfig) -> pb::ActionConfig {
     pb::ActionConfig {
         id: config.id.to_bytes().to_vec(),
-        action: config.action.clone(),
+        action: config.action.to_string(),
         parameters: config.parameters.as_ref().map(strings),
     }
 }
@@ -18,7 +18,7 @@ pub(super) fn action_config(config: &ActionConfig) -> pb::ActionConfig {
 pub(super) fn action_config_of(config: pb::ActionConfig) -> Decoded<ActionConfig> {
     Ok(ActionConfig {
         id: uuid("action config id", &config.id).map(ActionConfigId::from_bytes)?,
-        action: config.action,
+        action: config.action.into(),
         parameters: config.parameters.map(|map| map.entries.into()),
     })
 }

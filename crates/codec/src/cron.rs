@@ -2,8 +2,8 @@
 
 use stint_core::{
     Cron, CronId, CronKey, CronPolicy, Day, Firing, Generation, JobId, Missed, NewCron, Overlap,
-    Passed, Pause, Skip, SkipReason, TickCounts, TickHistory, TickOutcome, TickRecord, Timestamp,
-    WorkerId,
+    Passed, Pause, ScheduleName, Skip, SkipReason, TickCounts, TickHistory, TickOutcome,
+    TickRecord, Timestamp, WorkerId,
 };
 use stint_proto::log::v1 as pb;
 
@@ -13,8 +13,8 @@ use super::{DecodeError, Decoded, at, job_bytes, job_id, missing, uuid, worker_i
 pub(super) fn new_cron(new: &NewCron) -> pb::PutCron {
     pb::PutCron {
         cron: new.id.to_bytes().to_vec(),
-        name: new.name.clone().unwrap_or_default(),
-        set: new.set.clone(),
+        name: new.name.clone().unwrap_or_default().into(),
+        set: new.set.clone().map(Into::into),
         paused: new.paused,
         spec: Some(spec(&new.spec)),
         retries: new.retries.unwrap_or(0),
@@ -35,16 +35,16 @@ pub(super) fn delete_cron(cron: &CronKey, undecided: Option<&Firing>) -> pb::Del
 
 pub(super) fn cron_ref(cron: &CronKey) -> pb::CronRef {
     let CronKey { action, name } = cron.clone();
-    pb::CronRef { action, name: name.unwrap_or_default() }
+    pb::CronRef { action: action.into(), name: name.unwrap_or_default().into() }
 }
 
 pub(super) fn key_of(action: String, name: String) -> CronKey {
-    CronKey { action, name: name_of(name) }
+    CronKey { action: action.into(), name: name_of(name) }
 }
 
 /// Decodes an optional cron name. An empty name is invalid, so it stands for `None`.
-fn name_of(name: String) -> Option<String> {
-    Some(name).filter(|name| !name.is_empty())
+fn name_of(name: String) -> Option<ScheduleName> {
+    Some(ScheduleName::from(name)).filter(|name| !name.is_empty())
 }
 
 pub(super) fn delete_cron_of(delete: pb::DeleteCron) -> (CronKey, Option<Box<Firing>>) {
@@ -56,7 +56,7 @@ pub(super) fn new_cron_of(new: pb::PutCron) -> Decoded<NewCron> {
     Ok(NewCron {
         id: cron_id(&new.cron)?,
         name: name_of(new.name),
-        set: new.set,
+        set: new.set.map(Into::into),
         paused: new.paused,
         spec: spec_of(new.spec.ok_or_else(|| missing("job spec"))?)?,
         retries: retries_of(new.retries, new.no_retries),
@@ -74,8 +74,8 @@ pub(super) fn cron(cron: &Cron) -> pb::Cron {
     pb::Cron {
         id: cron.id.to_bytes().to_vec(),
         generation: cron.generation.0,
-        name: cron.name.clone().unwrap_or_default(),
-        set: cron.set.clone(),
+        name: cron.name.clone().unwrap_or_default().into(),
+        set: cron.set.clone().map(Into::into),
         spec: Some(spec(&cron.spec)),
         retries: cron.retries.unwrap_or(0),
         no_retries: cron.retries == Some(0),
@@ -103,7 +103,7 @@ pub(super) fn cron_of(cron: pb::Cron) -> Decoded<Cron> {
         id: cron_id(&cron.id)?,
         generation: Generation(cron.generation),
         name: name_of(cron.name),
-        set: cron.set,
+        set: cron.set.map(Into::into),
         spec: spec_of(cron.spec.ok_or_else(|| missing("job spec"))?)?,
         retries: retries_of(cron.retries, cron.no_retries),
         schedule: cron.schedule,

@@ -13,30 +13,30 @@ use super::{DecodeError, Decoded, missing, offer, rule};
 
 pub(super) fn declare(new: &Declare) -> pb::Declare {
     let changes = new.changes.iter().map(|one| pb::DeclaredChange { change: Some(change(one)) });
-    pb::Declare { set: new.set.clone(), revision: new.revision, changes: changes.collect() }
+    pb::Declare { set: new.set.to_string(), revision: new.revision, changes: changes.collect() }
 }
 
 pub(super) fn declare_of(new: pb::Declare) -> Decoded<Declare> {
     let change = |one: pb::DeclaredChange| change_of(one.change.ok_or_else(|| missing("change"))?);
     let changes = new.changes.into_iter().map(change).collect::<Decoded<_>>()?;
-    Ok(Declare { set: new.set, revision: new.revision, changes })
+    Ok(Declare { set: new.set.into(), revision: new.revision, changes })
 }
 
 fn change(change: &DeclaredChange) -> Wire {
     match change {
         DeclaredChange::PutAction { name, definition, offer } => {
             let (traits, offer) = offer::full(offer);
-            let (name, definition) = (name.clone(), definition.clone());
+            let (name, definition) = (name.into(), definition.clone());
             let rest = pb::DeclaredAction::default();
             Wire::PutAction(pb::DeclaredAction { name, definition, traits, offer, ..rest })
         }
-        DeclaredChange::RemoveAction { name } => Wire::RemoveAction(name.clone()),
+        DeclaredChange::RemoveAction { name } => Wire::RemoveAction(name.into()),
         DeclaredChange::PutCron(new) => Wire::PutCron(new_cron(new)),
         DeclaredChange::DeleteCron { cron, undecided } => {
             Wire::DeleteCron(delete_cron(cron, undecided.as_deref()))
         }
         DeclaredChange::PutActionConfig(config) => Wire::PutActionConfig(action_config(config)),
-        DeclaredChange::DeleteActionConfig { action } => Wire::DeleteActionConfig(action.clone()),
+        DeclaredChange::DeleteActionConfig { action } => Wire::DeleteActionConfig(action.into()),
         DeclaredChange::PutCalendar { name, days } => {
             Wire::PutCalendar(calendar_of_days(name, days))
         }
@@ -49,18 +49,20 @@ fn change(change: &DeclaredChange) -> Wire {
 fn change_of(change: Wire) -> Decoded<DeclaredChange> {
     Ok(match change {
         Wire::PutAction(action) => DeclaredChange::PutAction {
-            name: action.name,
+            name: action.name.into(),
             definition: action.definition,
             offer: Box::new(offer::full_of(action.traits, action.offer)?),
         },
-        Wire::RemoveAction(name) => DeclaredChange::RemoveAction { name },
+        Wire::RemoveAction(name) => DeclaredChange::RemoveAction { name: name.into() },
         Wire::PutCron(new) => DeclaredChange::PutCron(Box::new(new_cron_of(new)?)),
         Wire::DeleteCron(delete) => {
             let (cron, undecided) = delete_cron_of(delete);
             DeclaredChange::DeleteCron { cron, undecided }
         }
         Wire::PutActionConfig(config) => DeclaredChange::PutActionConfig(action_config_of(config)?),
-        Wire::DeleteActionConfig(action) => DeclaredChange::DeleteActionConfig { action },
+        Wire::DeleteActionConfig(action) => {
+            DeclaredChange::DeleteActionConfig { action: action.into() }
+        }
         Wire::PutCalendar(calendar) => {
             DeclaredChange::PutCalendar { days: days_of(&calendar.days)?, name: calendar.name }
         }
@@ -95,12 +97,12 @@ fn days_of(steps: &[i32]) -> Decoded<BTreeSet<Day>> {
 /// Encodes a calendar for a checkpoint.
 pub(super) fn calendar(calendar: &Calendar) -> pb::Calendar {
     let Calendar { name, set, days } = calendar;
-    pb::Calendar { set: set.clone(), ..calendar_of_days(name, days) }
+    pb::Calendar { set: set.into(), ..calendar_of_days(name, days) }
 }
 
 pub(super) fn calendar_of(calendar: pb::Calendar) -> Decoded<Calendar> {
     let days = days_of(&calendar.days)?;
-    Ok(Calendar { name: calendar.name, set: calendar.set, days })
+    Ok(Calendar { name: calendar.name, set: calendar.set.into(), days })
 }
 
 /// Encodes a declared action for a checkpoint.
@@ -108,11 +110,11 @@ pub(super) fn action(action: &DeclaredAction, is_leaving: bool) -> pb::DeclaredA
     let DeclaredAction { name, set, number, definition, offer } = action;
     let (traits, offer) = offer::full(offer);
     pb::DeclaredAction {
-        name: name.clone(),
+        name: name.into(),
         definition: definition.clone(),
         traits,
         offer,
-        set: set.clone(),
+        set: set.into(),
         number: *number,
         is_leaving,
     }
@@ -122,7 +124,10 @@ pub(super) fn action(action: &DeclaredAction, is_leaving: bool) -> pb::DeclaredA
 pub(super) fn action_of(action: pb::DeclaredAction) -> Decoded<(Arc<DeclaredAction>, bool)> {
     let offer = offer::full_of(action.traits, action.offer)?;
     let pb::DeclaredAction { name, definition, set, number, is_leaving, .. } = action;
-    Ok((Arc::new(DeclaredAction { name, set, number, definition, offer }), is_leaving))
+    Ok((
+        Arc::new(DeclaredAction { name: name.into(), set: set.into(), number, definition, offer }),
+        is_leaving,
+    ))
 }
 
 pub(super) fn declared_offer(declared: &DeclaredOffer) -> pb::DeclaredOffer {

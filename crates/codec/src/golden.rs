@@ -101,7 +101,7 @@ fn level_two_features_use_new_fields() {
 
 #[test]
 fn level_three_features_use_new_fields() {
-    let weekly = || CronKey { action: "encode".to_owned(), name: Some("weekly".to_owned()) };
+    let weekly = || CronKey { action: "encode".into(), name: Some("weekly".into()) };
     let mut newer = vec![
         Command::PauseCron { cron: weekly() },
         Command::ResumeCron { cron: weekly() },
@@ -112,7 +112,7 @@ fn level_three_features_use_new_fields() {
         if let Command::PutCron(new) = command {
             let put = |new| Command::PutCron(Box::new(new));
             newer.push(put(NewCron { name: weekly().name, ..(*new).clone() }));
-            newer.push(put(NewCron { set: Some("shop".to_owned()), ..(*new).clone() }));
+            newer.push(put(NewCron { set: Some("shop".into()), ..(*new).clone() }));
             newer.push(put(NewCron { paused: Some(false), ..(*new).clone() }));
             let policy =
                 CronPolicy { only: [samples::calendar().name].into(), ..CronPolicy::default() };

@@ -230,7 +230,7 @@ pub(super) fn policy_of(policy: Option<pb::Policy>) -> Decoded<Policy> {
 pub(super) fn spec(spec: &JobSpec) -> pb::JobSpec {
     let text = |timeout: &Option<Timeout>| timeout.as_ref().map(ToString::to_string);
     pb::JobSpec {
-        action: spec.action.clone(),
+        action: spec.action.to_string(),
         parameters: spec.parameters.as_ref().map(strings),
         capacity_map: spec.capacity_map.as_ref().map(capacity),
         deadline: text(&spec.deadline).unwrap_or_default(),
@@ -242,7 +242,7 @@ pub(super) fn spec_of(spec: pb::JobSpec) -> Decoded<JobSpec> {
     Ok(JobSpec {
         deadline: timeout_of(&spec.deadline)?,
         stop_timeout: timeout_of(&spec.stop_timeout)?,
-        action: spec.action,
+        action: spec.action.into(),
         parameters: spec.parameters.map(|map| map.entries.into()),
         capacity_map: spec.capacity_map.map(capacity_of),
     })

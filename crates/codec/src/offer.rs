@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use stint_core::{
-    ActionOffer, ActionTraits, Backoff, Declaration, Declarations, JobOptions, OnWorkerLoss, Span,
-    Timeout,
+    ActionName, ActionOffer, ActionTraits, Backoff, Declaration, Declarations, JobOptions,
+    OnWorkerLoss, Span, Timeout,
 };
 use stint_proto::log::v1 as pb;
 
@@ -15,19 +15,19 @@ use super::{DecodeError, Decoded, capacity, capacity_of};
 /// Actions by name, as two maps: the traits of every action, and further details for those that have any.
 pub(super) type Wire = (BTreeMap<String, pb::ActionTraits>, BTreeMap<String, pb::ActionOffer>);
 
-pub(super) fn offers(actions: &BTreeMap<String, ActionOffer>) -> Wire {
-    let of_all = actions.iter().map(|(name, offer)| (name.clone(), traits(offer.traits)));
+pub(super) fn offers(actions: &BTreeMap<ActionName, ActionOffer>) -> Wire {
+    let of_all = actions.iter().map(|(name, offer)| (name.to_string(), traits(offer.traits)));
     let has_more = |offer: &ActionOffer| *offer != ActionOffer::from(offer.traits);
     let of_some = actions.iter().filter(|(_, offer)| has_more(offer));
-    (of_all.collect(), of_some.map(|(name, offer)| (name.clone(), to_wire(offer))).collect())
+    (of_all.collect(), of_some.map(|(name, offer)| (name.to_string(), to_wire(offer))).collect())
 }
 
-pub(super) fn offers_of((traits, mut more): Wire) -> Decoded<BTreeMap<String, ActionOffer>> {
+pub(super) fn offers_of((traits, mut more): Wire) -> Decoded<BTreeMap<ActionName, ActionOffer>> {
     let mut offers = BTreeMap::new();
     for (name, traits) in traits {
         let more = more.remove(&name).unwrap_or_default();
         let offer = from_wire(traits, more)?;
-        offers.insert(name, offer);
+        offers.insert(name.into(), offer);
     }
     match more.into_keys().next() {
         Some(name) => {

@@ -203,8 +203,8 @@ fn refusal(refused: &Refusal) -> pb::Refusal {
 
 /// Builds a refusal that carries a cron's action and optional name.
 fn about_cron(kind: u32, cron: &CronKey) -> pb::Refusal {
-    let texts = cron.name.iter().cloned().collect();
-    pb::Refusal { kind, text: cron.action.clone(), texts, ..pb::Refusal::default() }
+    let texts = cron.name.iter().map(String::from).collect();
+    pb::Refusal { kind, text: cron.action.to_string(), texts, ..pb::Refusal::default() }
 }
 
 /// Builds a refusal that carries a calendar name, followed by the cron's name.
@@ -222,7 +222,7 @@ fn calendar_of(mut refused: pb::Refusal) -> Decoded<(String, CronKey)> {
 }
 
 fn cron_of(refused: pb::Refusal) -> CronKey {
-    CronKey { action: refused.text, name: refused.texts.into_iter().next() }
+    CronKey { action: refused.text.into(), name: refused.texts.into_iter().next().map(Into::into) }
 }
 
 fn in_batch(index: usize, reason: &Refusal) -> pb::Refusal {

@@ -11,7 +11,7 @@ use stint_proto::log::v1 as pb;
 use super::{DecodeError, Decoded, at, cron, missing, strings, uuid};
 
 pub(super) fn key(key: &RuleKey) -> pb::RuleKey {
-    let (kind, name, schedule) = match key {
+    let (kind, name, schedule): (_, &str, _) = match key {
         RuleKey::Notifier(name) => (0, name, None),
         RuleKey::Pool(name) => (1, name, None),
         RuleKey::Default(set) => (2, set, None),
@@ -20,10 +20,10 @@ pub(super) fn key(key: &RuleKey) -> pb::RuleKey {
         RuleKey::Alerts(Subject::Schedule(cron)) => (5, &cron.action, cron.name.clone()),
         RuleKey::Alerts(Subject::Check(name)) => (6, name, None),
         RuleKey::Exclusive(set) => (7, set, None),
-        RuleKey::Cluster => (8, &String::new(), None),
+        RuleKey::Cluster => (8, "", None),
         RuleKey::Alerts(Subject::Condition(title)) => (9, title, None),
     };
-    pb::RuleKey { kind, name: name.clone(), schedule: schedule.unwrap_or_default() }
+    pb::RuleKey { kind, name: name.to_owned(), schedule: schedule.unwrap_or_default().into() }
 }
 
 pub(super) fn key_of(key: Option<pb::RuleKey>) -> Decoded<RuleKey> {
@@ -31,12 +31,12 @@ pub(super) fn key_of(key: Option<pb::RuleKey>) -> Decoded<RuleKey> {
     Ok(match kind {
         0 => RuleKey::Notifier(name),
         1 => RuleKey::Pool(name),
-        2 => RuleKey::Default(name),
-        3 => RuleKey::Limits(name),
-        4 => RuleKey::Alerts(Subject::Action(name)),
+        2 => RuleKey::Default(name.into()),
+        3 => RuleKey::Limits(name.into()),
+        4 => RuleKey::Alerts(Subject::Action(name.into())),
         5 => RuleKey::Alerts(Subject::Schedule(cron::key_of(name, schedule))),
         6 => RuleKey::Alerts(Subject::Check(name)),
-        7 => RuleKey::Exclusive(name),
+        7 => RuleKey::Exclusive(name.into()),
         8 => RuleKey::Cluster,
         9 => RuleKey::Alerts(Subject::Condition(name)),
         other => return Err(DecodeError::new("rule kind", other)),
@@ -117,12 +117,12 @@ pub(super) fn rule_of(wire: pb::Rule) -> Decoded<DeclaredRule> {
             })
         }
     };
-    Ok(DeclaredRule { set: wire.set, rule })
+    Ok(DeclaredRule { set: wire.set.into(), rule })
 }
 
 fn notifier(notifier: &Notifier) -> pb::Notifier {
     pb::Notifier {
-        action: notifier.action.clone(),
+        action: notifier.action.to_string(),
         parameters: Some(strings(&notifier.parameters)),
         storm_max: notifier.storm_max.get(),
         storm_within_ms: notifier.storm_within.as_ms(),
@@ -131,7 +131,7 @@ fn notifier(notifier: &Notifier) -> pb::Notifier {
 
 fn notifier_of(notifier: pb::Notifier) -> Decoded<Notifier> {
     Ok(Notifier {
-        action: notifier.action,
+        action: notifier.action.into(),
         parameters: notifier.parameters.unwrap_or_default().entries.into(),
         storm_max: NonZeroU32::new(notifier.storm_max).ok_or_else(|| missing("storm limit"))?,
         storm_within: Span::from_ms(notifier.storm_within_ms),

@@ -13,12 +13,12 @@ pub(crate) mod rules;
 use std::sync::Arc;
 
 use stint_core::{
-    ActionOffer, ActionTraits, Attempt, AttemptEnd, Backoff, Bulk, CapacityMap, Change, Children,
-    Command, Compaction, CronId, CronLink, Declaration, Declarations, DefaultedField, Draining,
-    Ending, Epoch, Exit, ExitCause, Finished, Incarnation, Job, JobExtra, JobId, JobOptions,
-    JobSpec, LeaseId, Level, Line, ListKey, MembersChange, NewJob, NewToken, Offer, OnWorkerLoss,
-    Parent, Parts, Policy, Priority, Registration, Retention, Role, SettingsChange, Span, Status,
-    Stream, Timeout, Timestamp, TokenHash, TokenId, Worker, WorkerId, WorkerStatus,
+    ActionName, ActionOffer, ActionTraits, Attempt, AttemptEnd, Backoff, Bulk, CapacityMap, Change,
+    Children, Command, Compaction, CronId, CronLink, Declaration, Declarations, DefaultedField,
+    Draining, Ending, Epoch, Exit, ExitCause, Finished, Incarnation, Job, JobExtra, JobId,
+    JobOptions, JobSpec, LeaseId, Level, Line, ListKey, MembersChange, NewJob, NewToken, Offer,
+    OnWorkerLoss, Parent, Parts, Policy, Priority, Registration, Retention, Role, SettingsChange,
+    Span, Status, Stream, Timeout, Timestamp, TokenHash, TokenId, Worker, WorkerId, WorkerStatus,
 };
 
 pub(crate) use configuration::cron_policy;
@@ -41,7 +41,7 @@ fn capacity() -> CapacityMap {
 
 fn spec() -> JobSpec {
     JobSpec {
-        action: "encode".to_owned(),
+        action: "encode".into(),
         parameters: Some([("in".to_owned(), "a.wav".to_owned())].into()),
         capacity_map: Some(capacity()),
         deadline: Timeout::parse("1h").expect("a duration"),
@@ -102,8 +102,8 @@ fn full_offer() -> ActionOffer {
     }
 }
 
-fn actions() -> std::collections::BTreeMap<String, ActionOffer> {
-    [("encode".to_owned(), traits().into()), ("mix".to_owned(), full_offer())].into()
+fn actions() -> std::collections::BTreeMap<ActionName, ActionOffer> {
+    [("encode".into(), traits().into()), ("mix".into(), full_offer())].into()
 }
 
 /// Returns the name of a command. When you add a command here, add a sample below.
@@ -243,11 +243,11 @@ fn queue_commands() -> Vec<Command> {
         Command::Bulk(Box::new(Bulk::Delete(vec![JOB]))),
         Command::Bulk(Box::new(Bulk::Retry(vec![retry]))),
         Command::PauseQueue {
-            action: "encode".to_owned(),
+            action: "encode".into(),
             by: "ann".to_owned(),
             reason: "the disk is full".to_owned(),
         },
-        Command::ResumeQueue { action: "encode".to_owned() },
+        Command::ResumeQueue { action: "encode".into() },
     ]
 }
 
@@ -284,7 +284,7 @@ fn job_commands() -> Vec<Command> {
             worker,
             incarnation: Incarnation(u64::MAX),
             capacity: capacity(),
-            actions: [("encode".to_owned(), traits().into())].into(),
+            actions: [("encode".into(), traits().into())].into(),
             ttl: Span::from_ms(10_000),
             profile: None,
         }),

@@ -146,7 +146,7 @@ impl Restored {
         }
         for paused in chunk.paused {
             let pause = QueuePause { at: at(paused.at_ms), by: paused.by, reason: paused.reason };
-            self.parts.paused.push((paused.action, pause));
+            self.parts.paused.push((paused.action.into(), pause));
         }
         for token in chunk.tokens {
             self.parts.tokens.push(std::sync::Arc::new(token_of(token)?));
@@ -181,10 +181,10 @@ impl Restored {
             self.parts.removed_workers.push(RemovedWorker { id: worker_id(id)?, is_revoked });
         }
         for patient in chunk.patient {
-            self.parts.reserved.insert(patient.action, at(patient.until_ms));
+            self.parts.reserved.insert(patient.action.into(), at(patient.until_ms));
         }
         for last in chunk.last_workers {
-            self.parts.last_workers.insert(last.action, worker_id(last.worker)?);
+            self.parts.last_workers.insert(last.action.into(), worker_id(last.worker)?);
         }
         for machine in chunk.machines {
             self.parts.workers.push(std::sync::Arc::new(worker_of(machine)?));
@@ -217,7 +217,7 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         .into_iter()
         .map(|(sequence, id)| pb::EndedJob { sequence, job: job_bytes(id) });
     let mut paused = parts.paused.into_iter().map(|(action, pause)| pb::PausedQueue {
-        action,
+        action: action.into(),
         at_ms: pause.at.as_ms(),
         by: pause.by,
         reason: pause.reason,
@@ -236,10 +236,13 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
     let mut previous =
         previous.map(|one| pb::FormerMachine { id: one.id.get(), is_revoked: one.is_revoked });
     let patient = parts.reserved.into_iter();
-    let mut patient =
-        patient.map(|(action, until)| pb::PatientAction { action, until_ms: until.as_ms() });
+    let mut patient = patient.map(|(action, until)| pb::PatientAction {
+        action: action.into(),
+        until_ms: until.as_ms(),
+    });
     let last = parts.last_workers.into_iter();
-    let mut last = last.map(|(action, worker)| pb::LastWorker { action, worker: worker.get() });
+    let mut last =
+        last.map(|(action, worker)| pb::LastWorker { action: action.into(), worker: worker.get() });
     let mut declared_offers =
         parts.workers.into_iter().filter_map(|worker| declared_offer_by(&worker));
     let mut rules = parts.rules.into_iter().map(|record| rule(&record.set, &record.rule));

@@ -48,7 +48,7 @@ impl Bench {
             worker,
             incarnation: Incarnation(1),
             capacity: [("cpu".to_owned(), 1 << 32)].into_iter().collect(),
-            actions: [("noop".to_owned(), ActionOffer::default())].into(),
+            actions: [("noop".into(), ActionOffer::default())].into(),
             ttl: Span::from_ms(10_000),
             profile: None,
         }));
@@ -176,7 +176,7 @@ fn keys(_: &mut Criterion) {
             let rule = Rule::Limits("noop".into(), ActionLimits { per_key, ..Default::default() });
             let changes = vec![DeclaredChange::PutRule(Box::new(rule))];
             bench.apply(Command::Declare(Box::new(Declare {
-                set: String::new(),
+                set: "".into(),
                 revision: 0,
                 changes,
             })));

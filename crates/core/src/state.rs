@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, Alarm, Calendar, Cron, DeclaredRule, Epoch, Event, Events, Generation, Job,
-    JobId, LeaseId, Level, QueuePause, Refusal, RuleKey, Settings, Status, Timestamp, Token,
-    TokenId, Worker, WorkerId,
+    ActionConfig, ActionName, Alarm, Calendar, Cron, DeclaredRule, Epoch, Event, Events,
+    Generation, Job, JobId, LeaseId, Level, QueuePause, Refusal, RuleKey, Settings, Status,
+    Timestamp, Token, TokenId, Worker, WorkerId,
 };
 
 mod alarms;
@@ -78,7 +78,7 @@ pub struct State {
     /// The claimable jobs that have an expiry time, earliest first.
     pub(crate) expiring: BTreeSet<(Timestamp, JobId)>,
     /// The paused queues, by action.
-    pub(crate) paused: BTreeMap<String, QueuePause>,
+    pub(crate) paused: BTreeMap<ActionName, QueuePause>,
     /// Claimable jobs up to this key are in `queue`, and later ones are in `later`.
     pub(crate) due_cursor: ListKey,
     pub(crate) workers: BTreeMap<WorkerId, Arc<Worker>>,
@@ -90,7 +90,7 @@ pub struct State {
     pub(crate) crons: Crons,
     pub(crate) last_generation: Generation,
     /// Keyed by action.
-    pub(crate) action_configs: BTreeMap<String, Arc<ActionConfig>>,
+    pub(crate) action_configs: BTreeMap<ActionName, Arc<ActionConfig>>,
     pub(crate) declared: Declared,
     /// Keyed by name.
     pub(crate) calendars: BTreeMap<String, Arc<Calendar>>,

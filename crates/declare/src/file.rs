@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::NaiveDate;
-use stint_core::{CronKey, CronPolicy, JobOptions, Level, Parameters, Rule, RuleKey, SET_DEFAULT};
+use stint_core::{
+    ActionName, CronKey, CronPolicy, JobOptions, Level, Parameters, Rule, RuleKey, SET_DEFAULT,
+    ScheduleName, SetName,
+};
 
 use crate::{Action, Sender};
 
@@ -25,15 +28,15 @@ pub use write::write;
 pub struct File {
     /// The name of the set. It lets the cluster prune declarations that a later version of the files no
     /// longer has.
-    pub set: String,
+    pub set: SetName,
     /// Whether the set refuses to take declarations from other sets, and to lose its own to them. `None` leaves
     /// the set as it is in the cluster.
     pub exclusive: Option<bool>,
-    pub actions: BTreeMap<String, Action>,
+    pub actions: BTreeMap<ActionName, Action>,
     /// The schedules, sorted by action and name.
     pub schedules: Vec<Schedule>,
     /// The extra parameters for all jobs of an action, by action name.
-    pub action_configs: BTreeMap<String, Parameters>,
+    pub action_configs: BTreeMap<ActionName, Parameters>,
     pub calendars: BTreeMap<String, Calendar>,
     /// The limits, notifiers, checks and alerts. A rule may refer to an action that is declared elsewhere.
     pub rules: BTreeMap<RuleKey, Rule>,
@@ -44,7 +47,7 @@ pub struct File {
 impl Default for File {
     fn default() -> Self {
         Self {
-            set: SET_DEFAULT.to_owned(),
+            set: SET_DEFAULT.into(),
             exclusive: None,
             actions: BTreeMap::new(),
             schedules: Vec::new(),
@@ -60,9 +63,9 @@ impl Default for File {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Schedule {
     /// The action to run, which may be built in or declared elsewhere.
-    pub action: String,
+    pub action: ActionName,
     /// `None` for the action's unnamed schedule, the only one that the v0 API sees.
-    pub name: Option<String>,
+    pub name: Option<ScheduleName>,
     /// The schedule expression, without a time zone prefix.
     pub schedule: String,
     /// The IANA time zone of the schedule. `None` means UTC.
@@ -88,7 +91,7 @@ pub struct Calendar {
 impl File {
     /// Moves the declarations to a different set.
     #[must_use]
-    pub fn into_set(mut self, set: String) -> Self {
+    pub fn into_set(mut self, set: SetName) -> Self {
         if let Some(Rule::Default(_, notify)) = self.rules.remove(&RuleKey::Default(self.set)) {
             let rule = Rule::Default(set.clone(), notify);
             self.rules.insert(rule.key(), rule);

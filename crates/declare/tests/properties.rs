@@ -7,8 +7,8 @@ use proptest::option::of;
 use proptest::prelude::*;
 use proptest::sample::select;
 use stint_core::{
-    ActionTraits, Backoff, CapacityMap, CronPolicy, Declaration, Declarations, JobOptions, Missed,
-    OnWorkerLoss, Overlap, Parameters, Span, Timeout,
+    ActionName, ActionTraits, Backoff, CapacityMap, CronPolicy, Declaration, Declarations,
+    JobOptions, Missed, OnWorkerLoss, Overlap, Parameters, Span, Timeout,
 };
 use stint_declare::{
     Action, Calendar, CommandLine, Confinement, File, OutputLimits, Schedule, Source, differences,
@@ -153,7 +153,7 @@ fn schedules() -> impl Strategy<Value = BTreeMap<Key, Schedule>> {
             let (missed, overlap, window, jitter) = policy;
             let (retries, capacity, deadline, paused) = rest;
             Schedule {
-                action: String::new(),
+                action: ActionName::default(),
                 name: None,
                 schedule,
                 time_zone,
@@ -188,16 +188,20 @@ fn file() -> impl Strategy<Value = File> {
         }),
         0..20,
     );
-    let actions = btree_map(action_name(), action(), 0..4);
-    let configs = btree_map("local[a-z]", parameters(), 0..2);
+    let actions = btree_map(action_name().prop_map(ActionName::from), action(), 0..4);
+    let configs = btree_map("local[a-z]".prop_map(ActionName::from), parameters(), 0..2);
     (name(), of(any::<bool>()), actions, schedules(), configs, dates).prop_map(
         |(set, exclusive, actions, schedules, action_configs, dates)| File {
-            set,
+            set: set.into(),
             exclusive,
             actions,
             schedules: schedules
                 .into_iter()
-                .map(|((action, name), schedule)| Schedule { action, name, ..schedule })
+                .map(|((action, name), schedule)| Schedule {
+                    action: action.into(),
+                    name: name.map(Into::into),
+                    ..schedule
+                })
                 .collect(),
             action_configs,
             calendars: [("free".to_owned(), Calendar { dates, ..Calendar::default() })].into(),

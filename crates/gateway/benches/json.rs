@@ -31,7 +31,7 @@ impl Bench {
             worker,
             incarnation: Incarnation(1),
             capacity: CapacityMap::default(),
-            actions: [("scan".to_owned(), ActionOffer::default())].into(),
+            actions: [("scan".into(), ActionOffer::default())].into(),
             ttl: Span::from_ms(10_000),
             profile: None,
         }));
@@ -51,7 +51,7 @@ impl Bench {
             id: JobId::from_bytes((u128::from(number) << 64).to_be_bytes()),
             id_sequence: 0,
             spec: JobSpec {
-                action: "scan".to_owned(),
+                action: "scan".into(),
                 parameters: Some([("input".to_owned(), format!("/srv/scans/{number}"))].into()),
                 capacity_map: None,
                 deadline: None,

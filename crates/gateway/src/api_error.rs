@@ -149,8 +149,8 @@ impl ApiError {
             Self::NoSuchToken(id) => vec![("tokenID", id.clone())],
             Self::NoSuchMember(id) => vec![("replicaID", id.clone())],
             Self::NoSuchCron(cron) => {
-                let name = cron.name.iter().map(|name| ("name", name.clone()));
-                std::iter::once(("action", cron.action.clone())).chain(name).collect()
+                let name = cron.name.iter().map(|name| ("name", name.to_string()));
+                std::iter::once(("action", cron.action.to_string())).chain(name).collect()
             }
             Self::NoSuchActionConfig(action) => vec![("action", action.clone())],
             Self::OutcomeUnknown(_) => vec![("outcome", "unknown".to_owned())],

@@ -6,8 +6,8 @@ use prost_types::Timestamp as ProtoTimestamp;
 use stint_core::limits::{CRON_NAME_BYTES_MAX, NAME_BYTES_MAX, TIMEOUT_BYTES_MAX};
 use stint_core::{
     CapacityMap, CronKey, CronPolicy, JobId, JobOptions, Missed, Order, Overlap, Parameters,
-    ParseTimeoutError, Priority, Role, Selector, Span, Timeout, Timestamp, TokenId, WorkerId,
-    WorkerStatus,
+    ParseTimeoutError, Priority, Role, ScheduleName, Selector, Span, Timeout, Timestamp, TokenId,
+    WorkerId, WorkerStatus,
 };
 use stint_proto::v0;
 
@@ -120,12 +120,12 @@ pub(crate) fn token_id(text: &str) -> Result<TokenId, ApiError> {
 
 /// Builds a cron's key. An empty name selects the unnamed cron.
 pub(crate) fn cron_key(action: &str, name: &str) -> Result<CronKey, ApiError> {
-    Ok(CronKey { action: action.to_owned(), name: cron_name(name)? })
+    Ok(CronKey { action: action.into(), name: cron_name(name)? })
 }
 
 /// Validates an optional cron name.
-pub(crate) fn cron_name(text: &str) -> Result<Option<String>, ApiError> {
-    label("name", text)
+pub(crate) fn cron_name(text: &str) -> Result<Option<ScheduleName>, ApiError> {
+    Ok(label("name", text)?.map(Into::into))
 }
 
 /// Validates the optional name of a cron or declaration set.

@@ -127,7 +127,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         status: job.status.name().to_owned(),
         scheduled_at: Some(timestamp(job.scheduled_at)),
         last_updated: Some(timestamp(job.last_updated)),
-        action: job.spec.action.clone(),
+        action: job.spec.action.to_string(),
         retries_left: job.retries_left,
         retries_total: job.retries_total,
         capacity_map: job.spec.capacity_map.as_ref().map(amounts),
@@ -193,13 +193,11 @@ fn wait_detail(cause: &WaitReason) -> v0::WaitDetail {
     match cause {
         WaitReason::NotDue(at) => v0::WaitDetail { until: Some(timestamp(*at)), ..detail },
         WaitReason::NoWorkerOffers(action) | WaitReason::Paused(action) => {
-            v0::WaitDetail { action: action.clone(), ..detail }
+            v0::WaitDetail { action: action.into(), ..detail }
         }
-        WaitReason::Refused { action, worker, .. } => v0::WaitDetail {
-            action: action.clone(),
-            worker_ids: vec![worker.to_string()],
-            ..detail
-        },
+        WaitReason::Refused { action, worker, .. } => {
+            v0::WaitDetail { action: action.into(), worker_ids: vec![worker.to_string()], ..detail }
+        }
         WaitReason::NoWorkerHas(need) => {
             v0::WaitDetail { capacity_map: Some(amounts(need)), ..detail }
         }
@@ -235,7 +233,7 @@ fn wait_detail(cause: &WaitReason) -> v0::WaitDetail {
 fn with_limit(key: &RuleKey, detail: v0::WaitDetail) -> v0::WaitDetail {
     match key {
         RuleKey::Pool(name) => v0::WaitDetail { limit: name.clone(), ..detail },
-        RuleKey::Limits(action) => v0::WaitDetail { action: action.clone(), ..detail },
+        RuleKey::Limits(action) => v0::WaitDetail { action: action.into(), ..detail },
         RuleKey::Notifier(_)
         | RuleKey::Default(_)
         | RuleKey::Alerts(_)
@@ -294,7 +292,7 @@ pub(crate) fn message(message: &api::Message) -> v0::WatchResponse {
         worker: worker_message,
         cron: cron_message,
         tick: tick_message,
-        cron_name: message.cron_name.clone().unwrap_or_default(),
+        cron_name: message.cron_name.clone().unwrap_or_default().into(),
     }
 }
 

@@ -6,6 +6,8 @@ use proptest::prelude::*;
 
 use super::*;
 
+use stint_core::ActionName;
+
 mod containers_and_requests;
 mod crontabs;
 mod units;
@@ -49,7 +51,7 @@ impl Applied {
     }
 
     fn names(&self) -> Vec<&str> {
-        self.file.actions.keys().map(String::as_str).collect()
+        self.file.actions.keys().map(ActionName::as_str).collect()
     }
 
     /// Returns the first action by name.

@@ -28,7 +28,7 @@ pub(crate) fn export(exporter: &Exporter, event: &Event) {
 fn job_span(job: &Job) -> Span {
     let mut attributes = vec![
         KeyValue::new("stint.job.id", job.id.to_string()),
-        KeyValue::new("stint.job.action", job.spec.action.clone()),
+        KeyValue::new("stint.job.action", job.spec.action.to_string()),
         KeyValue::new("stint.job.status", job.status.name()),
         KeyValue::new("stint.job.attempts", i64::from(job.attempt_count)),
         KeyValue::new("stint.job.priority", i64::from(job.policy.priority.level())),

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_core::{
-    ActionOffer, BUILT_IN_ACTIONS, CapacityMap, Labels, check_labels, limits as core_limits,
-    offers_within_limits,
+    ActionName, ActionOffer, BUILT_IN_ACTIONS, CapacityMap, Labels, check_labels,
+    limits as core_limits, offers_within_limits,
 };
 use stint_declare::Action;
 
@@ -139,8 +139,8 @@ impl Config {
     }
 
     /// Returns the offers of the built-in and local actions.
-    pub(crate) fn offers(&self) -> BTreeMap<String, ActionOffer> {
-        let own = self.actions.iter().map(|(name, action)| (name.clone(), action.offer()));
+    pub(crate) fn offers(&self) -> BTreeMap<ActionName, ActionOffer> {
+        let own = self.actions.iter().map(|(name, action)| (name.into(), action.offer()));
         builtin::offers().into_iter().chain(own).collect()
     }
 }

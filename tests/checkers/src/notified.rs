@@ -4,13 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stint_core::{Event, Job, Notification, Occasion, Rule, Subject};
+use stint_core::{ActionName, Event, Job, Notification, Occasion, Rule, Subject};
 
 use crate::{Entry, History, Reporter, entries};
 
 /// The number of failures awaiting a notification, by notifier and action.
 #[derive(Debug, Default)]
-pub struct PendingNotifications(BTreeMap<(String, String), u64>);
+pub struct PendingNotifications(BTreeMap<(String, ActionName), u64>);
 
 pub(crate) fn check(history: &History) -> Vec<String> {
     let mut pending = PendingNotifications::default();
@@ -75,7 +75,7 @@ fn notifiers<'a>(entry: &'a Entry, job: &'a Job) -> impl Iterator<Item = &'a Str
     named.flatten()
 }
 
-fn failure_key(notification: &Notification) -> Option<((String, String), &Notification)> {
-    let key = (notification.notifier.clone(), notification.subject.action()?.to_owned());
+fn failure_key(notification: &Notification) -> Option<((String, ActionName), &Notification)> {
+    let key = (notification.notifier.clone(), notification.subject.action()?.into());
     (notification.occasion == Occasion::Failure).then_some((key, notification))
 }

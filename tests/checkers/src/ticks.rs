@@ -130,7 +130,7 @@ impl TickSequences {
 /// Returns the cron's action, followed by its name if it has one.
 fn display_name(cron: &CronKey) -> String {
     let name = cron.name.iter().map(|name| format!(" {name}"));
-    std::iter::once(cron.action.clone()).chain(name).collect()
+    std::iter::once(cron.action.to_string()).chain(name).collect()
 }
 
 /// Returns the interval of a schedule. Supports only the schedules that the tests use.

@@ -2,8 +2,8 @@
 
 use prost::Message as _;
 use stint_core::{
-    ActionOffer, CapacityMap, Command, CronId, CronPolicy, Firing, Incarnation, JobId, JobSpec,
-    NewCron, NewJob, Parameters, Passed, Policy, Registration, Span, State, WorkerId,
+    ActionName, ActionOffer, CapacityMap, Command, CronId, CronPolicy, Firing, Incarnation, JobId,
+    JobSpec, NewCron, NewJob, Parameters, Passed, Policy, Registration, Span, State, WorkerId,
 };
 
 use super::super::at;
@@ -20,7 +20,7 @@ fn age(text: &str) -> Option<Timeout> {
 
 fn spec_with(parameters: Option<Parameters>, capacity_map: Option<CapacityMap>) -> JobSpec {
     JobSpec {
-        action: "scan".to_owned(),
+        action: "scan".into(),
         parameters,
         capacity_map,
         deadline: age("1.5h"),
@@ -47,7 +47,7 @@ fn some_cron(spec: JobSpec, time_zone: Option<&str>) -> NewCron {
 
 fn some_config(parameters: Option<Parameters>) -> ActionConfig {
     let id = ActionConfigId::from_bytes([8; 16]);
-    ActionConfig { id, action: "scan".to_owned(), parameters }
+    ActionConfig { id, action: "scan".into(), parameters }
 }
 
 fn sample_parameters() -> Parameters {
@@ -69,7 +69,7 @@ fn commands() -> Vec<Command> {
         commands.push(Command::PutActionConfig(some_config(parameters)));
     }
     commands.push(Command::DeleteCron { cron: "scan".into(), undecided: None });
-    commands.push(Command::DeleteActionConfig { action: String::new() });
+    commands.push(Command::DeleteActionConfig { action: ActionName::default() });
     for enabled in [Change::Keep, Change::To(false), Change::To(true)] {
         for to_keep in [Change::Keep, Change::To(None), Change::To(Some(0))] {
             for max_age in [Change::Keep, Change::To(None), Change::To(age("24h"))] {
@@ -107,7 +107,7 @@ fn state() -> State {
         worker,
         incarnation: Incarnation(1),
         capacity: CapacityMap::default(),
-        actions: [("scan".to_owned(), ActionOffer::default())].into(),
+        actions: [("scan".into(), ActionOffer::default())].into(),
         ttl: Span::from_ms(10_000),
         profile: None,
     });
@@ -122,7 +122,7 @@ fn state() -> State {
         retry_from: None,
         retry_chain: None,
     });
-    let spec = JobSpec { action: "sleep".to_owned(), ..spec_with(None, None) };
+    let spec = JobSpec { action: "sleep".into(), ..spec_with(None, None) };
     let other = Command::PutCron(Box::new(some_cron(spec, None)));
     let puts = commands().into_iter().filter(|command| {
         matches!(

@@ -108,7 +108,7 @@ fn large(actions: usize, crons_of_each: usize) -> Command {
     for n in 0..actions {
         let name = format!("customer-{n:05}-synchronise");
         changes.push(DeclaredChange::PutAction {
-            name: name.clone(),
+            name: name.as_str().into(),
             definition: format!(
                 "command = [\"/usr/local/bin/sync\", \"--customer\", \"{n}\", \"{{param:region}}\"]\n\
                  description = \"Brings what customer {n} has changed into the warehouse.\"\n\
@@ -124,7 +124,7 @@ fn large(actions: usize, crons_of_each: usize) -> Command {
             let spec = JobSpec { parameters: Some(region.into()), ..JobSpec::of(&name) };
             changes.push(DeclaredChange::PutCron(Box::new(NewCron {
                 id: CronId::from_bytes([7; 16]),
-                name: Some(format!("region-{cron}")),
+                name: Some(format!("region-{cron}").into()),
                 set: None,
                 paused: None,
                 spec,
@@ -138,7 +138,7 @@ fn large(actions: usize, crons_of_each: usize) -> Command {
             })));
         }
     }
-    Command::Declare(Box::new(Declare { set: "customers".to_owned(), revision: 7, changes }))
+    Command::Declare(Box::new(Declare { set: "customers".into(), revision: 7, changes }))
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn ten_thousand_actions_with_crons_fit_one_entry() {
 
 #[test]
 fn other_commands_have_a_lower_size_limit() {
-    let action = "x".repeat(2 << 20);
+    let action = "x".repeat(2 << 20).into();
     let large = encode_command(&Command::ResumeQueue { action });
     let refused = check_unstamped(&large).unwrap_err().to_string();
     assert!(refused.contains("more than"), "{refused}");

@@ -30,10 +30,10 @@ pub(super) fn settings() -> Vec<Command> {
         Command::RunCron { cron: "encode".into(), job: JOB, id_sequence: 300 },
         Command::PutActionConfig(ActionConfig {
             id: ActionConfigId::from_bytes([3; 16]),
-            action: "encode".to_owned(),
+            action: "encode".into(),
             parameters: Some([("depth".to_owned(), "16".to_owned())].into()),
         }),
-        Command::DeleteActionConfig { action: "encode".to_owned() },
+        Command::DeleteActionConfig { action: "encode".into() },
     ]
 }
 

@@ -14,17 +14,17 @@ use super::{actions, capacity, full_offer, worker_id};
 pub(crate) fn declarations() -> Command {
     let mut changes = vec![
         DeclaredChange::PutAction {
-            name: "mix".to_owned(),
+            name: "mix".into(),
             definition: "command = [\"mix\"]\n".to_owned(),
             offer: Box::new(full_offer()),
         },
-        DeclaredChange::RemoveAction { name: "scan".to_owned() },
+        DeclaredChange::RemoveAction { name: "scan".into() },
     ];
     changes.extend(settings().into_iter().filter_map(declared));
     let Calendar { name, days, .. } = calendar();
     changes.push(DeclaredChange::PutCalendar { name, days });
     changes.push(DeclaredChange::RemoveCalendar { name: "workdays".to_owned() });
-    Command::Declare(Box::new(Declare { set: "studio".to_owned(), revision: 7, changes }))
+    Command::Declare(Box::new(Declare { set: "studio".into(), revision: 7, changes }))
 }
 
 /// Converts a command to the equivalent declared change, if there is one.
@@ -34,7 +34,7 @@ fn declared(command: Command) -> Option<DeclaredChange> {
     } else if let Command::DeleteCron { cron, undecided } = command {
         Some(DeclaredChange::DeleteCron { cron, undecided })
     } else if let Command::PutActionConfig(config) = command {
-        let config = ActionConfig { action: "mix".to_owned(), ..config };
+        let config = ActionConfig { action: "mix".into(), ..config };
         Some(DeclaredChange::PutActionConfig(config))
     } else if let Command::DeleteActionConfig { action } = command {
         Some(DeclaredChange::DeleteActionConfig { action })
@@ -46,11 +46,11 @@ fn declared(command: Command) -> Option<DeclaredChange> {
 /// Returns a calendar that includes a day before the Unix epoch.
 pub(crate) fn calendar() -> Calendar {
     let days = [-25_567, 20_812, 20_813, 47_481].map(Day);
-    Calendar { name: "feasts".to_owned(), set: "studio".to_owned(), days: days.into() }
+    Calendar { name: "feasts".to_owned(), set: "studio".into(), days: days.into() }
 }
 
 pub(crate) fn declared_offer() -> DeclaredOffer {
-    let refused = [("mix".to_owned(), "it runs as root".to_owned())];
+    let refused = [("mix".into(), "it runs as root".to_owned())];
     DeclaredOffer { number: 8, refused: Arc::new(refused.into()) }
 }
 
@@ -69,8 +69,8 @@ pub(crate) fn offer_with_declared() -> Command {
 
 pub(crate) fn declared_action(name: &str) -> Arc<DeclaredAction> {
     Arc::new(DeclaredAction {
-        name: name.to_owned(),
-        set: "studio".to_owned(),
+        name: name.into(),
+        set: "studio".into(),
         number: 8,
         definition: "command = [\"mix\"]\n".to_owned(),
         offer: full_offer(),

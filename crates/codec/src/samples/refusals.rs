@@ -72,7 +72,7 @@ pub(crate) fn refusals() -> Vec<Refusal> {
         Refusal::IdTaken(job),
         Refusal::SubmitTooLate(job),
         Refusal::QueueFull { limit: 500 },
-        Refusal::TooManyShapes { action: "encode".to_owned(), limit: 10 },
+        Refusal::TooManyShapes { action: "encode".into(), limit: 10 },
         Refusal::OverLimit { what: "a name".into(), got: 2, limit: 1 },
         Refusal::LeaseTooShort { got: 1, limit: 500 },
         Refusal::StaleLease { job, lease: LeaseId(7) },
@@ -100,7 +100,7 @@ pub(crate) fn refusals() -> Vec<Refusal> {
         Refusal::NoMoreChildren(job),
         Refusal::TooManyChildren { root: job, limit: 6 },
         Refusal::BadParameter {
-            action: "encode".to_owned(),
+            action: "encode".into(),
             parameter: "in".to_owned(),
             problem: "is missing".to_owned(),
         },
@@ -113,10 +113,7 @@ pub(crate) fn refusals() -> Vec<Refusal> {
         },
         Refusal::NotFinished(job),
         Refusal::TooManyPausedQueues { limit: 6 },
-        Refusal::TicksChanged(CronKey {
-            action: "encode".to_owned(),
-            name: Some("weekly".to_owned()),
-        }),
+        Refusal::TicksChanged(CronKey { action: "encode".into(), name: Some("weekly".into()) }),
         Refusal::DeclarationsChanged { revision: 8 },
         Refusal::Change {
             of: "the action \"encode\"".to_owned(),
@@ -127,7 +124,7 @@ pub(crate) fn refusals() -> Vec<Refusal> {
         Refusal::NoSuchCalendar { calendar: "feasts".to_owned(), cron: "encode".into() },
         Refusal::CalendarInUse {
             calendar: "feasts".to_owned(),
-            cron: CronKey { action: "encode".to_owned(), name: Some("weekly".to_owned()) },
+            cron: CronKey { action: "encode".into(), name: Some("weekly".into()) },
         },
         Refusal::Undeclared(RuleKey::Pool("database".to_owned())),
     ];

@@ -43,10 +43,8 @@ fn of_event(event: &Event) -> usize {
             of_job(job) + of_strings(lines.iter().map(|line| &line.text))
         }
         Event::Compacted(ids) => size_of_val(ids.as_slice()),
-        Event::QueuePaused(name)
-        | Event::QueueResumed(name)
-        | Event::CalendarChanged(name)
-        | Event::CalendarDeleted(name) => name.len(),
+        Event::QueuePaused(action) | Event::QueueResumed(action) => action.len(),
+        Event::CalendarChanged(name) | Event::CalendarDeleted(name) => name.len(),
         Event::WorkerChanged(worker) | Event::WorkerRemoved(worker) => of_worker(worker),
         Event::CronChanged(cron) | Event::CronDeleted(cron) => of_cron(cron),
         Event::CronTicked(ticked) => {
@@ -168,7 +166,9 @@ fn of_cron(cron: &Cron) -> usize {
     size_of::<Cron>()
         + of_spec(spec)
         + schedule.len()
-        + of_strings([name, set, time_zone].into_iter().flatten().chain(except).chain(only))
+        + of_strings(name)
+        + of_strings(set)
+        + of_strings(time_zone.iter().chain(except).chain(only))
         + of_timeouts([window, jitter])
         + history.records.len() * size_of::<TickRecord>()
 }

@@ -234,7 +234,7 @@ fn record(job: &Job) -> Record {
     Record {
         id: job.id.to_bytes(),
         scheduled_at: job.scheduled_at.as_ms(),
-        action: job.spec.action.clone(),
+        action: job.spec.action.to_string(),
         worker: job.worker.map(stint_core::WorkerId::get),
         ended_at: job.last_updated.as_ms(),
         output: (!is_deleted && job.line_count > 0).then(|| job.created_at.day()),

@@ -155,7 +155,7 @@ impl<'a> History<'a> {
         Self {
             state,
             filter: stint_storage::Filter {
-                action: filter.action.clone(),
+                action: filter.action.as_ref().map(String::from),
                 worker: filter.worker.map(WorkerId::get),
             },
             order: list.order,

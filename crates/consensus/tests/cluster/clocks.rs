@@ -13,7 +13,7 @@ const HALF_AN_HOUR: Span = Span::from_ms(1_800_000);
 
 fn cron(anchor: Timestamp) -> NewCron {
     let spec = JobSpec {
-        action: "say".to_owned(),
+        action: "say".into(),
         parameters: None,
         capacity_map: None,
         deadline: None,

@@ -8,12 +8,12 @@ use crate::harness::{Cluster, SHORT, timing, until};
 /// Returns a declaration of about 12 MB.
 fn large(revision: u64) -> Command {
     let put = |n: usize| DeclaredChange::PutAction {
-        name: format!("report-{n}"),
+        name: format!("report-{n}").into(),
         definition: format!("shell = '{}'\n", "x".repeat(200_000)),
         offer: Box::new(ActionOffer::default()),
     };
     let changes = (0..60).map(put).collect();
-    Command::Declare(Box::new(Declare { set: "reports".to_owned(), revision, changes }))
+    Command::Declare(Box::new(Declare { set: "reports".into(), revision, changes }))
 }
 
 #[tokio::test(flavor = "multi_thread")]

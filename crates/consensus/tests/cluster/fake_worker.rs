@@ -27,7 +27,7 @@ impl FakeWorker {
             worker: id,
             incarnation: Incarnation(1),
             capacity: [("slots".to_owned(), 1_000)].into_iter().collect(),
-            actions: [("say".to_owned(), ActionOffer::default())].into(),
+            actions: [("say".into(), ActionOffer::default())].into(),
             ttl,
             profile: None,
         };
@@ -92,7 +92,7 @@ pub(crate) fn new_job(replica: &Replica) -> (JobId, Command) {
     let number = LAST.fetch_add(1, Ordering::Relaxed);
     let id = JobId::from_bytes(u128::from(number).to_be_bytes());
     let spec = JobSpec {
-        action: "say".to_owned(),
+        action: "say".into(),
         parameters: Some([("n".to_owned(), number.to_string())].into()),
         capacity_map: None,
         deadline: None,

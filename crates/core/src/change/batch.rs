@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::change::submit;
 use crate::record::bounds::{at_most, count};
 use crate::record::{
-    Accepted, Answer, CronLink, Events, Job, JobId, NewJob, Refusal, Reply, limits,
+    Accepted, ActionName, Answer, CronLink, Events, Job, JobId, NewJob, Refusal, Reply, limits,
 };
 use crate::state::{Shape, State};
 
@@ -43,9 +43,9 @@ struct Batch {
     /// The index of each job in `jobs`.
     places: BTreeMap<JobId, usize>,
     /// The batch's jobs by action and unique key.
-    unique: BTreeMap<(String, String), JobId>,
+    unique: BTreeMap<(ActionName, String), JobId>,
     /// The shapes that no live job has yet, by action.
-    shapes: BTreeMap<String, BTreeSet<Shape>>,
+    shapes: BTreeMap<ActionName, BTreeSet<Shape>>,
     /// The number of descendants of each root job, including those in the batch.
     descendants: BTreeMap<JobId, usize>,
     parameter_bytes: u64,

@@ -94,7 +94,7 @@ fn within_limits(state: &State, new: &NewCron) -> Result<(), Refusal> {
     if let Some(name) = new.name.as_ref().filter(|name| !CronKey::is_name(name)) {
         return Err(Refusal::BadCronName(truncated(name)));
     }
-    let set_bytes = new.set.as_ref().map_or(0, String::len);
+    let set_bytes = new.set.as_deref().map_or(0, str::len);
     at_most("length of the set name", count(set_bytes), count(limits::NAME_BYTES_MAX))?;
     action_is_open(state, &new.spec.action)?;
     run_within_limits(&new.spec, new.retries.unwrap_or(0))?;

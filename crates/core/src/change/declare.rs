@@ -6,7 +6,7 @@ use crate::change::{action_config, calendar, cron, rule};
 use crate::record::bounds::{at_most, count, declared_within_limits, truncated};
 use crate::record::{
     Answer, BUILT_IN_ACTIONS, Calendar, Declare, DeclaredAction, DeclaredChange, DeclaredRule,
-    Event, Events, Refusal, Reply, limits,
+    Event, Events, Refusal, Reply, SetName, limits,
 };
 use crate::state::State;
 
@@ -87,13 +87,13 @@ fn apply_change(
     state: &mut State,
     events: &mut Events,
     change: DeclaredChange,
-    set: &str,
+    set: &SetName,
     number: u64,
     candidates: &Candidates,
 ) -> Result<bool, Refusal> {
     match change {
         DeclaredChange::PutAction { name, definition, offer } => {
-            let set = set.to_owned();
+            let set = set.clone();
             return put(state, DeclaredAction { name, set, number, definition, offer: *offer });
         }
         DeclaredChange::RemoveAction { name } => {
@@ -101,7 +101,7 @@ fn apply_change(
             return Ok(state.declared.remove(&name, may_be_in_use));
         }
         DeclaredChange::PutCron(mut new) => {
-            new.set = Some(set.to_owned());
+            new.set = Some(set.clone());
             cron::put(state, events, *new)
         }
         DeclaredChange::DeleteCron { cron, undecided } => {
@@ -112,14 +112,14 @@ fn apply_change(
             action_config::delete(state, events, &action)
         }
         DeclaredChange::PutCalendar { name, days } => {
-            let set = set.to_owned();
+            let set = set.clone();
             calendar::put(state, events, Calendar { name, set, days }).map(|()| Reply::Ok)
         }
         DeclaredChange::RemoveCalendar { name } => {
             calendar::remove(state, events, &name).map(|()| Reply::Ok)
         }
         DeclaredChange::PutRule(new) => {
-            rule::put(state, DeclaredRule { set: set.to_owned(), rule: *new }).map(|()| Reply::Ok)
+            rule::put(state, DeclaredRule { set: set.clone(), rule: *new }).map(|()| Reply::Ok)
         }
         DeclaredChange::RemoveRule(key) => return Ok(state.rules.remove(&key).is_some()),
     }?;

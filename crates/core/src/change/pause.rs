@@ -2,7 +2,7 @@
 
 use crate::change::submit::action_is_known;
 use crate::record::bounds::{at_most, count};
-use crate::record::{Answer, Event, Events, QueuePause, Refusal, Reply, limits};
+use crate::record::{ActionName, Answer, Event, Events, QueuePause, Refusal, Reply, limits};
 use crate::state::State;
 
 /// Stops claims for an action. Running jobs continue. If the queue is already paused, only the user and
@@ -10,7 +10,7 @@ use crate::state::State;
 pub(crate) fn pause(
     state: &mut State,
     events: &mut Events,
-    action: String,
+    action: ActionName,
     by: String,
     reason: String,
 ) -> Answer {
@@ -31,7 +31,7 @@ pub(crate) fn pause(
 
 /// Allows claims for an action again. Succeeds even if the queue is not paused or the action is unknown, so a
 /// duplicate is harmless.
-pub(crate) fn resume(state: &mut State, events: &mut Events, action: String) -> Reply {
+pub(crate) fn resume(state: &mut State, events: &mut Events, action: ActionName) -> Reply {
     if state.paused.remove(&action).is_some() {
         events.push(Event::QueueResumed(action));
     }

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::num::NonZeroU32;
 
-use crate::record::{CronKey, Parameters, Span};
+use crate::record::{ActionName, CronKey, Parameters, Span};
 
 /// An action, schedule or check whose health is tracked.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
     /// An action, by name.
-    Action(String),
+    Action(ActionName),
     /// One schedule of an action.
     Schedule(CronKey),
     /// An external job that reports its runs, by name.
@@ -63,7 +63,7 @@ pub struct Alerts {
 pub struct Notifier {
     /// The action that delivers notifications. For mail and webhooks, it is [`SENDER_PREFIX`] plus the
     /// notifier's name.
-    pub action: String,
+    pub action: ActionName,
     /// The parameters that its jobs get in addition to the [`crate::Notification`].
     pub parameters: Parameters,
     /// The number of notifications per action and occasion that are sent individually within `storm_within`.
@@ -103,7 +103,7 @@ impl Subject {
 
     /// Returns the action of a schedule. Any other subject is returned unchanged.
     pub(crate) fn whole(&self) -> Self {
-        self.action().map_or_else(|| self.clone(), |action| Self::Action(action.to_owned()))
+        self.action().map_or_else(|| self.clone(), |action| Self::Action(action.into()))
     }
 }
 

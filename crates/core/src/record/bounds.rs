@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::{
-    ActionOffer, Alerts, Calendar, CapacityMap, DISCONNECT_TIMEOUT_MAX, DeclaredAction,
+    ActionName, ActionOffer, Alerts, Calendar, CapacityMap, DISCONNECT_TIMEOUT_MAX, DeclaredAction,
     DeclaredOffer, JobResult, JobSpec, Parameters, Profile, Refusal, Rule, check_labels, limits,
 };
 
@@ -67,11 +67,11 @@ pub(crate) fn capacity_within_limits(map: &CapacityMap) -> Result<(), Refusal> {
 /// # Errors
 /// Returns [`Refusal::OverLimit`] for the first limit that is exceeded.
 pub fn offers_within_limits(
-    actions: &BTreeMap<String, ActionOffer>,
+    actions: &BTreeMap<ActionName, ActionOffer>,
     capacity: &CapacityMap,
 ) -> Result<(), Refusal> {
     at_most("number of actions", count(actions.len()), count(limits::ACTIONS_PER_WORKER_MAX))?;
-    let longest = actions.keys().map(String::len).max().unwrap_or(0);
+    let longest = actions.keys().map(|name| name.len()).max().unwrap_or(0);
     at_most("length of an action name", count(longest), count(limits::NAME_BYTES_MAX))?;
     let bytes = actions.iter().map(|(name, offer)| name.len() + bytes_of(offer)).sum();
     at_most("bytes of actions", count(bytes), count(limits::OFFERS_BYTES_MAX))?;

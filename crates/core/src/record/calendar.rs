@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::record::SetName;
+
 /// A civil date without a time zone, as the number of days since 1970-01-01.
 ///
 /// This crate knows no time zones. The proposer of a firing supplies its local date ([`crate::Firing::day`]).
@@ -14,7 +16,7 @@ pub struct Day(pub i32);
 pub struct Calendar {
     pub name: String,
     /// The set that declared it.
-    pub set: String,
+    pub set: SetName,
     pub days: BTreeSet<Day>,
 }
 
@@ -54,7 +56,7 @@ mod tests {
 
     fn calendar(days: &[i32]) -> Arc<Calendar> {
         let days = days.iter().copied().map(Day).collect();
-        Arc::new(Calendar { name: "some".to_owned(), set: "all".to_owned(), days })
+        Arc::new(Calendar { name: "some".to_owned(), set: "all".into(), days })
     }
 
     /// Returns the allowed days from 0 to 9.

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, ActionOffer, CapacityMap, Compaction, CronKey, Declare, DeclaredOffer,
-    Disconnect, Epoch, Firing, Incarnation, JobId, JobResult, JobSpec, LeaseId, Level, Line,
-    MembersChange, NewCron, NewToken, Parent, Policy, Previous, Profile, RemoteWorkersChange,
-    Report, RetryChain, Saturation, SettingsChange, Span, Timestamp, TokenHash, TokenId, WorkerId,
+    ActionConfig, ActionName, ActionOffer, CapacityMap, Compaction, CronKey, Declare,
+    DeclaredOffer, Disconnect, Epoch, Firing, Incarnation, JobId, JobResult, JobSpec, LeaseId,
+    Level, Line, MembersChange, NewCron, NewToken, Parent, Policy, Previous, Profile,
+    RemoteWorkersChange, Report, RetryChain, Saturation, SettingsChange, Span, Timestamp,
+    TokenHash, TokenId, WorkerId,
 };
 
 mod level;
@@ -27,14 +28,14 @@ pub enum Command {
     Bulk(Box<Bulk>),
     /// Stops claims for an action. Its jobs can still be submitted.
     PauseQueue {
-        action: String,
+        action: ActionName,
         /// The user's name, or empty if the caller is anonymous.
         by: String,
         /// The operator's explanation.
         reason: String,
     },
     /// Allows claims for an action again.
-    ResumeQueue { action: String },
+    ResumeQueue { action: ActionName },
     /// Deletes a job and its output. A running job is canceled first.
     Delete {
         /// The job, which may already have finished.
@@ -125,7 +126,7 @@ pub enum Command {
     /// Creates or replaces the extra parameters for all jobs of an action.
     PutActionConfig(ActionConfig),
     /// Deletes the config of an action.
-    DeleteActionConfig { action: String },
+    DeleteActionConfig { action: ActionName },
     /// Updates the declared actions, crons, action configs, calendars and rules, all or none.
     Declare(Box<Declare>),
     /// Reports the start or outcome of a check's external job.
@@ -270,7 +271,7 @@ pub struct Registration {
     /// The worker's capacity, unless an operator has overridden it.
     pub capacity: CapacityMap,
     /// The actions that it offers.
-    pub actions: BTreeMap<String, ActionOffer>,
+    pub actions: BTreeMap<ActionName, ActionOffer>,
     /// The duration of its lease after each renewal.
     pub ttl: Span,
     /// Evidence that its earlier runs have ended. Always the default below feature level 6.
@@ -290,7 +291,7 @@ pub struct Offer {
     /// The worker's capacity, unless an operator has overridden it.
     pub capacity: CapacityMap,
     /// The actions that it offers.
-    pub actions: BTreeMap<String, ActionOffer>,
+    pub actions: BTreeMap<ActionName, ActionOffer>,
     /// The declared actions that it accepts, or `None` if it accepts none.
     pub declared: Option<DeclaredOffer>,
     /// `None` below feature level 5.

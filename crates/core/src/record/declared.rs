@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, ActionOffer, CronKey, Day, Firing, Level, NewCron, Rule, RuleKey,
+    ActionConfig, ActionName, ActionOffer, CronKey, Day, Firing, Level, NewCron, Rule, RuleKey,
+    SetName,
 };
 
 /// An action stored in the cluster. Any worker that accepts it can run its jobs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeclaredAction {
-    pub name: String,
+    pub name: ActionName,
     /// The set that declared it.
-    pub set: String,
+    pub set: SetName,
     /// The [`crate::State::revision`] of its last change. A worker gets its jobs only after it has seen this
     /// revision, so it never runs an outdated definition.
     pub number: u64,
@@ -26,7 +27,7 @@ pub struct DeclaredAction {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Declare {
     /// The name of the set.
-    pub set: String,
+    pub set: SetName,
     /// The [`crate::State::revision`] against which the changes were computed.
     pub revision: u64,
     /// The changes in order. Actions and calendars are added before the crons that need them, and calendars
@@ -39,14 +40,14 @@ pub struct Declare {
 pub enum DeclaredChange {
     /// Creates or replaces an action.
     PutAction {
-        name: String,
+        name: ActionName,
         /// See [`DeclaredAction::definition`].
         definition: String,
         /// See [`DeclaredAction::offer`].
         offer: Box<ActionOffer>,
     },
     /// Removes an action. It accepts no new jobs, but existing jobs still run.
-    RemoveAction { name: String },
+    RemoveAction { name: ActionName },
     /// Like [`crate::Command::PutCron`], and the cron belongs to this set.
     PutCron(Box<NewCron>),
     /// Like [`crate::Command::DeleteCron`].
@@ -58,7 +59,7 @@ pub enum DeclaredChange {
     /// Like [`crate::Command::PutActionConfig`].
     PutActionConfig(ActionConfig),
     /// Like [`crate::Command::DeleteActionConfig`].
-    DeleteActionConfig { action: String },
+    DeleteActionConfig { action: ActionName },
     /// Creates or replaces a calendar.
     PutCalendar { name: String, days: BTreeSet<Day> },
     /// Removes a calendar that no cron refers to.
@@ -132,6 +133,6 @@ pub struct DeclaredOffer {
 impl DeclaredOffer {
     /// Checks whether the worker can run jobs of this action.
     pub fn accepts(&self, action: &DeclaredAction) -> bool {
-        self.number >= action.number && !self.refused.contains_key(&action.name)
+        self.number >= action.number && !self.refused.contains_key(action.name.as_str())
     }
 }

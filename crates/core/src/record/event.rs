@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, Attempt, AttemptEnd, Cron, Job, JobId, Line, Settings, Status, TickOutcome,
-    Ticked, Timestamp, Token, Worker, WorkerStatus,
+    ActionConfig, ActionName, Attempt, AttemptEnd, Cron, Job, JobId, Line, Settings, Status,
+    TickOutcome, Ticked, Timestamp, Token, Worker, WorkerStatus,
 };
 
 /// A change to the state. An event carries the record as it is after the change.
@@ -41,9 +41,9 @@ pub enum Event {
         by: JobId,
     },
     /// The action's queue was paused.
-    QueuePaused(String),
+    QueuePaused(ActionName),
     /// The action's queue was resumed.
-    QueueResumed(String),
+    QueueResumed(ActionName),
     /// The job has more output.
     LinesAppended {
         /// The job, with its new line count.

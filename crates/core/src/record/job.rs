@@ -5,16 +5,16 @@ use std::sync::Arc;
 
 use crate::record::bounds::count;
 use crate::record::{
-    ActionTraits, Alarm, CapacityMap, Children, CronId, DefaultedField, DefaultedFields, Ending,
-    Epoch, JobId, JobResult, LeaseId, Names, NewJob, OnWorkerLoss, Parameters, Policy, Span,
-    Status, Timeout, Timestamp, TokenHash, WorkerId,
+    ActionName, ActionTraits, Alarm, CapacityMap, Children, CronId, DefaultedField,
+    DefaultedFields, Ending, Epoch, JobId, JobResult, LeaseId, Names, NewJob, OnWorkerLoss,
+    Parameters, Policy, Span, Status, Timeout, Timestamp, TokenHash, WorkerId,
 };
 
 /// The submitter's description of the work to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobSpec {
     /// The name of the action.
-    pub action: String,
+    pub action: ActionName,
     /// The parameters for the command. `None` if none were set.
     pub parameters: Option<Parameters>,
     /// The worker capacity that the job needs. `None` if it was not set.
@@ -27,7 +27,7 @@ pub struct JobSpec {
 
 impl JobSpec {
     /// Creates a spec that sets only the action.
-    pub fn of(action: impl Into<String>) -> Self {
+    pub fn of(action: impl Into<ActionName>) -> Self {
         let (parameters, capacity_map, deadline, stop_timeout) = (None, None, None, None);
         Self { action: action.into(), parameters, capacity_map, deadline, stop_timeout }
     }
@@ -326,7 +326,7 @@ impl Job {
 
     /// Checks whether the job has finished, after which only deletion can change it. That includes a job that
     /// was abandoned after losing its worker.
-    pub fn is_over(&self) -> bool {
+    pub fn is_finished(&self) -> bool {
         match self.status {
             Status::Done | Status::Error | Status::Cancel | Status::Deleted => true,
             Status::WorkerDead | Status::WorkerShutdown => self
@@ -366,7 +366,7 @@ impl Job {
     pub fn has_failed_permanently(&self) -> bool {
         let is_failure =
             matches!(self.status, Status::Error | Status::WorkerDead | Status::WorkerShutdown);
-        is_failure && self.is_over() && self.retried_by.is_none()
+        is_failure && self.is_finished() && self.retried_by.is_none()
     }
 
     /// Changes the status. Panics if the transition table does not allow it.

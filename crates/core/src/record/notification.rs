@@ -116,10 +116,11 @@ impl Notification {
     pub fn from_parameters(parameters: &Parameters) -> Option<Self> {
         let text = |name: &str| parameters.get(name).map(str::to_owned);
         let subject = match parameters.get("kind")? {
-            "action" => Subject::Action(text("action")?),
+            "action" => Subject::Action(parameters.get("action")?.into()),
             "schedule" => {
-                let name = text("schedule").filter(|name| !name.is_empty());
-                Subject::Schedule(CronKey { action: text("action")?, name })
+                let name =
+                    parameters.get("schedule").filter(|name| !name.is_empty()).map(Into::into);
+                Subject::Schedule(CronKey { action: parameters.get("action")?.into(), name })
             }
             "check" => Subject::Check(text("check")?),
             "cluster" => Subject::Condition(text("condition")?),

@@ -1,6 +1,6 @@
 //! The options that a submission, a schedule or an action can set for a job.
 
-use crate::record::{CapacityMap, JobSpec, Parameters, Timeout};
+use crate::record::{ActionName, CapacityMap, JobSpec, Parameters, Timeout};
 
 /// The options of a job. One that a submission or schedule leaves unset comes from the action's
 /// [`defaults`](crate::ActionOffer::defaults).
@@ -20,7 +20,7 @@ impl JobOptions {
     /// Builds the stored form of a job. The retries are separate there, because a job counts them down.
     pub fn into_spec(
         self,
-        action: impl Into<String>,
+        action: impl Into<ActionName>,
         parameters: Option<Parameters>,
     ) -> (JobSpec, Option<u32>) {
         let Self { capacity_map, deadline, stop_timeout, retries } = self;

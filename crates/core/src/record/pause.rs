@@ -1,6 +1,6 @@
 //! The length and pause state of an action's queue.
 
-use crate::record::Timestamp;
+use crate::record::{ActionName, Timestamp};
 
 /// The pause of an action's queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub struct Pause {
 /// A summary of one action's unfinished jobs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueStatus {
-    pub action: String,
+    pub action: ActionName,
     /// Set if the queue is paused.
     pub pause: Option<Pause>,
     /// The number of jobs that are due and unclaimed.

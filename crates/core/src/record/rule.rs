@@ -6,7 +6,8 @@
 use std::fmt;
 
 use crate::record::{
-    ActionLimits, Alerts, ClusterAlerts, KeyPart, Limit, Notifier, Notify, Subject,
+    ActionLimits, ActionName, Alerts, ClusterAlerts, KeyPart, Limit, Notifier, Notify, SetName,
+    Subject,
 };
 
 /// A rule together with its target.
@@ -18,14 +19,14 @@ pub enum Rule {
     Pool(String, Limit),
     /// The default notifiers of the named set. Those of [`SET_DEFAULT`] are the fallback for the whole
     /// cluster.
-    Default(String, Notify),
+    Default(SetName, Notify),
     /// The limits of the named action.
-    Limits(String, ActionLimits),
+    Limits(ActionName, ActionLimits),
     /// The alerts of an action, schedule or check. This rule is what defines a check.
     Alerts(Subject, Alerts),
     /// Marks the set of this name as exclusive. The gateway refuses to move declarations to or from such a set,
     /// unless the caller asks to take them over.
-    Exclusive(String),
+    Exclusive(SetName),
     /// Alerts about the cluster itself. A cluster has at most one such rule.
     Cluster(ClusterAlerts),
 }
@@ -38,10 +39,10 @@ pub const SET_DEFAULT: &str = "default";
 pub enum RuleKey {
     Notifier(String),
     Pool(String),
-    Default(String),
-    Limits(String),
+    Default(SetName),
+    Limits(ActionName),
     Alerts(Subject),
-    Exclusive(String),
+    Exclusive(SetName),
     /// Of [`Rule::Cluster`].
     Cluster,
 }
@@ -50,7 +51,7 @@ pub enum RuleKey {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeclaredRule {
     /// The set that declared it.
-    pub set: String,
+    pub set: SetName,
     pub rule: Rule,
 }
 
@@ -69,25 +70,29 @@ impl Rule {
 
     /// Returns all names in the rule, for size checks.
     pub(crate) fn names(&self) -> Vec<&str> {
-        let names: Vec<&String> = match self {
-            Self::Notifier(name, notifier) => vec![name, &notifier.action],
-            Self::Pool(name, _) | Self::Exclusive(name) => vec![name],
-            Self::Cluster(alerts) => alerts.notify.iter().collect(),
-            Self::Default(name, notify)
-            | Self::Alerts(
-                Subject::Action(name) | Subject::Check(name) | Subject::Condition(name),
-                Alerts { notify, .. },
-            ) => notify.values().flatten().chain([name]).collect(),
-            Self::Alerts(Subject::Schedule(cron), Alerts { notify, .. }) => {
-                notify.values().flatten().chain([&cron.action]).chain(&cron.name).collect()
+        let (own, others): (Vec<&str>, Vec<&String>) = match self {
+            Self::Notifier(name, notifier) => (vec![name, &notifier.action], Vec::new()),
+            Self::Pool(name, _) => (vec![name], Vec::new()),
+            Self::Exclusive(set) => (vec![set], Vec::new()),
+            Self::Cluster(alerts) => (Vec::new(), alerts.notify.iter().collect()),
+            Self::Default(set, notify) => (vec![set], notify.values().flatten().collect()),
+            Self::Alerts(subject, Alerts { notify, .. }) => {
+                let own: Vec<&str> = match subject {
+                    Subject::Action(action) => vec![action],
+                    Subject::Check(name) | Subject::Condition(name) => vec![name],
+                    Subject::Schedule(cron) => {
+                        std::iter::once(cron.action.as_str()).chain(cron.name.as_deref()).collect()
+                    }
+                };
+                (own, notify.values().flatten().collect())
             }
             Self::Limits(action, ActionLimits { per_key, uses, .. }) => {
                 let parts = per_key.iter().flat_map(|per_key| &per_key.key);
                 let parts = parts.map(|(KeyPart::Text(text) | KeyPart::Parameter(text))| text);
-                parts.chain(uses).chain([action]).collect()
+                (vec![action], parts.chain(uses).collect())
             }
         };
-        names.into_iter().map(String::as_str).collect()
+        others.into_iter().map(String::as_str).chain(own).collect()
     }
 
     /// Returns the notifiers and shared limits that the rule refers to, which must be declared.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionOffer, CapacityMap, Claims, DeclaredOffer, Epoch, Incarnation, JobId, Labels, LeaseId,
-    RemoteIdentity, Saturated, Span, Timestamp, WorkerId,
+    ActionName, ActionOffer, CapacityMap, Claims, DeclaredOffer, Epoch, Incarnation, JobId, Labels,
+    LeaseId, RemoteIdentity, Saturated, Span, Timestamp, WorkerId,
 };
 
 /// The liveness of a worker.
@@ -45,7 +45,7 @@ pub struct Worker {
     pub is_confirmed: bool,
     /// The actions that it offers. Shared, because they make up most of the record and each event holds a
     /// copy.
-    pub actions: Arc<BTreeMap<String, ActionOffer>>,
+    pub actions: Arc<BTreeMap<ActionName, ActionOffer>>,
     /// The declared actions that it accepts, or `None` if it accepts none.
     pub declared: Option<DeclaredOffer>,
     /// The number of its last offer, or 0 if it has made none since registering.

@@ -3,17 +3,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::record::{ActionOffer, CronId, DeclaredAction, Event, Level, Worker, bounds, limits};
+use crate::record::{
+    ActionName, ActionOffer, CronId, DeclaredAction, Event, Level, Worker, bounds, limits,
+};
 use crate::state::State;
 use crate::state::queue::keys_after;
 
 /// The declared actions. Idle ones cost only memory, because no command iterates over all of them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Declared {
-    by_name: BTreeMap<String, Arc<DeclaredAction>>,
+    by_name: BTreeMap<ActionName, Arc<DeclaredAction>>,
     /// Removed actions that still have unfinished jobs, or that a retained notifier sends with. Clients cannot
     /// submit jobs to them.
-    leaving: BTreeMap<String, Arc<DeclaredAction>>,
+    leaving: BTreeMap<ActionName, Arc<DeclaredAction>>,
     bytes: u64,
 }
 
@@ -78,7 +80,7 @@ impl Declared {
     pub(crate) fn remove(&mut self, name: &str, has_jobs: bool) -> bool {
         let Some(action) = self.by_name.remove(name) else { return false };
         if has_jobs {
-            self.leaving.insert(name.to_owned(), action);
+            self.leaving.insert(name.into(), action);
         } else {
             self.bytes = self.bytes.saturating_sub(bytes_of(&action));
         }
@@ -96,8 +98,8 @@ impl Declared {
         self.forget(name);
         let all = declared.iter().chain(&leaving);
         self.bytes += all.map(|action| bytes_of(action)).sum::<u64>();
-        self.by_name.extend(declared.map(|action| (name.to_owned(), action)));
-        self.leaving.extend(leaving.map(|action| (name.to_owned(), action)));
+        self.by_name.extend(declared.map(|action| (name.into(), action)));
+        self.leaving.extend(leaving.map(|action| (name.into(), action)));
     }
 
     fn forget(&mut self, name: &str) {

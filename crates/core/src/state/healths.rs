@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::record::{Health, JobId, Subject, Timestamp};
+use crate::record::{ActionName, Health, JobId, Subject, Timestamp};
 use crate::state::State;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -52,7 +52,7 @@ impl Healths {
     /// Returns the subject that is failing because of the retry chain that starts with `first`.
     pub(crate) fn failing_subject(&self, first: JobId) -> Option<&Subject> {
         let (line, subject) =
-            self.index.by_chain.range((first, Subject::Action(String::new()))..).next()?;
+            self.index.by_chain.range((first, Subject::Action(ActionName::default()))..).next()?;
         (*line == first).then_some(subject)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::record::{CronId, Job, JobId, Status, WorkerId};
+use crate::record::{ActionName, CronId, Job, JobId, Status, WorkerId};
 use crate::state::queue::keys_after;
 use crate::state::{ListKey, Shape};
 
@@ -17,18 +17,18 @@ fn pin_of(job: &Job) -> Option<Pin> {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Index {
-    by_action: BTreeMap<String, Keys>,
+    by_action: BTreeMap<ActionName, Keys>,
     by_worker: BTreeMap<WorkerId, Keys>,
     /// The jobs of crons, by action and cron id.
-    by_cron: BTreeMap<String, BTreeMap<CronId, BTreeSet<JobId>>>,
+    by_cron: BTreeMap<ActionName, BTreeMap<CronId, BTreeSet<JobId>>>,
     /// The number of jobs by action and [`Shape::unpinned`].
-    shapes: BTreeMap<String, BTreeMap<Shape, usize>>,
+    shapes: BTreeMap<ActionName, BTreeMap<Shape, usize>>,
     /// The jobs that are pinned to one worker.
     pinned: BTreeSet<Pin>,
     /// The jobs by action and unique key.
-    unique: BTreeMap<String, BTreeMap<String, JobId>>,
+    unique: BTreeMap<ActionName, BTreeMap<String, JobId>>,
     /// The number of running jobs by action.
-    running: BTreeMap<String, usize>,
+    running: BTreeMap<ActionName, usize>,
     /// The number of jobs by status. Zero counts are omitted.
     statuses: BTreeMap<Status, usize>,
 }
@@ -133,7 +133,7 @@ impl Index {
     }
 
     /// Returns the actions that have live jobs.
-    pub(crate) fn actions(&self) -> impl Iterator<Item = &String> {
+    pub(crate) fn actions(&self) -> impl Iterator<Item = &ActionName> {
         self.by_action.keys()
     }
 
@@ -144,7 +144,7 @@ impl Index {
 
     pub(crate) fn set_running(&mut self, action: &str, before: bool, after: bool) {
         match (before, after) {
-            (false, true) => *self.running.entry(action.to_owned()).or_default() += 1,
+            (false, true) => *self.running.entry(action.into()).or_default() += 1,
             (true, false) => match self.running.get_mut(action) {
                 Some(jobs) if *jobs > 1 => *jobs -= 1,
                 Some(_) | None => {

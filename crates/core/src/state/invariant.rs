@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use thiserror::Error;
 
 use crate::record::{
-    CapacityMap, Cron, Generation, Job, JobId, LeaseId, Status, TokenId, WorkerId, WorkerStatus,
-    limits,
+    ActionName, CapacityMap, Cron, Generation, Job, JobId, LeaseId, Status, TokenId, WorkerId,
+    WorkerStatus, limits,
 };
 use crate::state::{ListKey, State};
 
@@ -62,11 +62,11 @@ pub enum Violation {
     #[error("the cron indexes do not match the crons, or the crons exceed their size limit")]
     Crons,
     #[error("a cron of action \"{0}\" has its anchor, tick history and next run out of order")]
-    Ticks(String),
+    Ticks(ActionName),
     #[error("the parameters of live jobs have {bytes} bytes, but were counted as {counted}")]
     ParameterBytes { counted: u64, bytes: u64 },
     #[error("action \"{0}\" has two crons with the same name, or two configs")]
-    DuplicateForAction(String),
+    DuplicateForAction(ActionName),
     #[error("too many crons ({crons}) or action configs ({action_configs})")]
     TooMany { crons: usize, action_configs: usize },
     #[error("the declared actions exceed their limits or have inconsistent revisions")]

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::record::{ActionLimits, Bucket, Limit, RuleKey, Timestamp};
+use crate::record::{ActionLimits, ActionName, Bucket, Limit, RuleKey, Timestamp};
 use crate::state::WaitReason;
 
 #[derive(Debug, Clone, Eq, Default)]
@@ -13,7 +13,7 @@ pub(crate) struct Limiters {
     /// The limiters, keyed by a number that is stable when others are removed.
     all: BTreeMap<usize, Limiter>,
     /// The keys into `all` for each action that has a limit.
-    of_action: BTreeMap<String, Vec<usize>>,
+    of_action: BTreeMap<ActionName, Vec<usize>>,
     /// The empty token buckets, ordered by the time of their next token.
     opening: BTreeSet<(Timestamp, usize)>,
 }
@@ -48,7 +48,7 @@ impl Limiters {
     /// Creates the limiters for these shared limits and actions, with no running jobs counted yet.
     pub(crate) fn new<'a>(
         pools: impl Iterator<Item = (&'a str, Limit)>,
-        actions: &BTreeMap<String, ActionLimits>,
+        actions: &BTreeMap<ActionName, ActionLimits>,
         buckets: Vec<Bucket>,
     ) -> Self {
         let mut buckets: BTreeMap<_, _> =
@@ -76,7 +76,7 @@ impl Limiters {
 
     /// Removes the limits of an action that has no jobs.
     pub(crate) fn remove_action(&mut self, action: &str) {
-        let own = RuleKey::Limits(action.to_owned());
+        let own = RuleKey::Limits(action.into());
         for at in self.of_action.remove(action).unwrap_or_default() {
             if self.all.get(&at).is_some_and(|limiter| limiter.bucket.of == own) {
                 self.remove(at);

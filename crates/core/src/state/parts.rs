@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, Alarm, Bucket, Calendar, Cron, DeclaredAction, DeclaredRule, Generation, Health,
-    Invitation, Job, JobId, LeaseId, Level, QueuePause, RemovedWorker, Settings, Storm, Timestamp,
-    Token, Worker, WorkerId, WorkerInvitation,
+    ActionConfig, ActionName, Alarm, Bucket, Calendar, Cron, DeclaredAction, DeclaredRule,
+    Generation, Health, Invitation, Job, JobId, LeaseId, Level, QueuePause, RemovedWorker,
+    Settings, Storm, Timestamp, Token, Worker, WorkerId, WorkerInvitation,
 };
 use crate::state::invariant::{self, Violation};
 use crate::state::{
@@ -29,7 +29,7 @@ pub struct Parts {
     pub jobs: Vec<Arc<Job>>,
     pub workers: Vec<Arc<Worker>>,
     /// The paused queues, by action.
-    pub paused: Vec<(String, QueuePause)>,
+    pub paused: Vec<(ActionName, QueuePause)>,
     /// The most recently finished jobs, oldest first, each with the sequence number of the command that ended
     /// it.
     pub recently_ended: Vec<(u64, JobId)>,
@@ -67,9 +67,9 @@ pub struct Parts {
     /// The revoked and forgotten remote workers, oldest first.
     pub removed_workers: Vec<RemovedWorker>,
     /// The actions whose jobs may be reserved for a preferred worker, and until when.
-    pub reserved: BTreeMap<String, Timestamp>,
+    pub reserved: BTreeMap<ActionName, Timestamp>,
     /// The worker that last claimed a job of each action.
-    pub last_workers: BTreeMap<String, WorkerId>,
+    pub last_workers: BTreeMap<ActionName, WorkerId>,
     pub level: Level,
     /// See [`State::notches`].
     #[cfg(feature = "next-level")]
@@ -200,11 +200,11 @@ impl State {
 /// Indexes records by action. Fails if an action has more than one.
 fn by_action<T>(
     records: Vec<Arc<T>>,
-    action: fn(&T) -> &str,
-) -> Result<BTreeMap<String, Arc<T>>, Violation> {
+    action: fn(&T) -> &ActionName,
+) -> Result<BTreeMap<ActionName, Arc<T>>, Violation> {
     let mut map = BTreeMap::new();
     for record in records {
-        let action = action(&record).to_owned();
+        let action = action(&record).clone();
         if map.insert(action.clone(), record).is_some() {
             return Err(Violation::DuplicateForAction(action));
         }

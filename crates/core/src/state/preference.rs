@@ -7,17 +7,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    Event, Events, Job, JobId, Level, Prefer, SENDER_PREFIX, Span, Timestamp, Worker, WorkerId,
-    limits,
+    ActionName, Event, Events, Job, JobId, Level, Prefer, SENDER_PREFIX, Span, Timestamp, Worker,
+    WorkerId, limits,
 };
 use crate::state::{Shape, State};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Preferences {
     /// The actions whose due jobs may be reserved for a preferred worker, and until when.
-    pub(crate) reserved: BTreeMap<String, Timestamp>,
+    pub(crate) reserved: BTreeMap<ActionName, Timestamp>,
     /// The worker that last claimed a job of each action.
-    pub(crate) last_workers: BTreeMap<String, WorkerId>,
+    pub(crate) last_workers: BTreeMap<ActionName, WorkerId>,
 }
 
 impl State {
@@ -133,7 +133,7 @@ impl State {
             if all.len() >= limits::LAST_WORKERS_MAX {
                 all.clear();
             }
-            all.insert(action.to_owned(), worker);
+            all.insert(action.into(), worker);
         }
     }
 }

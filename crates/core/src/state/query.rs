@@ -6,8 +6,8 @@ use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, ActionOffer, Cron, CronId, CronKey, Job, JobId, Level, Priority, Settings,
-    Status, Timestamp, Token, TokenId, Worker, WorkerId,
+    ActionConfig, ActionName, ActionOffer, Cron, CronId, CronKey, Job, JobId, Level, Priority,
+    Settings, Status, Timestamp, Token, TokenId, Worker, WorkerId,
 };
 use crate::state::State;
 
@@ -63,7 +63,7 @@ impl Order {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Filter {
     /// Only jobs of this action.
-    pub action: Option<String>,
+    pub action: Option<ActionName>,
     /// Only jobs that this worker runs or ran last.
     pub worker: Option<WorkerId>,
     /// Only running jobs if true, and only other jobs if false.
@@ -110,7 +110,7 @@ impl Filter {
                 job.attempts.last().map(|attempt| attempt.started_at)
             })
             && within(self.ended_since, self.ended_until, || {
-                job.is_over().then_some(job.last_updated)
+                job.is_finished().then_some(job.last_updated)
             })
             && (self.parent.is_none() || self.parent == job.parent)
             && self.cron.is_none_or(|cron| job.cron.is_some_and(|link| link.id == cron))
@@ -123,12 +123,12 @@ impl Filter {
 
     /// Checks whether only finished jobs can match.
     pub fn matches_only_finished(&self) -> bool {
-        let is_over = |status: &Status| {
+        let is_finished = |status: &Status| {
             matches!(status, Status::Done | Status::Error | Status::Cancel | Status::Deleted)
         };
         // An abandoned job keeps `worker_dead` or `worker_shutdown`, so those statuses match both live and
         // finished jobs.
-        self.is_failed || !self.statuses.is_empty() && self.statuses.iter().all(is_over)
+        self.is_failed || !self.statuses.is_empty() && self.statuses.iter().all(is_finished)
     }
 
     /// Checks whether only live jobs can match.

@@ -6,7 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use crate::record::{BUILT_IN_ACTIONS, Job, JobId, PerKey, QueuePause, QueueStatus, Timestamp};
+use crate::record::{
+    ActionName, BUILT_IN_ACTIONS, Job, JobId, PerKey, QueuePause, QueueStatus, Timestamp,
+};
 use crate::state::{Shape, State};
 
 mod keyed;
@@ -38,11 +40,11 @@ type WaitingLines = BTreeMap<Shape, WaitingLine>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Queue {
-    shapes: BTreeMap<String, WaitingLines>,
+    shapes: BTreeMap<ActionName, WaitingLines>,
     /// The per-key state of each action that has a per-key limit.
-    keyed: BTreeMap<String, Keyed>,
+    keyed: BTreeMap<ActionName, Keyed>,
     /// The number of queued jobs of each action.
-    counts: BTreeMap<String, usize>,
+    counts: BTreeMap<ActionName, usize>,
 }
 
 impl Queue {
@@ -108,7 +110,7 @@ impl Queue {
         self.keyed.remove(action);
         self.counts.remove(action);
         let running = jobs.clone().filter(|job| job.run().is_some());
-        self.keyed.extend(limit.map(|limit| (action.to_owned(), Keyed::new(limit, running))));
+        self.keyed.extend(limit.map(|limit| (action.into(), Keyed::new(limit, running))));
         jobs.filter(|job| job.is_claimable()).for_each(|job| self.insert(job));
     }
 
@@ -116,7 +118,7 @@ impl Queue {
         self.keyed.get(action).map(|keyed| &keyed.limit)
     }
 
-    pub(crate) fn keyed_actions(&self) -> impl Iterator<Item = &String> {
+    pub(crate) fn keyed_actions(&self) -> impl Iterator<Item = &ActionName> {
         self.keyed.keys()
     }
 
@@ -132,7 +134,7 @@ impl Queue {
 
     /// Returns the actions that have queued jobs.
     pub(crate) fn actions(&self) -> impl Iterator<Item = &str> {
-        self.shapes.keys().map(String::as_str)
+        self.shapes.keys().map(ActionName::as_str)
     }
 
     /// Returns each action and shape with its number of queued jobs.
@@ -188,7 +190,7 @@ impl State {
         let jobs = keys.into_iter().filter(|_| due > 0).flatten();
         let oldest = jobs.map(|key| self.expect_job(key.id)).find(|job| job.is_claimable());
         QueueStatus {
-            action: action.to_owned(),
+            action: action.into(),
             pause: self.paused.get(action).cloned(),
             due,
             // This also counts jobs that briefly wait for a returned worker to confirm.
@@ -201,7 +203,7 @@ impl State {
 
 /// Returns the first `max` keys that sort after `after`.
 pub(crate) fn keys_after<'a, T>(
-    all: &'a BTreeMap<String, T>,
+    all: &'a BTreeMap<ActionName, T>,
     after: &str,
     max: usize,
 ) -> impl Iterator<Item = &'a str> + use<'a, T> {

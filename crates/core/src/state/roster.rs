@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::record::{Timestamp, Worker, WorkerId, WorkerStatus};
+use crate::record::{ActionName, Timestamp, Worker, WorkerId, WorkerStatus};
 use crate::state::State;
 use crate::state::queue::keys_after;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Roster {
     /// The workers that offer each action from their own configuration.
-    offering: BTreeMap<String, BTreeSet<Rank>>,
+    offering: BTreeMap<ActionName, BTreeSet<Rank>>,
     /// The absent remote workers without disconnected runs, by the start of their absence.
     gone: BTreeSet<(Timestamp, WorkerId)>,
 }

@@ -5,9 +5,9 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionLimits, Alerts, Bucket, ClusterAlerts, DeclaredRule, Job, KeyPart, Limit, Notification,
-    Notifier, Notify, Occasion, PerKey, Rule, RuleKey, SENDER_PREFIX, SET_DEFAULT, Span, Subject,
-    limits,
+    ActionLimits, ActionName, Alerts, Bucket, ClusterAlerts, DeclaredRule, Job, KeyPart, Limit,
+    Notification, Notifier, Notify, Occasion, PerKey, Rule, RuleKey, SENDER_PREFIX, SET_DEFAULT,
+    Span, Subject, limits,
 };
 use crate::state::State;
 use crate::state::limiters::Limiters;
@@ -140,7 +140,7 @@ impl State {
     }
 
     fn default_of(&self, set: &str) -> Option<&Notify> {
-        let rule = &self.rule(&RuleKey::Default(set.to_owned()))?.rule;
+        let rule = &self.rule(&RuleKey::Default(set.into()))?.rule;
         if let Rule::Default(_, notify) = rule { Some(notify) } else { None }
     }
 
@@ -185,7 +185,7 @@ impl State {
 
     fn build_limiters(
         &self,
-        limits: &BTreeMap<String, ActionLimits>,
+        limits: &BTreeMap<ActionName, ActionLimits>,
         buckets: Vec<Bucket>,
     ) -> Limiters {
         let pools = self.rules_in_force().filter_map(|rule| {
@@ -205,7 +205,7 @@ impl State {
         declared.chain(self.retained_rules().map(|retained| &retained.rule))
     }
 
-    fn limits_by_action(&self) -> BTreeMap<String, ActionLimits> {
+    fn limits_by_action(&self) -> BTreeMap<ActionName, ActionLimits> {
         let limits = self.rules_in_force().filter_map(|rule| match rule {
             Rule::Limits(action, limits) => Some((action.clone(), limits.clone())),
             Rule::Notifier(_, Notifier { action, .. }) => {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::record::{Notification, Occasion, Storm, Subject, Timestamp};
+use crate::record::{ActionName, Notification, Occasion, Storm, Subject, Timestamp};
 use crate::state::State;
 
 /// The notifier, the action or check, and the occasion. The occasion keeps a storm of successes from delaying
@@ -32,7 +32,8 @@ impl Storms {
 
     /// Returns whether notifications of this notifier are held back, to be sent as one later.
     pub(crate) fn holds_back(&self, notifier: &str) -> bool {
-        let first = (notifier.to_owned(), Subject::Action(String::new()), Occasion::Failure, false);
+        let first =
+            (notifier.to_owned(), Subject::Action(ActionName::default()), Occasion::Failure, false);
         let mut own = self.by_key.range(first..).take_while(|((name, ..), _)| name == notifier);
         own.any(|(_, storm)| storm.last.folded > 0)
     }

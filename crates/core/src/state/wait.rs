@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::record::{
-    Bottleneck, CapacityMap, DeclaredAction, Job, JobId, RuleKey, Selector, Timestamp, Worker,
-    WorkerId, limits,
+    ActionName, Bottleneck, CapacityMap, DeclaredAction, Job, JobId, RuleKey, Selector, Timestamp,
+    Worker, WorkerId, limits,
 };
 use crate::state::limiters::Passed;
 use crate::state::{ListKey, Shape, State};
@@ -16,13 +16,13 @@ pub enum WaitReason {
     /// It is scheduled for later.
     NotDue(Timestamp),
     /// Its action's queue is paused.
-    Paused(String),
+    Paused(ActionName),
     /// No live worker offers its action.
-    NoWorkerOffers(String),
+    NoWorkerOffers(ActionName),
     /// A worker has the labels for the job but refuses its action, and no other can run it.
     Refused {
         /// The action.
-        action: String,
+        action: ActionName,
         /// The first such worker.
         worker: WorkerId,
         /// The worker's reason, cut to [`limits::WARNING_BYTES_MAX`].
@@ -133,7 +133,7 @@ impl fmt::Display for Sum<'_> {
 pub struct Waits<'a> {
     state: &'a State,
     /// The wait reason of due jobs, by action and shape.
-    known: BTreeMap<(String, Shape), WaitReason>,
+    known: BTreeMap<(ActionName, Shape), WaitReason>,
 }
 
 impl<'a> Waits<'a> {
@@ -172,7 +172,7 @@ impl<'a> Waits<'a> {
 /// The due jobs of one action that no live worker could run, even when idle.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stuck {
-    pub action: String,
+    pub action: ActionName,
     /// How many there are.
     pub count: usize,
     /// The wait reason of the first such shape.
@@ -204,7 +204,7 @@ impl State {
             }
             match all.last_mut().filter(|last| last.action == action) {
                 Some(last) => last.count += count,
-                None => all.push(Stuck { action: action.to_owned(), count, reason }),
+                None => all.push(Stuck { action: action.into(), count, reason }),
             }
         }
         all
@@ -231,7 +231,7 @@ impl State {
             .filter(|worker| worker.is_ready() && self.offer_by(worker, action).is_some())
             .filter(|worker| worker.obstacle_to(action).is_none())
             .collect();
-        let not_offered = || WaitReason::NoWorkerOffers(action.to_owned());
+        let not_offered = || WaitReason::NoWorkerOffers(action.into());
         let offer = offering.first().and_then(|worker| self.offer_by(worker, action));
         let offer =
             offer.ok_or_else(|| shape.worker.map_or_else(not_offered, WaitReason::Worker))?;
@@ -257,7 +257,7 @@ impl State {
         let accepts_none = || {
             let worker = candidates.find(|worker| worker.declared.is_none())?;
             matches!(fallback, WaitReason::Label { .. }).then(|| WaitReason::Refused {
-                action: action.to_owned(),
+                action: action.into(),
                 worker: worker.id,
                 reason: "it accepts no declared actions; see worker.declared_actions".to_owned(),
             })
@@ -329,7 +329,7 @@ impl DeclaredAction {
     /// Returns [`WaitReason::Refused`] if the worker meets the `where` and has refused this definition.
     pub fn refusal_by(&self, worker: &Worker) -> Option<WaitReason> {
         let offer = worker.declared.as_ref().filter(|offer| offer.number >= self.number)?;
-        let reason = offer.refused.get(&self.name)?;
+        let reason = offer.refused.get(self.name.as_str())?;
         let reason = reason.get(..reason.floor_char_boundary(limits::WARNING_BYTES_MAX))?;
         let applies = !worker.actions.contains_key(&self.name) && self.is_for(worker);
         applies.then(|| WaitReason::Refused {
@@ -345,7 +345,7 @@ fn own_refusal(worker: &Worker, action: &str) -> Option<WaitReason> {
     let reason = worker.obstacle_to(action)?;
     let reason = reason.get(..reason.floor_char_boundary(limits::WARNING_BYTES_MAX))?;
     worker.actions.get(action)?.allows(worker).then(|| WaitReason::Refused {
-        action: action.to_owned(),
+        action: action.into(),
         worker: worker.id,
         reason: reason.to_owned(),
     })

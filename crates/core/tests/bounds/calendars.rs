@@ -32,7 +32,7 @@ fn remove(name: &str) -> DeclaredChange {
 
 fn declare(cluster: &Cluster, changes: Vec<DeclaredChange>) -> Command {
     let revision = cluster.state.revision();
-    Command::Declare(Box::new(Declare { set: "jobs".to_owned(), revision, changes }))
+    Command::Declare(Box::new(Declare { set: "jobs".into(), revision, changes }))
 }
 
 fn declared(cluster: &mut Cluster, changes: Vec<DeclaredChange>) -> Vec<Event> {

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use stint_core::invariant::Violation;
 use stint_core::{
-    ActionOffer, CapacityMap, Command, CronId, CronPolicy, Epoch, Event, Exit, ExitCause, Finished,
-    Firing, Incarnation, Job, JobId, JobSpec, NewCron, NewJob, Outcome, Parts, Refusal,
-    Registration, Reply, Span, State, Timestamp, WorkerId, invariant, limits,
+    ActionName, ActionOffer, CapacityMap, Command, CronId, CronPolicy, Epoch, Event, Exit,
+    ExitCause, Finished, Firing, Incarnation, Job, JobId, JobSpec, NewCron, NewJob, Outcome, Parts,
+    Refusal, Registration, Reply, Span, State, Timestamp, WorkerId, invariant, limits,
 };
 
 /// The default action of test jobs.
@@ -88,7 +88,7 @@ pub(crate) fn registration(number: u64) -> Registration {
         worker: worker(number),
         incarnation: Incarnation(1),
         capacity: CapacityMap::default(),
-        actions: [(ACTION.to_owned(), ActionOffer::default())].into(),
+        actions: [(ACTION.into(), ActionOffer::default())].into(),
         ttl: Span::from_ms(10_000),
         profile: None,
     }
@@ -97,7 +97,8 @@ pub(crate) fn registration(number: u64) -> Registration {
 /// Returns a cluster whose workers offer `count` actions named 0, 1, 2 and so on.
 pub(crate) fn with_actions(count: usize) -> Cluster {
     let mut cluster = Cluster::with_worker(&[]);
-    let all: Vec<_> = (0..count).map(|n| (n.to_string(), ActionOffer::default())).collect();
+    let all: Vec<_> =
+        (0..count).map(|n| (ActionName::from(n.to_string()), ActionOffer::default())).collect();
     for (number, some) in (1..).zip(all.chunks(limits::ACTIONS_PER_WORKER_MAX)) {
         cluster.ok(Command::Register(Registration {
             incarnation: Incarnation(2),

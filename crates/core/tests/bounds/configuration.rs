@@ -15,12 +15,12 @@ use super::cluster::{
 };
 
 fn cron_of(action: &str) -> NewCron {
-    NewCron { spec: JobSpec { action: action.to_owned(), ..spec(None) }, ..new_cron() }
+    NewCron { spec: JobSpec { action: action.into(), ..spec(None) }, ..new_cron() }
 }
 
 fn config_of(action: &str, parameters: Option<Parameters>) -> ActionConfig {
     let id = ActionConfigId::from_bytes([1; 16]);
-    ActionConfig { id, action: action.to_owned(), parameters }
+    ActionConfig { id, action: action.into(), parameters }
 }
 
 /// Returns one parameter whose name and value add up to `bytes`.
@@ -200,7 +200,7 @@ fn configs_can_be_replaced_at_the_config_limit() {
     let one_more = || Command::PutActionConfig(config_of(&limit.to_string(), None));
     assert_eq!(cluster.apply(one_more()).reply, Err(Refusal::TooManyActionConfigs { limit }));
     cluster.ok(Command::PutActionConfig(config_of("7", Some(Parameters::new()))));
-    cluster.ok(Command::DeleteActionConfig { action: "8".to_owned() });
+    cluster.ok(Command::DeleteActionConfig { action: "8".into() });
     cluster.ok(one_more());
     assert_eq!(cluster.state.action_configs().len(), limit);
     cluster.check();
@@ -218,7 +218,7 @@ fn refusals_truncate_long_action_names() {
             Refusal::NoSuchCron(shown.as_str().into()),
         ),
         (Command::PutActionConfig(config_of(&action, None)), Refusal::NoSuchAction(shown.clone())),
-        (Command::DeleteActionConfig { action }, Refusal::NoSuchActionConfig(shown)),
+        (Command::DeleteActionConfig { action: action.into() }, Refusal::NoSuchActionConfig(shown)),
     ] {
         assert_eq!(cluster.apply(command).reply, Err(refusal));
     }
@@ -255,12 +255,12 @@ fn a_checkpoint_with_an_invalid_cron_or_config_is_rejected() {
         |parts| {
             let twin = Arc::clone(&parts.crons[0]);
             parts.crons.push(twin);
-            Violation::DuplicateForAction(ACTION.to_owned())
+            Violation::DuplicateForAction(ACTION.into())
         },
         |parts| {
             let twin = Arc::clone(&parts.action_configs[0]);
             parts.action_configs.push(twin);
-            Violation::DuplicateForAction(ACTION.to_owned())
+            Violation::DuplicateForAction(ACTION.into())
         },
         |parts| {
             parts.last_generation = Generation(0);
@@ -268,26 +268,26 @@ fn a_checkpoint_with_an_invalid_cron_or_config_is_rejected() {
         },
         |parts| {
             let mut twin = cron(parts).clone();
-            twin.spec.action = "twin".to_owned();
+            twin.spec.action = "twin".into();
             parts.crons.push(Arc::new(twin));
             Violation::Generation(Generation(1))
         },
         |parts| {
             cron(parts).next_run = Some(cron(parts).anchor);
-            Violation::Ticks(ACTION.to_owned())
+            Violation::Ticks(ACTION.into())
         },
         |parts| {
             cron(parts).last_tick = cron(parts).next_run;
-            Violation::Ticks(ACTION.to_owned())
+            Violation::Ticks(ACTION.into())
         },
         |parts| {
             (cron(parts).last_tick, cron(parts).next_run) = (Some(cron(parts).anchor), None);
-            Violation::Ticks(ACTION.to_owned())
+            Violation::Ticks(ACTION.into())
         },
         |parts| {
             let at = cron(parts).anchor;
             cron(parts).history.records.push_back(fired_at(at));
-            Violation::Ticks(ACTION.to_owned())
+            Violation::Ticks(ACTION.into())
         },
         |parts| {
             let parameters = of_bytes("a", 65 * 1024 * 1024);
@@ -326,7 +326,7 @@ fn a_job_matches_only_its_own_submission() {
         NewJob { scheduled_at: Some(at.plus(Span::from_ms(1))), ..later.clone() },
         NewJob { retries: Some(1), ..later.clone() },
         NewJob { spec: JobSpec { parameters, ..spec(None) }, ..later.clone() },
-        NewJob { spec: JobSpec { action: "noop".to_owned(), ..spec(None) }, ..later },
+        NewJob { spec: JobSpec { action: "noop".into(), ..spec(None) }, ..later },
     ] {
         assert!(!job.matches_submission(&other), "{other:?}");
     }

@@ -28,12 +28,12 @@ fn put(name: &str, definition: &str) -> DeclaredChange {
 }
 
 fn put_offering(name: &str, definition: &str, offer: ActionOffer) -> DeclaredChange {
-    let (name, definition) = (name.to_owned(), definition.to_owned());
+    let (name, definition) = (name.into(), definition.to_owned());
     DeclaredChange::PutAction { name, definition, offer: Box::new(offer) }
 }
 
 fn remove(name: &str) -> DeclaredChange {
-    DeclaredChange::RemoveAction { name: name.to_owned() }
+    DeclaredChange::RemoveAction { name: name.into() }
 }
 
 fn cron_of(action: &str) -> DeclaredChange {
@@ -44,14 +44,14 @@ fn cron_of(action: &str) -> DeclaredChange {
 fn config_of(action: &str) -> DeclaredChange {
     DeclaredChange::PutActionConfig(ActionConfig {
         id: ActionConfigId::from_bytes([7; 16]),
-        action: action.to_owned(),
+        action: action.into(),
         parameters: None,
     })
 }
 
 fn declare(cluster: &Cluster, changes: Vec<DeclaredChange>) -> Command {
     let revision = cluster.state.revision();
-    Command::Declare(Box::new(Declare { set: "jobs".to_owned(), revision, changes }))
+    Command::Declare(Box::new(Declare { set: "jobs".into(), revision, changes }))
 }
 
 fn declared(cluster: &mut Cluster, changes: Vec<DeclaredChange>) -> Vec<Event> {
@@ -99,7 +99,7 @@ fn a_job_waits_for_a_worker_with_the_current_definition() {
     let first = cluster.submit(of(1, BACKUP));
     assert_eq!(ids(&cluster.claim(9)), [], "no worker has checked the definition");
     let why = cluster.state.why_waiting(&first);
-    assert_eq!(why, Some(WaitReason::NoWorkerOffers(BACKUP.to_owned())));
+    assert_eq!(why, Some(WaitReason::NoWorkerOffers(BACKUP.into())));
     accept_all_declared(&mut cluster);
     assert!(cluster.state.has_work_for(worker(1)));
     assert_eq!(ids(&cluster.claim(9)), [job(1)]);
@@ -175,7 +175,7 @@ fn declarations_are_atomic() {
         put("report", "one"),
         cron_of("report"),
         config_of("report"),
-        DeclaredChange::DeleteActionConfig { action: BACKUP.to_owned() },
+        DeclaredChange::DeleteActionConfig { action: BACKUP.into() },
         DeclaredChange::DeleteCron { cron: BACKUP.into(), undecided: None },
         remove(BACKUP),
         remove("busy"),

@@ -26,7 +26,7 @@ impl Cluster {
         Arc::make_mut(new.profile.as_mut().expect("it exists")).keeps_runs = true;
         let mut offer = ActionOffer::default();
         offer.traits.disconnect_timeout = timeout;
-        new.actions = [(ACTION.to_owned(), offer)].into();
+        new.actions = [(ACTION.into(), offer)].into();
         Command::Register(new)
     }
 

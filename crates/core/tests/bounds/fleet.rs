@@ -59,7 +59,7 @@ impl Cluster {
 
     pub(super) fn place_action(&mut self, selector: &str, prefer: Option<Prefer>) {
         let offer = ActionOffer { placement: placement(selector, prefer), ..Default::default() };
-        let (name, definition) = (ACTION.to_owned(), format!("{selector} {prefer:?}"));
+        let (name, definition) = (ACTION.into(), format!("{selector} {prefer:?}"));
         self.rule([DeclaredChange::PutAction { name, definition, offer: Box::new(offer) }]);
     }
 

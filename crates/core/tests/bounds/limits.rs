@@ -103,7 +103,7 @@ fn submission_size_limits_are_exact() {
 #[test]
 fn registration_size_limits_are_exact() {
     let actions = |names: &mut dyn Iterator<Item = String>| Registration {
-        actions: names.map(|name| (name, ActionOffer::default())).collect(),
+        actions: names.map(|name| (name.into(), ActionOffer::default())).collect(),
         ..registration(2)
     };
     let many = |count: usize| actions(&mut (0..count).map(|n| n.to_string()));
@@ -311,7 +311,7 @@ fn the_total_size_of_live_parameters_is_limited() {
 fn refusals_truncate_long_client_input() {
     let mut cluster = Cluster::with_worker(&[]);
     let action = "\u{20ac}".repeat(100_000);
-    let new = NewJob { spec: JobSpec { action, ..spec(None) }, ..new_job(1) };
+    let new = NewJob { spec: JobSpec { action: action.into(), ..spec(None) }, ..new_job(1) };
     let reply = cluster.apply(Command::Submit(new)).reply;
     let Err(Refusal::NoSuchAction(shown)) = &reply else { panic!("{reply:?}") };
     assert_eq!(shown.chars().count(), limits::NAME_BYTES_MAX);
@@ -321,7 +321,7 @@ fn refusals_truncate_long_client_input() {
 fn unusual_but_valid_input_is_accepted() {
     let mut cluster = Cluster::with_worker(&[("", 1)]);
     let odd = JobSpec {
-        action: ACTION.to_owned(),
+        action: ACTION.into(),
         parameters: Some([(String::new(), "\0".to_owned())].into()),
         capacity_map: Some(amounts(&[("", 1)])),
         ..spec(None)

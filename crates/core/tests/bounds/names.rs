@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stint_core::{
     Command, Cron, CronId, CronKey, CronPolicy, Event, Firing, Level, NewCron, Overlap, Refusal,
-    SkipReason, Span, TickOutcome, Timestamp, limits,
+    ScheduleName, SkipReason, Span, TickOutcome, Timestamp, limits,
 };
 
 use super::cluster::{ACTION, Cluster, job, new_cron, number, put_cron};
@@ -16,7 +16,7 @@ fn at(seconds: u64) -> Timestamp {
 }
 
 fn key(name: Option<&str>) -> CronKey {
-    CronKey { action: ACTION.to_owned(), name: name.map(str::to_owned) }
+    CronKey { action: ACTION.into(), name: name.map(Into::into) }
 }
 
 /// Returns a cron with this name that ticks every ten seconds and skips overlapping ticks.
@@ -24,7 +24,7 @@ fn of_name(id: u8, name: Option<&str>) -> NewCron {
     let policy = CronPolicy { overlap: Overlap::Skip, ..CronPolicy::default() };
     NewCron {
         id: CronId::from_bytes([id; 16]),
-        name: name.map(str::to_owned),
+        name: name.map(Into::into),
         schedule: "@every 10s".to_owned(),
         policy,
         anchor: at(0),
@@ -79,7 +79,7 @@ fn a_change_affects_only_the_named_cron() {
     cluster.ok(put_cron(NewCron { retries: Some(3), ..of_name(4, Some("daily")) }));
     cluster.ok(Command::PauseCron { cron: key(Some("weekly")) });
     let summary = |cron: &Arc<Cron>| (cron.name.clone(), cron.retries, cron.is_paused());
-    let named = |name: &str| Some(name.to_owned());
+    let named = |name: &str| Some(ScheduleName::from(name));
     let all: Vec<_> = cluster.state.crons().map(summary).collect();
     let expected =
         [(None, None, false), (named("daily"), Some(3), false), (named("weekly"), None, true)];
@@ -138,7 +138,7 @@ fn a_cron_stays_paused_until_explicitly_resumed() {
 #[test]
 fn a_manual_change_removes_a_cron_from_its_set() {
     let mut cluster = cluster();
-    let of_set = |set: Option<&str>| NewCron { set: set.map(str::to_owned), ..of_name(1, None) };
+    let of_set = |set: Option<&str>| NewCron { set: set.map(Into::into), ..of_name(1, None) };
     let other = |new| NewCron { id: CronId::from_bytes([9; 16]), ..new };
     let set = |cluster: &Cluster| cron(cluster, None).set.clone();
     cluster.ok(put_cron(of_set(None)));
@@ -159,7 +159,7 @@ fn invalid_cron_names_are_refused() {
         let refusal = Refusal::BadCronName(name.to_owned());
         assert_eq!(cluster.apply(put_cron(of_name(1, Some(name)))).reply, Err(refusal));
     }
-    let set = |bytes| NewCron { set: Some("a".repeat(bytes)), ..of_name(1, None) };
+    let set = |bytes| NewCron { set: Some("a".repeat(bytes).into()), ..of_name(1, None) };
     cluster.assert_over_limit("set", put_cron(set(limits::NAME_BYTES_MAX + 1)));
     cluster.ok(put_cron(set(limits::NAME_BYTES_MAX)));
     cluster.check();

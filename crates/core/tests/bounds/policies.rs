@@ -138,16 +138,16 @@ fn a_paused_queue_can_be_paused_again_at_the_limit() {
     assert_eq!(cluster.apply(pause(limit)).reply, refusal);
     cluster.ok(pause(7));
     cluster.check();
-    cluster.ok(Command::ResumeQueue { action: "7".to_owned() });
+    cluster.ok(Command::ResumeQueue { action: "7".into() });
     cluster.ok(pause(limit));
     assert_eq!(cluster.apply(pause(7)).reply, refusal);
     cluster.check();
     // An unknown action name is never stored.
-    cluster.ok(Command::ResumeQueue { action: "8".to_owned() });
+    cluster.ok(Command::ResumeQueue { action: "8".into() });
     let action = "x".repeat(100_000);
     let refused = cluster.apply(pause_queue(&action, "", "")).reply;
     assert!(matches!(refused, Err(Refusal::NoSuchAction(shown)) if shown.len() < 1_000));
-    assert_eq!(cluster.ok(Command::ResumeQueue { action }).0, Reply::Ok);
+    assert_eq!(cluster.ok(Command::ResumeQueue { action: action.into() }).0, Reply::Ok);
     cluster.check();
 }
 
@@ -172,7 +172,7 @@ fn the_pause_user_and_reason_have_length_limits() {
 }
 
 fn pause_queue(action: &str, by: &str, reason: &str) -> Command {
-    let (action, by, reason) = (action.to_owned(), by.to_owned(), reason.to_owned());
+    let (action, by, reason) = (action.into(), by.to_owned(), reason.to_owned());
     Command::PauseQueue { action, by, reason }
 }
 

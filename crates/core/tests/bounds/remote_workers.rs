@@ -99,7 +99,7 @@ fn a_remote_worker_cannot_override_a_replica_action() {
     cluster.ok(Command::Register(registration(9)));
     let mut new = cluster.registration_of(1, "", 1);
     let own = ActionOffer { description: "mine".into(), ..ActionOffer::default() };
-    new.actions = [(ACTION.to_owned(), own)].into();
+    new.actions = [(ACTION.into(), own)].into();
     cluster.ok(Command::Register(new));
     assert_eq!(cluster.state.offer(ACTION), Some(&ActionOffer::default()));
 }

@@ -28,20 +28,20 @@ pub(super) fn notify_rule(subject: Subject, notify: Notify) -> DeclaredChange {
 }
 
 pub(super) fn action() -> Subject {
-    Subject::Action(ACTION.to_owned())
+    Subject::Action(ACTION.into())
 }
 
 /// Declares a notifier that sends at most `storm_max` notifications a minute, and its sender action.
 pub(super) fn notifier(name: &str, storm_max: u64) -> [DeclaredChange; 2] {
     let action = format!("notify {name}");
     let notifier = Notifier {
-        action: action.clone(),
+        action: action.as_str().into(),
         parameters: Parameters::new(),
         storm_max: nonzero(storm_max),
         storm_within: Span::from_ms(60_000),
     };
     let (definition, offer) = (String::new(), Box::<ActionOffer>::default());
-    let sender = DeclaredChange::PutAction { name: action, definition, offer };
+    let sender = DeclaredChange::PutAction { name: action.into(), definition, offer };
     [sender, put(Rule::Notifier(name.to_owned(), notifier))]
 }
 
@@ -59,7 +59,7 @@ impl Cluster {
         set: &str,
         changes: impl Into<Vec<DeclaredChange>>,
     ) -> Command {
-        let (set, revision) = (set.to_owned(), self.state.revision());
+        let (set, revision) = (set.into(), self.state.revision());
         Command::Declare(Box::new(Declare { set, revision, changes: changes.into() }))
     }
 

@@ -169,7 +169,7 @@ impl Play {
                 .then(|| PerKey { key, max_running: nonzero(1 + rng.below(2)) }),
             uses: rng.one_in(2).then(|| "db".to_owned()).into_iter().collect(),
         };
-        let action = rng.weighted(&ACTIONS.map(|action| (1, action))).to_owned();
+        let action = rng.weighted(&ACTIONS.map(|action| (1, action))).into();
         let change = match rng.below(8) {
             0 => DeclaredChange::RemoveRule(RuleKey::Limits(action)),
             1 | 2 => put(Rule::Pool("db".into(), limits.own)),
@@ -184,7 +184,7 @@ impl Play {
         self.apply(Command::Register(Registration {
             incarnation,
             capacity: amounts(&[("cpu", 6)]),
-            actions: ACTIONS.map(|action| (action.to_owned(), ActionOffer::default())).into(),
+            actions: ACTIONS.map(|action| (action.into(), ActionOffer::default())).into(),
             ..registration(which)
         }));
         let epoch = self.cluster.state.worker(worker(which)).expect("it is registered").epoch;

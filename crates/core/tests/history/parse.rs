@@ -47,11 +47,11 @@
 use std::collections::BTreeMap;
 
 use stint_core::{
-    ActionConfig, ActionConfigId, ActionOffer, Bulk, COMPACTION_ACTION, CapacityMap, Change,
-    Command, Compaction, CronId, CronPolicy, Declaration, Epoch, Finished, Incarnation, JobId,
-    JobSpec, LeaseId, Level, NewCron, NewJob, NewToken, Offer, OnWorkerLoss, Parameters, Parent,
-    Policy, Priority, Registration, Retention, Role, SettingsChange, Span, State, Stream, Timeout,
-    Timestamp, TokenHash, TokenId, WorkerId,
+    ActionConfig, ActionConfigId, ActionName, ActionOffer, Bulk, COMPACTION_ACTION, CapacityMap,
+    Change, Command, Compaction, CronId, CronPolicy, Declaration, Epoch, Finished, Incarnation,
+    JobId, JobSpec, LeaseId, Level, NewCron, NewJob, NewToken, Offer, OnWorkerLoss, Parameters,
+    Parent, Policy, Priority, Registration, Retention, Role, SettingsChange, Span, State, Stream,
+    Timeout, Timestamp, TokenHash, TokenId, WorkerId,
 };
 
 use super::print::Names;
@@ -112,8 +112,8 @@ impl<'a> Words<'a> {
         self.plain.by_ref().map(|name| names.id(name)).collect()
     }
 
-    fn action(&mut self) -> Result<String, String> {
-        self.word("the action").map(str::to_owned)
+    fn action(&mut self) -> Result<ActionName, String> {
+        self.word("the action").map(Into::into)
     }
 
     fn named(&mut self, name: &str) -> Option<&'a str> {
@@ -170,12 +170,12 @@ fn small(text: &str) -> Result<u32, String> {
     text.parse().map_err(|_| format!("{text} is not a u32"))
 }
 
-fn all_actions(text: &str) -> Result<BTreeMap<String, ActionOffer>, String> {
+fn all_actions(text: &str) -> Result<BTreeMap<ActionName, ActionOffer>, String> {
     text.split(',').map(action).collect()
 }
 
 /// Parses `a` or `a(backoff=5s;retries=2)`.
-fn action(text: &str) -> Result<(String, ActionOffer), String> {
+fn action(text: &str) -> Result<(ActionName, ActionOffer), String> {
     let (name, settings) = text.split_once('(').unwrap_or((text, ""));
     let mut offer = ActionOffer::default();
     for setting in settings.trim_end_matches(')').split(';').filter(|setting| !setting.is_empty()) {
@@ -209,7 +209,7 @@ fn action(text: &str) -> Result<(String, ActionOffer), String> {
             _ => return Err(format!("{setting} is not an action setting")),
         }
     }
-    Ok((name.to_owned(), offer))
+    Ok((name.into(), offer))
 }
 
 /// Parses a line, filling in omitted arguments from the state.

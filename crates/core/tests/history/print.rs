@@ -262,7 +262,7 @@ fn scheduled(cron: &Cron) -> String {
 /// Formats a cron's action and optional name.
 fn called(cron: &CronKey) -> String {
     let name = cron.name.iter().map(|name| format!(" {name}"));
-    std::iter::once(cron.action.clone()).chain(name).collect()
+    std::iter::once(cron.action.to_string()).chain(name).collect()
 }
 
 fn configured(config: &ActionConfig) -> String {

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use stint_checkers::table;
 use stint_core::{
-    CapacityMap, Command, DefaultedField, DefaultedFields, Ending, Event, Job, JobId, JobSpec,
-    LazyExtra, LeaseId, Names, NewJob, Outcome, Parts, Policy, QueuePause, Refusal, Reply,
+    ActionName, CapacityMap, Command, DefaultedField, DefaultedFields, Ending, Event, Job, JobId,
+    JobSpec, LazyExtra, LeaseId, Names, NewJob, Outcome, Parts, Policy, QueuePause, Refusal, Reply,
     RetryChain, Status, Timestamp, Worker, limits,
 };
 
@@ -36,7 +36,7 @@ pub(crate) type Answer = Result<Reply, Refusal>;
 /// A live or finished job.
 pub(crate) struct Entry {
     pub(crate) job: Job,
-    pub(crate) is_over: bool,
+    pub(crate) is_finished: bool,
     /// The spec as submitted. For a retry, the spec of the failed job.
     pub(crate) submitted: JobSpec,
     /// The retries as submitted, or `None` if they came from the action.
@@ -64,7 +64,7 @@ pub(crate) struct Model {
     pub(crate) declared: Declared,
     pub(crate) tokens: Tokens,
     /// The actions whose queues are paused.
-    pub(crate) paused: BTreeMap<String, QueuePause>,
+    pub(crate) paused: BTreeMap<ActionName, QueuePause>,
     pub(crate) members: members::Members,
     /// The feature level, or 0 if it was never raised.
     pub(crate) level: u32,
@@ -158,11 +158,11 @@ impl Model {
 
     /// Returns the index of the live job with this id.
     pub(crate) fn live(&self, id: JobId) -> Option<usize> {
-        self.jobs.iter().position(|entry| !entry.is_over && entry.job.id == id)
+        self.jobs.iter().position(|entry| !entry.is_finished && entry.job.id == id)
     }
 
     pub(crate) fn live_jobs(&self) -> impl Iterator<Item = &Job> {
-        self.jobs.iter().filter(|entry| !entry.is_over).map(|entry| &entry.job)
+        self.jobs.iter().filter(|entry| !entry.is_finished).map(|entry| &entry.job)
     }
 
     /// Returns whether the job can be claimed once it is due.
@@ -317,7 +317,7 @@ impl Model {
             more: LazyExtra::default(),
         };
         let submitted_retries = Some(retries_total);
-        self.jobs.push(Entry { job, is_over: false, submitted, submitted_retries });
+        self.jobs.push(Entry { job, is_finished: false, submitted, submitted_retries });
         self.jobs.len() - 1
     }
 
@@ -385,7 +385,7 @@ impl Model {
         if self.jobs[i].job.delete_requested && status != Status::Deleted {
             self.set_status(i, Status::Deleted);
         }
-        self.jobs[i].is_over = true;
+        self.jobs[i].is_finished = true;
         self.ended.push((self.sequence, self.jobs[i].job.id));
         self.emit(Event::Ended, i);
     }

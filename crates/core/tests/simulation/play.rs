@@ -243,7 +243,7 @@ impl Play {
     fn question(&mut self, op: &Op) -> Result<(), String> {
         let Op::Ask { action: which, worker, number } = op else { return Ok(()) };
         let filter = Filter {
-            action: which.is_multiple_of(3).then(|| action(which / 3).to_owned()),
+            action: which.is_multiple_of(3).then(|| action(which / 3).into()),
             worker: number.is_multiple_of(4).then(|| worker_id(*worker)),
             is_running: [None, None, Some(true), Some(false)]
                 .get(usize::try_from(which % 4).expect("a small number"))

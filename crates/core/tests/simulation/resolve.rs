@@ -183,7 +183,7 @@ fn offer(number: u64) -> CapacityMap {
 fn spec(kind: u64, need_number: u64) -> JobSpec {
     let timeout = |text| Timeout::parse(text).expect("a duration");
     JobSpec {
-        action: action(kind).to_owned(),
+        action: action(kind).into(),
         parameters: kind
             .is_multiple_of(4)
             .then(|| Parameters::from([("a".to_owned(), "b".to_owned())])),
@@ -239,7 +239,7 @@ fn job_id(model: &Model, role_of_job: JobRole) -> JobId {
             chosen(jobs, number).or_else(|| live(number))
         }
         JobRole::Ended(number) => {
-            let over = model.jobs.iter().filter(|entry| entry.is_over).map(|entry| &entry.job);
+            let over = model.jobs.iter().filter(|entry| entry.is_finished).map(|entry| &entry.job);
             let aged = nearly_forgotten(model, number);
             aged.or_else(|| chosen(over.collect(), number))
         }
@@ -300,7 +300,7 @@ type Claim = ((WorkerId, Epoch), (JobId, LeaseId));
 fn of_run(model: &Model, worker: Option<WorkerId>, number: u64, fault: Fault) -> Claim {
     let running = model.live_jobs().filter(|job| job.lease().is_some());
     let running = running.filter(|job| worker.is_none() || job.worker == worker);
-    let over = model.jobs.iter().filter(|e| e.is_over).map(|e| &e.job);
+    let over = model.jobs.iter().filter(|e| e.is_finished).map(|e| &e.job);
     let over = over.filter(|job| !job.attempts.is_empty());
     let jobs: Vec<_> = if fault == Fault::FinishedJob { over.collect() } else { running.collect() };
     let Some(job) = (!jobs.is_empty()).then(|| jobs[pick(number, jobs.len())]) else {

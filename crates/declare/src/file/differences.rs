@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use similar::{ChangeTag, TextDiff};
-use stint_core::RuleKey;
+use stint_core::{ActionName, RuleKey, ScheduleName, SetName};
 
 use super::{File, rules};
 
@@ -12,24 +12,24 @@ use super::{File, rules};
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
     /// The settings of the named set.
-    Set(String),
+    Set(SetName),
     /// The alerts about the cluster itself.
     Cluster,
     /// The default notifiers of the named set.
-    Defaults(String),
+    Defaults(SetName),
     Notifier(String),
     /// A shared limit.
     Limit(String),
     Check(String),
     Calendar(String),
     /// An action's definition and rules.
-    Action(String),
+    Action(ActionName),
     /// The extra parameters for all jobs of the named action.
-    ActionConfig(String),
+    ActionConfig(ActionName),
     Schedule {
-        action: String,
+        action: ActionName,
         /// `None` for the action's unnamed schedule.
-        name: Option<String>,
+        name: Option<ScheduleName>,
     },
 }
 

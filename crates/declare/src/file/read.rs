@@ -7,8 +7,9 @@ use std::ops::Range;
 use serde::Deserialize;
 use stint_core::limits::CALENDAR_DAYS_MAX;
 use stint_core::{
-    Alerts, BUILT_IN_ACTIONS, CapacityMap, Mismatch, Notify, Parameters, Prefer, Rule, RuleKey,
-    SET_DEFAULT, Selector, Subject, check_environment, offers_within_limits,
+    ActionName, Alerts, BUILT_IN_ACTIONS, CapacityMap, Mismatch, Notify, Parameters, Prefer, Rule,
+    RuleKey, SET_DEFAULT, ScheduleName, Selector, SetName, Subject, check_environment,
+    offers_within_limits,
 };
 use toml::Spanned;
 use toml::de::DeValue;
@@ -55,12 +56,12 @@ struct Reader {
     placed: DefaultPlacement,
     /// Whether any source has at least one key.
     has_content: bool,
-    set: Option<String>,
+    set: Option<SetName>,
     exclusive: Option<bool>,
-    actions: BTreeMap<String, (Action, Location)>,
-    schedules: BTreeMap<(String, Option<String>), (Schedule, Location)>,
+    actions: BTreeMap<ActionName, (Action, Location)>,
+    schedules: BTreeMap<(ActionName, Option<ScheduleName>), (Schedule, Location)>,
     known: schedule::ScheduleCache,
-    action_configs: BTreeMap<String, (Parameters, Location)>,
+    action_configs: BTreeMap<ActionName, (Parameters, Location)>,
     calendars: BTreeMap<String, (super::Calendar, Location)>,
     /// The default notifiers. They become a rule once the set's name is known.
     notify: Option<Notify>,
@@ -190,7 +191,7 @@ impl Reader {
                 );
                 errors.push(KeyError::new(&place, &what));
             }
-            Some(_) | None => self.set = Some(name.to_owned()),
+            Some(_) | None => self.set = Some(name.into()),
         }
     }
 
@@ -231,7 +232,7 @@ impl Reader {
                 action(name, &path, value, &self.placed, errors).filter(|_| errors.len() == before);
             let place = (self.number, name.span());
             if let Some(action) = action {
-                match self.actions.entry(name.get_ref().clone()) {
+                match self.actions.entry(name.get_ref().into()) {
                     Entry::Vacant(entry) => {
                         entry.insert((action, place));
                     }
@@ -274,7 +275,7 @@ impl Reader {
             let rule = Rule::Alerts(Subject::Schedule(schedule.key()), alerts);
             self.rules.insert(rule.key(), rule);
         }
-        match self.schedules.entry((action.to_owned(), schedule.name.clone())) {
+        match self.schedules.entry((action.into(), schedule.name.clone())) {
             Entry::Vacant(entry) => {
                 entry.insert((schedule, (self.number, place)));
             }
@@ -304,7 +305,7 @@ impl Reader {
         let parameters = read.value.parameters.into_iter();
         let parameters = parameters.map(|(name, value)| (name, value.0)).collect();
         let entry = (parameters, (self.number, action.span()));
-        if self.action_configs.insert(action.get_ref().clone(), entry).is_some() {
+        if self.action_configs.insert(action.get_ref().into(), entry).is_some() {
             let what = format!("{path}: also declared in another file");
             errors.push(KeyError::new(&action.span(), &what));
         }
@@ -338,7 +339,7 @@ impl Reader {
     /// Validates the schedules' parameters against their actions and action configs, across all sources.
     fn check_references(&mut self) {
         let mut errors = Vec::new();
-        let mut rules: Option<(&String, Rules)> = None;
+        let mut rules: Option<(&ActionName, Rules)> = None;
         for ((action, _), (schedule, (source, place))) in &self.schedules {
             let path = format!("actions.{action}.schedules");
             let mut err = |what: &str| {
@@ -392,7 +393,7 @@ impl Reader {
             self.problems.dedup();
             return Err(self.problems);
         }
-        let set = self.set.unwrap_or_else(|| SET_DEFAULT.to_owned());
+        let set = self.set.unwrap_or_else(|| SET_DEFAULT.into());
         let default = self.notify.map(|notify| Rule::Default(set.clone(), notify));
         self.rules.extend(default.map(|rule| (rule.key(), rule)));
         Ok(File {
@@ -408,7 +409,7 @@ impl Reader {
     }
 }
 
-fn strip_locations<T>(all: BTreeMap<String, (T, Location)>) -> BTreeMap<String, T> {
+fn strip_locations<K: Ord, T>(all: BTreeMap<K, (T, Location)>) -> BTreeMap<K, T> {
     all.into_iter().map(|(name, (value, _))| (name, value)).collect()
 }
 
@@ -474,7 +475,7 @@ fn action(
             return None;
         }
     };
-    let offer = BTreeMap::from([(name.get_ref().clone(), action.offer())]);
+    let offer = BTreeMap::from([(name.get_ref().into(), action.offer())]);
     let limits = offers_within_limits(&offer, &CapacityMap::default());
     let checked = action.check(name.get_ref());
     if let Err(why) = checked.and_then(|()| limits.map_err(|refusal| refusal.to_string())) {

@@ -197,8 +197,8 @@ pub(super) fn notifier(
     let storm = storm.and_then(|keys| keys.get_ref().get("storm").cloned());
     let storm = storm.and_then(|storm| table::<Storm>(&format!("{path}.storm"), storm, errors));
     let Storm { max, within } = storm.map(|read| read.value).unwrap_or_default();
-    let notifier = |action, parameters| Notifier {
-        action,
+    let notifier = |action: String, parameters| Notifier {
+        action: action.into(),
         parameters,
         storm_max: max.map_or(STORM_MAX_DEFAULT, |count| count.0),
         storm_within: within.map_or(STORM_WITHIN_DEFAULT, |period| period.0),

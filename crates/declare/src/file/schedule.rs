@@ -161,8 +161,8 @@ pub(super) fn schedule(
     });
     let (schedule, time_zone) = schedule.ok().filter(|_| errors.len() == before)?;
     let schedule = Schedule {
-        action: action.to_owned(),
-        name: raw.name.map(Spanned::into_inner),
+        action: action.into(),
+        name: raw.name.map(|name| name.into_inner().into()),
         schedule,
         time_zone,
         parameters: raw.parameters.into_iter().map(|(name, value)| (name, value.0)).collect(),

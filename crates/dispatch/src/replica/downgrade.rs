@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stint_core::{ActionOffer, Command, Level, Previous, Profile};
+use stint_core::{ActionName, ActionOffer, Command, Level, Previous, Profile};
 
 /// Makes `command` acceptable to a cluster below level 6. Its runs then end with the worker's lease.
 pub(super) fn strip_level_six_fields(level: Level, command: &mut Command) {
@@ -20,7 +20,10 @@ pub(super) fn strip_level_six_fields(level: Level, command: &mut Command) {
     }
 }
 
-fn strip_offer(profile: &mut Option<Arc<Profile>>, actions: &mut BTreeMap<String, ActionOffer>) {
+fn strip_offer(
+    profile: &mut Option<Arc<Profile>>,
+    actions: &mut BTreeMap<ActionName, ActionOffer>,
+) {
     if let Some(profile) = profile {
         let profile = Arc::make_mut(profile);
         profile.keeps_runs = false;

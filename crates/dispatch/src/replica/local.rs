@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_consensus::Replica;
-use stint_core::{ActionOffer, Command, JobId, Level, Profile, Refusal, Reply, State, WorkerId};
+use stint_core::{
+    ActionName, ActionOffer, Command, JobId, Level, Profile, Refusal, Reply, State, WorkerId,
+};
 use stint_worker_api::{
     ActionCatalog, Call, ClusterClient, Compacted, Host, NotificationContext, Want,
 };
@@ -87,7 +89,10 @@ fn for_older_replicas(command: &mut Command) {
 
 /// Removes labels and placement. An action's `where` still applies, because an excluded worker does not offer
 /// it.
-fn without_labels(profile: &mut Option<Arc<Profile>>, actions: &mut BTreeMap<String, ActionOffer>) {
+fn without_labels(
+    profile: &mut Option<Arc<Profile>>,
+    actions: &mut BTreeMap<ActionName, ActionOffer>,
+) {
     let profile = profile.take().unwrap_or_default();
     actions.retain(|_, offer| {
         let selector = offer.placement.take().and_then(|placement| placement.selector.clone());

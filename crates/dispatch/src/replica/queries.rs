@@ -41,7 +41,7 @@ pub(super) fn catalog(
             let both = action.offer.placement.as_ref().zip(state.worker(worker));
             let is_for_others = both.is_some_and(|(placement, worker)| !placement.allows(worker));
             page.actions.push(ActionCatalogEntry {
-                name: action.name.clone(),
+                name: action.name.to_string(),
                 definition,
                 is_leaving,
                 is_for_others,

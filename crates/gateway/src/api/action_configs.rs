@@ -43,7 +43,7 @@ impl Api {
         require_action(&action)?;
         check_size("action config", action.len() + bytes_of_parameters(parameters.as_ref()))?;
         let id = ActionConfigId::from_bytes(Uuid::now_v7().into_bytes());
-        let config = ActionConfig { id, action, parameters };
+        let config = ActionConfig { id, action: action.into(), parameters };
         self.execute(caller, Command::PutActionConfig(config.clone())).await?;
         Ok(config)
     }
@@ -58,6 +58,6 @@ impl Api {
         if action.len() > NAME_BYTES_MAX {
             return Err(ApiError::NoSuchActionConfig(truncate_action(&action).to_owned()));
         }
-        self.execute(caller, Command::DeleteActionConfig { action }).await
+        self.execute(caller, Command::DeleteActionConfig { action: action.into() }).await
     }
 }

@@ -1,7 +1,8 @@
 //! Operations on actions.
 
 use stint_core::{
-    ActionOffer, BUILT_IN_ACTIONS, SENDER_PREFIX, Span, State, WorkerId, WorkerStatus, limits,
+    ActionOffer, BUILT_IN_ACTIONS, SENDER_PREFIX, SetName, Span, State, WorkerId, WorkerStatus,
+    limits,
 };
 use stint_proto::v0;
 
@@ -15,7 +16,7 @@ pub(crate) struct ActionView {
     pub(crate) name: String,
     pub(crate) offer: ActionOffer,
     /// The declaration set that owns the action.
-    pub(crate) set: Option<String>,
+    pub(crate) set: Option<SetName>,
     /// The first few live workers that may run it.
     pub(crate) workers: Vec<WorkerId>,
     /// The total number of such workers.

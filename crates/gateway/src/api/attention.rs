@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use stint_consensus::ClusterStatus;
 use stint_core::{
-    CronId, Health, JobId, SENDER_PREFIX, State, Status, Subject, Timestamp, WaitReason, WorkerId,
-    WorkerStatus,
+    ActionName, CronId, Health, JobId, SENDER_PREFIX, State, Status, Subject, Timestamp,
+    WaitReason, WorkerId, WorkerStatus,
 };
 
 use super::warnings::workers;
@@ -134,7 +134,7 @@ impl Attention {
     }
 
     /// Adds actions that no worker can run, and removes their late jobs from `overdue`.
-    fn add_stuck(&mut self, state: &State, overdue: &mut Overdue, unoffered: &[String]) {
+    fn add_stuck(&mut self, state: &State, overdue: &mut Overdue, unoffered: &[ActionName]) {
         let mut reported = BTreeSet::new();
         for stuck in state.stuck(SHAPES_SCANNED_MAX) {
             let late = overdue.late.remove(&stuck.action);
@@ -306,7 +306,7 @@ impl AttentionItem {
     }
 
     fn for_action(state: &State, action: &str, description: &str) -> Self {
-        Self::for_subject(state, &Subject::Action(action.to_owned()), description)
+        Self::for_subject(state, &Subject::Action(action.into()), description)
     }
 }
 

@@ -48,9 +48,9 @@ impl BulkOperation {
     /// Returns whether the operation would change the job.
     fn applies_to(self, job: &Job) -> bool {
         match self {
-            Self::Cancel => !job.is_over() && !job.cancel_requested,
+            Self::Cancel => !job.is_finished() && !job.cancel_requested,
             Self::Delete => !job.delete_requested,
-            Self::Retry => job.is_over() && job.status != Status::Deleted,
+            Self::Retry => job.is_finished() && job.status != Status::Deleted,
         }
     }
 }
@@ -231,7 +231,7 @@ impl Api {
         if job.status == Status::Deleted {
             return Err(ApiError::NoSuchJob(original.to_string()));
         }
-        if !job.is_over() {
+        if !job.is_finished() {
             let status = job.status;
             return Err(ApiError::Conflict(format!(
                 "job {original}: only a finished job can be retried, but its status is {status}"

@@ -97,7 +97,7 @@ impl CheckView {
         let health = state.health(subject).cloned();
         Some(Self {
             name: name.clone(),
-            set: declared.set.clone(),
+            set: declared.set.to_string(),
             expect_every: alerts.expect_every,
             slow: alerts.slow,
             health: health.unwrap_or_else(|| Arc::new(Health::new(subject.clone()))),

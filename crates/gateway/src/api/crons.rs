@@ -318,5 +318,5 @@ fn checked_key(key: CronKey) -> Result<CronKey, ApiError> {
 
 /// Truncates the action name for an error message. The cron name is already validated.
 fn truncated_key(key: &CronKey) -> CronKey {
-    CronKey { action: truncate_action(&key.action).to_owned(), name: key.name.clone() }
+    CronKey { action: truncate_action(&key.action).into(), name: key.name.clone() }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stint_consensus::{Error, blocking};
-use stint_core::{Command, Declare, Refusal, Reply};
+use stint_core::{Command, Declare, Refusal, Reply, SetName};
 use stint_declare::{File, Problem, Source};
 use stint_proto::v0;
 
@@ -59,7 +59,7 @@ impl Prune {
 /// The result of applying declarations, or of a dry run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Declared {
-    pub(crate) set: String,
+    pub(crate) set: SetName,
     pub(crate) is_dry_run: bool,
     /// The differences, up to a size limit. Empty if nothing changes.
     pub(crate) differences: Vec<Difference>,
@@ -191,7 +191,7 @@ fn is_concurrent_change(refusal: &Refusal) -> bool {
 fn wanted(source: &Source, set: Option<String>) -> Result<File, ApiError> {
     let file =
         stint_declare::read(std::slice::from_ref(source)).map_err(|all| problems_error(&all))?;
-    let set = set.unwrap_or_else(|| file.set.clone());
+    let set = set.map_or_else(|| file.set.clone(), SetName::from);
     Ok(file.into_set(set))
 }
 

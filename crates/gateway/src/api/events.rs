@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use stint_consensus::{EntryEvents, Events};
-use stint_core::{Cron, Event, TickRecord, Timestamp, Topic, Worker};
+use stint_core::{Cron, Event, ScheduleName, TickRecord, Timestamp, Topic, Worker};
 use stint_proto::v0;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -99,7 +99,7 @@ pub(crate) struct Message {
     /// The id or name of the subject. Empty for a bookmark.
     pub(crate) name: String,
     /// The cron's name, if the subject is a named cron.
-    pub(crate) cron_name: Option<String>,
+    pub(crate) cron_name: Option<ScheduleName>,
     pub(crate) subject: Subject,
 }
 
@@ -261,9 +261,9 @@ fn message(api: &Api, position: Position, at: Timestamp, event: &Event) -> Optio
         Topic::Worker(worker) => (worker.id.to_string(), Subject::Worker(Arc::clone(worker))),
         Topic::Cron(cron) => {
             let next_run = api.next_run(cron);
-            (cron.spec.action.clone(), Subject::Cron(Arc::clone(cron), next_run))
+            (cron.spec.action.to_string(), Subject::Cron(Arc::clone(cron), next_run))
         }
-        Topic::Tick(ticked) => (ticked.cron.action.clone(), Subject::Tick(ticked.record)),
+        Topic::Tick(ticked) => (ticked.cron.action.to_string(), Subject::Tick(ticked.record)),
         Topic::Output(_) | Topic::Internal => return None,
     };
     Some(Message { position, next: position.index, at, kind, name, cron_name, subject })

@@ -24,9 +24,11 @@ struct Pattern {
 
 impl Patterns {
     pub(super) fn check(&mut self, replica: &Replica, spec: &JobSpec) -> Result<(), ApiError> {
-        let (action, Some(parameters)) = (&spec.action, &spec.parameters) else { return Ok(()) };
+        let (action, Some(parameters)) = (spec.action.as_str(), &spec.parameters) else {
+            return Ok(());
+        };
         if !self.0.contains_key(action) {
-            self.0.insert(action.clone(), compiled(replica, action));
+            self.0.insert(action.to_owned(), compiled(replica, action));
         }
         for Pattern { parameter, text, whole: anchored } in self.0.get(action).into_iter().flatten()
         {

@@ -17,7 +17,7 @@ impl Api {
             let queues = state.queues(after, NAMES_STEP);
             let has_more = queues.len() == NAMES_STEP;
             all.extend(queues);
-            all.last().filter(|_| has_more).map(|queue: &QueueStatus| queue.action.clone())
+            all.last().filter(|_| has_more).map(|queue: &QueueStatus| queue.action.to_string())
         })
         .await
     }
@@ -30,7 +30,7 @@ impl Api {
         reason: String,
     ) -> Result<QueueStatus, ApiError> {
         let user = caller.user().unwrap_or_default().to_owned();
-        let command = Command::PauseQueue { action: action.to_owned(), by: user, reason };
+        let command = Command::PauseQueue { action: action.into(), by: user, reason };
         self.execute(caller, command).await?;
         Ok(self.replica.with_state(|state| state.queue_of(action)))
     }
@@ -47,7 +47,7 @@ impl Api {
             let message = format!("action \"{short_name}\": no such action or queue");
             return Err(ApiError::NoSuchAction(message));
         }
-        self.execute(caller, Command::ResumeQueue { action: action.to_owned() }).await?;
+        self.execute(caller, Command::ResumeQueue { action: action.into() }).await?;
         Ok(self.replica.with_state(|state| state.queue_of(action)))
     }
 }

@@ -16,7 +16,7 @@ pub(crate) fn read(request: v0::JobFilter) -> Result<Option<Filter>, ApiError> {
     let worker = parse::optional_filter(&request.worker).map(|text| parse::replica(text).ok_or(()));
     let worker = worker.transpose();
     let filter = Filter {
-        action: parse::optional_filter(&request.action).map(str::to_owned),
+        action: parse::optional_filter(&request.action).map(Into::into),
         worker: None,
         is_running: parse::optional_boolean("running", &request.running)?,
         statuses: statuses(&request.status)?,

@@ -56,7 +56,7 @@ impl Api {
             set: None,
             paused: None,
             spec: JobSpec {
-                action: COMPACTION_ACTION.to_owned(),
+                action: COMPACTION_ACTION.into(),
                 parameters: None,
                 capacity_map: None,
                 deadline: None,

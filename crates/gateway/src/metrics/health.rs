@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stint_core::{Health, SENDER_PREFIX, State, Subject};
+use stint_core::{ActionName, Health, SENDER_PREFIX, State, Subject};
 
 use super::page::{Labels, Page};
 use super::process::number;
@@ -57,7 +57,7 @@ impl HealthMetrics {
     }
 }
 
-fn by_action(groups: &BTreeMap<String, Group>) -> impl Iterator<Item = (Labels, f64)> {
+fn by_action(groups: &BTreeMap<ActionName, Group>) -> impl Iterator<Item = (Labels, f64)> {
     groups
         .iter()
         .map(|(action, group)| (labels(&Subject::Action(action.clone())), number(group.count)))
@@ -78,7 +78,7 @@ fn labels(subject: &Subject) -> Labels {
     labels.extend(subject.action().map(|action| ("action", action.to_owned())));
     labels.extend(match subject {
         Subject::Action(_) | Subject::Condition(_) => None,
-        Subject::Schedule(cron) => cron.name.clone().map(|name| ("schedule", name)),
+        Subject::Schedule(cron) => cron.name.clone().map(|name| ("schedule", name.into())),
         Subject::Check(name) => Some(("check", name.clone())),
     });
     labels

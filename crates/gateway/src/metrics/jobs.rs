@@ -90,7 +90,9 @@ impl Jobs {
     /// Creates zeroed counters for all offered actions and all crons.
     pub(super) fn register_actions(&mut self, state: &State) {
         for action in state.workers().flat_map(|worker| worker.actions.keys()) {
-            if self.by_action.len() < METRICS_ACTIONS_MAX && !self.by_action.contains_key(action) {
+            if self.by_action.len() < METRICS_ACTIONS_MAX
+                && !self.by_action.contains_key(action.as_str())
+            {
                 self.for_action(action);
             }
         }

@@ -8,17 +8,19 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use stint_core::{DeclaredAction, SENDER_PREFIX, Selector, State, Worker, WorkerId, WorkerStatus};
+use stint_core::{
+    ActionName, DeclaredAction, SENDER_PREFIX, Selector, State, Worker, WorkerId, WorkerStatus,
+};
 
 use crate::limits::OFFERS_COMPARED_MAX;
 
 /// A cache of one worker per action that could run it. Entries are verified on each use.
 #[derive(Debug, Default)]
-pub(crate) struct Offers(Mutex<HashMap<String, WorkerId>>);
+pub(crate) struct Offers(Mutex<HashMap<ActionName, WorkerId>>);
 
 impl Offers {
     /// Returns the actions with an active cron that no live worker can run, up to a limit.
-    pub(crate) fn missing(&self, state: &State) -> Vec<String> {
+    pub(crate) fn missing(&self, state: &State) -> Vec<ActionName> {
         let crons = state.crons().filter(|cron| cron.due().is_some());
         // An action's crons are adjacent, so `dedup` leaves one entry per action.
         let mut actions: Vec<_> = crons.map(|cron| &cron.spec.action).collect();
@@ -63,7 +65,7 @@ impl DeclaredActions {
     }
 
     /// Returns the names of the declared actions that the worker runs.
-    pub(crate) fn run_by<'a>(&'a self, worker: &'a Worker) -> impl Iterator<Item = &'a String> {
+    pub(crate) fn run_by<'a>(&'a self, worker: &'a Worker) -> impl Iterator<Item = &'a ActionName> {
         worker.declared.iter().flat_map(move |offer| {
             let groups = self.0.iter().filter(move |(selector, _)| {
                 selector.as_ref().is_none_or(|selector| selector.selects(worker))

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use stint_core::{Filter, Job, Order, State, Status, Timestamp};
+use stint_core::{ActionName, Filter, Job, Order, State, Status, Timestamp};
 
 use crate::limits::{OVERDUE_SCANNED_MAX, SHAPES_SCANNED_MAX};
 
 /// The late and slow jobs, by action.
 #[derive(Debug, Default)]
 pub(crate) struct Overdue {
-    pub(crate) late: BTreeMap<String, Group>,
-    pub(crate) slow: BTreeMap<String, Group>,
+    pub(crate) late: BTreeMap<ActionName, Group>,
+    pub(crate) slow: BTreeMap<ActionName, Group>,
     /// Whether the scan hit its limit, so that the counts are lower bounds.
     pub(crate) is_cut: bool,
 }
@@ -45,7 +45,7 @@ impl Overdue {
         all
     }
 
-    fn groups_for(&mut self, job: &Job) -> &mut BTreeMap<String, Group> {
+    fn groups_for(&mut self, job: &Job) -> &mut BTreeMap<ActionName, Group> {
         if job.status.is_running() { &mut self.slow } else { &mut self.late }
     }
 
@@ -65,7 +65,7 @@ fn queue_heads(state: &State) -> Vec<Arc<Job>> {
     let running = Filter { is_running: Some(true), ..Filter::default() };
     let mut jobs = state.list(&running, None, usize::MAX);
     for (action, _, since) in state.due_by_action().take(SHAPES_SCANNED_MAX) {
-        let (action, statuses) = (Some(action.to_owned()), [Status::Waiting].into());
+        let (action, statuses) = (Some(action.into()), [Status::Waiting].into());
         let waiting = Filter { action, statuses, since: Some(since), ..Filter::default() };
         jobs.extend(state.scan(&waiting, Order::OldestFirst, None, 1, SHAPES_SCANNED_MAX).jobs);
     }

@@ -36,8 +36,12 @@ pub(super) fn all(page: &mut Page, state: &State) {
 pub(super) fn unserved_actions(page: &mut Page, state: &State, offers: &Offers) {
     let stuck = state.stuck(SHAPES_SCANNED_MAX).into_iter().take(METRICS_ACTIONS_MAX);
     let unoffered = offers.missing(state).into_iter().take(METRICS_ACTIONS_MAX);
-    page.by("stint_jobs_stuck", "action", stuck.map(|stuck| (stuck.action, number(stuck.count))));
-    page.by("stint_action_unoffered", "action", unoffered.map(|action| (action, 1.0)));
+    page.by(
+        "stint_jobs_stuck",
+        "action",
+        stuck.map(|stuck| (stuck.action.into(), number(stuck.count))),
+    );
+    page.by("stint_action_unoffered", "action", unoffered.map(|action| (action.into(), 1.0)));
 }
 
 /// Adds the gauges of this replica's worker, if it is running.

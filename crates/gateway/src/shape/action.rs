@@ -33,7 +33,7 @@ pub(crate) fn action(view: ActionView) -> v0::Action {
         parameters: offer.declarations.parameters.into_iter().map(parameter).collect(),
         only_declared: offer.declarations.is_closed,
         children: offer.traits.has_children,
-        set: set.unwrap_or_default(),
+        set: set.unwrap_or_default().into(),
         r#where,
         prefer,
         worker_count: u32::try_from(worker_count).unwrap_or(u32::MAX),

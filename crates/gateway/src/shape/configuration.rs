@@ -10,7 +10,7 @@ pub(crate) fn cron(cron: CronView<'_>) -> v0::Cron {
     let spec = cron.spec;
     v0::Cron {
         id: cron.id.to_string(),
-        action: spec.action.clone(),
+        action: spec.action.to_string(),
         schedule: cron.schedule.to_owned(),
         retries: cron.retries.unwrap_or(0),
         capacity_map: spec.capacity_map.as_ref().map(amounts),
@@ -68,7 +68,7 @@ pub(crate) fn tick(record: &TickRecord, status: Option<Status>) -> v0::CronTick 
 pub(crate) fn action_config(config: &ActionConfig) -> v0::ActionConfig {
     v0::ActionConfig {
         id: config.id.to_string(),
-        action: config.action.clone(),
+        action: config.action.to_string(),
         parameters: config.parameters.as_ref().map(strings),
     }
 }
@@ -85,14 +85,14 @@ pub(crate) fn declared(declared: Declared) -> v0::DeclareResponse {
         v0::Difference {
             change,
             kind,
-            action,
+            action: action.unwrap_or_default().into(),
             name: name.unwrap_or_default(),
             text,
             unfinished_jobs,
         }
     };
     v0::DeclareResponse {
-        set,
+        set: set.into(),
         changed: !differences.is_empty(),
         dry_run: is_dry_run,
         differences: differences.into_iter().map(difference).collect(),

@@ -21,7 +21,7 @@ pub(crate) fn bulk(view: BulkView) -> v0::BulkJobsResponse {
 pub(crate) fn queue(queue: &QueueStatus) -> v0::Queue {
     let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
     v0::Queue {
-        action: queue.action.clone(),
+        action: queue.action.to_string(),
         paused: queue.pause.is_some(),
         paused_at: queue.pause.as_ref().map(|pause| timestamp(pause.at)),
         paused_by: queue.pause.as_ref().map_or_else(String::new, |pause| pause.by.clone()),

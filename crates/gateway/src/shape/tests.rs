@@ -18,7 +18,7 @@ fn finished() -> Job {
         id,
         retry_from: id,
         spec: JobSpec {
-            action: "scan_check_single".to_owned(),
+            action: "scan_check_single".into(),
             parameters: Some([("SHA256SUM".to_owned(), sum.to_owned())].into()),
             capacity_map: Some([("scan".to_owned(), 1)].into_iter().collect()),
             deadline: None,
@@ -164,7 +164,7 @@ const EXTRA_FIELDS: &str = concat!(
 
 fn license_update() -> JobSpec {
     JobSpec {
-        action: "license_update".to_owned(),
+        action: "license_update".into(),
         parameters: None,
         capacity_map: None,
         deadline: None,

@@ -17,7 +17,7 @@ pub(crate) fn worker(worker: &Worker) -> v0::Worker {
         heartbeat_expiration: Some(timestamp(worker.heartbeat_expiration)),
         capacity_in_use: Some(amounts(&worker.capacity_in_use)),
         running: u32::try_from(worker.runs.len()).unwrap_or(u32::MAX),
-        actions: worker.actions.keys().cloned().collect(),
+        actions: worker.actions.keys().map(String::from).collect(),
         epoch: worker.epoch.0,
         draining: worker.draining.is_some(),
         drain_stops_at: worker.draining.and_then(|drain| drain.stops_at).map(timestamp),
@@ -36,7 +36,7 @@ pub(crate) fn worker(worker: &Worker) -> v0::Worker {
 pub(crate) fn listed_worker(listed: &Worker, declared: &DeclaredActions) -> v0::Worker {
     let mut names = declared.run_by(listed);
     let mut declared_actions: Vec<_> =
-        names.by_ref().take(WORKER_ACTIONS_LISTED_MAX).cloned().collect();
+        names.by_ref().take(WORKER_ACTIONS_LISTED_MAX).map(String::from).collect();
     declared_actions.sort();
     let has_more_declared_actions = names.next().is_some();
     v0::Worker { declared_actions, has_more_declared_actions, ..worker(listed) }

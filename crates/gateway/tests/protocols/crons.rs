@@ -312,7 +312,7 @@ async fn large_cron_lists_are_paged_or_streamed() {
         capacity: stint_core::CapacityMap::default(),
         actions: actions
             .iter()
-            .map(|action| (action.clone(), stint_core::ActionOffer::default()))
+            .map(|action| (action.into(), stint_core::ActionOffer::default()))
             .collect(),
         ttl: stint_core::Span::from_ms(60_000),
         profile: None,

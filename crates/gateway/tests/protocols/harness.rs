@@ -211,7 +211,7 @@ impl<'a> FakeWorker<'a> {
             worker: id,
             incarnation: Incarnation(1),
             capacity: capacity.iter().map(|(name, n)| ((*name).to_owned(), *n)).collect(),
-            actions: [("say".to_owned(), stint_core::ActionOffer::default())].into(),
+            actions: [("say".into(), stint_core::ActionOffer::default())].into(),
             ttl: Span::from_ms(60_000),
             profile: None,
         };

@@ -25,7 +25,7 @@ async fn register(cluster: &TestCluster, worker: u64) {
         worker: WorkerId::new(worker).expect("a small number"),
         incarnation: Incarnation(1),
         capacity: CapacityMap::default(),
-        actions: (0..ACTIONS).map(|n| (name(n), ActionOffer::default())).collect(),
+        actions: (0..ACTIONS).map(|n| (name(n).into(), ActionOffer::default())).collect(),
         ttl: Span::from_ms(600_000),
         profile: None,
     };

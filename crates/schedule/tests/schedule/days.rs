@@ -10,7 +10,7 @@ use stint_schedule::{date_of, day_of};
 use super::times::{at, schedule, utc, zone};
 
 fn days(dates: impl IntoIterator<Item = Day>) -> Arc<Calendar> {
-    let (name, set) = ("some".to_owned(), "all".to_owned());
+    let (name, set) = ("some".to_owned(), "all".into());
     Arc::new(Calendar { name, set, days: dates.into_iter().collect() })
 }
 

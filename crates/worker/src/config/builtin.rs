@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use stint_core::{
-    ActionOffer, ActionTraits, BUILT_IN_ACTIONS, Backoff, COMPACTION_ACTION, Declaration,
-    Declarations, OnWorkerLoss,
+    ActionName, ActionOffer, ActionTraits, BUILT_IN_ACTIONS, Backoff, COMPACTION_ACTION,
+    Declaration, Declarations, OnWorkerLoss,
 };
 
 use crate::limits::WEBHOOK_URL_BYTES_MAX;
@@ -27,8 +27,8 @@ const WEBHOOK_PARAMETERS: &[(&str, bool, &str)] = &[
     ("secret", false, "The name of the worker's secret that signs the request."),
 ];
 
-pub(super) fn offers() -> BTreeMap<String, ActionOffer> {
-    BUILT_IN_ACTIONS.map(|name| (name.to_owned(), offer(name))).into()
+pub(super) fn offers() -> BTreeMap<ActionName, ActionOffer> {
+    BUILT_IN_ACTIONS.map(|name| (name.into(), offer(name))).into()
 }
 
 fn offer(name: &str) -> ActionOffer {

@@ -48,7 +48,7 @@ impl Invocation {
             ("STINT_LEASE", run.lease.to_string()),
             ("STINT_ATTEMPT", job.attempt_in_chain(run).to_string()),
             ("STINT_WORKER_ID", run.worker.to_string()),
-            ("STINT_ACTION", job.spec.action.clone()),
+            ("STINT_ACTION", job.spec.action.to_string()),
         ];
         Self::resolve(action, parameters, run_variables, secret)
     }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use rustix::net::sockopt::socket_error;
 use serde_json::{Map, Value};
+use stint_core::ActionName;
 use stint_declare::Action;
 use stint_guardian::wire::Order;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -41,7 +42,7 @@ pub(crate) struct Warm {
 
 /// The state needed to give a warm process another job.
 struct Reuse {
-    action_name: String,
+    action_name: ActionName,
     action: Arc<Action>,
     /// The invocation of its last job.
     invocation: Invocation,

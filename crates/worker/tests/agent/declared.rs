@@ -18,12 +18,12 @@ async fn declare(replica: &Replica, name: &str, output_text: &str) {
     eventually("the declaration commits", || async {
         replica.barrier().await.ok()?;
         let put = DeclaredChange::PutAction {
-            name: name.to_owned(),
+            name: name.into(),
             definition: action.definition(),
             offer: Box::new(action.offer()),
         };
         let revision = replica.with_state(stint_core::State::revision);
-        let new = Declare { set: "tests".to_owned(), revision, changes: vec![put] };
+        let new = Declare { set: "tests".into(), revision, changes: vec![put] };
         match replica.propose(Command::Declare(Box::new(new))).await {
             Ok(Ok(reply)) => {
                 assert_eq!(reply, Reply::Ok);

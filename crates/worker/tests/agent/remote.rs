@@ -85,7 +85,7 @@ impl RemoteCluster {
             worker,
             incarnation: Incarnation(number),
             capacity: CapacityMap::default(),
-            actions: [("noop".to_owned(), ActionOffer::default())].into(),
+            actions: [("noop".into(), ActionOffer::default())].into(),
             ttl: Span::from_ms(300_000),
             profile: Some(Arc::new(Profile { runs_max: 8, place: 1, ..Profile::default() })),
         };

@@ -67,7 +67,7 @@ async fn a_failed_job_is_retried() {
     let first = submit(&cluster.replica, spec("fail"), 1).await;
     let first = finished(&cluster.replica, first).await;
     assert_eq!((first.status, end(&first)), (Status::Error, AttemptEnd::Exited(3)));
-    let filter = stint_core::Filter { action: Some("fail".to_owned()), ..Default::default() };
+    let filter = stint_core::Filter { action: Some("fail".into()), ..Default::default() };
     let all = stint_consensus::List { filter, limit: 10, ..Default::default() };
     let retry = eventually("the retry has finished", || async {
         let (jobs, _) = cluster.replica.list_jobs(&all).await.expect("a list");

@@ -4,8 +4,8 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use stint_core::{
-    ActionLimits, Alerts, DeclaredRule, Event, Job, Limit, Notification, Occasion, PerKey, Rate,
-    Rule, Span, Status, Subject,
+    ActionLimits, ActionName, Alerts, DeclaredRule, Event, Job, Limit, Notification, Occasion,
+    PerKey, Rate, Rule, SetName, Span, Status, Subject,
 };
 
 use crate::History;
@@ -13,12 +13,12 @@ use crate::History;
 const ONE: NonZeroU32 = NonZeroU32::MIN;
 
 /// Adds a rule for the job's action and an event for the job to the entry of the first claim.
-fn add(history: &mut History, rule: impl Fn(String) -> Rule, event: fn(Job) -> Event) {
+fn add(history: &mut History, rule: impl Fn(ActionName) -> Rule, event: fn(Job) -> Event) {
     for entry in history.entries.values_mut() {
         let claim = entry.events.iter().find(|event| matches!(event, Event::Claimed(_)));
         let Some(job) = claim.and_then(Event::job).map(|job| Job::clone(job)) else { continue };
         let rule = rule(job.spec.action.clone());
-        entry.rules.push(Arc::new(DeclaredRule { set: String::new(), rule }));
+        entry.rules.push(Arc::new(DeclaredRule { set: SetName::default(), rule }));
         entry.events = entry.events.iter().cloned().chain([event(job)]).collect();
         return;
     }
@@ -42,7 +42,7 @@ pub(super) fn too_soon(history: &mut History) {
     claim_two(history, Limit { max_running: None, rate }, None);
 }
 
-fn failure_alerts(action: String) -> Rule {
+fn failure_alerts(action: ActionName) -> Rule {
     let notify = [(Occasion::Failure, ["ops".to_owned()].into())].into();
     Rule::Alerts(Subject::Action(action), Alerts { notify, ..Alerts::default() })
 }

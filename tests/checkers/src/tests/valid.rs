@@ -39,7 +39,7 @@ fn need() -> CapacityMap {
 fn spec(action: &str, key: Option<&str>) -> JobSpec {
     let parameters = key.map(|key| [(KEY.to_owned(), key.to_owned())].into_iter().collect());
     JobSpec {
-        action: action.to_owned(),
+        action: action.into(),
         parameters,
         capacity_map: Some(need()),
         deadline: None,
@@ -157,7 +157,7 @@ pub(super) fn valid_history() -> History {
     let state = State::default();
     let mut scenario = Scenario { state, now: Duration::from_secs(1), history };
     for number in [1, 2] {
-        let actions = [ACTION, BEAT].map(|name| (name.to_owned(), ActionOffer::default()));
+        let actions = [ACTION, BEAT].map(|name| (name.into(), ActionOffer::default()));
         scenario.apply(Command::Register(Registration {
             previous: stint_core::Previous::default(),
             worker: worker(number),

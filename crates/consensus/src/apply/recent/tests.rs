@@ -14,7 +14,7 @@ fn at(index: u64) -> Position {
 /// Returns the submission event of a job with `bytes` bytes of parameters.
 fn submitted(bytes: usize) -> Event {
     let spec = JobSpec {
-        action: "noop".to_owned(),
+        action: "noop".into(),
         parameters: Some([("a".to_owned(), "x".repeat(bytes))].into()),
         capacity_map: None,
         deadline: None,

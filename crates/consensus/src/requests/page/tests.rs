@@ -30,7 +30,7 @@ fn history(count: u64, rare: u64) -> (TempDir, Store) {
         Record {
             id: job.id.to_bytes(),
             scheduled_at: job.scheduled_at.as_ms(),
-            action: job.spec.action.clone(),
+            action: job.spec.action.to_string(),
             worker: None,
             ended_at: number,
             output: None,

@@ -55,7 +55,7 @@ pub(super) async fn fire(
     let planned = blocking(move || plan_firings(&due, now)).await;
     let Ok(plan) = planned else { return LEASE_CHECK_INTERVAL };
     for (cron, error) in plan.failed {
-        let CronKey { action, name: cron_name } = cron.key();
+        let (action, cron_name) = (cron.spec.action.as_str(), cron.name.as_deref());
         tracing::error!(%error, action, cron_name, "cannot parse a cron's schedule; it will not fire");
         invalid.insert(name(&cron), Instant::now() + SCHEDULE_RETRY_DELAY);
     }

@@ -57,7 +57,7 @@ fn run_everywhere(state: &mut State, events: &mut Events, new: &NewJob, link: Cr
         NewJob { id, policy: everywhere::policy(Some(worker)), ..new.clone() }
     });
     let mut jobs: Vec<_> = jobs.collect();
-    jobs.first_mut().ok_or_else(|| Refusal::NoWorkerFor(new.spec.action.clone()))?.id = new.id;
+    jobs.first_mut().ok_or_else(|| Refusal::NoWorkerFor(new.spec.action.to_string()))?.id = new.id;
     batch::admit_all(state, events, jobs, Some(link)).map_err(|(_, refusal)| refusal)?;
     Ok(Reply::Submitted(Arc::clone(state.expect_job(new.id))))
 }

@@ -11,7 +11,8 @@ use std::sync::Arc;
 use crate::change::health;
 use crate::record::bounds::{at_most, count};
 use crate::record::{
-    Alerts, CronKey, DeclaredChange, Event, Level, Refusal, Rule, RuleKey, Subject, limits,
+    ActionName, Alerts, CronKey, DeclaredChange, Event, Level, Refusal, Rule, RuleKey, Subject,
+    limits,
 };
 use crate::state::{RetainedRule, State};
 
@@ -20,7 +21,7 @@ use crate::state::{RetainedRule, State};
 pub(crate) struct Candidates {
     rules: Vec<RetainedRule>,
     /// The actions of all notifiers. A retained notifier needs its action even while that action has no jobs.
-    senders: BTreeSet<String>,
+    senders: BTreeSet<ActionName>,
 }
 
 impl Candidates {

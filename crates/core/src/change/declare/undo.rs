@@ -3,14 +3,16 @@
 
 use std::sync::Arc;
 
-use crate::record::{ActionConfig, Calendar, Cron, CronKey, DeclaredChange, DeclaredRule, RuleKey};
+use crate::record::{
+    ActionConfig, ActionName, Calendar, Cron, CronKey, DeclaredChange, DeclaredRule, RuleKey,
+};
 use crate::state::{Entries, State};
 
 /// The value of an item before one change, or `None` if the item did not exist.
 pub(super) enum Undo {
-    Action(String, Entries),
+    Action(ActionName, Entries),
     Cron(CronKey, Option<Arc<Cron>>),
-    Config(String, Option<Arc<ActionConfig>>),
+    Config(ActionName, Option<Arc<ActionConfig>>),
     Calendar(String, Option<Arc<Calendar>>),
     Rule(RuleKey, Option<Arc<DeclaredRule>>),
 }
@@ -39,7 +41,7 @@ impl Undo {
     }
 
     fn of_config(state: &State, action: &str) -> Self {
-        Self::Config(action.to_owned(), state.action_configs.get(action).cloned())
+        Self::Config(action.into(), state.action_configs.get(action).cloned())
     }
 
     fn of_rule(state: &State, key: RuleKey) -> Self {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::record::{
-    ActionOffer, Bulk, Change, Command, DeclaredChange, ExitCause, Finished, Firing, Level, NewJob,
-    Previous, Profile, RuleKey, Subject,
+    ActionName, ActionOffer, Bulk, Change, Command, DeclaredChange, ExitCause, Finished, Firing,
+    Level, NewJob, Previous, Profile, RuleKey, Subject,
 };
 
 impl Command {
@@ -102,11 +102,11 @@ impl NewJob {
     }
 }
 
-fn is_placed(actions: &BTreeMap<String, ActionOffer>) -> bool {
+fn is_placed(actions: &BTreeMap<ActionName, ActionOffer>) -> bool {
     actions.values().any(|offer| offer.placement.is_some())
 }
 
-fn needs_sixth(profile: Option<&Profile>, actions: &BTreeMap<String, ActionOffer>) -> bool {
+fn needs_sixth(profile: Option<&Profile>, actions: &BTreeMap<ActionName, ActionOffer>) -> bool {
     profile.is_some_and(|profile| profile.keeps_runs || !profile.unable.is_empty())
         || actions.values().any(|offer| offer.traits.disconnect_timeout.is_some())
 }

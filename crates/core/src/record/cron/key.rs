@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::record::bounds::truncated;
-use crate::record::{Level, limits};
+use crate::record::{ActionName, Level, ScheduleName, limits};
 
 /// The action and optional name that identify a cron.
 ///
@@ -11,9 +11,9 @@ use crate::record::{Level, limits};
 /// before the named ones.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CronKey {
-    pub action: String,
+    pub action: ActionName,
     /// `None` for the unnamed cron.
-    pub name: Option<String>,
+    pub name: Option<ScheduleName>,
 }
 
 impl CronKey {
@@ -32,18 +32,25 @@ impl CronKey {
 
     /// Truncates the key for use in a refusal.
     pub(crate) fn truncated(&self) -> Self {
-        Self { action: truncated(&self.action), name: self.name.as_deref().map(truncated) }
+        let name = self.name.as_deref().map(|name| truncated(name).into());
+        Self { action: truncated(&self.action).into(), name }
     }
 }
 
 impl From<&str> for CronKey {
     fn from(action: &str) -> Self {
-        action.to_owned().into()
+        ActionName::from(action).into()
     }
 }
 
 impl From<String> for CronKey {
     fn from(action: String) -> Self {
+        ActionName::from(action).into()
+    }
+}
+
+impl From<ActionName> for CronKey {
+    fn from(action: ActionName) -> Self {
         Self { action, name: None }
     }
 }
@@ -82,10 +89,8 @@ mod tests {
 
     #[test]
     fn the_unnamed_cron_sorts_first() {
-        let named = |action: &str, name: &str| CronKey {
-            action: action.to_owned(),
-            name: Some(name.to_owned()),
-        };
+        let named =
+            |action: &str, name: &str| CronKey { action: action.into(), name: Some(name.into()) };
         let all = ["a".into(), named("a", "b"), named("a", "c"), "aa".into(), named("aa", "a")];
         assert!(all.is_sorted(), "{all:?}");
     }

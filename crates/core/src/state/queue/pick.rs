@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{WaitingLine, WaitingLines};
-use crate::record::{JobId, SENDER_PREFIX, Worker, WorkerId, limits};
+use crate::record::{ActionName, JobId, SENDER_PREFIX, Worker, WorkerId, limits};
 use crate::state::limiters::Passed;
 use crate::state::{Shape, State};
 
@@ -24,7 +24,7 @@ impl State {
             let senders = queues.filter(|action| action.starts_with(SENDER_PREFIX));
             return self.pick_of(senders.filter(is_declared), worker, limits::NOTIFIERS_MAX);
         }
-        let own = worker.actions.keys().map(String::as_str);
+        let own = worker.actions.keys().map(ActionName::as_str);
         self.pick_of(own.chain(queues.filter(is_declared)), worker, max)
     }
 

@@ -18,7 +18,7 @@ pub(super) fn cron(words: &mut Words<'_>, state: &State) -> Result<Command, Stri
     Ok(Command::PutCron(Box::new(NewCron {
         id: CronId::from_bytes(id_bytes(words)?),
         name: key.name.clone(),
-        set: words.named("set").map(str::to_owned),
+        set: words.named("set").map(Into::into),
         paused: words.named("paused").map(|word| word == "yes"),
         spec,
         retries: words.named("retries").map(super::small).transpose()?,
@@ -33,7 +33,7 @@ pub(super) fn cron(words: &mut Words<'_>, state: &State) -> Result<Command, Stri
 
 /// Parses a cron's action and optional name.
 pub(super) fn key(words: &mut Words<'_>) -> Result<CronKey, String> {
-    Ok(CronKey { action: words.action()?, name: words.named("name").map(str::to_owned) })
+    Ok(CronKey { action: words.action()?, name: words.named("name").map(Into::into) })
 }
 
 pub(super) fn no_cron(words: &mut Words<'_>, state: &State) -> Result<Command, String> {

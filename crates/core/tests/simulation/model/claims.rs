@@ -49,7 +49,7 @@ impl Model {
             return Vec::new();
         }
         let mut candidates: Vec<_> = (0..self.jobs.len())
-            .filter(|i| !self.jobs[*i].is_over)
+            .filter(|i| !self.jobs[*i].is_finished)
             .filter(|i| {
                 Self::is_claimable_status(&self.jobs[*i].job) && self.is_due(&self.jobs[*i].job)
             })

@@ -45,7 +45,7 @@ impl Model {
         match change {
             DeclaredChange::PutCron(new) => {
                 let mut new = new.clone();
-                new.set = Some(set.to_owned());
+                new.set = Some(set.into());
                 self.put_cron(&new)
             }
             DeclaredChange::DeleteCron { cron, undecided } => {
@@ -55,10 +55,10 @@ impl Model {
             DeclaredChange::DeleteActionConfig { action } => self.delete_action_config(action),
             DeclaredChange::PutAction { name, definition, offer } => {
                 if name == "sleep" {
-                    return Err(Refusal::BuiltInAction(name.clone()));
+                    return Err(Refusal::BuiltInAction(name.into()));
                 }
                 let number = self.declared.revision + 1;
-                let (set, definition) = (set.to_owned(), definition.clone());
+                let (set, definition) = (set.into(), definition.clone());
                 let name = name.clone();
                 let new = DeclaredAction { name, set, number, definition, offer: *offer.clone() };
                 let same = |one: &DeclaredAction| DeclaredAction { number, ..one.clone() } == new;
@@ -81,7 +81,7 @@ impl Model {
                 Ok(Reply::Ok)
             }
             DeclaredChange::PutCalendar { name, days } => {
-                let (name, set, days) = (name.clone(), set.to_owned(), days.clone());
+                let (name, set, days) = (name.clone(), set.into(), days.clone());
                 let new = Calendar { name, set, days };
                 if !self.declared.calendars.contains(&new) {
                     self.declared.calendars.retain(|one| one.name != new.name);
@@ -164,7 +164,7 @@ impl Model {
         };
         let ready = || self.workers.iter().filter(is_ready);
         let refused = |(worker, reason)| stint_core::WaitReason::Refused {
-            action: action.to_owned(),
+            action: action.into(),
             worker,
             reason,
         };

@@ -43,7 +43,7 @@ impl Model {
         over_limit(many(line.len()), many(limits::GENERATIONS_MAX))?;
         let root = *line.last().expect("the parent itself");
         let descends = |i: &usize| *i != root && self.chain_start(*i).contains(&root);
-        let family = (0..self.jobs.len()).filter(|i| !self.jobs[*i].is_over).filter(descends);
+        let family = (0..self.jobs.len()).filter(|i| !self.jobs[*i].is_finished).filter(descends);
         if family.count() >= limits::DESCENDANTS_MAX {
             let (root, limit) = (self.jobs[root].job.id, limits::DESCENDANTS_MAX);
             return Err(Refusal::TooManyChildren { root, limit });
@@ -61,7 +61,7 @@ impl Model {
     fn children_of(&self, i: usize) -> Vec<usize> {
         let id = Some(self.jobs[i].job.id);
         let mut children: Vec<_> = (0..self.jobs.len())
-            .filter(|c| !self.jobs[*c].is_over && self.jobs[*c].job.parent == id)
+            .filter(|c| !self.jobs[*c].is_finished && self.jobs[*c].job.parent == id)
             .collect();
         children.sort_by_key(|c| self.jobs[*c].job.id);
         children

@@ -27,7 +27,7 @@ impl Model {
     pub(super) fn job_with_same_key(&self, new: &NewJob) -> Option<usize> {
         let key = new.policy.unique_key.as_ref()?;
         self.jobs.iter().position(|entry| {
-            !entry.is_over
+            !entry.is_finished
                 && entry.job.spec.action == new.spec.action
                 && entry.job.policy.unique_key.as_ref() == Some(key)
         })
@@ -60,19 +60,19 @@ impl Model {
         let (by, reason) = (by.to_owned(), reason.to_owned());
         if let Some(pause) = self.paused.get(action) {
             let pause = QueuePause { at: pause.at, by, reason };
-            self.paused.insert(action.to_owned(), pause);
+            self.paused.insert(action.into(), pause);
         } else {
             self.known(action)?;
             let at = Timestamp::from_ms(self.now);
-            self.paused.insert(action.to_owned(), QueuePause { at, by, reason });
-            self.events.push(Event::QueuePaused(action.to_owned()));
+            self.paused.insert(action.into(), QueuePause { at, by, reason });
+            self.events.push(Event::QueuePaused(action.into()));
         }
         Ok(Reply::Ok)
     }
 
     pub(super) fn resume_queue(&mut self, action: &str) -> Reply {
         if self.paused.remove(action).is_some() {
-            self.events.push(Event::QueueResumed(action.to_owned()));
+            self.events.push(Event::QueueResumed(action.into()));
         }
         Reply::Ok
     }

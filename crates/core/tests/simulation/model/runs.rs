@@ -13,7 +13,7 @@ impl Model {
     /// Returns the indexes of the jobs that a worker runs, in id order.
     pub(crate) fn runs_of(&self, id: WorkerId) -> Vec<usize> {
         let mut places: Vec<_> = (0..self.jobs.len())
-            .filter(|i| !self.jobs[*i].is_over && self.jobs[*i].job.worker == Some(id))
+            .filter(|i| !self.jobs[*i].is_finished && self.jobs[*i].job.worker == Some(id))
             .filter(|i| {
                 [Status::Running, Status::CancelRequest].contains(&self.jobs[*i].job.status)
             })

@@ -90,7 +90,8 @@ impl Model {
         }
         let mut returned = Vec::new();
         for i in 0..self.jobs.len() {
-            let Some(job) = self.jobs.get(i).filter(|entry| !entry.is_over).map(|e| &e.job) else {
+            let Some(job) = self.jobs.get(i).filter(|entry| !entry.is_finished).map(|e| &e.job)
+            else {
                 continue;
             };
             let is_lost = job.status == Status::WorkerDead && job.ending.is_none();
@@ -192,7 +193,7 @@ impl Model {
             is_here && job.status == Status::WorkerResurrection
         };
         let mut found: Vec<_> = (0..self.jobs.len())
-            .filter(|i| !self.jobs[*i].is_over && is_match(&self.jobs[*i].job))
+            .filter(|i| !self.jobs[*i].is_finished && is_match(&self.jobs[*i].job))
             .collect();
         found.sort_by_key(|i| (self.jobs[*i].job.scheduled_at, self.jobs[*i].job.id));
         for i in found {

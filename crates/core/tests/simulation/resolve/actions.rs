@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use stint_core::{
-    ActionOffer, ActionTraits, Backoff, Declaration, Declarations, JobOptions, OnWorkerLoss, Span,
-    Timeout,
+    ActionName, ActionOffer, ActionTraits, Backoff, Declaration, Declarations, JobOptions,
+    OnWorkerLoss, Span, Timeout,
 };
 
 use super::amounts;
 
 /// Builds offers from a bit set with one bit per action. The first action is more likely. Another bit selects
 /// between two versions of `slow`, so workers can disagree.
-pub(super) fn offered(actions: u64) -> BTreeMap<String, ActionOffer> {
+pub(super) fn offered(actions: u64) -> BTreeMap<ActionName, ActionOffer> {
     let known = ["scan", "once", "slow", "sleep"].into_iter().enumerate();
     let known = known.filter(|(bit, _)| (actions | (actions >> 32 & 1)) >> bit & 1 == 1);
     let offer = |name| match name {
@@ -26,7 +26,7 @@ pub(super) fn offered(actions: u64) -> BTreeMap<String, ActionOffer> {
         }
         _ => ActionOffer::default(),
     };
-    known.map(|(_, name)| (name.to_owned(), offer(name))).collect()
+    known.map(|(_, name)| (name.into(), offer(name))).collect()
 }
 
 fn growing() -> Backoff {

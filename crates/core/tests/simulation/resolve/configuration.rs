@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use stint_core::{
-    ActionConfig, ActionConfigId, Change, Command, Cron, CronId, CronKey, CronPolicy, Day, Firing,
-    Generation, Missed, NewCron, Overlap, Parameters, Passed, SettingsChange, Timeout, Timestamp,
+    ActionConfig, ActionConfigId, ActionName, Change, Command, Cron, CronId, CronKey, CronPolicy,
+    Day, Firing, Generation, Missed, NewCron, Overlap, Parameters, Passed, SettingsChange, Timeout,
+    Timestamp,
 };
 
 use super::declared::CALENDARS;
@@ -14,7 +15,7 @@ use crate::simulation::script::Op;
 
 /// Returns the step's command, or `None` if the step is of another kind or has no target.
 pub(super) fn resolve(op: &Op, model: &Model) -> Option<Command> {
-    let action_of = |number: u64| action(number).to_owned();
+    let action_of = |number: u64| ActionName::from(action(number));
     Some(match op {
         Op::PutCron { .. } => Command::PutCron(Box::new(new_cron(op, model)?)),
         Op::PutCronAgain { number, is_altered } => {
@@ -63,7 +64,7 @@ pub(super) fn new_cron(op: &Op, model: &Model) -> Option<NewCron> {
     Some(NewCron {
         id: CronId::from_bytes(numbered(*id).to_bytes()),
         name: key.name.clone(),
-        set: ticks.is_multiple_of(7).then(|| ["shop", "house"][pick(ticks / 7, 2)].to_owned()),
+        set: ticks.is_multiple_of(7).then(|| ["shop", "house"][pick(ticks / 7, 2)].into()),
         paused: [None, None, None, Some(true), Some(false)][pick(ticks / 13, 5)],
         spec: spec(*kind, *need),
         retries: Some(*retries).filter(|count| *count > 0 || ticks.is_multiple_of(5)),
@@ -127,7 +128,7 @@ fn policy(number: u64) -> CronPolicy {
 /// Picks a cron key for this action: usually the unnamed cron, sometimes one of two named ones.
 fn key(number: u64, action: &str) -> CronKey {
     let name = [None, None, Some("daily"), Some("weekly")][pick(number, 4)];
-    CronKey { action: action.to_owned(), name: name.map(str::to_owned) }
+    CronKey { action: action.into(), name: name.map(Into::into) }
 }
 
 /// Picks a cron, usually an existing one.

@@ -1,8 +1,8 @@
 //! Generates declarations and the workers' responses to them.
 
 use stint_core::{
-    ActionConfig, ActionConfigId, Command, CronKey, Day, Declare, DeclaredChange, DeclaredOffer,
-    Parameters,
+    ActionConfig, ActionConfigId, ActionName, Command, CronKey, Day, Declare, DeclaredChange,
+    DeclaredOffer, Parameters,
 };
 
 use super::{actions, configuration, numbered, pick};
@@ -18,12 +18,12 @@ pub(super) const CALENDARS: [&str; 2] = ["feasts", "workdays"];
 pub(super) fn declare(changes: &[u64], is_late: bool, model: &Model) -> Command {
     let revision = model.declared.revision + u64::from(is_late);
     let changes = changes.iter().filter_map(|number| change(*number, model)).collect();
-    Command::Declare(Box::new(Declare { set: "jobs".to_owned(), revision, changes }))
+    Command::Declare(Box::new(Declare { set: "jobs".into(), revision, changes }))
 }
 
 fn change(number: u64, model: &Model) -> Option<DeclaredChange> {
     let name = if number.is_multiple_of(31) { "sleep" } else { NAMES[pick(number / 16, 4)] };
-    let name = name.to_owned();
+    let name = ActionName::from(name);
     let calendar = CALENDARS[pick(number / 32, 2)].to_owned();
     Some(match number % 21 {
         0..8 => {

@@ -83,10 +83,10 @@ impl Reader {
         let path = format!("actions.{action}");
         let Some((limits, alerts)) = rules::of_action(&path, value, errors) else { return };
         if limits != ActionLimits::default() {
-            self.rule(Rule::Limits(action.clone(), limits), &path, name, errors);
+            self.rule(Rule::Limits(action.into(), limits), &path, name, errors);
         }
         if alerts != Alerts::default() {
-            self.rule(Rule::Alerts(Subject::Action(action.clone()), alerts), &path, name, errors);
+            self.rule(Rule::Alerts(Subject::Action(action.into()), alerts), &path, name, errors);
         }
     }
 

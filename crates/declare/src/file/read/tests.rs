@@ -1,6 +1,8 @@
 //! Tests parsing of jobs files, and the errors for invalid ones.
 
 use super::*;
+use stint_core::ActionName;
+
 use crate::{Source, write};
 
 fn read_one(text: &str) -> Result<File, Vec<String>> {
@@ -49,7 +51,7 @@ fn reads_actions_and_schedules() {
     let file = read_one(JOBS).unwrap();
     assert_eq!(file.set, "shop");
     assert!(read_one("set = \"shop\"").unwrap().actions.is_empty());
-    let names: Vec<_> = file.actions.keys().map(String::as_str).collect();
+    let names: Vec<_> = file.actions.keys().map(ActionName::as_str).collect();
     assert_eq!(names, ["backup", "sync"]);
     let schedules = file.schedules.iter().map(|schedule| {
         let zone = schedule.time_zone.as_deref().unwrap_or("UTC");

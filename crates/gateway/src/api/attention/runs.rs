@@ -43,7 +43,7 @@ fn item(state: &State, health: &Arc<Health>, problem: ProblemKind) -> AttentionI
     let subject = &health.subject;
     let failing = health.failing.filter(|_| problem != ProblemKind::Missing);
     let mut description: Vec<_> = failing.iter().map(failures).collect();
-    let action = subject.action().map(|action| Subject::Action(action.to_owned()));
+    let action = subject.action().map(|action| Subject::Action(action.into()));
     description.extend(missing(state, subject).or_else(|| missing(state, &action?)));
     description.extend(health.slow.raised().map(|_| "is running longer than expected".to_owned()));
     if let Subject::Schedule(key) = subject {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use stint_consensus::Error;
 use stint_core::{
-    ActionConfig, ActionOffer, BUILT_IN_ACTIONS, COMPACTION_ACTION, Calendar, Cron, CronId,
-    CronKey, DeclaredAction, DeclaredRule, Level, Parameters, Rule, RuleKey, SENDER_PREFIX,
-    SET_DEFAULT, State, Timestamp, Worker,
+    ActionConfig, ActionName, ActionOffer, BUILT_IN_ACTIONS, COMPACTION_ACTION, Calendar, Cron,
+    CronId, CronKey, DeclaredAction, DeclaredRule, Level, Parameters, Rule, RuleKey, SENDER_PREFIX,
+    SET_DEFAULT, SetName, State, Timestamp, Worker,
 };
 use stint_declare::{Action, File, Problem, Schedule, Sender, Subject};
 use stint_schedule::date_of;
@@ -31,7 +31,7 @@ pub(super) struct CurrentDeclarations {
     /// Needed for the actions that workers define in their own configuration.
     workers: Vec<Arc<Worker>>,
     /// The number of unfinished jobs by action, and by action and cron.
-    unfinished: BTreeMap<(String, Option<CronId>), usize>,
+    unfinished: BTreeMap<(ActionName, Option<CronId>), usize>,
 }
 
 impl CurrentDeclarations {
@@ -39,7 +39,7 @@ impl CurrentDeclarations {
         let declared = state.declared_actions().cloned();
         let (senders, actions) = declared.partition(|one| one.name.starts_with(SENDER_PREFIX));
         let unfinished = state.unfinished_jobs();
-        let unfinished = unfinished.map(|(action, cron, jobs)| ((action.to_owned(), cron), jobs));
+        let unfinished = unfinished.map(|(action, cron, jobs)| ((action.into(), cron), jobs));
         Self {
             revision: state.revision(),
             now: state.now(),
@@ -92,12 +92,12 @@ impl CurrentDeclarations {
     }
 
     pub(super) fn is_exclusive(&self, set: &str) -> bool {
-        self.rule(&RuleKey::Exclusive(set.to_owned())).is_some()
+        self.rule(&RuleKey::Exclusive(set.into())).is_some()
     }
 
     /// Returns the number of unfinished jobs of an action, or of one of its crons.
     pub(super) fn unfinished(&self, action: &str, cron: Option<CronId>) -> u64 {
-        let jobs = self.unfinished.get(&(action.to_owned(), cron));
+        let jobs = self.unfinished.get(&(action.into(), cron));
         jobs.map_or(0, |jobs| u64::try_from(*jobs).unwrap_or(u64::MAX))
     }
 
@@ -139,13 +139,13 @@ impl CurrentDeclarations {
             }
         }
         // Calendars belong to no action.
-        let is_in = |one: &&Arc<Calendar>| set.is_none_or(|set| set == one.set);
+        let is_in = |one: &&Arc<Calendar>| set.is_none_or(|set| one.set == set);
         if action.is_none() {
             file.exclusive = self.is_exclusive(&file.set).then_some(true);
             file.calendars =
                 self.calendars.iter().filter(is_in).map(|one| calendar_entry(one)).collect();
         }
-        for declared in self.rules.iter().filter(|one| set.is_none_or(|set| set == one.set)) {
+        for declared in self.rules.iter().filter(|one| set.is_none_or(|set| one.set == set)) {
             let is_foreign_default =
                 matches!(&declared.rule, Rule::Default(of, _) if *of != file.set);
             if !is_foreign_default
@@ -175,14 +175,14 @@ impl CurrentDeclarations {
     }
 
     /// Returns the set name for an export: the requested set, else the cluster's only set, else the default.
-    fn name(&self, set: Option<&str>) -> String {
+    fn name(&self, set: Option<&str>) -> SetName {
         let cron_sets = self.crons.iter().filter_map(|cron| cron.set.as_deref());
         let calendar_sets = self.calendars.iter().map(|calendar| calendar.set.as_str());
         let sets = self.actions.iter().map(|action| action.set.as_str());
         let sets = sets.chain(self.rules.iter().map(|rule| rule.set.as_str()));
         let sets: BTreeSet<_> = sets.chain(cron_sets).chain(calendar_sets).collect();
         let only = sets.first().filter(|_| sets.len() == 1).copied();
-        set.or(only).unwrap_or(SET_DEFAULT).to_owned()
+        set.or(only).unwrap_or(SET_DEFAULT).into()
     }
 
     /// Returns the current version of everything that `wanted` declares, plus the declarations of its set

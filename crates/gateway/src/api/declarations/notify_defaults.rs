@@ -13,8 +13,7 @@ pub(super) fn preserve(current: &CurrentDeclarations, file: &mut File) {
     if !current.rules().any(|declared| matches!(declared.rule, Rule::Default(..))) {
         return;
     }
-    let default =
-        |set: Option<&str>| notify(&current.rule(&RuleKey::Default(set?.to_owned()))?.rule);
+    let default = |set: Option<&str>| notify(&current.rule(&RuleKey::Default(set?.into()))?.rule);
     for subject in subjects(file) {
         let action = subject.action().map_or(subject.clone(), |name| Subject::Action(name.into()));
         let keys = [&subject, &action].map(|one| RuleKey::Alerts(one.clone()));

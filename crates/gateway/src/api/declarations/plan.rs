@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest as _, Sha256};
 use stint_core::{
-    ActionConfig, ActionConfigId, Cron, CronId, CronKey, DeclaredChange, Firing, NewCron,
-    SENDER_PREFIX, Timestamp,
+    ActionConfig, ActionConfigId, ActionName, Cron, CronId, CronKey, DeclaredChange, Firing,
+    NewCron, SENDER_PREFIX, SetName, Timestamp,
 };
 use stint_declare::{File, Schedule, Source, Subject, differences};
 use stint_schedule::{ScheduleError, day_of};
@@ -24,7 +24,7 @@ pub(crate) struct Difference {
     /// `set`, `cluster`, `defaults`, `notifier`, `limit`, `check`, `calendar`, `action`, `action_config` or `schedule`.
     pub(crate) kind: &'static str,
     /// Empty if the declaration belongs to no action.
-    pub(crate) action: String,
+    pub(crate) action: Option<ActionName>,
     /// The declaration's own name, if it has one.
     pub(crate) name: Option<String>,
     /// A heading, followed by the removed and added lines.
@@ -35,7 +35,7 @@ pub(crate) struct Difference {
 
 /// The changes that apply a file, and their description.
 pub(super) struct Plan {
-    pub(super) set: String,
+    pub(super) set: SetName,
     /// The revision of the declarations that the plan is based on.
     pub(super) revision: u64,
     /// The differences, up to a size limit.
@@ -69,7 +69,7 @@ impl Plan {
         let mut changes = Vec::with_capacity(found.len());
         let anchor = now.max(current.now);
         let mut first_runs = FirstRuns::new();
-        let mut digest = Sha256::new_with_prefix(&wanted.set);
+        let mut digest = Sha256::new_with_prefix(wanted.set.as_str());
         for difference in found.values() {
             add_to(&mut digest, difference);
             if !difference.is_rules_only {
@@ -105,16 +105,18 @@ impl Plan {
 impl Difference {
     fn of(difference: &stint_declare::Difference, jobs: Option<(u64, String)>) -> Self {
         let (kind, action, name) = match difference.subject.clone() {
-            Subject::Set(name) => ("set", String::new(), Some(name)),
-            Subject::Cluster => ("cluster", String::new(), None),
-            Subject::Defaults(name) => ("defaults", String::new(), Some(name)),
-            Subject::Notifier(name) => ("notifier", String::new(), Some(name)),
-            Subject::Limit(name) => ("limit", String::new(), Some(name)),
-            Subject::Check(name) => ("check", String::new(), Some(name)),
-            Subject::Calendar(name) => ("calendar", String::new(), Some(name)),
-            Subject::Action(action) => ("action", action, None),
-            Subject::ActionConfig(action) => ("action_config", action, None),
-            Subject::Schedule { action, name } => ("schedule", action, name),
+            Subject::Set(name) => ("set", None, Some(name.into())),
+            Subject::Cluster => ("cluster", None, None),
+            Subject::Defaults(name) => ("defaults", None, Some(name.into())),
+            Subject::Notifier(name) => ("notifier", None, Some(name)),
+            Subject::Limit(name) => ("limit", None, Some(name)),
+            Subject::Check(name) => ("check", None, Some(name)),
+            Subject::Calendar(name) => ("calendar", None, Some(name)),
+            Subject::Action(action) => ("action", Some(action), None),
+            Subject::ActionConfig(action) => ("action_config", Some(action), None),
+            Subject::Schedule { action, name } => {
+                ("schedule", Some(action), name.map(String::from))
+            }
         };
         let change = match (&difference.now, &difference.wanted) {
             (None, _) => "add",
@@ -232,7 +234,7 @@ fn change(
             return Ok(None);
         }
         Subject::Notifier(notifier) => {
-            let name = format!("{SENDER_PREFIX}{notifier}");
+            let name = ActionName::from(format!("{SENDER_PREFIX}{notifier}"));
             match wanted.senders.get(notifier) {
                 None => DeclaredChange::RemoveAction { name },
                 Some(sender) => DeclaredChange::PutAction {

@@ -178,8 +178,8 @@ fn state_with_worker() -> State {
         previous: stint_core::Previous::default(),
         worker: id(1),
         incarnation: Incarnation(1),
-        capacity: [("scan".to_owned(), 1)].into_iter().collect(),
-        actions: [("scan".to_owned(), ActionTraits::default().into())].into(),
+        capacity: [("scan".into(), 1)].into_iter().collect(),
+        actions: [("scan".into(), ActionTraits::default().into())].into(),
         ttl: Span::from_ms(10_000),
         profile: None,
     };
@@ -195,7 +195,7 @@ fn apply(state: &mut State, command: Command) {
 
 fn submit(state: &mut State, number: u8, need: (&str, u64)) {
     let spec = JobSpec {
-        action: "scan".to_owned(),
+        action: "scan".into(),
         parameters: None,
         capacity_map: Some([(need.0.to_owned(), need.1)].into_iter().collect()),
         deadline: None,
@@ -231,7 +231,7 @@ fn warns_only_about_jobs_no_worker_can_run() {
     assert!(all.len() == 1 && all[0].starts_with(expected), "{all:?}");
     // The pause warning replaces the one about stuck jobs.
     let pause = |reason: &str| Command::PauseQueue {
-        action: "scan".to_owned(),
+        action: "scan".into(),
         by: "ann".to_owned(),
         reason: reason.to_owned(),
     };

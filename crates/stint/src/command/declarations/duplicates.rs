@@ -24,7 +24,8 @@ pub(super) async fn warn(caller: &Caller, sent: &Source, pruned: Option<&str>) {
     let Some(existing) = exported(caller, "").await else { return };
     let mut pairs = stint_import::duplicates(&file, &existing);
     if let Some(set) = pruned.filter(|_| !pairs.is_empty())
-        && let Some(own) = exported(caller, if set.is_empty() { &file.set } else { set }).await
+        && let Some(own) =
+            exported(caller, if set.is_empty() { file.set.as_str() } else { set }).await
     {
         pairs.retain(|(_, old)| !own.actions.contains_key(*old));
     }

@@ -65,7 +65,7 @@ impl Plan {
             "Labels": {
                 "stint.job": job.id.to_string(),
                 "stint.lease": attempt.lease.to_string(),
-                "stint.action": job.spec.action,
+                "stint.action": job.spec.action.as_str(),
                 "stint.owner": owner(run),
             },
             "HostConfig": host_config(wanted, &volumes, &confinement),

@@ -42,11 +42,11 @@ impl Message {
     pub(super) fn title(&self) -> String {
         let Notification { notifier, occasion, subject, exit_code, folded, .. } = &self.what;
         let name = match subject {
-            Subject::Action(name)
-            | Subject::Check(name)
-            | Subject::Schedule(CronKey { action: name, name: None }) => name.clone(),
+            Subject::Action(name) | Subject::Schedule(CronKey { action: name, name: None }) => {
+                name.to_string()
+            }
             Subject::Schedule(CronKey { action, name: Some(name) }) => format!("{action} ({name})"),
-            Subject::Condition(title) => title.clone(),
+            Subject::Check(name) | Subject::Condition(name) => name.clone(),
         };
         let is_condition = matches!(subject, Subject::Condition(_));
         let title = match (occasion, exit_code) {
@@ -133,7 +133,7 @@ impl Message {
             Field::Title => self.title(),
             Field::Text => self.text(MESSAGE_BYTES_MAX),
             Field::Action => what.subject.action().unwrap_or_default().to_owned(),
-            Field::Schedule => schedule.cloned().unwrap_or_default(),
+            Field::Schedule => schedule.map(String::from).unwrap_or_default(),
             Field::Check => check.cloned().unwrap_or_default(),
             Field::At => self.at().to_rfc3339_opts(SecondsFormat::Millis, true),
             Field::Job => what.job.map(|job| job.to_string()).unwrap_or_default(),

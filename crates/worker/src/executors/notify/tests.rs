@@ -11,7 +11,7 @@ const HOSTILE: &str = "\u{1b}[31m<!channel> @all [a](b) ```\rBcc: x\u{0}\u{202e}
 const HARMLESS: &str = "<!channel> @all [a](b) ``` Bcc: x";
 
 fn message(occasion: Occasion, is_failing: bool, output: &str) -> Message {
-    let cron = CronKey { action: "backup".to_owned(), name: Some("nightly".to_owned()) };
+    let cron = CronKey { action: "backup".into(), name: Some("nightly".into()) };
     let what = Notification {
         job: Some(JobId::from_bytes([0x11; 16])),
         exit_code: Some(3),

@@ -23,7 +23,7 @@ fn put(state: &mut State, action: &str, schedule: &str, policy: CronPolicy) {
         set: None,
         paused: None,
         spec: JobSpec {
-            action: action.to_owned(),
+            action: action.into(),
             parameters: None,
             capacity_map: None,
             deadline: None,
@@ -176,7 +176,7 @@ fn without_wednesday(schedule: &str, missed: Missed) -> State {
     let wednesday = Day(i32::try_from(START / DAY + 1).unwrap());
     let name = "wednesday".to_owned();
     let new = DeclaredChange::PutCalendar { name: name.clone(), days: [wednesday].into() };
-    let declare = Declare { set: "all".to_owned(), revision: 0, changes: vec![new] };
+    let declare = Declare { set: "all".into(), revision: 0, changes: vec![new] };
     assert!(state.apply(at(START), Command::Declare(Box::new(declare))).reply.is_ok());
     let policy = CronPolicy { missed, except: [name].into(), ..CronPolicy::default() };
     put(&mut state, "sleep", schedule, policy);
