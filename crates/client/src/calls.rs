@@ -12,6 +12,7 @@ mod jobs;
 mod level;
 pub(crate) mod logs;
 mod queues;
+mod rpc;
 mod settings;
 mod tokens;
 pub(crate) mod wait;

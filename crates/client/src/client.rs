@@ -6,21 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
-use stint_proto::v0::action_configs_client::ActionConfigsClient;
-use stint_proto::v0::actions_client::ActionsClient;
-use stint_proto::v0::attention_client::AttentionClient;
-use stint_proto::v0::audit_client::AuditClient;
-use stint_proto::v0::checks_client::ChecksClient;
-use stint_proto::v0::cluster_client::ClusterClient;
-use stint_proto::v0::crons_client::CronsClient;
-use stint_proto::v0::declarations_client::DeclarationsClient;
-use stint_proto::v0::events_client::EventsClient;
-use stint_proto::v0::jobs_client::JobsClient;
-use stint_proto::v0::notifiers_client::NotifiersClient;
-use stint_proto::v0::queues_client::QueuesClient;
-use stint_proto::v0::settings_client::SettingsClient;
-use stint_proto::v0::tokens_client::TokensClient;
-use stint_proto::v0::workers_client::WorkersClient;
 use tonic::{Response, Status};
 
 use crate::error::Error;
@@ -199,64 +184,4 @@ impl Client {
             }
         }
     }
-}
-
-pub(crate) fn jobs(channel: Authorized) -> JobsClient<Authorized> {
-    JobsClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
-}
-
-pub(crate) fn events(channel: Authorized) -> EventsClient<Authorized> {
-    EventsClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
-}
-
-pub(crate) fn workers(channel: Authorized) -> WorkersClient<Authorized> {
-    WorkersClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
-}
-
-pub(crate) fn queues(channel: Authorized) -> QueuesClient<Authorized> {
-    QueuesClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
-}
-
-pub(crate) fn crons(channel: Authorized) -> CronsClient<Authorized> {
-    CronsClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
-}
-
-pub(crate) fn action_configs(channel: Authorized) -> ActionConfigsClient<Authorized> {
-    ActionConfigsClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
-}
-
-pub(crate) fn actions(channel: Authorized) -> ActionsClient<Authorized> {
-    ActionsClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
-}
-
-pub(crate) fn declarations(channel: Authorized) -> DeclarationsClient<Authorized> {
-    DeclarationsClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
-}
-
-pub(crate) fn settings(channel: Authorized) -> SettingsClient<Authorized> {
-    SettingsClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
-}
-
-pub(crate) fn cluster(channel: Authorized) -> ClusterClient<Authorized> {
-    ClusterClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
-}
-
-pub(crate) fn audit(channel: Authorized) -> AuditClient<Authorized> {
-    AuditClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
-}
-
-pub(crate) fn tokens(channel: Authorized) -> TokensClient<Authorized> {
-    TokensClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
-}
-
-pub(crate) fn attention(channel: Authorized) -> AttentionClient<Authorized> {
-    AttentionClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
-}
-
-pub(crate) fn checks(channel: Authorized) -> ChecksClient<Authorized> {
-    ChecksClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
-}
-
-pub(crate) fn notifiers(channel: Authorized) -> NotifiersClient<Authorized> {
-    NotifiersClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }

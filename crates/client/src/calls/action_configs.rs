@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use stint_proto::v0;
 
-use crate::client::{self, Client};
+use crate::calls::rpc::rpc;
+use crate::client::Client;
 use crate::error::Error;
 use crate::transport::retry::Retry;
 
@@ -23,11 +24,8 @@ impl Client {
         let mut list = Vec::new();
         let mut request = v0::ListActionConfigsRequest::default();
         loop {
-            let which = &request;
             let part = self
-                .call(Retry::Safe, |channel| async {
-                    client::action_configs(channel).list_action_configs(which.clone()).await
-                })
+                .call(Retry::Safe, rpc!(ActionConfigsClient.list_action_configs(request)))
                 .await?;
             list.extend(part.action_configs);
             if part.next.is_empty() {
@@ -50,11 +48,8 @@ impl Client {
     /// # Errors
     /// [`NoSuchActionConfig`](crate::Code::NoSuchActionConfig) if the action has none.
     pub async fn get_action_config(&self, action: &str) -> Result<v0::ActionConfig, Error> {
-        self.call(Retry::Safe, |channel| async {
-            let request = v0::GetActionConfigRequest { action: action.to_owned() };
-            client::action_configs(channel).get_action_config(request).await
-        })
-        .await
+        let request = v0::GetActionConfigRequest { action: action.to_owned() };
+        self.call(Retry::Safe, rpc!(ActionConfigsClient.get_action_config(request))).await
     }
 
     /// Sets the default parameters of an action's jobs, replacing the previous ones.
@@ -73,13 +68,9 @@ impl Client {
         action: &str,
         parameters: BTreeMap<String, String>,
     ) -> Result<v0::ActionConfig, Error> {
-        let parameters = &parameters;
-        self.change(Retry::Safe, |channel| async {
-            let parameters = Some(v0::StringMap { entries: parameters.clone() });
-            let request = v0::PutActionConfigRequest { action: action.to_owned(), parameters };
-            client::action_configs(channel).put_action_config(request).await
-        })
-        .await
+        let parameters = Some(v0::StringMap { entries: parameters });
+        let request = v0::PutActionConfigRequest { action: action.to_owned(), parameters };
+        self.change(Retry::Safe, rpc!(ActionConfigsClient.put_action_config(request))).await
     }
 
     /// Deletes an action's config. Jobs that were already submitted are not affected.
@@ -96,11 +87,9 @@ impl Client {
     /// [`Error::OutcomeUnknown`] if the request was sent but no response arrived. It is not retried, because
     /// that could delete a config that was created in the meantime.
     pub async fn delete_action_config(&self, action: &str) -> Result<(), Error> {
-        self.change(Retry::Unsafe, |channel| async {
-            let request = v0::DeleteActionConfigRequest { action: action.to_owned() };
-            client::action_configs(channel).delete_action_config(request).await
-        })
-        .await?;
-        Ok(())
+        let request = v0::DeleteActionConfigRequest { action: action.to_owned() };
+        self.change(Retry::Unsafe, rpc!(ActionConfigsClient.delete_action_config(request)))
+            .await
+            .map(drop)
     }
 }

@@ -2,7 +2,8 @@
 
 use stint_proto::v0;
 
-use crate::client::{self, Client};
+use crate::calls::rpc::rpc;
+use crate::client::Client;
 use crate::error::Error;
 use crate::transport::retry::Retry;
 
@@ -21,12 +22,7 @@ impl Client {
         let mut list = Vec::new();
         let mut request = v0::ListActionsRequest::default();
         loop {
-            let which = &request;
-            let part = self
-                .call(Retry::Safe, |channel| async {
-                    client::actions(channel).list_actions(which.clone()).await
-                })
-                .await?;
+            let part = self.call(Retry::Safe, rpc!(ActionsClient.list_actions(request))).await?;
             list.extend(part.actions);
             if part.next.is_empty() {
                 return Ok(list);
@@ -50,10 +46,7 @@ impl Client {
     /// # Errors
     /// [`NoSuchAction`](crate::Code::NoSuchAction) if no worker offers the action.
     pub async fn get_action(&self, name: &str) -> Result<v0::Action, Error> {
-        self.call(Retry::Safe, |channel| async {
-            let request = v0::GetActionRequest { action: name.to_owned() };
-            client::actions(channel).get_action(request).await
-        })
-        .await
+        let request = v0::GetActionRequest { action: name.to_owned() };
+        self.call(Retry::Safe, rpc!(ActionsClient.get_action(request))).await
     }
 }

@@ -2,8 +2,10 @@
 
 use stint_proto::v0;
 
-use crate::client::{self, Client};
+use crate::calls::rpc::{rpc, service};
+use crate::client::Client;
 use crate::error::Error;
+use crate::transport::bearer::Authorized;
 use crate::transport::retry::Retry;
 
 impl Client {
@@ -18,10 +20,8 @@ impl Client {
     /// # }
     /// ```
     pub async fn attention(&self) -> Result<v0::GetAttentionResponse, Error> {
-        self.call(Retry::Safe, |channel| async {
-            client::attention(channel).get_attention(v0::GetAttentionRequest {}).await
-        })
-        .await
+        self.call(Retry::Safe, rpc!(AttentionClient.get_attention(v0::GetAttentionRequest {})))
+            .await
     }
 
     /// Lists all checks, sorted by name.
@@ -36,8 +36,7 @@ impl Client {
         let mut list = Vec::new();
         let mut request = v0::ListChecksRequest::default();
         loop {
-            let rpc =
-                |channel| async { client::checks(channel).list_checks(request.clone()).await };
+            let rpc = rpc!(ChecksClient.list_checks(request));
             let part = self.call(Retry::Safe, rpc).await?;
             list.extend(part.checks);
             if part.next.is_empty() {
@@ -63,8 +62,7 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchCheck`] if the check is not declared.
     pub async fn report_check(&self, report: v0::ReportCheckRequest) -> Result<v0::Check, Error> {
-        let rpc = |channel| async { client::checks(channel).report_check(report.clone()).await };
-        self.change(Retry::Safe, rpc).await
+        self.change(Retry::Safe, rpc!(ChecksClient.report_check(report))).await
     }
 
     /// Reports like [`Client::report_check`], for one of several runs that may overlap. Pass the same random
@@ -86,10 +84,10 @@ impl Client {
         report: v0::ReportCheckRequest,
         run: u64,
     ) -> Result<v0::Check, Error> {
-        let rpc = |channel| async {
+        let rpc = |channel: Authorized| async {
             let mut request = tonic::Request::new(report.clone());
             request.metadata_mut().insert("stint-run-id", run.into());
-            client::checks(channel).report_check(request).await
+            service!(ChecksClient, channel).report_check(request).await
         };
         self.change(Retry::Safe, rpc).await
     }
@@ -107,10 +105,8 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchCheck`] if the check is not declared.
     pub async fn create_check_url(&self, name: &str) -> Result<String, Error> {
-        let rpc = |channel| async {
-            let request = v0::CreateCheckUrlRequest { name: name.to_owned() };
-            client::checks(channel).create_check_url(request).await
-        };
+        let request = v0::CreateCheckUrlRequest { name: name.to_owned() };
+        let rpc = rpc!(ChecksClient.create_check_url(request));
         let path = self.change(Retry::Unsafe, rpc).await?.path;
         let replica = &self.endpoints().get(self.endpoints().last_good()).url;
         Ok(format!("{}{path}", replica.trim_end_matches('/')))
@@ -125,9 +121,7 @@ impl Client {
     /// # }
     /// ```
     pub async fn list_notifiers(&self) -> Result<Vec<v0::Notifier>, Error> {
-        let rpc = |channel| async {
-            client::notifiers(channel).list_notifiers(v0::ListNotifiersRequest {}).await
-        };
+        let rpc = rpc!(NotifiersClient.list_notifiers(v0::ListNotifiersRequest {}));
         Ok(self.call(Retry::Safe, rpc).await?.notifiers)
     }
 
@@ -144,11 +138,8 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchNotifier`] if the notifier is not declared.
     pub async fn test_notifier(&self, name: &str) -> Result<v0::Job, Error> {
-        let rpc = |channel| async {
-            let request = v0::TestNotifierRequest { name: name.to_owned() };
-            client::notifiers(channel).test_notifier(request).await
-        };
-        self.change(Retry::Unsafe, rpc).await
+        let request = v0::TestNotifierRequest { name: name.to_owned() };
+        self.change(Retry::Unsafe, rpc!(NotifiersClient.test_notifier(request))).await
     }
 
     /// Lists the notification jobs about a job, oldest first.
@@ -163,10 +154,8 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchJob`] if the job does not exist.
     pub async fn list_job_notifications(&self, id: &str) -> Result<Vec<v0::Job>, Error> {
-        let rpc = |channel| async {
-            let request = v0::ListJobNotificationsRequest { id: id.to_owned() };
-            client::jobs(channel).list_job_notifications(request).await
-        };
+        let request = v0::ListJobNotificationsRequest { id: id.to_owned() };
+        let rpc = rpc!(JobsClient.list_job_notifications(request));
         Ok(self.call(Retry::Safe, rpc).await?.jobs)
     }
 }

@@ -2,7 +2,8 @@
 
 use stint_proto::v0;
 
-use crate::client::{self, Client};
+use crate::calls::rpc::rpc;
+use crate::client::Client;
 use crate::error::Error;
 use crate::limits;
 use crate::transport::retry::Retry;
@@ -38,12 +39,7 @@ impl Client {
         };
         let mut records = Vec::new();
         loop {
-            let asked = &which;
-            let page = self
-                .call(Retry::Safe, |channel| async {
-                    client::audit(channel).list_audit(asked.clone()).await
-                })
-                .await?;
+            let page = self.call(Retry::Safe, rpc!(AuditClient.list_audit(which))).await?;
             records.extend(page.records);
             let found = u32::try_from(records.len()).unwrap_or(u32::MAX);
             if page.next.is_empty() || found >= wanted {

@@ -2,7 +2,8 @@
 
 use stint_proto::v0;
 
-use crate::client::{self, Client};
+use crate::calls::rpc::rpc;
+use crate::client::Client;
 use crate::error::Error;
 use crate::limits;
 use crate::transport::retry::Retry;
@@ -31,11 +32,10 @@ impl Client {
         &self,
         batch: v0::SubmitJobsRequest,
     ) -> Result<Vec<v0::SubmittedJob>, Error> {
-        let batch = &batch;
         let has_keys = !batch.idempotency_key.is_empty()
             || batch.jobs.iter().all(|job| !job.idempotency_key.is_empty());
         let policy = if has_keys { Retry::Safe } else { Retry::Unsafe };
-        let rpc = |channel| async { client::jobs(channel).submit_jobs(batch.clone()).await };
+        let rpc = rpc!(JobsClient.submit_jobs(batch));
         Ok(self.change_within(limits::BATCH_TIMEOUT, policy, rpc).await?.jobs)
     }
 

@@ -5,7 +5,8 @@ use stint_proto::v0;
 use tokio::time::timeout;
 use tonic::Streaming;
 
-use crate::client::{self, Client};
+use crate::calls::rpc::rpc;
+use crate::client::Client;
 use crate::error::Error;
 use crate::limits;
 use crate::transport::retry::Retry;
@@ -21,9 +22,10 @@ impl Client {
     /// # }
     /// ```
     pub async fn cluster_status(&self) -> Result<v0::GetClusterStatusResponse, Error> {
-        self.call(Retry::Safe, |channel| async {
-            client::cluster(channel).get_cluster_status(v0::GetClusterStatusRequest {}).await
-        })
+        self.call(
+            Retry::Safe,
+            rpc!(ClusterClient.get_cluster_status(v0::GetClusterStatusRequest {})),
+        )
         .await
     }
 
@@ -44,11 +46,8 @@ impl Client {
         &self,
         since: Option<prost_types::Timestamp>,
     ) -> Result<v0::GetStatisticsResponse, Error> {
-        self.call(Retry::Safe, |channel| async {
-            let request = v0::GetStatisticsRequest { since };
-            client::cluster(channel).get_statistics(request).await
-        })
-        .await
+        let request = v0::GetStatisticsRequest { since };
+        self.call(Retry::Safe, rpc!(ClusterClient.get_statistics(request))).await
     }
 
     /// Returns the responding replica's configuration, recent log lines, metrics and host information.
@@ -62,10 +61,8 @@ impl Client {
     /// # }
     /// ```
     pub async fn diagnostics(&self) -> Result<v0::DiagnosticsResponse, Error> {
-        self.call(Retry::Safe, |channel| async {
-            client::cluster(channel).get_diagnostics(v0::GetDiagnosticsRequest {}).await
-        })
-        .await
+        self.call(Retry::Safe, rpc!(ClusterClient.get_diagnostics(v0::GetDiagnosticsRequest {})))
+            .await
     }
 
     /// Creates an invitation for one new replica. `expires_in` is a Go-style duration such as `30m`; empty
@@ -82,11 +79,8 @@ impl Client {
         &self,
         expires_in: &str,
     ) -> Result<v0::InviteReplicaResponse, Error> {
-        self.change(Retry::Unsafe, |channel| async {
-            let request = v0::InviteReplicaRequest { expires_in: expires_in.to_owned() };
-            client::cluster(channel).invite_replica(request).await
-        })
-        .await
+        let request = v0::InviteReplicaRequest { expires_in: expires_in.to_owned() };
+        self.change(Retry::Unsafe, rpc!(ClusterClient.invite_replica(request))).await
     }
 
     /// Removes a live or dead replica from the cluster. Its ID is never reused.
@@ -102,12 +96,8 @@ impl Client {
     /// [`NoSuchMember`](crate::Code::NoSuchMember) if the replica is not a member, and
     /// [`Conflict`](crate::Code::Conflict) if the cluster would have no quorum without it.
     pub async fn remove_replica(&self, id: &str) -> Result<(), Error> {
-        self.call(Retry::Safe, |channel| async {
-            let request = v0::RemoveReplicaRequest { id: id.to_owned() };
-            client::cluster(channel).remove_replica(request).await
-        })
-        .await?;
-        Ok(())
+        let request = v0::RemoveReplicaRequest { id: id.to_owned() };
+        self.call(Retry::Safe, rpc!(ClusterClient.remove_replica(request))).await.map(drop)
     }
 
     /// Transfers leadership to a replica.
@@ -123,12 +113,8 @@ impl Client {
     /// [`NoSuchMember`](crate::Code::NoSuchMember) if the replica is not a member, and
     /// [`Conflict`](crate::Code::Conflict) if it is unreachable or not yet a voter.
     pub async fn transfer_leader(&self, id: &str) -> Result<(), Error> {
-        self.call(Retry::Safe, |channel| async {
-            let request = v0::TransferLeaderRequest { id: id.to_owned() };
-            client::cluster(channel).transfer_leader(request).await
-        })
-        .await?;
-        Ok(())
+        let request = v0::TransferLeaderRequest { id: id.to_owned() };
+        self.call(Retry::Safe, rpc!(ClusterClient.transfer_leader(request))).await.map(drop)
     }
 
     /// Streams a backup of the whole cluster, for use with `stint restore`. Requires the `admin` role.
@@ -149,9 +135,7 @@ impl Client {
     /// # }
     /// ```
     pub async fn backup(&self) -> Result<Backup, Error> {
-        let pieces = self.call(Retry::Safe, |channel| async {
-            client::cluster(channel).backup(v0::BackupRequest {}).await
-        });
+        let pieces = self.call(Retry::Safe, rpc!(ClusterClient.backup(v0::BackupRequest {})));
         Ok(Backup { pieces: pieces.await? })
     }
 }

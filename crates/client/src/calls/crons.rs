@@ -3,7 +3,8 @@
 use stint_proto::v0;
 
 use crate::calls::level;
-use crate::client::{self, Client};
+use crate::calls::rpc::rpc;
+use crate::client::Client;
 use crate::error::Error;
 use crate::transport::retry::Retry;
 
@@ -44,12 +45,7 @@ impl Client {
         let mut list = Vec::new();
         let mut request = v0::ListCronsRequest { all, ..Default::default() };
         loop {
-            let which = &request;
-            let part = self
-                .call(Retry::Safe, |channel| async {
-                    client::crons(channel).list_crons(which.clone()).await
-                })
-                .await?;
+            let part = self.call(Retry::Safe, rpc!(CronsClient.list_crons(request))).await?;
             list.extend(part.crons);
             if part.next.is_empty() {
                 return Ok(list);
@@ -115,11 +111,7 @@ impl Client {
         if cron.everywhere {
             self.needs_level(level::PLACEMENT, "crons that run everywhere").await?;
         }
-        let cron = &cron;
-        self.change(Retry::Safe, |channel| async {
-            client::crons(channel).put_cron(cron.clone()).await
-        })
-        .await
+        self.change(Retry::Safe, rpc!(CronsClient.put_cron(cron))).await
     }
 
     /// Deletes an action's unnamed cron. The jobs it created are kept.
@@ -251,10 +243,6 @@ impl Client {
         &self,
         request: v0::PreviewScheduleRequest,
     ) -> Result<v0::PreviewScheduleResponse, Error> {
-        let request = &request;
-        self.call(Retry::Safe, |channel| async {
-            client::crons(channel).preview_schedule(request.clone()).await
-        })
-        .await
+        self.call(Retry::Safe, rpc!(CronsClient.preview_schedule(request))).await
     }
 }

@@ -2,7 +2,8 @@
 
 use stint_proto::v0;
 
-use crate::client::{self, Client};
+use crate::calls::rpc::rpc;
+use crate::client::Client;
 use crate::error::Error;
 use crate::limits;
 use crate::transport::retry::Retry;
@@ -18,10 +19,12 @@ impl Client {
     /// # }
     /// ```
     pub async fn declarations(&self, set: &str) -> Result<String, Error> {
-        let request = &v0::GetDeclarationsRequest { set: set.to_owned(), ..Default::default() };
-        let answer = self.call_within(limits::DECLARE_TIMEOUT, Retry::Safe, |channel| async {
-            client::declarations(channel).get_declarations(request.clone()).await
-        });
+        let request = v0::GetDeclarationsRequest { set: set.to_owned(), ..Default::default() };
+        let answer = self.call_within(
+            limits::DECLARE_TIMEOUT,
+            Retry::Safe,
+            rpc!(DeclarationsClient.get_declarations(request)),
+        );
         Ok(answer.await?.text)
     }
 
@@ -47,11 +50,12 @@ impl Client {
         &self,
         declarations: v0::DeclareRequest,
     ) -> Result<v0::DeclareResponse, Error> {
-        let declarations = &declarations;
         // Applying the same declarations twice changes nothing, so a retry is safe.
-        self.change_within(limits::DECLARE_TIMEOUT, Retry::Safe, |channel| async {
-            client::declarations(channel).declare(declarations.clone()).await
-        })
+        self.change_within(
+            limits::DECLARE_TIMEOUT,
+            Retry::Safe,
+            rpc!(DeclarationsClient.declare(declarations)),
+        )
         .await
     }
 }

@@ -3,7 +3,8 @@
 use stint_proto::v0;
 
 use crate::calls::level;
-use crate::client::{self, Client};
+use crate::calls::rpc::rpc;
+use crate::client::Client;
 use crate::error::{Code, Error};
 use crate::limits;
 use crate::transport::retry::Retry;
@@ -37,13 +38,9 @@ impl Client {
         if !submission.r#where.is_empty() {
             self.needs_level(level::PLACEMENT, "jobs with `where`").await?;
         }
-        let submission = &submission;
         let has_key = !submission.idempotency_key.is_empty();
         let policy = if has_key { Retry::Safe } else { Retry::Unsafe };
-        self.change(policy, |channel| async {
-            client::jobs(channel).submit_job(submission.clone()).await
-        })
-        .await
+        self.change(policy, rpc!(JobsClient.submit_job(submission))).await
     }
 
     /// Returns the current state of a job.
@@ -59,10 +56,8 @@ impl Client {
     /// # Errors
     /// [`Code::NoSuchJob`] if the job does not exist.
     pub async fn get_job(&self, id: &str) -> Result<v0::Job, Error> {
-        self.call(Retry::Safe, |channel| async {
-            client::jobs(channel).get_job(v0::GetJobRequest { id: id.to_owned() }).await
-        })
-        .await
+        let request = v0::GetJobRequest { id: id.to_owned() };
+        self.call(Retry::Safe, rpc!(JobsClient.get_job(request))).await
     }
 
     /// Lists the matching jobs, most recently scheduled first unless `order` says otherwise.
@@ -130,11 +125,7 @@ impl Client {
         &self,
         which: v0::ListJobsRequest,
     ) -> Result<v0::ListJobsResponse, Error> {
-        let which = &which;
-        self.call(Retry::Safe, |channel| async {
-            client::jobs(channel).list_jobs(which.clone()).await
-        })
-        .await
+        self.call(Retry::Safe, rpc!(JobsClient.list_jobs(which))).await
     }
 
     /// Returns a job's attempts, oldest first, and their total number.
@@ -152,11 +143,8 @@ impl Client {
     /// # Errors
     /// [`Code::NoSuchJob`] if the job does not exist.
     pub async fn list_job_attempts(&self, id: &str) -> Result<v0::ListJobAttemptsResponse, Error> {
-        self.call(Retry::Safe, |channel| async {
-            let request = v0::ListJobAttemptsRequest { id: id.to_owned() };
-            client::jobs(channel).list_job_attempts(request).await
-        })
-        .await
+        let request = v0::ListJobAttemptsRequest { id: id.to_owned() };
+        self.call(Retry::Safe, rpc!(JobsClient.list_job_attempts(request))).await
     }
 
     /// Runs a finished job again, and returns the new job.
@@ -177,11 +165,9 @@ impl Client {
     pub async fn retry_job(&self, id: &str, idempotency_key: &str) -> Result<v0::Job, Error> {
         let has_key = !idempotency_key.is_empty();
         let policy = if has_key { Retry::Safe } else { Retry::Unsafe };
-        self.change(policy, |channel| async {
-            let (id, idempotency_key) = (id.to_owned(), idempotency_key.to_owned());
-            client::jobs(channel).retry_job(v0::RetryJobRequest { id, idempotency_key }).await
-        })
-        .await
+        let (id, idempotency_key) = (id.to_owned(), idempotency_key.to_owned());
+        let request = v0::RetryJobRequest { id, idempotency_key };
+        self.change(policy, rpc!(JobsClient.retry_job(request))).await
     }
 
     /// Cancels, deletes or retries one batch of the matching jobs. Call it again with the response's `next`
@@ -210,12 +196,10 @@ impl Client {
         &self,
         bulk: v0::BulkJobsRequest,
     ) -> Result<v0::BulkJobsResponse, Error> {
-        let bulk = &bulk;
         let has_key = !bulk.next.is_empty() || !bulk.idempotency_key.is_empty();
         let is_repeatable = bulk.dry_run || has_key || bulk.operation != "retry";
         let policy = if is_repeatable { Retry::Safe } else { Retry::Unsafe };
-        self.change(policy, |channel| async { client::jobs(channel).bulk_jobs(bulk.clone()).await })
-            .await
+        self.change(policy, rpc!(JobsClient.bulk_jobs(bulk))).await
     }
 
     /// Cancels a job. A waiting job is canceled immediately, and a running job is stopped by its worker.
@@ -230,11 +214,8 @@ impl Client {
     /// # Errors
     /// [`Code::Conflict`] if the job has finished, and [`Code::NoSuchJob`] if it does not exist.
     pub async fn cancel_job(&self, id: &str) -> Result<(), Error> {
-        let canceled = self
-            .change(Retry::Safe, |channel| async {
-                client::jobs(channel).cancel_job(v0::CancelJobRequest { id: id.to_owned() }).await
-            })
-            .await;
+        let request = v0::CancelJobRequest { id: id.to_owned() };
+        let canceled = self.change(Retry::Safe, rpc!(JobsClient.cancel_job(request))).await;
         let Err(error) = canceled else { return Ok(()) };
         // An earlier attempt whose response was lost may have canceled it.
         if is_repetition_of(&error, &Code::Conflict) && self.get_job(id).await?.status == "cancel" {
@@ -255,11 +236,8 @@ impl Client {
     /// # Errors
     /// [`Code::NoSuchJob`] if the job does not exist.
     pub async fn delete_job(&self, id: &str) -> Result<(), Error> {
-        let deleted = self
-            .change(Retry::Safe, |channel| async {
-                client::jobs(channel).delete_job(v0::DeleteJobRequest { id: id.to_owned() }).await
-            })
-            .await;
+        let request = v0::DeleteJobRequest { id: id.to_owned() };
+        let deleted = self.change(Retry::Safe, rpc!(JobsClient.delete_job(request))).await;
         match deleted {
             // An earlier attempt whose response was lost may have deleted it.
             Err(error) if !is_repetition_of(&error, &Code::NoSuchJob) => Err(error),

@@ -7,8 +7,9 @@ use stint_proto::v0;
 use tokio::time::{Instant, timeout};
 use tonic::{Status, Streaming};
 
+use crate::calls::rpc::service;
 use crate::calls::wait::is_over;
-use crate::client::{self, Client};
+use crate::client::Client;
 use crate::error::{Code, Error};
 use crate::limits;
 use crate::transport::reason::Reason;
@@ -125,7 +126,7 @@ impl Logs {
         let request = v0::GetJobLogsRequest { id: self.id.clone(), stream, offset, limit };
         let channel = self.client.channel(self.failover.endpoint(self.client.endpoints()));
         let attempt_timeout = self.failover.attempt_timeout(limits::ATTEMPT_TIMEOUT);
-        let mut jobs = client::jobs(channel);
+        let mut jobs = service!(JobsClient, channel);
         match timeout(attempt_timeout, jobs.get_job_logs(request)).await {
             Ok(Ok(response)) => {
                 self.failover.record_response(self.client.endpoints());

@@ -2,7 +2,8 @@
 
 use stint_proto::v0;
 
-use crate::client::{self, Client};
+use crate::calls::rpc::rpc;
+use crate::client::Client;
 use crate::error::Error;
 use crate::transport::retry::Retry;
 
@@ -21,12 +22,7 @@ impl Client {
         let mut list = Vec::new();
         let mut request = v0::ListQueuesRequest::default();
         loop {
-            let which = &request;
-            let part = self
-                .call(Retry::Safe, |channel| async {
-                    client::queues(channel).list_queues(which.clone()).await
-                })
-                .await?;
+            let part = self.call(Retry::Safe, rpc!(QueuesClient.list_queues(request))).await?;
             list.extend(part.queues);
             if part.next.is_empty() {
                 return Ok(list);
@@ -48,11 +44,9 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchAction`] if the cluster does not know the action.
     pub async fn pause_queue(&self, action: &str, reason: &str) -> Result<v0::Queue, Error> {
-        self.change(Retry::Safe, |channel| async {
-            let (action, reason) = (action.to_owned(), reason.to_owned());
-            client::queues(channel).pause_queue(v0::PauseQueueRequest { action, reason }).await
-        })
-        .await
+        let (action, reason) = (action.to_owned(), reason.to_owned());
+        let request = v0::PauseQueueRequest { action, reason };
+        self.change(Retry::Safe, rpc!(QueuesClient.pause_queue(request))).await
     }
 
     /// Lets workers claim an action's jobs again.
@@ -67,10 +61,8 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchAction`] if the cluster does not know the action.
     pub async fn resume_queue(&self, action: &str) -> Result<v0::Queue, Error> {
-        self.change(Retry::Safe, |channel| async {
-            let action = action.to_owned();
-            client::queues(channel).resume_queue(v0::ResumeQueueRequest { action }).await
-        })
-        .await
+        let action = action.to_owned();
+        let request = v0::ResumeQueueRequest { action };
+        self.change(Retry::Safe, rpc!(QueuesClient.resume_queue(request))).await
     }
 }

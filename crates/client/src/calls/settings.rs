@@ -2,7 +2,8 @@
 
 use stint_proto::v0;
 
-use crate::client::{self, Client};
+use crate::calls::rpc::rpc;
+use crate::client::Client;
 use crate::error::Error;
 use crate::transport::retry::Retry;
 
@@ -17,10 +18,7 @@ impl Client {
     /// # }
     /// ```
     pub async fn settings(&self) -> Result<v0::ClusterSettings, Error> {
-        self.call(Retry::Safe, |channel| async {
-            client::settings(channel).get_settings(v0::GetSettingsRequest {}).await
-        })
-        .await
+        self.call(Retry::Safe, rpc!(SettingsClient.get_settings(v0::GetSettingsRequest {}))).await
     }
 
     /// Changes the settings that are present in the request, and returns all settings.
@@ -43,10 +41,6 @@ impl Client {
         &self,
         change: v0::ChangeSettingsRequest,
     ) -> Result<v0::ClusterSettings, Error> {
-        let change = &change;
-        self.change(Retry::Safe, |channel| async {
-            client::settings(channel).change_settings(change.clone()).await
-        })
-        .await
+        self.change(Retry::Safe, rpc!(SettingsClient.change_settings(change))).await
     }
 }

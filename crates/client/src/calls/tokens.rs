@@ -2,7 +2,8 @@
 
 use stint_proto::v0;
 
-use crate::client::{self, Client};
+use crate::calls::rpc::rpc;
+use crate::client::Client;
 use crate::error::Error;
 use crate::transport::retry::Retry;
 
@@ -19,9 +20,7 @@ impl Client {
     /// ```
     pub async fn list_tokens(&self) -> Result<Vec<v0::Token>, Error> {
         let list = self
-            .call(Retry::Safe, |channel| async {
-                client::tokens(channel).list_tokens(v0::ListTokensRequest {}).await
-            })
+            .call(Retry::Safe, rpc!(TokensClient.list_tokens(v0::ListTokensRequest {})))
             .await?;
         Ok(list.tokens)
     }
@@ -36,10 +35,7 @@ impl Client {
     /// # }
     /// ```
     pub async fn caller(&self) -> Result<v0::Caller, Error> {
-        self.call(Retry::Safe, |channel| async {
-            client::tokens(channel).get_caller(v0::GetCallerRequest {}).await
-        })
-        .await
+        self.call(Retry::Safe, rpc!(TokensClient.get_caller(v0::GetCallerRequest {}))).await
     }
 
     /// Creates a token. The response contains its secret, which cannot be retrieved later.
@@ -58,11 +54,7 @@ impl Client {
         &self,
         new: v0::CreateTokenRequest,
     ) -> Result<v0::CreateTokenResponse, Error> {
-        let new = &new;
-        self.change(Retry::Unsafe, |channel| async {
-            client::tokens(channel).create_token(new.clone()).await
-        })
-        .await
+        self.change(Retry::Unsafe, rpc!(TokensClient.create_token(new))).await
     }
 
     /// Revokes a token.
@@ -78,10 +70,7 @@ impl Client {
     /// [`NoSuchToken`](crate::Code::NoSuchToken) if the token does not exist, and
     /// [`Conflict`](crate::Code::Conflict) if no token that can manage tokens would remain.
     pub async fn revoke_token(&self, id: &str) -> Result<(), Error> {
-        self.change(Retry::Unsafe, |channel| async {
-            client::tokens(channel).revoke_token(v0::RevokeTokenRequest { id: id.to_owned() }).await
-        })
-        .await?;
-        Ok(())
+        let request = v0::RevokeTokenRequest { id: id.to_owned() };
+        self.change(Retry::Unsafe, rpc!(TokensClient.revoke_token(request))).await.map(drop)
     }
 }

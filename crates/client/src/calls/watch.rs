@@ -5,7 +5,8 @@ use stint_proto::v0;
 use tokio::time::{Instant, timeout};
 use tonic::Streaming;
 
-use crate::client::{self, Client};
+use crate::calls::rpc::service;
+use crate::client::Client;
 use crate::error::{Code, Error};
 use crate::limits;
 use crate::transport::reason::Reason;
@@ -124,7 +125,7 @@ impl Watch {
         let (WatchRange { from, kinds }, all) = (self.range.clone(), self.is_all);
         let channel = self.client.channel(self.failover.endpoint(self.client.endpoints()));
         let attempt_timeout = self.failover.attempt_timeout(limits::ATTEMPT_TIMEOUT);
-        let mut events = client::events(channel);
+        let mut events = service!(EventsClient, channel);
         match timeout(
             attempt_timeout,
             events.watch(v0::WatchRequest { from, kinds, all, from_index: None }),

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use stint_proto::v0;
 
 use crate::calls::level;
-use crate::client::{self, Client};
+use crate::calls::rpc::rpc;
+use crate::client::Client;
 use crate::error::{Code, Error};
 use crate::transport::retry::Retry;
 
@@ -67,11 +68,7 @@ impl Client {
         if !which.r#where.is_empty() {
             self.needs_level(level::PLACEMENT, "worker labels").await?;
         }
-        let which = &which;
-        self.call(Retry::Safe, |channel| async {
-            client::workers(channel).list_workers(which.clone()).await
-        })
-        .await
+        self.call(Retry::Safe, rpc!(WorkersClient.list_workers(which))).await
     }
 
     /// Creates an invitation for remote workers. Its secret cannot be retrieved later.
@@ -90,11 +87,7 @@ impl Client {
         &self,
         terms: v0::InviteWorkerRequest,
     ) -> Result<v0::InviteWorkerResponse, Error> {
-        let terms = &terms;
-        self.change(Retry::Safe, |channel| async {
-            client::workers(channel).invite_worker(terms.clone()).await
-        })
-        .await
+        self.change(Retry::Safe, rpc!(WorkersClient.invite_worker(terms))).await
     }
 
     /// Confirms that the host of a dead worker is off, so that its jobs need not wait for their
@@ -111,10 +104,8 @@ impl Client {
     /// [`Code::NoSuchWorker`] if the worker does not exist, and [`Code::Conflict`] if its lease has not
     /// expired.
     pub async fn confirm_worker_off(&self, id: &str) -> Result<(), Error> {
-        let rpc = |channel| async {
-            let request = v0::ConfirmWorkerOffRequest { id: id.to_owned() };
-            client::workers(channel).confirm_worker_off(request).await
-        };
+        let request = v0::ConfirmWorkerOffRequest { id: id.to_owned() };
+        let rpc = rpc!(WorkersClient.confirm_worker_off(request));
         self.change(Retry::Unsafe, rpc).await.map(drop)
     }
 
@@ -131,12 +122,8 @@ impl Client {
     /// [`Code::NoSuchWorker`] if the worker does not exist, and [`Code::Conflict`] if it belongs to a
     /// replica.
     pub async fn revoke_worker(&self, id: &str) -> Result<(), Error> {
-        let rpc = |channel| async {
-            client::workers(channel)
-                .revoke_worker(v0::RevokeWorkerRequest { id: id.to_owned() })
-                .await
-        };
-        match self.change(Retry::Safe, rpc).await {
+        let request = v0::RevokeWorkerRequest { id: id.to_owned() };
+        match self.change(Retry::Safe, rpc!(WorkersClient.revoke_worker(request))).await {
             // An earlier attempt whose response was lost may have removed it.
             Ok(_) | Err(Error::Refused { code: Code::NoSuchWorker, is_repetition: true, .. }) => {
                 Ok(())
@@ -161,14 +148,9 @@ impl Client {
         id: &str,
         capacity: BTreeMap<String, i64>,
     ) -> Result<(), Error> {
-        let capacity = &capacity;
-        self.change(Retry::Safe, |channel| async {
-            let capacity_map = Some(v0::CapacityMap { entries: capacity.clone() });
-            let request = v0::SetWorkerCapacityRequest { id: id.to_owned(), capacity_map };
-            client::workers(channel).set_worker_capacity(request).await
-        })
-        .await?;
-        Ok(())
+        let capacity_map = Some(v0::CapacityMap { entries: capacity });
+        let request = v0::SetWorkerCapacityRequest { id: id.to_owned(), capacity_map };
+        self.change(Retry::Safe, rpc!(WorkersClient.set_worker_capacity(request))).await.map(drop)
     }
 
     /// Stops giving jobs to a worker, even after it restarts. Running jobs continue until they finish or
@@ -184,12 +166,8 @@ impl Client {
     /// # Errors
     /// [`NoSuchWorker`](crate::Code::NoSuchWorker) if the worker does not exist.
     pub async fn drain_worker(&self, id: &str, limit: &str) -> Result<(), Error> {
-        self.change(Retry::Safe, |channel| async {
-            let request = v0::DrainWorkerRequest { id: id.to_owned(), limit: limit.to_owned() };
-            client::workers(channel).drain_worker(request).await
-        })
-        .await?;
-        Ok(())
+        let request = v0::DrainWorkerRequest { id: id.to_owned(), limit: limit.to_owned() };
+        self.change(Retry::Safe, rpc!(WorkersClient.drain_worker(request))).await.map(drop)
     }
 
     /// Lets a drained worker take jobs again.
@@ -204,11 +182,7 @@ impl Client {
     /// # Errors
     /// [`NoSuchWorker`](crate::Code::NoSuchWorker) if the worker does not exist.
     pub async fn resume_worker(&self, id: &str) -> Result<(), Error> {
-        self.change(Retry::Safe, |channel| async {
-            let request = v0::ResumeWorkerRequest { id: id.to_owned() };
-            client::workers(channel).resume_worker(request).await
-        })
-        .await?;
-        Ok(())
+        let request = v0::ResumeWorkerRequest { id: id.to_owned() };
+        self.change(Retry::Safe, rpc!(WorkersClient.resume_worker(request))).await.map(drop)
     }
 }

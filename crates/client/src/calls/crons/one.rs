@@ -3,7 +3,8 @@
 use stint_proto::v0;
 
 use crate::calls::level;
-use crate::client::{self, Client};
+use crate::calls::rpc::rpc;
+use crate::client::Client;
 use crate::error::Error;
 use crate::transport::retry::Retry;
 
@@ -41,11 +42,9 @@ impl OneCron {
     /// ```
     pub async fn get(&self) -> Result<v0::Cron, Error> {
         self.check().await?;
-        let rpc = |channel| async {
-            let (action, name) = self.names();
-            client::crons(channel).get_cron(v0::GetCronRequest { action, name }).await
-        };
-        self.client.call(Retry::Safe, rpc).await
+        let (action, name) = self.names();
+        let request = v0::GetCronRequest { action, name };
+        self.client.call(Retry::Safe, rpc!(CronsClient.get_cron(request))).await
     }
 
     /// Deletes the cron, like [`Client::delete_cron`].
@@ -58,11 +57,9 @@ impl OneCron {
     /// ```
     pub async fn delete(&self) -> Result<(), Error> {
         self.check().await?;
-        let rpc = |channel| async {
-            let (action, name) = self.names();
-            client::crons(channel).delete_cron(v0::DeleteCronRequest { action, name }).await
-        };
-        self.client.change(Retry::Unsafe, rpc).await.map(drop)
+        let (action, name) = self.names();
+        let request = v0::DeleteCronRequest { action, name };
+        self.client.change(Retry::Unsafe, rpc!(CronsClient.delete_cron(request))).await.map(drop)
     }
 
     /// Pauses the cron, like [`Client::pause_cron`].
@@ -75,11 +72,9 @@ impl OneCron {
     /// ```
     pub async fn pause(&self) -> Result<v0::Cron, Error> {
         self.check().await?;
-        let rpc = |channel| async {
-            let (action, name) = self.names();
-            client::crons(channel).pause_cron(v0::PauseCronRequest { action, name }).await
-        };
-        self.client.change(Retry::Safe, rpc).await
+        let (action, name) = self.names();
+        let request = v0::PauseCronRequest { action, name };
+        self.client.change(Retry::Safe, rpc!(CronsClient.pause_cron(request))).await
     }
 
     /// Resumes the cron, like [`Client::resume_cron`].
@@ -92,11 +87,9 @@ impl OneCron {
     /// ```
     pub async fn resume(&self) -> Result<v0::Cron, Error> {
         self.check().await?;
-        let rpc = |channel| async {
-            let (action, name) = self.names();
-            client::crons(channel).resume_cron(v0::ResumeCronRequest { action, name }).await
-        };
-        self.client.change(Retry::Safe, rpc).await
+        let (action, name) = self.names();
+        let request = v0::ResumeCronRequest { action, name };
+        self.client.change(Retry::Safe, rpc!(CronsClient.resume_cron(request))).await
     }
 
     /// Creates a job from the cron now, like [`Client::run_cron`].
@@ -110,11 +103,9 @@ impl OneCron {
     /// ```
     pub async fn run(&self) -> Result<v0::Job, Error> {
         self.check().await?;
-        let rpc = |channel| async {
-            let (action, name) = self.names();
-            client::crons(channel).run_cron(v0::RunCronRequest { action, name }).await
-        };
-        self.client.change(Retry::Unsafe, rpc).await
+        let (action, name) = self.names();
+        let request = v0::RunCronRequest { action, name };
+        self.client.change(Retry::Unsafe, rpc!(CronsClient.run_cron(request))).await
     }
 
     /// Returns the cron's recent ticks and their outcomes, newest first.
@@ -129,11 +120,9 @@ impl OneCron {
     /// ```
     pub async fn history(&self) -> Result<Vec<v0::CronTick>, Error> {
         self.check().await?;
-        let rpc = |channel| async {
-            let (action, name) = self.names();
-            let request = v0::GetCronHistoryRequest { action, name };
-            client::crons(channel).get_cron_history(request).await
-        };
+        let (action, name) = self.names();
+        let request = v0::GetCronHistoryRequest { action, name };
+        let rpc = rpc!(CronsClient.get_cron_history(request));
         Ok(self.client.call(Retry::Safe, rpc).await?.history)
     }
 }

@@ -1,0 +1,36 @@
+//! The API's gRPC services, and the `rpc` macro that calls one of their methods.
+
+pub(crate) use stint_proto::v0::action_configs_client::ActionConfigsClient;
+pub(crate) use stint_proto::v0::actions_client::ActionsClient;
+pub(crate) use stint_proto::v0::attention_client::AttentionClient;
+pub(crate) use stint_proto::v0::audit_client::AuditClient;
+pub(crate) use stint_proto::v0::checks_client::ChecksClient;
+pub(crate) use stint_proto::v0::cluster_client::ClusterClient;
+pub(crate) use stint_proto::v0::crons_client::CronsClient;
+pub(crate) use stint_proto::v0::declarations_client::DeclarationsClient;
+pub(crate) use stint_proto::v0::events_client::EventsClient;
+pub(crate) use stint_proto::v0::jobs_client::JobsClient;
+pub(crate) use stint_proto::v0::notifiers_client::NotifiersClient;
+pub(crate) use stint_proto::v0::queues_client::QueuesClient;
+pub(crate) use stint_proto::v0::settings_client::SettingsClient;
+pub(crate) use stint_proto::v0::tokens_client::TokensClient;
+pub(crate) use stint_proto::v0::workers_client::WorkersClient;
+
+/// Connects a service to a channel, such as `service!(JobsClient, channel)`.
+macro_rules! service {
+    ($service:ident, $channel:expr) => {
+        $crate::calls::rpc::$service::new($channel)
+            .max_decoding_message_size($crate::limits::RESPONSE_BYTES_MAX)
+    };
+}
+
+/// Returns a closure that sends a copy of a request to one replica, such as `rpc!(JobsClient.get_job(request))`.
+macro_rules! rpc {
+    ($service:ident.$method:ident($request:expr)) => {
+        |channel: $crate::transport::bearer::Authorized| async {
+            $crate::calls::rpc::service!($service, channel).$method(Clone::clone(&$request)).await
+        }
+    };
+}
+
+pub(crate) use {rpc, service};
