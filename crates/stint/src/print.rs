@@ -6,7 +6,7 @@ use std::io::{self, BufRead as _, IsTerminal, Read as _, Write};
 use std::time::SystemTime;
 
 use serde::Serialize;
-use stint_client::Written;
+use stint_client::{Written, v0};
 use thiserror::Error;
 
 use crate::args::Output;
@@ -80,7 +80,7 @@ pub(crate) fn raw(mut source: impl io::Read) -> Result<(), Error> {
 }
 
 /// Prints an output line exactly as the job wrote it.
-fn written(log: &stint_client::v0::LogLine) -> Result<(), Error> {
+fn written(log: &v0::LogLine) -> Result<(), Error> {
     let Written { mut bytes, is_ended } = Written::of(log);
     if is_ended {
         bytes.push(b'\n');
@@ -136,7 +136,7 @@ pub(crate) fn counted<N: Copy + Display + PartialEq + From<u8>>(count: N, what: 
 }
 
 /// Summarizes a bulk operation.
-pub(crate) fn bulk_summary(total: &stint_client::v0::BulkJobsResponse) -> String {
+pub(crate) fn bulk_summary(total: &v0::BulkJobsResponse) -> String {
     let (operation, matched) = (&total.operation, counted(total.matched, "job"));
     if total.dry_run {
         return format!("{operation}: {matched}; nothing was changed (--dry-run)");
@@ -199,33 +199,44 @@ fn advice(error: &anyhow::Error) -> Option<&'static str> {
 pub(crate) struct Printer(pub(crate) Output);
 
 impl Printer {
-    /// Prints a newly created job, or only its ID in table format.
-    pub(crate) fn submitted(self, job: &stint_client::v0::Job) -> Result<(), Error> {
+    /// Prints a value as JSON, or its table.
+    fn show(self, value: &impl Serialize, table: impl FnOnce() -> String) -> Result<(), Error> {
         match self.0 {
-            Output::Table => line(&job.id),
-            Output::Json => json(job),
+            Output::Table => line(&table()),
+            Output::Json => json(value),
         }
     }
 
-    pub(crate) fn job(self, job: &stint_client::v0::Job) -> Result<(), Error> {
-        match self.0 {
-            Output::Table => line(&table::job(job)),
-            Output::Json => json(job),
-        }
-    }
-
-    pub(crate) fn attempts(
+    /// Prints a list as the JSON field `name`, or its table. An empty table is replaced by the note `if_empty`.
+    fn list<T: Serialize>(
         self,
-        runs: &stint_client::v0::ListJobAttemptsResponse,
+        name: &str,
+        items: &[T],
+        if_empty: &str,
+        table: impl FnOnce() -> String,
     ) -> Result<(), Error> {
-        match self.0 {
-            Output::Table => line(&table::attempts(&runs.attempts)),
-            Output::Json => json(runs),
+        if items.is_empty() && self.0 == Output::Table {
+            note(if_empty);
+            return Ok(());
         }
+        self.show(&wrap_list(name, items), table)
+    }
+
+    /// Prints a newly created job, or only its ID in table format.
+    pub(crate) fn submitted(self, job: &v0::Job) -> Result<(), Error> {
+        self.show(job, || job.id.clone())
+    }
+
+    pub(crate) fn job(self, job: &v0::Job) -> Result<(), Error> {
+        self.show(job, || table::job(job))
+    }
+
+    pub(crate) fn attempts(self, runs: &v0::ListJobAttemptsResponse) -> Result<(), Error> {
+        self.show(runs, || table::attempts(&runs.attempts))
     }
 
     /// Prints the result of a bulk operation or its dry run.
-    pub(crate) fn bulk(self, total: &stint_client::v0::BulkJobsResponse) -> Result<(), Error> {
+    pub(crate) fn bulk(self, total: &v0::BulkJobsResponse) -> Result<(), Error> {
         match self.0 {
             Output::Table if total.dry_run => {
                 total.ids.iter().try_for_each(|id| line(id))?;
@@ -237,25 +248,15 @@ impl Printer {
         }
     }
 
-    pub(crate) fn queues(self, queues: &[stint_client::v0::Queue]) -> Result<(), Error> {
-        match self.0 {
-            Output::Table => line(&table::queues(queues)),
-            Output::Json => json(&wrap_list("queues", queues)),
-        }
+    pub(crate) fn queues(self, queues: &[v0::Queue]) -> Result<(), Error> {
+        self.show(&wrap_list("queues", queues), || table::queues(queues))
     }
 
-    pub(crate) fn jobs(self, jobs: &[stint_client::v0::Job]) -> Result<(), Error> {
-        match self.0 {
-            Output::Table if jobs.is_empty() => {
-                note("no jobs");
-                Ok(())
-            }
-            Output::Table => line(&table::jobs(jobs, medium(), SystemTime::now())),
-            Output::Json => json(&wrap_list("jobs", jobs)),
-        }
+    pub(crate) fn jobs(self, jobs: &[v0::Job]) -> Result<(), Error> {
+        self.list("jobs", jobs, "no jobs", || table::jobs(jobs, medium(), SystemTime::now()))
     }
 
-    pub(crate) fn log_line(self, log: &stint_client::v0::LogLine) -> Result<(), Error> {
+    pub(crate) fn log_line(self, log: &v0::LogLine) -> Result<(), Error> {
         match self.0 {
             Output::Table => written(log),
             Output::Json => json(log),
@@ -263,7 +264,7 @@ impl Printer {
     }
 
     /// Prints one watch event. Bookmarks only appear in JSON.
-    pub(crate) fn event(self, event: &stint_client::v0::WatchResponse) -> Result<(), Error> {
+    pub(crate) fn event(self, event: &v0::WatchResponse) -> Result<(), Error> {
         match self.0 {
             Output::Table if event.kind == "bookmark" => Ok(()),
             Output::Table => line(&table::event(event)),
@@ -271,54 +272,28 @@ impl Printer {
         }
     }
 
-    pub(crate) fn capacity(self, worker: &stint_client::v0::Worker) -> Result<(), Error> {
-        match self.0 {
-            Output::Table => line(&table::capacity(worker)),
-            Output::Json => json(worker),
-        }
+    pub(crate) fn capacity(self, worker: &v0::Worker) -> Result<(), Error> {
+        self.show(worker, || table::capacity(worker))
     }
 
-    pub(crate) fn actions(self, actions: &[stint_client::v0::Action]) -> Result<(), Error> {
-        match self.0 {
-            Output::Table => line(&table::actions(actions)),
-            Output::Json => json(&wrap_list("actions", actions)),
-        }
+    pub(crate) fn actions(self, actions: &[v0::Action]) -> Result<(), Error> {
+        self.show(&wrap_list("actions", actions), || table::actions(actions))
     }
 
-    pub(crate) fn action(self, action: &stint_client::v0::Action) -> Result<(), Error> {
-        match self.0 {
-            Output::Table => line(&table::action(action)),
-            Output::Json => json(action),
-        }
+    pub(crate) fn action(self, action: &v0::Action) -> Result<(), Error> {
+        self.show(action, || table::action(action))
     }
 
-    pub(crate) fn tokens(self, tokens: &[stint_client::v0::Token]) -> Result<(), Error> {
-        match self.0 {
-            Output::Table if tokens.is_empty() => {
-                note("no tokens: the cluster is open");
-                Ok(())
-            }
-            Output::Table => line(&table::tokens(tokens)),
-            Output::Json => json(&wrap_list("tokens", tokens)),
-        }
+    pub(crate) fn tokens(self, tokens: &[v0::Token]) -> Result<(), Error> {
+        self.list("tokens", tokens, "no tokens: the cluster is open", || table::tokens(tokens))
     }
 
-    pub(crate) fn audit(self, records: &[stint_client::v0::AuditRecord]) -> Result<(), Error> {
-        match self.0 {
-            Output::Table if records.is_empty() => {
-                note("no changes");
-                Ok(())
-            }
-            Output::Table => line(&table::audit(records)),
-            Output::Json => json(&wrap_list("records", records)),
-        }
+    pub(crate) fn audit(self, records: &[v0::AuditRecord]) -> Result<(), Error> {
+        self.list("records", records, "no changes", || table::audit(records))
     }
 
     /// Prints a new token's secret, which cannot be retrieved later.
-    pub(crate) fn created_token(
-        self,
-        created: &stint_client::v0::CreateTokenResponse,
-    ) -> Result<(), Error> {
+    pub(crate) fn created_token(self, created: &v0::CreateTokenResponse) -> Result<(), Error> {
         match self.0 {
             Output::Table => {
                 let id = created.token.as_ref().map_or("", |token| &token.id);
@@ -330,10 +305,7 @@ impl Printer {
     }
 
     /// Prints a new replica invitation, which cannot be retrieved later.
-    pub(crate) fn invitation(
-        self,
-        invited: &stint_client::v0::InviteReplicaResponse,
-    ) -> Result<(), Error> {
+    pub(crate) fn invitation(self, invited: &v0::InviteReplicaResponse) -> Result<(), Error> {
         match self.0 {
             Output::Table => {
                 note("one new replica can join with this invitation; it is shown only once:");
@@ -350,30 +322,17 @@ impl Printer {
         }
     }
 
-    pub(crate) fn cron(self, cron: &stint_client::v0::Cron) -> Result<(), Error> {
-        match self.0 {
-            Output::Table => line(&table::cron(cron)),
-            Output::Json => json(cron),
-        }
+    pub(crate) fn cron(self, cron: &v0::Cron) -> Result<(), Error> {
+        self.show(cron, || table::cron(cron))
     }
 
     /// Prints a cron's tick history.
-    pub(crate) fn ticks(self, ticks: &[stint_client::v0::CronTick]) -> Result<(), Error> {
-        match self.0 {
-            Output::Table if ticks.is_empty() => {
-                note("no ticks yet");
-                Ok(())
-            }
-            Output::Table => line(&table::ticks(ticks)),
-            Output::Json => json(&wrap_list("history", ticks)),
-        }
+    pub(crate) fn ticks(self, ticks: &[v0::CronTick]) -> Result<(), Error> {
+        self.list("history", ticks, "no ticks yet", || table::ticks(ticks))
     }
 
     /// Prints upcoming ticks.
-    pub(crate) fn preview(
-        self,
-        upcoming: &stint_client::v0::PreviewScheduleResponse,
-    ) -> Result<(), Error> {
+    pub(crate) fn preview(self, upcoming: &v0::PreviewScheduleResponse) -> Result<(), Error> {
         match self.0 {
             Output::Table if io::stdout().is_terminal() => line(&table::preview(upcoming)),
             // Scripts read one RFC 3339 time per line.
@@ -382,62 +341,27 @@ impl Printer {
         }
     }
 
-    pub(crate) fn crons(self, crons: &[stint_client::v0::Cron]) -> Result<(), Error> {
-        match self.0 {
-            Output::Table if crons.is_empty() => {
-                note("no crons");
-                Ok(())
-            }
-            Output::Table => line(&table::crons(crons)),
-            Output::Json => json(&wrap_list("crons", crons)),
-        }
+    pub(crate) fn crons(self, crons: &[v0::Cron]) -> Result<(), Error> {
+        self.list("crons", crons, "no crons", || table::crons(crons))
     }
 
-    pub(crate) fn action_config(
-        self,
-        config: &stint_client::v0::ActionConfig,
-    ) -> Result<(), Error> {
-        match self.0 {
-            Output::Table => line(&table::action_config(config)),
-            Output::Json => json(config),
-        }
+    pub(crate) fn action_config(self, config: &v0::ActionConfig) -> Result<(), Error> {
+        self.show(config, || table::action_config(config))
     }
 
-    pub(crate) fn action_configs(
-        self,
-        configs: &[stint_client::v0::ActionConfig],
-    ) -> Result<(), Error> {
-        match self.0 {
-            Output::Table if configs.is_empty() => {
-                note("no action configs");
-                Ok(())
-            }
-            Output::Table => line(&table::action_configs(configs)),
-            Output::Json => json(&wrap_list("actionConfigs", configs)),
-        }
+    pub(crate) fn action_configs(self, configs: &[v0::ActionConfig]) -> Result<(), Error> {
+        self.list("actionConfigs", configs, "no action configs", || table::action_configs(configs))
     }
 
-    pub(crate) fn settings(
-        self,
-        settings: &stint_client::v0::ClusterSettings,
-    ) -> Result<(), Error> {
-        match self.0 {
-            Output::Table => line(&table::settings(settings)),
-            Output::Json => json(settings),
-        }
+    pub(crate) fn settings(self, settings: &v0::ClusterSettings) -> Result<(), Error> {
+        self.show(settings, || table::settings(settings))
     }
 
     pub(crate) fn cluster(self, view: &ClusterView) -> Result<(), Error> {
-        match self.0 {
-            Output::Table => line(&table::cluster(view)),
-            Output::Json => json(&view.status),
-        }
+        self.show(&view.status, || table::cluster(view))
     }
 
-    pub(crate) fn statistics(
-        self,
-        statistics: &stint_client::v0::GetStatisticsResponse,
-    ) -> Result<(), Error> {
+    pub(crate) fn statistics(self, statistics: &v0::GetStatisticsResponse) -> Result<(), Error> {
         match self.0 {
             Output::Table if statistics.samples.is_empty() => {
                 note(&format!(
@@ -452,11 +376,8 @@ impl Printer {
     }
 
     /// Prints the identity of the current token.
-    pub(crate) fn caller(self, caller: &stint_client::v0::Caller) -> Result<(), Error> {
-        match self.0 {
-            Output::Table => line(&table::caller(caller)),
-            Output::Json => json(caller),
-        }
+    pub(crate) fn caller(self, caller: &v0::Caller) -> Result<(), Error> {
+        self.show(caller, || table::caller(caller))
     }
 
     /// Prints benchmark results.

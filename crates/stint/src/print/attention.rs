@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use stint_client::{Timestamp, v0};
 
-use super::{Error, Printer, json, line, note, plain, table_of, wrap_list};
+use super::{Error, Printer, json, line, note, plain, table_of};
 use crate::args::Output;
 use crate::local;
 
@@ -93,14 +93,7 @@ impl Printer {
         head: &[&str; N],
         row: impl Fn(&T) -> [String; N],
     ) -> Result<(), Error> {
-        match self.0 {
-            Output::Table if all.is_empty() => {
-                note(&format!("no {name}"));
-                Ok(())
-            }
-            Output::Table => line(&table_of(head, all.iter().map(row))),
-            Output::Json => json(&wrap_list(name, all)),
-        }
+        self.list(name, all, &format!("no {name}"), || table_of(head, all.iter().map(row)))
     }
 }
 
