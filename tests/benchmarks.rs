@@ -15,7 +15,6 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::support::program::stint;
 use crate::support::{Cluster, number};
 
 /// Returns the size from `STINT_FIGURES_<name>`, or a small default.
@@ -23,19 +22,9 @@ fn size(name: &str, default: usize) -> usize {
     number(&format!("STINT_FIGURES_{name}"), default)
 }
 
-#[expect(clippy::print_stderr, reason = "prints the measurements")]
-fn print(text: &str) {
-    eprintln!("{text}");
-}
-
 /// Runs `stint bench` and returns its figures.
 fn bench(cluster: &Cluster, what: &[&str]) -> Value {
-    let addresses = cluster.addresses();
-    let end = ["--output", "json", "--address", &addresses];
-    let args: Vec<_> = ["bench"].iter().chain(what).chain(&end).copied().collect();
-    let run = stint(&args);
-    assert_eq!(run.code, Some(0), "{run:?}");
-    serde_json::from_str(&run.out).unwrap_or_else(|error| panic!("{error}: {run:?}"))
+    cluster.stint_json(&[&["bench"], what].concat())
 }
 
 /// Runs at least `count` jobs to completion, and returns the actual number.
@@ -68,10 +57,4 @@ fn cpu_ms(cluster: &Cluster) -> u64 {
         times.sum::<u64>() * 1_000 / ticks_per_second
     };
     (0..cluster.replicas.len()).map(of).sum()
-}
-
-/// Returns a percentile of sorted values.
-fn percentile(sorted: &[u64], percent: usize) -> u64 {
-    let last = sorted.len().saturating_sub(1);
-    sorted.get((sorted.len() * percent / 100).min(last)).copied().unwrap_or(0)
 }

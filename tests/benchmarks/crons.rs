@@ -8,10 +8,10 @@ use chrono::{DateTime, Timelike as _, Utc};
 use serde_json::json;
 use stint_core::TickOutcome;
 
-use super::{cpu_ms, percentile, print, size};
+use super::{cpu_ms, size};
 use crate::faults::crons::recorder::{TickEvent, TickRecorder};
 use crate::support::records::now_ms;
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options, percentile, print, wait_for};
 
 /// Maximum number of actions per worker, not counting the built-in ones.
 const ACTIONS_PER_WORKER: usize = 4_000;
@@ -34,15 +34,9 @@ fn with_actions(count: usize) -> Cluster {
         actions(first.min(count)..(first + ACTIONS_PER_WORKER).min(count))
     };
     assert!(count <= 3 * ACTIONS_PER_WORKER, "too many actions for three workers");
-    let cluster = Cluster::prepare(&Options { lease_ttl: "10s", ..Options::default() });
-    for (i, replica) in cluster.replicas.iter().enumerate() {
-        let mut text = std::fs::read_to_string(&replica.config).expect("config I/O failed");
-        text.push_str(&own(i));
-        std::fs::write(&replica.config, text).expect("config I/O failed");
-    }
-    let mut cluster = cluster;
-    (0..3).for_each(|i| cluster.spawn(i));
-    cluster.wait_until_healthy();
+    let mut cluster = Cluster::prepare(&Options::default());
+    (0..3).for_each(|i| cluster.append_config(i, &own(i)));
+    cluster.spawn_all();
     cluster
 }
 
@@ -57,11 +51,7 @@ fn create_crons(cluster: &Cluster, count: usize, schedule: &str) {
                         "action": format!("a{n}"), "schedule": schedule,
                         "capacityMap": { "none": 1 },
                     });
-                    wait_for("the cron to be created", || {
-                        let response =
-                            cluster.post(client % 3, "/api/v0/crons", &cron.to_string())?;
-                        if response.status == 202 { Ok(()) } else { Err(format!("{response:?}")) }
-                    });
+                    cluster.post_until(client % 3, "/api/v0/crons", &cron.to_string(), 202);
                 }
             });
         }

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use super::{enforces_targets, percentile, print, size};
+use super::enforces_targets;
 use crate::support::load::{Accepted, Clients, Load, longest_gap};
 use crate::support::program::stint;
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options, percentile, print, wait_for};
 
 /// Targets for the interruption after the leader is killed.
 const KILLED_P50: Duration = Duration::from_millis(1_200);
@@ -16,10 +16,6 @@ const PLANNED: Duration = Duration::from_millis(100);
 
 /// A leader change counts as complete once this many jobs were accepted after it.
 const ACCEPTED_AFTER_CHANGE: usize = 20;
-
-fn cluster() -> Cluster {
-    Cluster::start(&Options { lease_ttl: "10s", ..Options::default() })
-}
 
 /// Waits until the cluster is healthy and replica `i` is ready.
 fn settle(cluster: &Cluster, i: usize) {
@@ -69,7 +65,7 @@ fn report_gaps(name: &str, mut gaps: Vec<Duration>) -> (Duration, Duration) {
 #[test]
 #[ignore = "a measurement; run by .ci/proof"]
 fn downtime_when_the_leader_is_killed() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::start(&Options::default());
     let mut clients = clients(&cluster);
     let mut gaps = Vec::new();
     for _ in 0..size("KILLS", 3) {
@@ -90,15 +86,14 @@ fn downtime_when_the_leader_is_killed() {
 #[test]
 #[ignore = "a measurement; run by .ci/proof"]
 fn downtime_during_a_leadership_transfer() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::start(&Options::default());
     let addresses = cluster.addresses();
     let mut clients = clients(&cluster);
     let (mut transferred, mut stopped) = (Vec::new(), Vec::new());
     for _ in 0..size("HANDOVERS", 2) {
         let next = cluster.replicas[(cluster.leader() + 1) % 3].id.clone();
         let since = Instant::now();
-        let run = stint(&["cluster", "transfer-leader", &next, "--address", &addresses]);
-        assert_eq!(run.code, Some(0), "{run:?}");
+        stint(&["cluster", "transfer-leader", &next, "--address", &addresses]).assert_code(0);
         transferred.push(longest_gap_since(&clients, since));
 
         let leader = cluster.leader();

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::{enforces_targets, fill, percentile, print, size};
+use super::{enforces_targets, fill, size};
 use crate::support::http::KeepAliveClient;
-use crate::support::{Cluster, Options};
+use crate::support::{Cluster, Options, percentile, print};
 
 /// Latency target for a page of 100 jobs, with any filter.
 const LATENCY_TARGET: Duration = Duration::from_millis(10);

@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use stint_client::{Client, v0};
 use tokio::task::JoinSet;
 
-use super::{enforces_targets, print, size};
+use super::{enforces_targets, size};
 use crate::support::http::KeepAliveClient;
 use crate::support::memory::resident_kib;
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options, print, wait_for};
 
 /// Connections per protocol, all to one replica.
 const CLIENTS: usize = 32;

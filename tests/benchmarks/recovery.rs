@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{bench, enforces_targets, fill, print, size};
+use super::{bench, enforces_targets, fill, size};
 use crate::support::memory::resident_kib;
-use crate::support::{Cluster, Options, http, wait_for};
+use crate::support::{Cluster, Options, http, print, wait_for};
 
 /// Target for the time from a restart until the replica is ready.
 const READY_TARGET: Duration = Duration::from_secs(5);
@@ -31,7 +31,7 @@ const FUTURE_JOB: &str = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z
 #[ignore = "a measurement; run by .ci/proof"]
 fn restart_and_catch_up_times() {
     let (finished, waiting) = (size("FINISHED", 2_000), size("WAITING", 500));
-    let mut cluster = Cluster::start(&Options { lease_ttl: "10s", ..Options::default() });
+    let mut cluster = Cluster::start(&Options::default());
     let finished = fill(&cluster, finished);
     let before = memory_mib(&cluster);
     let waiting = queue_jobs(&cluster, waiting);

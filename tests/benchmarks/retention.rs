@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::{bench, fill, print, size};
-use crate::support::{Cluster, Options, wait_for};
+use super::{bench, fill, size};
+use crate::support::{Cluster, Options, print, wait_for};
 
 /// The state file is rewritten once this many records were removed from it.
 const REWRITE_THRESHOLD: usize = 10_000;
@@ -33,14 +33,13 @@ fn disk_usage_mib(cluster: &Cluster) -> Vec<u64> {
 fn compaction_space_savings_and_latency_cost() {
     let (jobs, keep) = (size("JOBS", 3_000), size("KEPT", 300));
     let seconds = if jobs > 100_000 { "10" } else { "2" };
-    let cluster = Cluster::start(&Options { lease_ttl: "10s", ..Options::default() });
+    let cluster = Cluster::start(&Options::default());
     let jobs = fill(&cluster, jobs);
     let alone = bench(&cluster, &["submit", "--clients", "16", "--seconds", seconds]);
     let before = disk_usage_mib(&cluster);
     let settings = json!({ "jobHistoryCompactionEnabled": true, "jobHistoryToKeep": keep });
     let path = "/api/v0/meta/settings";
-    let response = cluster.post(0, path, &settings.to_string()).expect("request failed");
-    assert_eq!(response.status, 202, "{response:?}");
+    cluster.assert_post(0, path, &settings.to_string(), 202);
 
     let start = Instant::now();
     let id = cluster.submit(0, r#"{"action":"onlinegc_joblogs"}"#);
@@ -49,7 +48,7 @@ fn compaction_space_savings_and_latency_cost() {
         assert!(start.elapsed() < TIMEOUT, "{}", cluster.job(0, &id));
         concurrent.push(bench(&cluster, &["submit", "--clients", "16", "--seconds", seconds]));
     }
-    let lines = cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("request failed").json();
+    let lines = cluster.get_json(0, &format!("/api/v0/jobs/{id}/logs"));
     print(&format!("{jobs} jobs done; {}", lines[1]["data"]));
     print(&format!("submissions of 16 clients alone: {}", summary(&alone)));
     for one in &concurrent {

@@ -9,6 +9,7 @@ mod state;
 
 use std::path::Path;
 
+use crate::support::cluster::path;
 use crate::support::{Cluster, Options};
 
 /// Options for a cluster that requires tokens, with an action that prints and one that runs for a long time.
@@ -23,16 +24,8 @@ fn options() -> Options {
     }
 }
 
-fn text(path: &Path) -> &str {
-    path.to_str().expect("invalid path")
-}
-
 /// Takes a backup with the CLI.
 fn back_up(cluster: &Cluster, file: &Path) {
-    let addresses = cluster.addresses();
-    let mut args = vec!["--address", &addresses, "backup", text(file)];
-    args.extend(cluster.admin.iter().flat_map(|token| ["--token", token]));
-    let run = crate::support::program::stint(&args);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    let run = cluster.stint_ok(&["backup", path(file)]);
     assert!(run.out.contains("all checksums match"), "{run:?}");
 }

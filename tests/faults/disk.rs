@@ -11,7 +11,7 @@ use std::fs;
 use serde_json::Value;
 
 use crate::support::disk::{Disk, move_to};
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options, text, wait_for};
 
 /// Three replicas, some on their own disks. The field order drops the cluster before its disks.
 struct DiskCluster {
@@ -34,10 +34,7 @@ impl DiskCluster {
 
     fn with_lease_ttl(count: usize, lease_ttl: &'static str) -> Self {
         let mut setup = Self::prepare(count, lease_ttl);
-        for i in 0..3 {
-            setup.cluster.spawn(i);
-        }
-        setup.cluster.wait_until_healthy();
+        setup.cluster.spawn_all();
         setup
     }
 
@@ -48,7 +45,7 @@ impl DiskCluster {
         setup.cluster.spawn(0);
         setup.cluster.spawn(1);
         setup.cluster.wait_until_healthy();
-        setup.make_leader(1);
+        setup.cluster.make_leader(1, 1);
         setup
     }
 
@@ -73,24 +70,11 @@ impl DiskCluster {
         Self { cluster, disks }
     }
 
-    fn make_leader(&self, i: usize) {
-        let lead = format!("/api/v0/meta/members/{}/lead", self.cluster.replicas[i].id);
-        wait_for(&format!("replica {i} to lead"), || {
-            let response = self.cluster.post(i, &lead, "")?;
-            if response.status == 204 { Ok(()) } else { Err(format!("{response:?}")) }
-        });
-    }
-
     /// Submits a job through this replica and waits until it is done.
     fn assert_runs_job(&self, through: usize) {
-        let id = wait_for("a job to be accepted", || {
-            let response = self.cluster.post(through, "/api/v0/jobs", r#"{"action":"say"}"#)?;
-            match response.status {
-                202 => Ok(response.json()["id"].as_str().expect("no ID").to_owned()),
-                _ => Err(format!("{response:?}")),
-            }
-        });
-        self.cluster.wait_for_status(through, &id, "done");
+        let job =
+            self.cluster.post_until(through, "/api/v0/jobs", r#"{"action":"say"}"#, 202).json();
+        self.cluster.wait_for_status(through, text(&job["id"]), "done");
     }
 
     fn status(&self, i: usize) -> Result<Value, String> {

@@ -10,21 +10,14 @@ mod offline;
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
-use crate::support::program::{STINT, run_program};
+use crate::support::program::{STINT, next_level_program, run_program};
 use crate::support::{Cluster, Options};
 
 use catalog::{FAILPOINTS, Failpoint, Group, JOIN_FAILPOINT, LEVEL_FAILPOINTS, RESTORE_FAILPOINTS};
 use driver::Driver;
-
-/// Returns the program with failpoints. If it is missing, the test fails instead of being skipped.
-fn failpoint_program() -> PathBuf {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/next-level/stint");
-    assert!(path.is_file(), "{}: run tests/integration/upgrade/build first", path.display());
-    path.canonicalize().expect("invalid path")
-}
 
 /// Returns the name of every failpoint in the source code, once per occurrence.
 fn names_in_code() -> Vec<String> {
@@ -97,7 +90,7 @@ fn normal_build_has_no_failpoints() {
 #[test]
 #[ignore = "needs the program from tests/integration/upgrade/build"]
 fn failpoint_build_has_all_failpoints() {
-    let found = names_in(&failpoint_program());
+    let found = names_in(&next_level_program());
     for name in names_in_list() {
         assert!(found.contains(name), "{name} is not in the program with failpoints");
     }
@@ -172,21 +165,20 @@ fn membership_change_failures_lose_nothing() {
 fn failed_restore_or_join_leaves_no_partial_replica() {
     let mut cluster = Cluster::start(&options());
     for _ in 0..5 {
-        let id = cluster.submit(0, r#"{"action":"say"}"#);
-        cluster.wait_for_status(0, &id, "done");
+        cluster.run_job(0, r#"{"action":"say"}"#);
     }
     let file = cluster.dir().join("stint.backup");
     let name = file.to_str().expect("invalid name");
-    let run = run_program(
-        &failpoint_program(),
+    run_program(
+        &next_level_program(),
         &["backup", name, "--address", &cluster.replicas[0].address],
-    );
-    assert_eq!(run.code, Some(0), "{run:?}");
+    )
+    .assert_code(0);
     for failpoint in RESTORE_FAILPOINTS {
         offline::restore(&cluster, &file, failpoint);
     }
     for replica in &mut cluster.replicas {
-        replica.program = failpoint_program();
+        replica.program = next_level_program();
     }
     offline::join(&mut cluster, &options());
 }

@@ -18,7 +18,7 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::Instant;
 
-use crate::support::number;
+use crate::support::{number, print};
 
 use self::cell::CellRunner;
 use self::matrix::{Cell, FAULTS, SUBSET, TARGETS, name_of, named, skip_reason};
@@ -42,7 +42,7 @@ fn invariants_hold_under_every_fault() {
         }
     });
     let results = results.into_inner().expect("lock poisoned");
-    report(&table(&results));
+    print(&table(&results));
     let failed: Vec<_> = results.iter().filter(|(_, result)| result.is_err()).collect();
     assert!(failed.is_empty(), "{} of {} cells failed", failed.len(), results.len());
     assert_eq!(results.len(), cells.len(), "some cells did not run");
@@ -80,8 +80,8 @@ fn run_cells(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, resu
         });
         let took = began.elapsed().as_secs();
         match &result {
-            Ok(found) => report(&format!("{name} passed: {found}; seed {seed}, {took} s")),
-            Err(why) => report(&format!(
+            Ok(found) => print(&format!("{name} passed: {found}; seed {seed}, {took} s")),
+            Err(why) => print(&format!(
                 "{name} FAILED after {took} s: {why}\n  to repeat: STINT_NEMESIS={name} \
                  STINT_NEMESIS_SEED={seed} STINT_NEMESIS_PAUSE_MS={}",
                 load::pause().as_millis()
@@ -119,9 +119,4 @@ fn table(results: &[(Cell, Result<String, String>)]) -> String {
         }
     }
     text
-}
-
-#[expect(clippy::print_stderr, reason = "a long test prints its progress")]
-fn report(text: &str) {
-    eprintln!("nemesis: {text}");
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use stint_test_rng::Rng;
 
-use crate::support::number;
+use crate::support::{number, print};
 
 use self::setup::{DiskFault, PowerCluster};
 
@@ -62,7 +62,7 @@ fn simultaneous_power_loss_loses_no_accepted_job() {
     });
     let (cuts, disk_faults) = (cuts.into_inner(), disk_faults.into_inner());
     let clusters = clusters.into_inner().min(clusters_max);
-    report(&format!(
+    print(&format!(
         "{cuts} cuts of all replicas within {CUT_SPREAD_MAX:?} in {clusters} clusters, {disk_faults} disks wiped or \
          damaged meanwhile: all {} accepted jobs survived",
         accepted.into_inner()
@@ -100,7 +100,7 @@ fn run_cluster(seed: usize) -> Counts {
         thread::sleep(Duration::from_millis(after));
         let took = setup.cut();
         counts.cuts += usize::from(took <= CUT_SPREAD_MAX);
-        report(&format!(
+        print(&format!(
             "seed {seed}, cut {number}: {after} ms after {}, within {took:?}, {} jobs accepted",
             if is_early { "the start" } else { "the last check" },
             setup.accepted()
@@ -117,9 +117,4 @@ fn run_cluster(seed: usize) -> Counts {
     setup.check(&mut rng, true);
     counts.accepted = setup.accepted();
     counts
-}
-
-#[expect(clippy::print_stderr, reason = "a long test prints its progress")]
-fn report(text: &str) {
-    eprintln!("power: {text}");
 }

@@ -28,25 +28,11 @@ fn status(cluster: &Cluster, i: usize, method: &str, path: &str, token: &str) ->
     (response.status, code)
 }
 
-/// Creates a token with the CLI on replica `i`, and returns its ID and secret.
-fn create_token(cluster: &Cluster, i: usize, user: &str, role: &str) -> (String, String) {
-    let address = &cluster.replicas[i].address;
-    let token = admin(cluster);
-    let run = stint(&[
-        "token",
-        "create",
-        "--user",
-        user,
-        "--role",
-        role,
-        "--token",
-        token,
-        "--address",
-        address,
-        "--output",
-        "json",
-    ]);
-    assert_eq!(run.code, Some(0), "{run:?}");
+/// Creates a token with the CLI on replica 0, and returns its ID and secret.
+fn create_token(cluster: &Cluster, user: &str, role: &str) -> (String, String) {
+    let connection = ["--address", &cluster.replicas[0].address, "--token", admin(cluster)];
+    let command = ["token", "create", "--user", user, "--role", role, "--output=json"];
+    let run = stint(&[&command[..], &connection].concat()).assert_code(0);
     let created: Value = serde_json::from_str(&run.out).expect("invalid JSON");
     let text = |value: &Value| value.as_str().expect("not a string").to_owned();
     (text(&created["token"]["id"]), text(&created["secret"]))
@@ -72,7 +58,7 @@ fn token_works_on_every_replica_until_revoked() {
     }
 
     // A token works on every replica as soon as its creation returns.
-    let (id, ann) = create_token(&cluster, 0, "ann-of-the-night-shift", "operator");
+    let (id, ann) = create_token(&cluster, "ann-of-the-night-shift", "operator");
     for i in [1, 2, 0] {
         assert_eq!(status(&cluster, i, "POST", "/api/v0/jobs", &ann).0, 202, "at replica {i}");
         let forbidden = status(&cluster, i, "GET", "/api/v0/tokens", &ann);
@@ -88,10 +74,7 @@ fn token_works_on_every_replica_until_revoked() {
             Vec::<PathBuf>::new()
         );
     }
-    for i in 0..3 {
-        cluster.spawn(i);
-    }
-    cluster.wait_until_healthy();
+    cluster.spawn_all();
     assert_eq!(status(&cluster, 1, "GET", "/api/v0/jobs", &ann).0, 200);
     assert_eq!(status(&cluster, 1, "GET", "/api/v0/jobs", ""), refused);
 
@@ -118,19 +101,17 @@ fn cli_takes_a_token_from_a_file_or_an_argument() {
     fs::write(&file, format!("{}\n", admin(&cluster))).expect("I/O error");
     let run = |more: &[&str]| stint(&[&["token", "list", "--address", &address], more].concat());
 
-    let by_file = run(&["--token-file", file.to_str().expect("invalid path")]);
-    assert_eq!(by_file.code, Some(0), "{by_file:?}");
+    let by_file = run(&["--token-file", file.to_str().expect("invalid path")]).assert_code(0);
     assert!(by_file.out.contains("the first token of the cluster"), "{by_file:?}");
     assert_eq!(run(&["--token", admin(&cluster)]).code, Some(0));
 
-    let anonymous = run(&[]);
-    assert_eq!(anonymous.code, Some(1), "{anonymous:?}");
+    let anonymous = run(&[]).assert_code(1);
     assert!(
         anonymous.err.contains("STINT_TOKEN"),
         "the error should explain how to pass a token: {anonymous:?}"
     );
     assert_eq!(run(&["--token-file", "nowhere"]).code, Some(2));
-    let (id, _) = create_token(&cluster, 0, "ann", "viewer");
+    let (id, _) = create_token(&cluster, "ann", "viewer");
     let revoke = |id: &str| {
         stint(&["token", "revoke", id, "--address", &address, "--token", admin(&cluster)]).code
     };
@@ -142,7 +123,7 @@ fn cli_takes_a_token_from_a_file_or_an_argument() {
 fn initial_token_file_is_private_and_not_overwritten() {
     use std::os::unix::fs::PermissionsExt as _;
 
-    let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
+    let cluster = Cluster::prepare(&Options::one_replica());
     let replica = &cluster.replicas[0];
     fs::remove_dir_all(&replica.data_dir).expect("I/O error");
     let file = cluster.dir().join("first");
@@ -157,15 +138,14 @@ fn initial_token_file_is_private_and_not_overwritten() {
     let kept = fs::read_to_string(replica.data_dir.join("admin_token_hash")).expect("I/O error");
     assert_eq!(kept.trim().len(), 64);
 
-    let again = stint(&args);
-    assert_eq!(again.code, Some(1), "{again:?}");
+    stint(&args).assert_code(1);
     assert_eq!(fs::read_to_string(&file).expect("no token"), token);
 }
 
 /// `sha256sum FILE` includes the file's trailing newline in the hash.
 #[test]
 fn hash_of_a_token_file_is_accepted() {
-    let options = Options { replicas: 1, requires_token: true, ..Options::default() };
+    let options = Options { requires_token: true, ..Options::one_replica() };
     let mut cluster = Cluster::prepare(&options);
     let file = cluster.dir().join("admin.token");
     fs::write(&file, format!("{}\n", admin(&cluster))).expect("I/O error");
@@ -182,7 +162,7 @@ fn hash_of_a_token_file_is_accepted() {
 #[test]
 fn audit_log_is_replicated_and_survives_a_restart() {
     let mut cluster = cluster_with_tokens(3);
-    let (id, ann) = create_token(&cluster, 0, "ann", "operator");
+    let (id, ann) = create_token(&cluster, "ann", "operator");
     assert_eq!(status(&cluster, 1, "POST", "/api/v0/jobs", &ann).0, 202);
     cluster.delete(2, &format!("/api/v0/tokens/{id}")).expect("request failed");
     let audit = |cluster: &Cluster, i: usize| {
@@ -212,8 +192,7 @@ fn audit_log_is_replicated_and_survives_a_restart() {
     let (address, token) = (cluster.addresses(), admin(&cluster));
     let printed = |more: &[&str]| {
         let args = ["audit", "--address", &address, "--token", token, "--output", "json"];
-        let run = stint(&[&args, more].concat());
-        assert_eq!(run.code, Some(0), "{run:?}");
+        let run = stint(&[&args, more].concat()).assert_code(0);
         serde_json::from_str::<Value>(&run.out).expect("invalid JSON")["records"].clone()
     };
     assert_eq!(printed(&["--since", "1h"]), before, "the CLI uses the API's field names");
@@ -237,8 +216,7 @@ fn reset_admin_recovers_from_lost_admin_tokens() {
     let file = cluster.dir().join("found");
     let args = ["token", "reset-admin", "--config", &config, "--admin-token-file"];
     let reset = || stint(&[&args[..], &[file.to_str().expect("invalid path")]].concat());
-    let generated = reset();
-    assert_eq!(generated.code, Some(0), "{generated:?}");
+    let generated = reset().assert_code(0);
     let hash_file = cluster.replicas[2].data_dir.join("admin_token_reset");
     let hash = fs::read(&hash_file).expect("I/O error");
     assert!(generated.err.contains("restart replica 000000000003"), "{generated:?}");
@@ -259,11 +237,11 @@ fn reset_admin_recovers_from_lost_admin_tokens() {
         });
     }
     cluster.admin = Some(new_token.clone());
-    let audit = cluster.get(0, "/api/v0/audit").expect("request failed").json();
+    let audit = cluster.get_json(0, "/api/v0/audit");
     let record = &audit["records"][0];
     assert_eq!(record["operation"], "ResetAdmin", "{audit}");
     assert_eq!(record["remote"], "replica 000000000003");
-    let tokens = cluster.get(0, "/api/v0/tokens").expect("request failed").json();
+    let tokens = cluster.get_json(0, "/api/v0/tokens");
     assert_eq!(tokens["tokens"].as_array().map(Vec::len), Some(2), "{tokens}");
     let first = tokens["tokens"][0]["id"].as_str().expect("no ID");
     let revoked = cluster.delete(1, &format!("/api/v0/tokens/{first}")).expect("request failed");
@@ -273,7 +251,7 @@ fn reset_admin_recovers_from_lost_admin_tokens() {
     // The reset applies only once. A restart does not bring back the revoked token, even if the replica was
     // killed before it could delete the hash.
     assert!(!hash_file.exists(), "the hash file should be deleted");
-    let (_, other) = create_token(&cluster, 0, "ann", "admin");
+    let (_, other) = create_token(&cluster, "ann", "admin");
     cluster.admin = Some(other);
     let new_token_id = tokens["tokens"][1]["id"].as_str().expect("no ID");
     let revoked =
@@ -297,14 +275,11 @@ fn reset_admin_requires_the_replicas_own_data() {
     let config = replica.config.to_str().expect("invalid path");
     let reset = || stint(&["token", "reset-admin", "--config", config]);
     fs::remove_dir_all(&replica.data_dir).expect("I/O error");
-    let missing = reset();
-    assert_eq!(missing.code, Some(1), "{missing:?}");
+    let missing = reset().assert_code(1);
     assert!(missing.err.contains("there is no data of replica 000000000001"), "{missing:?}");
     fs::rename(&cluster.replicas[1].data_dir, &replica.data_dir).expect("I/O error");
-    let other = reset();
-    assert_eq!(other.code, Some(1), "{other:?}");
+    let other = reset().assert_code(1);
     assert!(other.err.contains("the data of replica 000000000002"), "{other:?}");
     assert_eq!((missing.out, other.out), (String::new(), String::new()), "no token is generated");
-    let call = stint(&["token", "reset-admin", "--config", config, "--token", "x"]);
-    assert_eq!(call.code, Some(2), "{call:?}");
+    stint(&["token", "reset-admin", "--config", config, "--token", "x"]).assert_code(2);
 }

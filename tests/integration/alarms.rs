@@ -7,8 +7,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::integration::actions::wait_for_newest_level;
-use crate::support::program::{Run, stint};
+use crate::support::program::Run;
 use crate::support::{Cluster, Options, wait_for};
 
 /// Sends each notification as a `noop` job, whose parameters hold its content.
@@ -47,7 +46,7 @@ rate = "1/h"
 "#;
 
 fn declare(cluster: &Cluster, text: &str) {
-    wait_for_newest_level(cluster);
+    cluster.wait_for_newest_level();
     let body = json!({"text": format!("{NOTIFIER}{text}")}).to_string();
     wait_for("the declarations", || {
         let response = cluster.post(0, "/api/v0/declarations", &body)?;
@@ -57,10 +56,7 @@ fn declare(cluster: &Cluster, text: &str) {
 }
 
 fn run(cluster: &Cluster, args: &[&str]) -> Run {
-    let addresses = cluster.addresses();
-    let mut all = vec!["--address", &addresses, "--timeout", "2m"];
-    all.extend(cluster.admin.iter().flat_map(|token| ["--token", token.as_str()]));
-    stint(&[&all, args].concat())
+    cluster.stint(&[&["--timeout", "2m"], args].concat())
 }
 
 /// Runs a command that must succeed, and returns its stdout.

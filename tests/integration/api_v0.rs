@@ -7,7 +7,7 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use serde_json::json;
 
 use crate::support::records::time;
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options};
 
 /// Starts a cluster in which one worker has one `scan` and one `scanCheck`. Each job runs until the test
 /// creates its gate file.
@@ -27,8 +27,7 @@ fn cluster() -> (Cluster, std::path::PathBuf) {
     let cluster = Cluster::start(&options);
     for replica in &cluster.replicas[1..] {
         let path = format!("/api/v0/workers/{}/capacity", replica.id);
-        let response = cluster.post(0, &path, r#"{"capacityMap":{}}"#).expect("request failed");
-        assert_eq!(response.status, 202, "{response:?}");
+        cluster.assert_post(0, &path, r#"{"capacityMap":{}}"#, 202);
     }
     (cluster, gates)
 }
@@ -95,10 +94,7 @@ fn unplaceable_job_says_why_and_blocks_no_other() {
     let job = cluster.wait_for_status(0, &stuck, "done");
     assert_eq!(job["workerID"], cluster.replicas[2].id.as_str(), "{job}");
     fs::write(gates.join("next"), "").expect("I/O error");
-    wait_for("the other job to finish", || {
-        let job = cluster.job(1, &next);
-        if job["status"] == "done" { Ok(()) } else { Err(job) }
-    });
+    cluster.wait_for_status(1, &next, "done");
     fs::remove_dir_all(gates).expect("I/O error");
 }
 

@@ -30,7 +30,7 @@ const CASES_MIN: usize = 300;
 #[test]
 #[expect(clippy::print_stdout, reason = "reports the number of cases")]
 fn bad_requests_get_the_documented_error() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    let cluster = Cluster::start(&Options::one_replica());
     let address = &cluster.replicas[0].address;
     let cases = requests::all(&Document::of(address));
     let methods: Vec<_> = Methods::of(address, None).paths().collect();
@@ -55,7 +55,7 @@ fn bad_requests_get_the_documented_error() {
 #[test]
 #[expect(clippy::print_stdout, reason = "reports the number of cases")]
 fn bad_credentials_allow_no_operation() {
-    let options = Options { replicas: 1, requires_token: true, ..Options::default() };
+    let options = Options { requires_token: true, ..Options::one_replica() };
     let cluster = Cluster::start(&options);
     let address = &cluster.replicas[0].address;
     let operations = Document::of(address).operations;
@@ -73,7 +73,7 @@ fn bad_credentials_allow_no_operation() {
 
 #[test]
 fn misbehaving_connections_do_not_block_other_clients() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    let cluster = Cluster::start(&Options::one_replica());
     let address = &cluster.replicas[0].address;
     let held = frames::slow_senders(address);
     assert_still_serving(&cluster);
@@ -125,8 +125,7 @@ fn check_case(address: &str, case: &Case) -> Option<String> {
 }
 
 fn assert_still_serving(cluster: &Cluster) {
-    let id = cluster.submit(0, r#"{"action":"noop"}"#);
-    cluster.wait_for_status(0, &id, "done");
+    cluster.run_job(0, r#"{"action":"noop"}"#);
     let log = cluster.log(0);
     assert!(!log.contains("panicked"), "{}", cluster.log_tail(0));
 }

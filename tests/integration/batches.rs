@@ -5,7 +5,6 @@ use std::fs;
 use serde_json::{Value, json};
 use stint_client::{Client, v0};
 
-use crate::integration::actions::wait_for_newest_level;
 use crate::support::cluster::path;
 use crate::support::program::stint;
 use crate::support::{Cluster, Options, TIMEOUT, wait_for};
@@ -19,8 +18,8 @@ parameters.N = { pattern = "[0-9]+" }
 /// Starts a cluster with the `scan` queue paused, so that its jobs can be counted.
 fn cluster(replicas: usize) -> Cluster {
     let cluster = Cluster::start(&Options { replicas, actions: ACTIONS, ..Options::default() });
-    wait_for_newest_level(&cluster);
-    assert_eq!(stint(&["--address", &cluster.addresses(), "queue", "pause", "scan"]).code, Some(0));
+    cluster.wait_for_newest_level();
+    assert_eq!(cluster.stint(&["queue", "pause", "scan"]).code, Some(0));
     cluster
 }
 
@@ -105,16 +104,7 @@ fn resubmitting_a_corrected_file_creates_no_duplicates() {
             (0..10_000).map(|n| json!({"parameters": {"N": (n / 2).to_string()}}).to_string());
         let lines = lines.collect::<Vec<_>>().join("\r\n");
         fs::write(&file, format!("\u{feff}{first}\r\n{lines}\r\n{last}")).expect("I/O error");
-        stint(&[
-            "job",
-            "submit",
-            "scan",
-            "--from",
-            path(&file),
-            "--timeout=3m",
-            "--address",
-            &cluster.addresses(),
-        ])
+        cluster.stint(&["job", "submit", "scan", "--from", path(&file), "--timeout=3m"])
     };
     let run = submit("", r#"{"deadline":"soon"}"#);
     assert!(run.code == Some(2) && run.err.contains("jobs.jsonl:10002: deadline: "), "{run:?}");

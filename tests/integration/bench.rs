@@ -18,9 +18,7 @@ fn cluster() -> Cluster {
 }
 
 fn bench(cluster: &Cluster, args: &[&str]) -> Run {
-    let addresses = cluster.addresses();
-    let args: Vec<_> = ["--address", &addresses, "bench"].iter().chain(args).copied().collect();
-    stint(&args)
+    cluster.stint(&[&["bench"], args].concat())
 }
 
 /// Runs a benchmark with `--json -` and returns its figures.
@@ -72,7 +70,7 @@ fn every_workload_reports_throughput_and_cost() {
 
 /// Counts the jobs, excluding those that the cluster creates itself.
 fn jobs_left(cluster: &Cluster) -> usize {
-    let all = cluster.get(0, "/api/v0/jobs?limit=0").expect("request failed").json();
+    let all = cluster.get_json(0, "/api/v0/jobs?limit=0");
     let all = all["jobs"].as_array().expect("no list").clone();
     all.iter()
         .filter(|job| ["noop", "process", "lines"].map(Value::from).contains(&job["action"]))
@@ -89,10 +87,8 @@ fn cron_workload_cleans_up_and_replaces_no_cron() {
     let addresses = cluster.addresses();
     let list = stint(&["--address", &addresses, "--output", "json", "cron", "list"]);
     assert!(!list.out.contains("process"), "{list:?}");
-    let put = stint(&["--address", &addresses, "cron", "put", "process", "@daily"]);
-    assert_eq!(put.code, Some(0), "{put:?}");
-    let refused = bench(&cluster, &crons);
-    assert_eq!(refused.code, Some(2), "{refused:?}");
+    stint(&["--address", &addresses, "cron", "put", "process", "@daily"]).assert_code(0);
+    let refused = bench(&cluster, &crons).assert_code(2);
     assert!(refused.err.contains("process has a cron"), "{refused:?}");
     let list = stint(&["--address", &addresses, "--output", "json", "cron", "list"]);
     assert!(list.out.contains("@daily"), "{list:?}");
@@ -145,25 +141,21 @@ fn comparison_fails_on_a_regression() {
         let args: Vec<_> = submit.iter().chain(more).copied().collect();
         bench(&cluster, &args)
     };
-    let run = with(&["--json", &saved]);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    let run = with(&["--json", &saved]).assert_code(0);
     assert!(run.out.contains("submit to accepted, p99"), "{run:?}");
-    let run = with(&["--compare", &saved, "--fail-above", "1000000"]);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    let run = with(&["--compare", &saved, "--fail-above", "1000000"]).assert_code(0);
     assert!(run.out.contains("BEFORE") && run.out.contains("RATIO"), "{run:?}");
 
     let better = path("better.json");
     multiply(Path::new(&saved), Path::new(&better), "submitPerSecond", 1e9);
-    let run = with(&["--compare", &better, "--fail-above", "1000000"]);
-    assert_eq!(run.code, Some(1), "{run:?}");
+    let run = with(&["--compare", &better, "--fail-above", "1000000"]).assert_code(1);
     assert!(run.err.contains("submitPerSecond"), "{run:?}");
     let run = with(&["--compare", &better]);
     assert_eq!(run.code, Some(0), "without a limit nothing fails: {run:?}");
 
     let nowhere = path("nowhere.json");
     for more in [&["--compare", nowhere.as_str()][..], &["--fail-above", "2"]] {
-        let run = with(more);
-        assert_eq!(run.code, Some(2), "{run:?}");
+        with(more).assert_code(2);
     }
 }
 

@@ -24,14 +24,13 @@ fn job_lifecycle_from_submit_to_delete() {
     let addresses = cluster.addresses();
     let run = |args: &[&str]| stint(&[&["--address", addresses.as_str()], args].concat());
     let submitted =
-        run(&["--output", "json", "job", "submit", "say", "-p", "N=5", "--retries", "1"]);
-    assert_eq!(submitted.code, Some(0), "{submitted:?}");
+        run(&["--output", "json", "job", "submit", "say", "-p", "N=5", "--retries", "1"])
+            .assert_code(0);
     let job: Value = serde_json::from_str(&submitted.out).expect("invalid JSON");
     let id = job["id"].as_str().expect("no ID").to_owned();
     assert_eq!(job["retriesTotal"], 1, "{job}");
 
-    let waited = run(&["job", "wait", &id]);
-    assert_eq!(waited.code, Some(0), "{waited:?}");
+    run(&["job", "wait", &id]).assert_code(0);
     let logs = run(&["job", "logs", &id]);
     assert_eq!(logs.out, "word 0\nword 1\nword 2\nword 3\nword 4\nword 5\n", "{logs:?}");
     let tail = run(&["job", "logs", &id, "--offset", "4", "--limit", "1"]);
@@ -40,8 +39,7 @@ fn job_lifecycle_from_submit_to_delete() {
     // With one replica down, each call still finds one that responds.
     let dead = cluster.leader();
     cluster.kill(dead);
-    let got = run(&["--output", "json", "job", "get", &id]);
-    assert_eq!(got.code, Some(0), "{got:?}");
+    let got = run(&["--output", "json", "job", "get", &id]).assert_code(0);
     let got: Value = serde_json::from_str(&got.out).expect("invalid JSON");
     assert_eq!(got["status"], "done", "{got}");
     let table = run(&["job", "list"]);
@@ -53,10 +51,8 @@ fn job_lifecycle_from_submit_to_delete() {
 
     let failed = run(&["job", "submit", "false", "--wait"]);
     assert_eq!(failed.code, Some(1), "the job's outcome is the exit code: {failed:?}");
-    let missing = run(&["job", "get", "1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b"]);
-    assert_eq!(missing.code, Some(7), "{missing:?}");
-    let deleted = run(&["job", "delete", &id]);
-    assert_eq!(deleted.code, Some(0), "{deleted:?}");
+    run(&["job", "get", "1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b"]).assert_code(7);
+    run(&["job", "delete", &id]).assert_code(0);
     let canceled = run(&["--output", "json", "job", "submit", "sleep"]);
     let canceled: Value = serde_json::from_str(&canceled.out).expect("invalid JSON");
     let canceled = canceled["id"].as_str().expect("no ID");
@@ -73,8 +69,7 @@ fn followed_log_has_each_line_once_across_failover() {
     let victim = victim.expect("no other replica");
     // Make it the leader, so that its death forces an election.
     let (victim_id, addresses) = (&cluster.replicas[victim].id, cluster.addresses());
-    let run = stint(&["cluster", "transfer-leader", victim_id, "--address", &addresses]);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    stint(&["cluster", "transfer-leader", victim_id, "--address", &addresses]).assert_code(0);
     let mut order = vec![cluster.replicas[victim].address.clone()];
     order.extend(cluster.endpoints());
     let mut follower = Command::new(STINT)
@@ -99,16 +94,9 @@ fn followed_log_has_each_line_once_across_failover() {
 
 #[test]
 fn crons_action_configs_and_settings() {
-    let cluster = Cluster::start(&Options { replicas: 1, actions: ACTIONS, ..Options::default() });
-    let addresses = cluster.addresses();
-    let run = |args: &[&str]| {
-        let run = stint(&[&["--address", addresses.as_str()], args].concat());
-        assert_eq!(run.code, Some(0), "{args:?}: {run:?}");
-        run.out
-    };
-    let json = |args: &[&str]| -> Value {
-        serde_json::from_str(&run(&[&["--output", "json"], args].concat())).expect("invalid JSON")
-    };
+    let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::one_replica() });
+    let run = |args: &[&str]| cluster.stint_ok(args).out;
+    let json = |args: &[&str]| cluster.stint_json(args);
     let cron =
         json(&["cron", "put", "say", "0 0 3 * * *", "-p", "N=2", "--time-zone", "Asia/Tokyo"]);
     assert_eq!(cron["parameters"]["N"], "2", "{cron}");
@@ -116,7 +104,7 @@ fn crons_action_configs_and_settings() {
     assert_eq!(json(&["cron", "get", "say"]), cron);
     assert_eq!(json(&["cron", "list"])["crons"][0], cron);
     // HTTP returns the same objects.
-    assert_eq!(cluster.get(0, "/api/v0/crons/say").expect("request failed").json(), cron);
+    assert_eq!(cluster.get_json(0, "/api/v0/crons/say"), cron);
     let table = run(&["cron", "list"]);
     assert!(table.contains("say") && table.contains("0 0 3 * * *"), "{table}");
     assert!(run(&["cron", "get", "say"]).contains("Asia/Tokyo"));
@@ -148,7 +136,7 @@ fn crons_action_configs_and_settings() {
         (&["cron", "put", "say", "0 0 25 * * *"], 2, "25 is outside the range 0 to 23"),
         (&["cron", "put", "unheard-of", "@daily"], 7, "unheard-of"),
     ] {
-        let run = stint(&[&["--address", addresses.as_str()], args].concat());
+        let run = cluster.stint(args);
         assert_eq!(run.code, Some(code), "{args:?}: {run:?}");
         assert!(run.err.contains(expected_error), "{args:?}: {run:?}");
     }
@@ -157,17 +145,11 @@ fn crons_action_configs_and_settings() {
 #[test]
 fn queries_change_nothing_and_accept_any_id_spelling() {
     let cluster = Cluster::start(&Options {
-        replicas: 1,
         capacity: "{ scan = 2 }",
         actions: ACTIONS,
-        ..Options::default()
+        ..Options::one_replica()
     });
-    let addresses = cluster.addresses();
-    let run = |args: &[&str]| {
-        let run = stint(&[&["--address", addresses.as_str()], args].concat());
-        assert_eq!(run.code, Some(0), "{args:?}: {run:?}");
-        run
-    };
+    let run = |args: &[&str]| cluster.stint_ok(args);
     let ids: Vec<_> = (0..3).map(|_| cluster.submit(0, r#"{"action":"noop"}"#)).collect();
     for id in &ids {
         cluster.wait_for_status(0, id, "done");
@@ -205,8 +187,7 @@ fn completions_and_man_pages_are_generated() {
     assert!(stint(&["completion", "bash"]).out.contains("transfer-leader"));
     assert!(stint(&["man"]).out.contains(".TH stint 1"));
     let dir = tempfile::tempdir().expect("I/O error");
-    let run = stint(&["man", dir.path().to_str().expect("invalid path")]);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    stint(&["man", dir.path().to_str().expect("invalid path")]).assert_code(0);
     let page = std::fs::read_to_string(dir.path().join("stint-job-submit.1")).expect("page failed");
     assert!(page.contains("priority"), "{page}");
 }
@@ -216,11 +197,7 @@ fn bench_outage_measures_a_leader_kill() {
     let mut cluster = Cluster::start(&Options::default());
     let leader = cluster.leader();
     let pid = cluster.pid(leader).to_string();
-    let addresses = cluster.addresses();
-    let run =
-        stint(&["--address", &addresses, "--output", "json", "bench", "outage", "--kill", &pid]);
-    assert_eq!(run.code, Some(0), "{run:?}");
-    let figures: Value = serde_json::from_str(&run.out).expect("figures");
+    let figures = cluster.stint_json(&["bench", "outage", "--kill", &pid]);
     assert!(figures["outageMs"].as_f64().is_some_and(|ms| ms > 0.0), "{figures}");
     cluster.kill(leader);
     assert_ne!(cluster.leader(), leader, "the dead replica is still the leader");
@@ -228,9 +205,8 @@ fn bench_outage_measures_a_leader_kill() {
 
 #[test]
 fn watch_replays_events_and_exits_on_a_closed_pipe() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
-    let id = cluster.submit(0, r#"{"action":"noop"}"#);
-    cluster.wait_for_status(0, &id, "done");
+    let cluster = Cluster::start(&Options::one_replica());
+    let id = cluster.run_job(0, r#"{"action":"noop"}"#);
     for (format, ended) in [("json", "\"job_ended\""), ("table", "job_ended")] {
         let mut watch = Command::new(STINT)
             .args(["--address", &cluster.addresses(), "--output", format, "watch", "--from", "0"])
@@ -276,8 +252,7 @@ fn dev_starts_a_cluster_that_exits_with_it() {
             _ => Err(format!("{response:?}")),
         }
     });
-    let waited = stint(&["--address", &addresses.join(","), "job", "wait", &id]);
-    assert_eq!(waited.code, Some(0), "{waited:?}");
+    stint(&["--address", &addresses.join(","), "job", "wait", &id]).assert_code(0);
     let output = BufReader::new(dev.stdout.take().expect("no pipe"));
     let (found, is_open) = std::sync::mpsc::channel();
     std::thread::spawn(move || {

@@ -4,7 +4,6 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::integration::actions::wait_for_newest_level;
 use crate::support::{Cluster, Options, wait_for};
 
 mod fenced;
@@ -61,7 +60,7 @@ impl Engine {
             actions: actions.leak(),
             ..options.clone()
         });
-        wait_for_newest_level(&cluster);
+        cluster.wait_for_newest_level();
         cluster
     }
 

@@ -6,9 +6,8 @@ use std::path::Path;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use crate::integration::actions::wait_for_newest_level;
 use crate::support::cluster::path;
-use crate::support::program::{Run, stint};
+use crate::support::program::stint;
 use crate::support::records::lines;
 use crate::support::{Cluster, Options, wait_for};
 
@@ -37,21 +36,10 @@ parameters = { NAME = "ann" }
 fn cluster() -> Cluster {
     let worker = "declared_actions = true";
     let mut cluster = Cluster::prepare(&Options { worker, ..Options::default() });
-    let config = &cluster.replicas[2].config;
-    let text = fs::read_to_string(config).expect("config I/O failed");
-    fs::write(config, text.replace(worker, "declared_actions = false")).expect("I/O error");
-    (0..3).for_each(|i| cluster.spawn(i));
-    cluster.wait_until_healthy();
-    wait_for_newest_level(&cluster);
+    cluster.edit_config(2, worker, "declared_actions = false");
+    cluster.spawn_all();
+    cluster.wait_for_newest_level();
     cluster
-}
-
-/// Runs `stint apply` on this text.
-fn apply(cluster: &Cluster, text: &str, options: &[&str]) -> Run {
-    let file = cluster.dir().join("jobs.toml");
-    fs::write(&file, text).expect("I/O error");
-    let addresses = cluster.addresses();
-    stint(&[&["--address", &addresses, "apply", path(&file)], options].concat())
 }
 
 /// Waits for a `greet` job with this output, and returns it.
@@ -70,28 +58,26 @@ fn wait_for_greeting(cluster: &Cluster, words: &str) -> Value {
 fn a_file_is_applied_runs_is_changed_and_pruned() {
     let cluster = cluster();
     let both = [GREET, ANN].concat();
-    let planned = apply(&cluster, &both, &["--dry-run"]);
-    assert_eq!(planned.code, Some(2), "{planned:?}");
+    let planned = cluster.try_apply(&both, &["--dry-run"]).assert_code(2);
     for line in ["+ action greet", "+ schedule of greet", "+ schedule ann of greet"] {
         assert!(planned.out.lines().any(|output| output == line), "{line}: {planned:?}");
     }
-    let exported = || stint(&["export", "--address", &cluster.addresses()]).out;
+    let exported = || cluster.stint(&["export"]).out;
     assert!(!exported().contains('['), "a dry run must change nothing");
 
-    let applied = apply(&cluster, &both, &[]);
+    let applied = cluster.try_apply(&both, &[]);
     assert_eq!((applied.code, applied.out), (Some(0), planned.out), "{}", applied.err);
     for options in [&[][..], &["--dry-run", "--prune"]] {
-        let again = apply(&cluster, &both, options);
+        let again = cluster.try_apply(&both, options);
         assert_eq!((again.code, again.out.as_str()), (Some(0), ""), "{}", again.err);
     }
     let file = exported();
-    let reapplied = apply(&cluster, &file, &["--dry-run", "--prune"]);
+    let reapplied = cluster.try_apply(&file, &["--dry-run", "--prune"]);
     assert_eq!(reapplied.code, Some(0), "{file}{reapplied:?}");
 
     wait_for_greeting(&cluster, "hello you");
     wait_for_greeting(&cluster, "hello ann");
-    let changed = apply(&cluster, &GREET.replace("hello", "good day"), &["--yes"]);
-    assert_eq!(changed.code, Some(0), "{changed:?}");
+    let changed = cluster.try_apply(&GREET.replace("hello", "good day"), &["--yes"]).assert_code(0);
     assert!(changed.out.starts_with("~ action greet\n    - shell = "), "{changed:?}");
     // Jobs submitted from now on use the new definition on every worker.
     for i in 0..8 {
@@ -101,10 +87,9 @@ fn a_file_is_applied_runs_is_changed_and_pruned() {
     }
     wait_for_greeting(&cluster, "good day ann");
 
-    let pruned = apply(&cluster, GREET, &["--prune"]);
+    let pruned = cluster.try_apply(GREET, &["--prune"]);
     assert!(pruned.out.contains("- schedule ann of greet\n"), "{pruned:?}");
-    let gone = apply(&cluster, "set = 'shop'", &["--prune"]);
-    assert_eq!(gone.code, Some(0), "{gone:?}");
+    cluster.try_apply("set = 'shop'", &["--prune"]).assert_code(0);
     assert!(!exported().contains('['));
     let refused = cluster.post(1, "/api/v0/jobs", r#"{"action":"greet"}"#).expect("request failed");
     assert_eq!(refused.error_code(), "NO_SUCH_ACTION");
@@ -117,13 +102,13 @@ fn a_file_is_applied_runs_is_changed_and_pruned() {
 
 #[test]
 fn errors_name_their_file_and_change_nothing() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
-    wait_for_newest_level(&cluster);
+    let cluster = Cluster::start(&Options::one_replica());
+    cluster.wait_for_newest_level();
     let dir = cluster.dir().join("jobs");
     fs::create_dir(&dir).expect("I/O error");
     fs::write(dir.join("a.toml"), "[actions.a]\nshall = 'a'\n").expect("I/O error");
     fs::write(dir.join("b.toml"), "[actions.b]\nshell = 'b'\nretries = -1\n").expect("I/O error");
-    let apply = |place: &Path| stint(&["apply", path(place), "--address", &cluster.addresses()]);
+    let apply = |place: &Path| cluster.stint(&["apply", path(place)]);
     let errors = apply(&dir);
     assert_eq!((errors.code, errors.out.as_str()), (Some(1), ""), "{errors:?}");
     for place in [dir.join("a.toml:2:1: actions.a: "), dir.join("b.toml:3:11: actions.b")] {
@@ -132,9 +117,8 @@ fn errors_name_their_file_and_change_nothing() {
     fs::write(dir.join("a.toml"), "[[actions.b.schedules]]\nschedule = '@daily'\n")
         .expect("I/O error");
     fs::write(dir.join("b.toml"), "[actions.b]\nshell = 'b'\n").expect("I/O error");
-    let applied = apply(&dir);
-    assert_eq!(applied.code, Some(0), "{applied:?}");
-    let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
+    apply(&dir).assert_code(0);
+    let status = cluster.status(0);
     let warnings = status["clusterWarnings"].to_string();
     assert!(warnings.contains("Enable declared_actions on a worker"), "{warnings}");
 }
@@ -155,8 +139,8 @@ only = ["closed"]
 
 #[test]
 fn calendar_days_skip_ticks_with_a_reason() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
-    wait_for_newest_level(&cluster);
+    let cluster = Cluster::start(&Options::one_replica());
+    cluster.wait_for_newest_level();
     let day = |days: i64| (Utc::now() + TimeDelta::days(days)).format("%Y%m%d");
     // Span several days, so that the test works at any time of day.
     let save = |first: i64, end: i64| {
@@ -169,8 +153,7 @@ fn calendar_days_skip_ticks_with_a_reason() {
         fs::write(cluster.dir().join("closed.ics"), event).expect("I/O error");
     };
     save(-1, 2);
-    let applied = apply(&cluster, CLOSED, &[]);
-    assert_eq!(applied.code, Some(0), "{applied:?}");
+    let applied = cluster.try_apply(CLOSED, &[]).assert_code(0);
     assert!(applied.out.starts_with("+ calendar closed\n"), "{applied:?}");
     let addresses = cluster.addresses();
     let get = |path: &str| cluster.get(0, path).map(|response| response.json());
@@ -196,21 +179,21 @@ fn calendar_days_skip_ticks_with_a_reason() {
 
     // The export is complete, and changing a calendar affects its crons.
     let exported = stint(&["export", "--address", &addresses]).out;
-    let again = apply(&cluster, &exported, &["--dry-run", "--prune"]);
+    let again = cluster.try_apply(&exported, &["--dry-run", "--prune"]);
     assert_eq!((again.code, again.out.as_str()), (Some(0), ""), "{exported}{again:?}");
     save(-9, -8);
-    let changed = apply(&cluster, CLOSED, &[]);
+    let changed = cluster.try_apply(CLOSED, &[]);
     assert!(changed.out.starts_with("~ calendar closed\n"), "{changed:?}");
     wait("open", &|cron| cron["fired"].as_u64() >= Some(1));
     let closed = wait("closed", &|cron| cron["skipped"]["calendar"].as_u64() >= Some(1));
     assert_eq!(closed["nextRun"], Value::Null, "the calendar has no future day");
 
-    let refused = apply(
-        &cluster,
-        "set = 'other'\n[[actions.noop.schedules]]\nschedule = '@daily'\nexcept = ['open']",
-        &[],
-    );
-    assert_eq!(refused.code, Some(1), "{refused:?}");
+    let refused = cluster
+        .try_apply(
+            "set = 'other'\n[[actions.noop.schedules]]\nschedule = '@daily'\nexcept = ['open']",
+            &[],
+        )
+        .assert_code(1);
     assert!(refused.err.contains("there is no [calendars.open]"), "{refused:?}");
 }
 
@@ -219,10 +202,10 @@ fn large_file_applies_and_reports_errors_normally() {
     let cluster = cluster();
     let padding = format!("# {}\n", "x".repeat(1 << 20));
     let errors = format!("{GREET}retries = -1\n");
-    let [small, large] = ["", &padding].map(|end| apply(&cluster, &format!("{errors}{end}"), &[]));
+    let [small, large] =
+        ["", &padding].map(|end| cluster.try_apply(&format!("{errors}{end}"), &[]));
     assert!(small.err.contains("jobs.toml:8"), "{small:?}");
     assert_eq!((large.code, large.err), (Some(1), small.err));
-    let run = apply(&cluster, &format!("{GREET}{padding}"), &[]);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    cluster.try_apply(&format!("{GREET}{padding}"), &[]).assert_code(0);
     wait_for_greeting(&cluster, "hello you");
 }

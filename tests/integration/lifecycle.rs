@@ -12,9 +12,8 @@ mod token;
 
 use serde_json::Value;
 
-use crate::support::program::{Run, stint};
-use crate::support::records::{is_finished, lines};
-use crate::support::{Cluster, wait_for};
+use crate::support::Cluster;
+use crate::support::records::lines;
 
 /// Fetches a worker from replica `i`.
 fn worker(cluster: &Cluster, i: usize, id: &str) -> Value {
@@ -28,18 +27,4 @@ fn worker(cluster: &Cluster, i: usize, id: &str) -> Value {
 fn ends(job: &Value) -> Vec<&str> {
     let attempts = job["attempts"].as_array().expect("no attempts");
     attempts.iter().map(|attempt| attempt["end"].as_str().expect("no end")).collect()
-}
-
-/// Runs the CLI against the cluster.
-fn cli(cluster: &Cluster, args: &[&str]) -> Run {
-    let addresses = cluster.addresses();
-    stint(&[&["--address", addresses.as_str()], args].concat())
-}
-
-/// Waits until replica `i` reports the job as finished, and returns it.
-fn wait_for_finish(cluster: &Cluster, i: usize, id: &str) -> Value {
-    wait_for("the job to finish", || {
-        let job = cluster.job(i, id);
-        if is_finished(&job) { Ok(job) } else { Err(job) }
-    })
 }

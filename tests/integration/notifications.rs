@@ -4,11 +4,8 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::integration::actions::wait_for_newest_level;
-use crate::support::cluster::path;
-use crate::support::program::{Run, stint};
 use crate::support::records::lines;
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options, text, wait_for};
 
 mod checks;
 mod conditions;
@@ -27,13 +24,10 @@ fn cluster(workers: &[&str]) -> Cluster {
     let options = Options { replicas: workers.len(), worker, ..Options::default() };
     let mut cluster = Cluster::prepare(&options);
     for (i, more) in workers.iter().enumerate() {
-        let config = &cluster.replicas[i].config;
-        let text = fs::read_to_string(config).expect("config I/O failed");
-        fs::write(config, text + more).expect("I/O error");
-        cluster.spawn(i);
+        cluster.append_config(i, more);
     }
-    cluster.wait_until_healthy();
-    wait_for_newest_level(&cluster);
+    cluster.spawn_all();
+    cluster.wait_for_newest_level();
     cluster
 }
 
@@ -44,15 +38,8 @@ fn write_secret(cluster: &Cluster, name: &str, value: &str) {
     fs::rename(new, cluster.dir().join(name)).expect("I/O error");
 }
 
-fn run(cluster: &Cluster, args: &[&str]) -> Run {
-    stint(&[&["--address", &cluster.addresses()], args].concat())
-}
-
 fn apply(cluster: &Cluster, text: &str) {
-    let file = cluster.dir().join("jobs.toml");
-    fs::write(&file, text).expect("I/O error");
-    let applied = run(cluster, &["apply", "--yes", path(&file)]);
-    assert_eq!(applied.code, Some(0), "{applied:?}");
+    cluster.try_apply(text, &["--yes"]).assert_code(0);
 }
 
 fn submit(cluster: &Cluster, action: &str) -> String {
@@ -70,8 +57,4 @@ fn notifier_jobs(cluster: &Cluster, notifier: &str, status: &str, count: usize) 
 
 fn output(cluster: &Cluster, job: &Value) -> String {
     lines(cluster, 0, text(&job["id"])).join("\n")
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_else(|| panic!("{value} is not a string"))
 }

@@ -31,7 +31,7 @@ command = ["true"]
 const RUNS_MAX: usize = 256;
 
 fn one_replica() -> Options {
-    Options { replicas: 1, actions: ACTIONS, ..Options::default() }
+    Options { actions: ACTIONS, ..Options::one_replica() }
 }
 
 fn jobs(cluster: &Cluster, action: &str, status: &str) -> Vec<Value> {
@@ -61,7 +61,7 @@ fn assert_survives_burst(cluster: &Cluster) -> Value {
         let done = jobs(cluster, "spin", "done").len();
         if done >= 2 { Ok(()) } else { Err(done) }
     });
-    let workers = cluster.get(0, "/api/v0/workers").expect("request failed").json();
+    let workers = cluster.get_json(0, "/api/v0/workers");
     assert_eq!(workers["workers"][0]["epoch"], 1, "{workers}");
     assert_eq!(waiting["waitDetail"]["workerIDs"], json!([workers["workers"][0]["id"]]));
     waiting
@@ -79,8 +79,7 @@ fn a_burst_of_cpu_bound_jobs_is_held_back() {
 
 #[test]
 fn a_remote_worker_holds_a_burst_back() {
-    let cluster =
-        Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started();
+    let cluster = Cluster::for_remote_workers(Options::one_replica()).started();
     let _remote = RemoteWorker::new(&cluster, ACTIONS).start(&cluster);
     assert_survives_burst(&cluster);
 }
@@ -166,8 +165,7 @@ fn large_jobs_wait_for_memory_while_small_ones_run() {
         let job = held_back(&cluster, "fill");
         if job["waitReason"].to_string().contains("low memory") { Ok(()) } else { Err(job) }
     });
-    let small = cluster.submit(0, r#"{"action":"quick"}"#);
-    cluster.wait_for_status(0, &small, "done");
+    cluster.run_job(0, r#"{"action":"quick"}"#);
     let running = jobs(&cluster, "fill", "running").len();
     assert!((2..10).contains(&running), "{running} jobs of 100 MB run in 1 GB");
     assert_eq!(jobs(&cluster, "fill", "waiting").len(), 100 - running, "no job should fail");

@@ -20,11 +20,10 @@ use protocols::Outcome;
 /// Starts a cluster that requires tokens, so that the token operations are covered too.
 fn setup() -> (Cluster, Document, Methods) {
     let options = Options {
-        replicas: 1,
         requires_token: true,
         capacity: "{ scan = 2 }",
         actions: "[actions.say]\ncommand = [\"/bin/sh\", \"-c\", \"echo one; echo two >&2; echo three\"]\n",
-        ..Options::default()
+        ..Options::one_replica()
     };
     let cluster = Cluster::start(&options);
     crate::integration::placement::wait_for_labels(&cluster);
@@ -66,7 +65,7 @@ fn both_protocols_return_the_same_responses() {
 
 /// Returns the latest audit record.
 fn latest_audit_record(cluster: &Cluster) -> Value {
-    let response = cluster.get(0, "/api/v0/audit?limit=1").expect("request failed").json();
+    let response = cluster.get_json(0, "/api/v0/audit?limit=1");
     response["records"][0].clone()
 }
 

@@ -1,12 +1,11 @@
 //! Job placement by worker labels, and crons that run on every worker.
 
-use std::fs;
 use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
 use crate::support::cluster::path;
-use crate::support::program::{Run, STINT, stint};
+use crate::support::program::{Run, STINT};
 use crate::support::{Cluster, Options, wait_for};
 
 const ACTIONS: &str = r#"
@@ -28,10 +27,7 @@ fn labeled(labels: &[&str]) -> Cluster {
     let options = Options { replicas: labels.len(), actions: ACTIONS, ..Options::default() };
     let mut cluster = Cluster::prepare(&options);
     for (i, labels) in labels.iter().enumerate() {
-        let (config, worker) =
-            (&cluster.replicas[i].config, format!("[worker]\nlabels = {{ {labels} }}\n"));
-        let text = fs::read_to_string(config).expect("I/O error").replace("[worker]\n", &worker);
-        fs::write(config, text).expect("I/O error");
+        cluster.edit_config(i, "[worker]\n", &format!("[worker]\nlabels = {{ {labels} }}\n"));
         cluster.spawn(i);
     }
     wait_for_labels(&cluster);
@@ -39,9 +35,7 @@ fn labeled(labels: &[&str]) -> Cluster {
 }
 
 fn run(cluster: &Cluster, args: &[&str]) -> Run {
-    let run = stint(&[&["--address", &cluster.addresses(), "--timeout=3m"], args].concat());
-    assert_eq!(run.code, Some(0), "{args:?}: {run:?}");
-    run
+    cluster.stint_ok(&[&["--timeout=3m"], args].concat())
 }
 
 fn run_json(cluster: &Cluster, args: &[&str]) -> Value {
@@ -64,7 +58,7 @@ fn labels_select_workers_for_lists_jobs_and_ticks() {
         "{page:?}"
     );
 
-    let action = cluster.get(0, "/api/v0/actions/dump").expect("request failed").json();
+    let action = cluster.get_json(0, "/api/v0/actions/dump");
     let shown = ["where", "prefer", "workers", "workerCount"].map(|field| &action[field]);
     assert_eq!(json!(shown), json!(["zone == eu", "spread", [one, three], 2]));
     for (action, selector, worker) in

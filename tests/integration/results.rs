@@ -15,13 +15,11 @@ shell = 'eval "$STINT_PARAM_RUN" > "$STINT_RESULT"'
 "#;
 
 fn cluster() -> Cluster {
-    let mut cluster =
-        Cluster::prepare(&Options { replicas: 1, actions: ACTIONS, ..Options::default() });
-    let (config, results) = (&cluster.replicas[0].config, cluster.dir().join("results"));
+    let mut cluster = Cluster::prepare(&Options { actions: ACTIONS, ..Options::one_replica() });
+    let results = cluster.dir().join("results");
     fs::create_dir(&results).expect("I/O error");
     let worker = format!("[worker]\nresults_dir = '{}'\n", results.display());
-    let text = fs::read_to_string(config).expect("I/O error").replace("[worker]\n", &worker);
-    fs::write(config, text).expect("I/O error");
+    cluster.edit_config(0, "[worker]\n", &worker);
     cluster.spawn(0);
     wait_for_labels(&cluster);
     cluster

@@ -9,8 +9,9 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use crate::support::Cluster;
 use crate::support::records::lines;
-use crate::support::{Cluster, wait_for};
+use crate::support::requests::wait_for_response;
 
 const PATH: &str = "/api/v0/meta/settings";
 
@@ -21,8 +22,7 @@ command = ["sh", "-c", "echo the mark of $STINT_PARAM_N.; echo and more"]
 "#;
 
 fn settings(cluster: &Cluster, body: &str) {
-    let response = cluster.post(0, PATH, body).expect("request failed");
-    assert_eq!(response.status, 202, "{response:?}");
+    cluster.assert_post(0, PATH, body, 202);
 }
 
 /// Runs a compaction, and returns its job and output.
@@ -34,10 +34,8 @@ fn compact(cluster: &Cluster) -> (Value, Vec<String>) {
 
 /// Fetches the raw first page of the job list.
 fn list(cluster: &Cluster, i: usize) -> String {
-    wait_for("a list", || {
-        let response = cluster.get(i, "/api/v0/jobs?limit=0")?;
-        if response.status == 200 { Ok(response.body) } else { Err(format!("{response:?}")) }
-    })
+    let path = "/api/v0/jobs?limit=0";
+    wait_for_response(path, 200, || cluster.get(i, path)).body
 }
 
 /// Asserts that all replicas return the same list, and returns its jobs.

@@ -3,16 +3,17 @@
 use std::io::{Read as _, Write as _};
 use std::num::NonZeroU16;
 use std::process::Child;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 
 use pty_process::Size;
 use pty_process::blocking::{Command, Pts, Pty};
+use rustix::process::Signal;
 use rustix::termios::Termios;
 use vt100::{Color, Parser};
 
-use crate::support::program::{STINT, stint};
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::program::{STINT, signal, stint};
+use crate::support::{Cluster, Options, lock, wait_for};
 
 const ROWS: u16 = 24;
 const COLUMNS: u16 = 80;
@@ -59,7 +60,7 @@ impl Terminal {
     }
 
     fn seen(&self) -> MutexGuard<'_, ScreenState> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.seen)
     }
 
     fn press(&self, keys: &str) {
@@ -114,7 +115,7 @@ fn read(mut pty: &Pty, seen: &Mutex<ScreenState>) {
         if count == 0 {
             return;
         }
-        let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = lock(seen);
         seen.parser.process(&bytes[..count]);
         let note = seen.parser.screen().rows(0, COLUMNS).nth(usize::from(ROWS) - 2);
         let note = note.unwrap_or_default().trim().to_owned();
@@ -193,23 +194,9 @@ fn keys_cancel_a_job_and_the_view_survives_failover() {
 
 #[test]
 fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
-    let cluster =
-        Cluster::start(&Options { replicas: 1, requires_token: true, ..Options::default() });
+    let cluster = Cluster::start(&Options { requires_token: true, ..Options::one_replica() });
     let address = cluster.addresses();
-    let admin = cluster.admin.clone().expect("no token");
-    let given = stint(&[
-        "--address",
-        &address,
-        "--token",
-        &admin,
-        "token",
-        "create",
-        "--user",
-        "ann",
-        "--role",
-        "viewer",
-    ]);
-    assert_eq!(given.code, Some(0), "{given:?}");
+    let given = cluster.stint_ok(&["token", "create", "--user", "ann", "--role", "viewer"]);
     let viewer = given.out.trim();
     let shown = stint(&["--address", &address, "--token", viewer, "token", "show"]);
     assert!(shown.out.contains("ann") && shown.out.contains("viewer"), "{shown:?}");
@@ -235,25 +222,21 @@ fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
             .all(|cell| (cell.fgcolor(), cell.bgcolor()) == (Color::Default, Color::Default))
     );
     drop(seen);
-    let pid = i32::try_from(terminal.child.id()).ok().and_then(rustix::process::Pid::from_raw);
-    rustix::process::kill_process(pid.expect("invalid PID"), rustix::process::Signal::TERM)
-        .expect("kill failed");
+    signal(terminal.child.id(), Signal::TERM);
     terminal.end();
 
-    let anonymous = stint(&["--address", &address, "top", "--once"]);
-    assert_eq!(anonymous.code, Some(1), "{anonymous:?}");
+    let anonymous = stint(&["--address", &address, "top", "--once"]).assert_code(1);
     assert!(anonymous.err.contains("STINT_TOKEN"), "{anonymous:?}");
 }
 
 #[test]
 fn without_a_terminal_only_once_mode_works() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    let cluster = Cluster::start(&Options::one_replica());
     let address = cluster.addresses();
     let run = |args: &[&str]| stint(&[&["--address", address.as_str()], args].concat());
     let job = cluster.submit(0, r#"{"action":"sleep","parameters":{"seconds":"300"}}"#);
     cluster.wait_for_status(0, &job, "running");
-    let snapshot = run(&["top", "--once"]);
-    assert_eq!(snapshot.code, Some(0), "{snapshot:?}");
+    let snapshot = run(&["top", "--once"]).assert_code(0);
     for words in [short_id(&job), "running 1", "IN USE OF CAPACITY", "OLDEST", "no crons", "term "]
     {
         assert!(snapshot.out.contains(words), "{words}: {}", snapshot.out);
@@ -261,14 +244,12 @@ fn without_a_terminal_only_once_mode_works() {
     assert!(!snapshot.out.contains('\u{1b}'), "{}", snapshot.out);
     let found = run(&["job", "get", short_id(&job)]);
     assert!(found.out.contains(&job), "the shown prefix should find the job: {found:?}");
-    let live = run(&["top"]);
-    assert_eq!(live.code, Some(2), "{live:?}");
+    let live = run(&["top"]).assert_code(2);
     assert!(live.err.contains("--once"), "{live:?}");
     let json = run(&["--output", "json", "top", "--once"]);
     assert!(json.code == Some(2) && json.err.contains("stint job list"), "{json:?}");
 
-    let table = run(&["cluster", "statistics"]);
-    assert_eq!(table.code, Some(0), "{table:?}");
+    run(&["cluster", "statistics"]).assert_code(0);
     let recent = run(&["--output", "json", "cluster", "statistics", "--since", "1h"]);
     let recent: serde_json::Value = serde_json::from_str(&recent.out).expect("invalid JSON");
     assert_eq!(

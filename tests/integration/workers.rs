@@ -14,7 +14,7 @@ use crate::support::{Cluster, Options, wait_for};
 
 /// Starts a cluster of one replica, for tests that need no more.
 fn small_cluster() -> Cluster {
-    Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started()
+    Cluster::for_remote_workers(Options::one_replica()).started()
 }
 
 /// Submits a job and returns it once it has this status.
@@ -37,8 +37,4 @@ fn wait_until_offered(cluster: &Cluster, action: &str, count: usize) {
         let response = cluster.get(0, &format!("/api/v0/actions/{action}"))?;
         if response.json()["workerCount"] == count { Ok(()) } else { Err(response.body) }
     });
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_else(|| panic!("{value} is not a string"))
 }

@@ -7,8 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 
-/// The cluster ID of all tests, as it appears in certificate names.
-const CLUSTER: &str = "000102030405060708090a0b0c0d0e0f";
+use super::cluster::CLUSTER_ID;
 
 /// Counter that gives each authority a unique name.
 static AUTHORITIES: AtomicU8 = AtomicU8::new(1);
@@ -53,7 +52,7 @@ impl Authority {
 
 /// Returns the name in a replica's peer certificate.
 pub(crate) fn peer_name(id: &str) -> String {
-    format!("{id}.{CLUSTER}.stint")
+    format!("{id}.{CLUSTER_ID}.stint")
 }
 
 /// Writes a key that only its owner can read. Replicas reject other permissions.

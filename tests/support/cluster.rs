@@ -5,13 +5,14 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::certificates::{Authority, peer_name};
 use super::hosts::Hosts;
 use super::http::{self, Response};
-use super::program::under_test;
+use super::program::{signal, under_test};
 use super::{loopback, tls, wait_for};
 
 /// Settings of a test cluster.
@@ -40,6 +41,12 @@ pub(crate) struct Options {
     /// Each replica's data directory, for example on a separate disk. The default is next to its
     /// configuration file.
     pub(crate) data_dirs: Vec<PathBuf>,
+}
+
+impl Options {
+    pub(crate) fn one_replica() -> Self {
+        Self { replicas: 1, ..Self::default() }
+    }
 }
 
 impl Default for Options {
@@ -92,17 +99,17 @@ pub(crate) struct Cluster {
     pub(super) dir: TempDir,
 }
 
+/// The ID of every new test cluster.
+pub(crate) const CLUSTER_ID: &str = "000102030405060708090a0b0c0d0e0f";
+
 /// The cluster ID used after a restore.
-const RESTORED_CLUSTER_ID: &str = "f0e0d0c0b0a090807060504030201000";
+pub(crate) const RESTORED_CLUSTER_ID: &str = "f0e0d0c0b0a090807060504030201000";
 
 impl Cluster {
     /// Starts a cluster and waits until it has a leader and all its workers.
     pub(crate) fn start(options: &Options) -> Self {
         let mut cluster = Self::prepare(options);
-        for i in 0..options.replicas {
-            cluster.spawn(i);
-        }
-        cluster.wait_until_healthy();
+        cluster.spawn_all();
         cluster
     }
 
@@ -250,10 +257,7 @@ impl Cluster {
 
     /// Fetches a job from replica `i`.
     pub(crate) fn job(&self, i: usize, id: &str) -> Value {
-        wait_for("the job", || {
-            let response = self.get(i, &format!("/api/v0/jobs/{id}"))?;
-            if response.status == 200 { Ok(response.json()) } else { Err(format!("{response:?}")) }
-        })
+        self.get_with_retry(i, &format!("/api/v0/jobs/{id}"))
     }
 
     /// Fetches all pages of jobs that match `query` from replica `i`.
@@ -335,7 +339,7 @@ impl Cluster {
         let mut child = self.replicas[i].child.take().expect("not running");
         // `wait` would close stdin, which also stops the replica.
         let stdin = child.stdin.take();
-        self.signal(&child, rustix::process::Signal::TERM);
+        signal(child.id(), Signal::TERM);
         let status = child.wait().expect("wait failed");
         drop(stdin);
         status.code()
@@ -343,32 +347,22 @@ impl Cluster {
 
     /// Sends SIGTERM without waiting for the exit.
     pub(crate) fn send_sigterm(&self, i: usize) {
-        let child = self.replicas[i].child.as_ref().expect("not running");
-        self.signal(child, rustix::process::Signal::TERM);
+        signal(self.pid(i), Signal::TERM);
     }
 
     /// Sends SIGSTOP.
     pub(crate) fn pause(&self, i: usize) {
-        let child = self.replicas[i].child.as_ref().expect("not running");
-        self.signal(child, rustix::process::Signal::STOP);
+        signal(self.pid(i), Signal::STOP);
     }
 
     /// Sends SIGCONT.
     pub(crate) fn resume(&self, i: usize) {
-        let child = self.replicas[i].child.as_ref().expect("not running");
-        self.signal(child, rustix::process::Signal::CONT);
+        signal(self.pid(i), Signal::CONT);
     }
 
     /// Sends SIGHUP.
     pub(crate) fn send_sighup(&self, i: usize) {
-        let child = self.replicas[i].child.as_ref().expect("not running");
-        self.signal(child, rustix::process::Signal::HUP);
-    }
-
-    #[expect(clippy::unused_self, reason = "only this cluster's processes should be signalled")]
-    fn signal(&self, child: &Child, signal: rustix::process::Signal) {
-        let pid = i32::try_from(child.id()).ok().and_then(rustix::process::Pid::from_raw);
-        rustix::process::kill_process(pid.expect("invalid PID"), signal).expect("kill failed");
+        signal(self.pid(i), Signal::HUP);
     }
 
     /// Returns the client address of each replica.
@@ -430,11 +424,7 @@ pub(super) fn config(replica: &Replica, all: &[Replica], options: &Options) -> S
         host(replica),
         !options.requires_token,
         options.has_hosts && !options.tls,
-        if options.backup.is_none() {
-            "000102030405060708090a0b0c0d0e0f"
-        } else {
-            RESTORED_CLUSTER_ID
-        },
+        if options.backup.is_none() { CLUSTER_ID } else { RESTORED_CLUSTER_ID },
     );
     if !all.iter().any(|initial| initial.id == replica.id) {
         let advertised = format!(

@@ -3,6 +3,7 @@
 
 use std::fs::{self, File};
 use std::io::Write as _;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -166,6 +167,15 @@ pub(crate) fn cut_power(disks: &[Disk]) -> Duration {
     assert_eq!(times.len(), disks.len(), "{output:?}");
     let (first, last) = (times.iter().min(), times.iter().max());
     Duration::from_micros(last.zip(first).map_or(0, |(last, first)| last - first))
+}
+
+/// Overwrites all pages of a file except its header.
+pub(crate) fn garble(path: &Path) {
+    let file = File::options().write(true).open(path).expect("I/O error");
+    for offset in (1 << 13..file.metadata().expect("I/O error").len()).step_by(1 << 12) {
+        file.write_all_at(&[0xa5; 1 << 12], offset).expect("I/O error");
+    }
+    file.sync_all().expect("I/O error");
 }
 
 /// Flips a bit in every occurrence of `mark` in a file or directory, and returns the number of occurrences.

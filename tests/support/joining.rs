@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::cluster::{Cluster, Options, Replica, config, issue_certificates, path};
 use super::program::{Run, run_program, under_test};
+use super::requests::wait_for_response;
 use super::wait_for;
 
 /// Overrides the data directory and address that a new replica would get from its number.
@@ -115,10 +116,7 @@ impl Cluster {
     /// Like `remove`, but retries until the removal succeeds.
     pub(crate) fn remove_with_retry(&self, by: usize, i: usize) {
         let path = format!("/api/v0/meta/members/{}", self.replicas[i].id);
-        wait_for("a replica to be removed", || {
-            let response = self.delete(by, &path)?;
-            if response.status == 204 { Ok(()) } else { Err(format!("{response:?}")) }
-        });
+        wait_for_response(&path, 204, || self.delete(by, &path));
     }
 
     /// Returns the members according to replica `i`.

@@ -1,11 +1,11 @@
 //! Clients that submit jobs continuously, retrying each job until a replica accepts it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use super::{TIMEOUT, http};
+use super::{TIMEOUT, http, lock};
 
 /// Settings of the clients.
 #[derive(Debug, Clone, Copy)]
@@ -103,10 +103,6 @@ pub(crate) fn longest_gap(since: Instant, accepted: impl Iterator<Item = Instant
     let mut times: Vec<_> = accepted.filter(|at| *at > since).chain([since]).collect();
     times.sort_unstable();
     times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn submit(client: usize, how: Clients, shared: &Shared) {

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
+
 /// The program under test.
 pub(crate) const STINT: &str = env!("CARGO_BIN_EXE_stint-under-test");
 
@@ -18,6 +20,28 @@ pub(crate) struct Run {
     pub(crate) code: Option<i32>,
     pub(crate) out: String,
     pub(crate) err: String,
+}
+
+impl Run {
+    /// Asserts that the command exited with this code.
+    #[track_caller]
+    pub(crate) fn assert_code(self, code: i32) -> Self {
+        assert_eq!(self.code, Some(code), "{self:?}");
+        self
+    }
+}
+
+/// Returns the build with failpoints and one more feature level. A test fails if it is missing.
+pub(crate) fn next_level_program() -> PathBuf {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/next-level/stint");
+    assert!(path.is_file(), "{}: run tests/integration/upgrade/build first", path.display());
+    path.canonicalize().expect("invalid path")
+}
+
+/// Sends a signal to a process that must exist.
+pub(crate) fn signal(pid: u32, signal: Signal) {
+    let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).expect("invalid PID");
+    kill_process(pid, signal).expect("kill failed");
 }
 
 /// Runs `stint ARGS...` to completion with the given stdin.

@@ -83,8 +83,7 @@ pub(crate) fn is_finished(job: &Value) -> bool {
 
 /// Fetches a job's output lines from replica `i`.
 pub(crate) fn lines(cluster: &Cluster, i: usize, id: &str) -> Vec<String> {
-    let response =
-        cluster.get(i, &format!("/api/v0/jobs/{id}/logs")).expect("request failed").json();
+    let response = cluster.get_json(i, &format!("/api/v0/jobs/{id}/logs"));
     let lines = response.as_array().expect("no lines").iter();
     lines.map(|line| line["data"].as_str().expect("not a string").to_owned()).collect()
 }

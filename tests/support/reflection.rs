@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use http::uri::PathAndQuery;
 use prost::Message as _;
-use prost::bytes::Buf;
 use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, MethodDescriptor};
 use prost_types::FileDescriptorProto;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
@@ -49,8 +48,7 @@ impl Interceptor for Bearer {
 impl Methods {
     /// Fetches the method descriptors from the server at `address`.
     pub(crate) fn of(address: &str, token: Option<&str>) -> Self {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.expect("no runtime");
+        let runtime = super::runtime();
         let value = token.map(|token| format!("Bearer {token}").parse().expect("invalid header"));
         let endpoint = Endpoint::new(format!("http://{address}")).expect("invalid endpoint");
         let channel = runtime.block_on(endpoint.connect()).expect("connection failed");

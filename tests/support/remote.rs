@@ -8,8 +8,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::cluster::path;
-use super::program::{Run, stint, under_test};
+use super::program::under_test;
 use super::{Cluster, Options, guardians, wait_for};
 
 /// A remote worker. Dropping it kills its process.
@@ -204,32 +203,6 @@ impl Cluster {
     /// Returns the index of any running replica.
     pub(crate) fn any(&self) -> usize {
         self.replicas.iter().position(|replica| replica.child.is_some()).expect("no replica")
-    }
-
-    /// Runs `stint ARGS...` with the admin token.
-    pub(crate) fn stint(&self, args: &[&str]) -> Run {
-        let addresses = self.addresses();
-        let mut all = vec!["--address", &addresses];
-        all.extend(self.ca().into_iter().flat_map(|ca| ["--ca", path(ca)]));
-        all.extend(self.admin.iter().flat_map(|token| ["--token", token]));
-        all.extend(args);
-        stint(&all)
-    }
-
-    /// Retries `stint ARGS...` until it succeeds, and returns its stdout.
-    pub(crate) fn cli_ok(&self, args: &[&str]) -> String {
-        wait_for(&args.join(" "), || {
-            let run = self.stint(args);
-            assert_ne!(run.code, Some(2), "{args:?}: {run:?}");
-            if run.code == Some(0) { Ok(run.out) } else { Err(run) }
-        })
-    }
-
-    /// Runs `stint apply` on this text.
-    pub(crate) fn apply(&self, text: &str) {
-        let file = self.dir().join("jobs.toml");
-        fs::write(&file, text).expect("I/O error");
-        self.cli_ok(&["apply", "--yes", path(&file)]);
     }
 
     /// Runs `stint worker invite ARGS...` and returns the arguments of the command that it prints.

@@ -1,12 +1,14 @@
 //! Records all events of a watch from the start of the log, using any replica that responds.
 
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use stint_client::v0::WatchResponse;
 use stint_client::{Client, Code, Error, WatchRange};
 use tokio::sync::watch;
+
+use super::{lock, runtime};
 
 /// An event and its arrival time. `None` marks a gap where restarts may have lost events.
 pub(crate) type WatchRecord = (Duration, Option<WatchResponse>);
@@ -32,8 +34,7 @@ impl Watcher {
         let thread = std::thread::spawn({
             let events = Arc::clone(&events);
             move || {
-                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-                runtime.expect("no runtime").block_on(follow(&client, &kinds, &events, stopping));
+                runtime().block_on(follow(&client, &kinds, &events, stopping));
             }
         });
         Self { events, stop, thread }
@@ -41,7 +42,7 @@ impl Watcher {
 
     /// Returns the events received so far.
     pub(crate) fn events(&self) -> MutexGuard<'_, Vec<WatchRecord>> {
-        self.events.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.events)
     }
 
     pub(crate) fn end(self) {
@@ -56,7 +57,7 @@ async fn follow(
     events: &Mutex<Vec<WatchRecord>>,
     mut stopping: watch::Receiver<bool>,
 ) {
-    let record = |event| events.lock().unwrap_or_else(PoisonError::into_inner).push((now(), event));
+    let record = |event| lock(events).push((now(), event));
     let mut from = Some(0);
     loop {
         let mut watch = client.watch(WatchRange { from, kinds: kinds.to_vec() });

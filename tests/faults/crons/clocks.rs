@@ -8,7 +8,7 @@ use super::plan;
 use super::recorder::TickRecorder;
 use super::{faults, verdict};
 use crate::support::records::{ms_of, now_ms};
-use crate::support::{Cluster, Options, http, wait_for};
+use crate::support::{Cluster, Options, wait_for};
 
 /// Size of the jump in seconds, chosen so that cluster time can be seen to stand still and then resume.
 const AHEAD: i64 = 35;
@@ -73,16 +73,8 @@ fn each_tick_is_accounted_for_when_most_clocks_jump() {
     assert!(has_seen("differs from cluster time"), "no clock skew was detected");
 }
 
-/// Retries a request until it returns this status.
-fn send(status: u16, send: impl Fn() -> Result<http::Response, String>) -> Value {
-    wait_for("the expected status", || {
-        let response = send()?;
-        if response.status == status { Ok(response.json()) } else { Err(format!("{response:?}")) }
-    })
-}
-
 fn cron(cluster: &Cluster, name: &str) -> Value {
-    send(200, || cluster.get(0, &format!("/api/v0/crons/{name}")))
+    cluster.get_with_retry(0, &format!("/api/v0/crons/{name}"))
 }
 
 #[test]
@@ -99,7 +91,7 @@ fn ticks_lost_to_a_clock_jump_follow_the_missed_policy() {
     for name in names {
         // No worker has this capacity, because only the ticks matter.
         let cron = json!({ "action": name, "schedule": "* * * * * *", "missed": name, "capacityMap": { "none": 1 } });
-        send(202, || cluster.post(0, "/api/v0/crons", &cron.to_string()));
+        cluster.post_until(0, "/api/v0/crons", &cron.to_string(), 202);
     }
     wait_for("two ticks of each cron", || {
         let all = names.map(|name| cron(&cluster, name)["fired"].as_u64());
@@ -116,7 +108,7 @@ fn ticks_lost_to_a_clock_jump_follow_the_missed_policy() {
             let last = cron["lastTick"].as_str().map(ms_of);
             if last >= Some(after_ms) { Ok(()) } else { Err(cron) }
         });
-        send(202, || cluster.post(0, &format!("/api/v0/crons/{name}/pause"), ""));
+        cluster.post_until(0, &format!("/api/v0/crons/{name}/pause"), "", 202);
     }
     // The default window is 10 s. Ticks that are later than that count as missed.
     for (name, reason, caught_up) in

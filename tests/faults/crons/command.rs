@@ -24,7 +24,7 @@ fn run_on_terminal(args: &[&str], response: &str) -> (String, Option<i32>) {
 
 #[test]
 fn changing_a_cron_prompts_only_on_a_terminal() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    let cluster = Cluster::start(&Options::one_replica());
     let addresses = cluster.addresses();
     let with = |args: &[&'static str]| [&["--address", addresses.as_str()], args].concat();
     let schedule = || stint(&with(&["cron", "get", "noop"])).out;
@@ -44,21 +44,16 @@ fn changing_a_cron_prompts_only_on_a_terminal() {
     assert!(shown.contains("this cron already"), "{shown}");
     assert_eq!(code, Some(0), "{shown}");
 
-    let script = stint(&with(&["cron", "set", "noop", "0 5 * * *", "--tz", "Asia/Tokyo"]));
-    assert_eq!(script.code, Some(0), "{script:?}");
+    let script =
+        stint(&with(&["cron", "set", "noop", "0 5 * * *", "--tz", "Asia/Tokyo"])).assert_code(0);
     assert!(script.err.contains("schedule: 0 4 * * * becomes 0 5 * * *"), "{script:?}");
     assert!(script.err.contains("time zone: UTC becomes Asia/Tokyo"), "{script:?}");
 }
 
 #[test]
 fn crons_show_the_status_of_their_last_run() {
-    let cluster = Cluster::start(&Options { replicas: 1, actions: ACTIONS, ..Options::default() });
-    let addresses = cluster.addresses();
-    let run = |args: &[&str]| {
-        let run = stint(&[&["--address", addresses.as_str()], args].concat());
-        assert_eq!(run.code, Some(0), "{args:?}: {run:?}");
-        run.out
-    };
+    let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::one_replica() });
+    let run = |args: &[&str]| cluster.stint_ok(args).out;
     for (code, status) in [("0", "done"), ("3", "error")] {
         let parameter = format!("CODE={code}");
         run(&["cron", "set", "say", "* * * * * *", "-p", &parameter]);
@@ -71,7 +66,7 @@ fn crons_show_the_status_of_their_last_run() {
             });
         }
     }
-    let followed = stint(&["--address", &addresses, "cron", "run", "say", "--follow"]);
+    let followed = cluster.stint(&["cron", "run", "say", "--follow"]);
     assert_eq!((followed.code, followed.out.as_str()), (Some(1), "said\n"), "{followed:?}");
 
     // British Columbia has been on permanent summer time since 2026.
@@ -82,17 +77,12 @@ fn crons_show_the_status_of_their_last_run() {
 
 #[test]
 fn an_action_can_have_several_named_crons() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
-    let addresses = cluster.addresses();
-    let run = |args: &[&str]| {
-        let run = stint(&[&["--address", addresses.as_str(), "cron"], args].concat());
-        assert_eq!(run.code, Some(0), "{run:?}");
-        run.out
-    };
+    let cluster = Cluster::start(&Options::one_replica());
+    let run = |args: &[&str]| cluster.stint_ok(&[&["cron"], args].concat()).out;
     run(&["set", "noop", "0 3 * * *"]);
     wait_for("the cluster to support named crons", || {
-        let set = ["--address", &addresses, "cron", "set", "noop", "0 9 * * MON"];
-        let run = stint(&[&set[..], &["--name", "weekly", "--paused"]].concat());
+        let run =
+            cluster.stint(&["cron", "set", "noop", "0 9 * * MON", "--name", "weekly", "--paused"]);
         if run.code == Some(0) { Ok(()) } else { Err(format!("{run:?}")) }
     });
     let list = run(&["list"]);

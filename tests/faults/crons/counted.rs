@@ -15,10 +15,7 @@ pub(crate) fn put_every_second(cluster: &Cluster, action: &str, missed: &str) ->
 }
 
 pub(super) fn put(cluster: &Cluster, cron: &Value) -> Value {
-    wait_for("the cron to be created", || {
-        let response = cluster.post(0, "/api/v0/crons", &cron.to_string())?;
-        if response.status == 202 { Ok(response.json()) } else { Err(format!("{response:?}")) }
-    })
+    cluster.post_until(0, "/api/v0/crons", &cron.to_string(), 202).json()
 }
 
 /// Waits until the counters of an every-second cron match its jobs. `first` is the response to its creation.

@@ -12,7 +12,7 @@ use super::plan::CreatedCron;
 use super::recorder::{TickEvent, TickRecorder};
 use crate::support::cluster::Cluster;
 use crate::support::records::{id, id_of, now_ms, time};
-use crate::support::wait_for;
+use crate::support::{percentile, print, wait_for};
 
 /// The statuses of unfinished jobs.
 const LIVE: &str = "waiting,running,cancel_request,worker_dead,worker_shutdown,worker_resurrection";
@@ -81,23 +81,17 @@ pub(crate) fn verify(
         }
         found.check(Timestamp::from_ms(end_ms), ahead_ms, report);
         for i in 0..cluster.replicas.len() {
-            let cron = wait_for("a cron", || {
-                let reply = cluster.get(i, &format!("/api/v0/crons/{}", put.action))?;
-                if reply.status == 200 { Ok(reply.json()) } else { Err(format!("{reply:?}")) }
-            });
+            let cron = cluster.get_with_retry(i, &format!("/api/v0/crons/{}", put.action));
             put.sequence().check_next(time(&cron["lastTick"]), time(&cron["nextRun"]), report);
         }
     }
     let (fired, late) = (decided.len(), quantiles(&mut decided));
-    #[expect(clippy::print_stderr, reason = "a long test prints a summary")]
-    {
-        eprintln!(
-            "{due} ticks were due, {fired} became jobs, {skipped:?} were skipped; {} are wrong\n\
+    print(&format!(
+        "{due} ticks were due, {fired} became jobs, {skipped:?} were skipped; {} are wrong\n\
              decided late by: {late}\nstarted late by: {}",
-            errors.len(),
-            quantiles(&mut started)
-        );
-    }
+        errors.len(),
+        quantiles(&mut started)
+    ));
     let shown: Vec<_> = errors.iter().take(40).map(String::as_str).collect();
     assert!(errors.is_empty(), "{} ticks are wrong:\n{}", errors.len(), shown.join("\n"));
     assert!(fired > 0 && due > 0, "nothing was tested");
@@ -148,8 +142,6 @@ fn runs_of(out: &Path, action: &str) -> BTreeMap<JobId, Vec<Timestamp>> {
 
 fn quantiles(all: &mut [u64]) -> String {
     all.sort_unstable();
-    let at = |percent: usize| {
-        all.get((all.len() * percent / 100).min(all.len().saturating_sub(1))).copied().unwrap_or(0)
-    };
+    let at = |percent| percentile(all, percent);
     format!("p50 {} ms, p99 {} ms, at most {} ms", at(50), at(99), at(100))
 }

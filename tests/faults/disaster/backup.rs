@@ -7,7 +7,8 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
 
-use super::{back_up, options, text};
+use super::{back_up, options};
+use crate::support::cluster::path;
 use crate::support::program::{stint, stint_with_stdin};
 use crate::support::{Cluster, Options, http, wait_for};
 
@@ -49,15 +50,14 @@ fn populate(cluster: &Cluster) -> Expected {
         ("/api/v0/action_configs", r#"{"action":"say","parameters":{"COLOUR":"blue"}}"#),
         ("/api/v0/meta/settings", r#"{"jobHistoryToKeep":1000000}"#),
     ] {
-        let response = cluster.post(0, path, body).expect("request failed");
-        assert_eq!(response.status, 202, "{response:?}");
+        cluster.assert_post(0, path, body, 202);
     }
-    let settings = cluster.get(0, "/api/v0/meta/settings").expect("request failed").json();
+    let settings = cluster.get_json(0, "/api/v0/meta/settings");
     Expected { finished, running: (running, lease), waiting, accepted: Vec::new(), settings }
 }
 
 fn logs(cluster: &Cluster, id: &str) -> Value {
-    cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("request failed").json()
+    cluster.get_json(0, &format!("/api/v0/jobs/{id}/logs"))
 }
 
 /// Runs `work` while submitting jobs, and returns the jobs that were accepted before it started.
@@ -96,10 +96,7 @@ fn backup_under_load_restores_completely() {
         now => Err(now),
     });
     let begun_at = now();
-    for i in 0..3 {
-        new.spawn(i);
-    }
-    new.wait_until_healthy();
+    new.spawn_all();
     for (job, lines) in &kept.finished {
         let id = job["id"].as_str().expect("no ID");
         assert_eq!((&new.job(2, id), &logs(&new, id)), (job, lines));
@@ -109,8 +106,8 @@ fn backup_under_load_restores_completely() {
     for id in &kept.accepted {
         new.wait_for_status(0, id, "done");
     }
-    assert_eq!(new.get(0, "/api/v0/meta/settings").expect("request failed").json(), kept.settings);
-    let configs = new.get(0, "/api/v0/action_configs").expect("request failed").json();
+    assert_eq!(new.get_json(0, "/api/v0/meta/settings"), kept.settings);
+    let configs = new.get_json(0, "/api/v0/action_configs");
     assert_eq!(configs["actionConfigs"][0]["parameters"]["COLOUR"], "blue", "{configs}");
     assert_run_restarts(&new, &kept.running);
     assert_one_catch_up_job(&new, &taken_at, &begun_at);
@@ -123,10 +120,7 @@ fn backup_under_load_restores_completely() {
 /// Asserts that the old run is lost, and that the job runs again under a lease that the old cluster cannot
 /// have issued.
 fn assert_run_restarts(new: &Cluster, (id, lease): &(String, u64)) {
-    let job = wait_for("the job to run again", || {
-        let job = new.job(0, id);
-        if job["status"] == "running" { Ok(job) } else { Err(job) }
-    });
+    let job = new.wait_for_status(0, id, "running");
     let attempts = &job["attempts"];
     assert_eq!(attempts[0]["end"], "worker_dead", "{job}");
     assert_eq!(attempts[0]["lease"], *lease, "{job}");
@@ -137,7 +131,7 @@ fn assert_run_restarts(new: &Cluster, (id, lease): &(String, u64)) {
 /// By default, a cron creates one job for all its missed ticks.
 fn assert_one_catch_up_job(new: &Cluster, taken_at: &str, begun_at: &str) {
     let ticks = wait_for("ticks of the new cluster", || {
-        let jobs = new.get(0, "/api/v0/jobs?action=say&limit=1000").expect("request failed").json();
+        let jobs = new.get_json(0, "/api/v0/jobs?action=say&limit=1000");
         let jobs = jobs["jobs"].as_array().cloned().unwrap_or_default();
         let ticks = jobs.iter().filter_map(|job| Some(job.get("cronTick")?.as_str()?.to_owned()));
         let ticks: Vec<_> = ticks.collect();
@@ -149,7 +143,7 @@ fn assert_one_catch_up_job(new: &Cluster, taken_at: &str, begun_at: &str) {
 }
 
 fn assert_restore_audited(new: &Cluster) {
-    let audit = new.get(0, "/api/v0/audit?limit=100").expect("request failed").json();
+    let audit = new.get_json(0, "/api/v0/audit?limit=100");
     let records = audit["records"].as_array().expect("no records");
     let refound = records.iter().find(|record| record["operation"] == "Refound");
     assert_eq!(refound.expect("no audit record")["requestID"], "restore", "{audit}");
@@ -180,14 +174,13 @@ fn assert_replica_can_join(new: &mut Cluster, kept: &Expected) {
     let (job, lines) = &kept.finished[4];
     let id = job["id"].as_str().expect("no ID");
     let path = format!("/api/v0/jobs/{id}/logs");
-    let replicated = new.get(joined, &path).expect("request failed").json();
+    let replicated = new.get_json(joined, &path);
     assert_eq!((&new.job(joined, id), &replicated), (job, lines));
 }
 
 /// Returns the JSON output of `stint backup --check`.
 fn backup_info(file: &Path) -> Value {
-    let run = stint(&["--output", "json", "backup", "--check", text(file)]);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    let run = stint(&["--output", "json", "backup", "--check", path(file)]).assert_code(0);
     serde_json::from_str(&run.out).expect("invalid JSON")
 }
 
@@ -199,8 +192,7 @@ fn now() -> String {
 #[test]
 fn only_admins_can_back_up_over_either_protocol() {
     let cluster = Cluster::start(&Options { replicas: 1, ..options() });
-    let finished = cluster.submit(0, r#"{"action":"say"}"#);
-    cluster.wait_for_status(0, &finished, "done");
+    cluster.run_job(0, r#"{"action":"say"}"#);
     let address = &cluster.replicas[0].address;
     let (by_http, by_grpc) = (cluster.dir().join("http"), cluster.dir().join("grpc"));
     let bearer = format!("Bearer {}", cluster.admin.as_deref().expect("no token"));
@@ -218,12 +210,10 @@ fn only_admins_can_back_up_over_either_protocol() {
             "the backup contains a token secret"
         );
     }
-    let body = r#"{"user":"ann","role":"operator"}"#;
-    let token = cluster.post(0, "/api/v0/tokens", body).expect("request failed").json();
-    let token = token["secret"].as_str().expect("no secret").to_owned();
+    let (_, token) = cluster.create_token("ann", "operator", "");
     let file = cluster.dir().join("operator");
-    let run = stint(&["--address", address, "--token", &token, "backup", text(&file)]);
-    assert_eq!(run.code, Some(1), "{run:?}");
+    let run =
+        stint(&["--address", address, "--token", &token, "backup", path(&file)]).assert_code(1);
     assert!(!file.exists() && !file.with_extension("partial").exists(), "{run:?}");
 }
 
@@ -232,8 +222,7 @@ fn initialized_replicas_cannot_join_restored_ones() {
     // Replicas that were only initialized would not know any token.
     let options = Options { requires_token: false, ..options() };
     let mut old = Cluster::start(&Options { replicas: 1, ..options.clone() });
-    let finished = old.submit(0, r#"{"action":"say"}"#);
-    old.wait_for_status(0, &finished, "done");
+    old.run_job(0, r#"{"action":"say"}"#);
     let file = old.dir().join("stint.backup");
     back_up(&old, &file);
     old.kill(0);
@@ -242,8 +231,7 @@ fn initialized_replicas_cannot_join_restored_ones() {
     // majority.
     for i in [1, 2] {
         std::fs::remove_dir_all(&new.replicas[i].data_dir).expect("I/O error");
-        let run = stint_with_stdin(&["init", "--config", text(&new.replicas[i].config)], "");
-        assert_eq!(run.code, Some(0), "{run:?}");
+        stint_with_stdin(&["init", "--config", path(&new.replicas[i].config)], "").assert_code(0);
     }
     for i in 0..3 {
         new.spawn(i);

@@ -3,30 +3,24 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::{back_up, options, text};
+use super::back_up;
+use crate::support::cluster::{CLUSTER_ID, RESTORED_CLUSTER_ID, path};
 use crate::support::program::stint;
 use crate::support::{Cluster, Options};
 
 /// Returns a cluster, a backup of it, and a configuration for restoring that backup.
 fn backup() -> (Cluster, PathBuf, PathBuf) {
     let cluster = Cluster::start(&Options { replicas: 1, ..options() });
-    let job = cluster.submit(0, r#"{"action":"say","parameters":{"LINES":"5000"}}"#);
-    cluster.wait_for_status(0, &job, "done");
+    cluster.run_job(0, r#"{"action":"say","parameters":{"LINES":"5000"}}"#);
     let file = cluster.dir().join("stint.backup");
     back_up(&cluster, &file);
-    let config = fs::read_to_string(&cluster.replicas[0].config).expect("config I/O failed");
-    let (data_dir, new) = (cluster.replicas[0].data_dir.display().to_string(), "new");
-    let config = config.replace(&data_dir, &format!("{}/{new}", cluster.dir().display()));
-    let config = config.replace("000102030405060708090a0b0c0d0e0f", &"ab".repeat(16));
-    let path = cluster.dir().join("new.toml");
-    fs::write(&path, config).expect("config I/O failed");
-    (cluster, file, path)
+    let config = cluster.restore_config(&cluster.dir().join("new"));
+    (cluster, file, config)
 }
 
 /// Asserts that a restore fails without creating a data directory, and returns its stderr.
 fn refused(config: &Path, file: &Path) -> String {
-    let run = stint(&["restore", "--config", text(config), text(file)]);
-    assert_eq!(run.code, Some(1), "{run:?}");
+    let run = stint(&["restore", "--config", path(config), path(file)]).assert_code(1);
     assert!(!config.with_file_name("new").join("format.toml").exists(), "{run:?}");
     run.err
 }
@@ -70,16 +64,15 @@ fn restore_rejects_a_used_directory_or_the_old_id() {
     fs::remove_file(dir.join("notes.txt")).expect("I/O error");
 
     let same = fs::read_to_string(&config).expect("config I/O failed");
-    let same = same.replace(&"ab".repeat(16), "000102030405060708090a0b0c0d0e0f");
+    let same = same.replace(RESTORED_CLUSTER_ID, CLUSTER_ID);
     let same_config = cluster.dir().join("same.toml");
     fs::write(&same_config, same).expect("config I/O failed");
     let output = refused(&same_config, &file);
     assert!(output.contains("put a new id"), "{output}");
 
     // An empty directory is accepted, because it may be a mount point.
-    let run = stint(&["restore", "--config", text(&config), text(&file)]);
-    assert_eq!(run.code, Some(0), "{run:?}");
-    let output = stint(&["restore", "--config", text(&config), text(&file)]).err;
+    stint(&["restore", "--config", path(&config), path(&file)]).assert_code(0);
+    let output = stint(&["restore", "--config", path(&config), path(&file)]).err;
     assert!(output.contains("not empty"), "{output}");
 }
 
@@ -87,9 +80,7 @@ fn restore_rejects_a_used_directory_or_the_old_id() {
 fn backup_never_overwrites_a_file() {
     let (cluster, file, _) = backup();
     let before = fs::read(&file).expect("I/O error");
-    let (addresses, token) = (cluster.addresses(), cluster.admin.clone().expect("no token"));
-    let run = stint(&["--address", &addresses, "--token", &token, "backup", text(&file)]);
-    assert_eq!(run.code, Some(1), "{run:?}");
+    let run = cluster.stint(&["backup", path(&file)]).assert_code(1);
     assert!(run.err.contains("file already exists"), "{run:?}");
     assert_eq!(fs::read(&file).expect("I/O error"), before);
 }

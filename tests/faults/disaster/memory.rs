@@ -5,8 +5,8 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::text;
 use crate::integration::members::snapshot::fill;
+use crate::support::cluster::path;
 use crate::support::memory::anonymous_kib;
 use crate::support::program::STINT;
 use crate::support::{Cluster, Options, number};
@@ -29,9 +29,8 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 fn backup_and_restore_use_bounded_memory() {
     let size_mib: usize = number("STINT_BACKUP_MIB", 1_024);
     let options = Options {
-        replicas: 1,
         actions: "[actions.print]\ncommand = [\"sh\", \"-c\", \"yes \\\"$(printf %999s | tr ' ' x)\\\" | head -n 4096\"]\n",
-        ..Options::default()
+        ..Options::one_replica()
     };
     let cluster = Cluster::start(&options);
     let memory_mib = |cluster: &Cluster| anonymous_kib(cluster.pid(0)).expect("not running") / 1024;
@@ -53,7 +52,7 @@ fn backup_and_restore_use_bounded_memory() {
     let timeout = TIMEOUT * u32::try_from(1 + size_mib / 100).expect("out of range");
     let address = &cluster.replicas[0].address;
     let began = Instant::now();
-    let taking = start(&["backup", "--address", address, text(&file)]);
+    let taking = start(&["backup", "--address", address, path(&file)]);
     let (client_mib, replica_mib) = peak_memory(taking, Some(cluster.pid(0)), timeout);
     let bytes = fs::metadata(&file).expect("I/O error").len();
     eprintln!(
@@ -69,9 +68,9 @@ fn backup_and_restore_use_bounded_memory() {
     assert!(client_mib < ABOVE_IDLE_MIB, "the client used {client_mib} MiB");
     assert!(replica_mib < idle + ABOVE_IDLE_MIB, "the replica had {replica_mib} MiB");
 
-    let config = restore_config(&cluster);
+    let config = cluster.restore_config(&cluster.dir().join("restored"));
     let began = Instant::now();
-    let restoring = start(&["restore", "--config", text(&config), text(&file)]);
+    let restoring = start(&["restore", "--config", path(&config), path(&file)]);
     let (restore_mib, _) = peak_memory(restoring, None, timeout);
     eprintln!("restored in {:?}, with at most {restore_mib} MiB", began.elapsed());
     assert!(restore_mib < ABOVE_IDLE_MIB, "the restore used {restore_mib} MiB");
@@ -92,18 +91,6 @@ fn backup_and_restore_use_bounded_memory() {
     for id in &printed {
         assert_eq!(cluster.job(0, id)["lineCount"], 4_096, "{id}");
     }
-}
-
-/// Writes the configuration of a new cluster at the same address.
-fn restore_config(cluster: &Cluster) -> std::path::PathBuf {
-    let replica = &cluster.replicas[0];
-    let config = fs::read_to_string(&replica.config).expect("config I/O failed");
-    let path = cluster.dir().join("restored.toml");
-    let (from, to) = (replica.data_dir.display(), path.with_extension(""));
-    let config = config.replace(&format!("\"{from}\""), &format!("\"{}\"", to.display()));
-    let config = config.replace("000102030405060708090a0b0c0d0e0f", &"ab".repeat(16));
-    fs::write(&path, config).expect("config I/O failed");
-    path
 }
 
 fn start(args: &[&str]) -> Child {

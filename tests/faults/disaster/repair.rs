@@ -5,7 +5,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
-use super::{options, text};
+use super::options;
+use crate::support::cluster::path;
 use crate::support::program::{stint, stint_with_stdin};
 use crate::support::{Cluster, wait_for};
 
@@ -14,8 +15,7 @@ use crate::support::{Cluster, wait_for};
 fn broken_cluster() -> (Cluster, String) {
     let mut cluster = Cluster::start(&options());
     cluster.kill(1);
-    let done = cluster.submit(0, r#"{"action":"say"}"#);
-    cluster.wait_for_status(0, &done, "done");
+    let done = cluster.run_job(0, r#"{"action":"say"}"#);
     cluster.kill(0);
     cluster.kill(2);
     fs::remove_dir_all(&cluster.replicas[2].data_dir).expect("I/O error");
@@ -34,31 +34,29 @@ fn lone_survivor_continues_only_after_a_repair() {
     let config = cluster.replicas[0].config.clone();
     let older = cluster.replicas[1].data_dir.clone();
 
-    let inspected = stint(&["repair", "--look", "--config", text(&config), "--also", text(&older)]);
-    assert_eq!(inspected.code, Some(0), "{inspected:?}");
+    let inspected = stint(&["repair", "--look", "--config", path(&config), "--also", path(&older)])
+        .assert_code(0);
     assert!(inspected.out.contains("the newest is the first one listed"), "{inspected:?}");
     let last = last_entry(&inspected.out);
 
     // Without the right confirmation, nothing changes.
     for input in ["", "yes\n", "0\n"] {
-        let run = stint_with_stdin(&["repair", "--config", text(&config)], input);
-        assert_eq!(run.code, Some(1), "{run:?}");
+        let run = stint_with_stdin(&["repair", "--config", path(&config)], input).assert_code(1);
         assert!(run.out.contains("What may be lost"), "{run:?}");
         assert!(run.err.contains("nothing was changed"), "{run:?}");
     }
-    let again = stint(&["repair", "--look", "--config", text(&config)]);
+    let again = stint(&["repair", "--look", "--config", path(&config)]);
     assert_eq!(last_entry(&again.out), last, "{again:?}");
 
     // The other surviving replica is behind.
     let other = cluster.replicas[1].config.clone();
     let newest = cluster.replicas[0].data_dir.clone();
     let run =
-        stint(&["repair", "--config", text(&other), "--also", text(&newest), "--confirm", "1"]);
-    assert_eq!(run.code, Some(1), "{run:?}");
+        stint(&["repair", "--config", path(&other), "--also", path(&newest), "--confirm", "1"])
+            .assert_code(1);
     assert!(run.err.contains("has newer entries: repair that one"), "{run:?}");
 
-    let run = stint_with_stdin(&["repair", "--config", text(&config)], &format!("{last}\n"));
-    assert_eq!(run.code, Some(0), "{run:?}");
+    stint_with_stdin(&["repair", "--config", path(&config)], &format!("{last}\n")).assert_code(0);
     let copies = fs::read_dir(cluster.dir()).expect("I/O error").filter_map(Result::ok);
     let copies: Vec<_> = copies
         .filter(|entry| entry.file_name().to_string_lossy().contains("before-repair"))
@@ -73,28 +71,20 @@ fn lone_survivor_continues_only_after_a_repair() {
     cluster.spawn(0);
     cluster.wait_until_healthy();
     assert_eq!(cluster.job(0, &done)["status"], "done");
-    let job = cluster.submit(0, r#"{"action":"say"}"#);
-    cluster.wait_for_status(0, &job, "done");
-    let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
+    cluster.run_job(0, r#"{"action":"say"}"#);
+    let status = cluster.status(0);
     assert_eq!(status["members"].as_array().map(Vec::len), Some(1), "{status}");
 
     // A lost replica that returns with its old data is rejected.
     cluster.spawn(1);
-    wait_for("the returning replica to be rejected", || {
-        let log = cluster.log(1);
-        if log.contains("another cluster") { Ok(()) } else { Err(log) }
-    });
-    let job = cluster.submit(0, r#"{"action":"say"}"#);
-    cluster.wait_for_status(0, &job, "done");
-    let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
+    cluster.wait_for_log(1, "another cluster");
+    let job = cluster.run_job(0, r#"{"action":"say"}"#);
+    let status = cluster.status(0);
     assert_eq!(status["leaderID"], cluster.replicas[0].id.as_str(), "{status}");
 
     cluster.kill(0);
     cluster.spawn(0);
-    wait_for("the replica to serve after a restart", || {
-        let response = cluster.get(0, &format!("/api/v0/jobs/{job}"))?;
-        if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
-    });
+    cluster.job(0, &job);
 
     // New replicas join with the original cluster ID. After that, the cluster can lose the survivor.
     let one = cluster.add_replica(0, 4, &options());
@@ -108,8 +98,8 @@ fn lone_survivor_continues_only_after_a_repair() {
 #[test]
 fn running_replica_cannot_be_repaired() {
     let cluster = Cluster::start(&options());
-    let run = stint(&["repair", "--look", "--config", text(&cluster.replicas[0].config)]);
-    assert_eq!(run.code, Some(1), "{run:?}");
+    let run =
+        stint(&["repair", "--look", "--config", path(&cluster.replicas[0].config)]).assert_code(1);
     assert!(run.err.contains("in use by another process"), "{run:?}");
 }
 
@@ -124,21 +114,19 @@ fn repair_restarts_runs_under_fresh_leases() {
     }
     // Every replica has the job, because it was reported as running.
     let config = cluster.replicas[0].config.clone();
-    let inspected = stint(&["repair", "--look", "--config", text(&config)]);
+    let inspected = stint(&["repair", "--look", "--config", path(&config)]);
     let last = last_entry(&inspected.out);
-    let repair = ["repair", "--config", text(&config), "--confirm", &last, "--copy-to"];
+    let repair = ["repair", "--config", path(&config), "--confirm", &last, "--copy-to"];
     // The copy's destination must exist and be outside the data directory.
     let inside = cluster.replicas[0].data_dir.join("output");
     for (destination, why) in
         [(inside, "inside the data directory"), (PathBuf::from("/not/there"), "No such")]
     {
-        let run = stint(&[&repair[..], &[text(&destination)]].concat());
-        assert_eq!(run.code, Some(1), "{run:?}");
+        let run = stint(&[&repair[..], &[path(&destination)]].concat()).assert_code(1);
         assert!(run.err.contains(why) && run.err.contains("nothing was changed"), "{run:?}");
     }
     let destination = tempfile::tempdir().expect("no temp dir");
-    let run = stint(&[&repair[..], &[text(destination.path())]].concat());
-    assert_eq!(run.code, Some(0), "{run:?}");
+    stint(&[&repair[..], &[path(destination.path())]].concat()).assert_code(0);
     let copies: Vec<_> =
         fs::read_dir(destination.path()).expect("I/O error").filter_map(Result::ok).collect();
     assert!(copies.len() == 1 && copies[0].path().join("log").is_dir(), "{copies:?}");

@@ -4,7 +4,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use super::{options, text};
+use super::options;
+use crate::support::cluster::path;
 use crate::support::disk::copy;
 use crate::support::program::STINT;
 use crate::support::{Cluster, Options};
@@ -75,13 +76,13 @@ fn run_copy(options: &Options) {
     let config = fs::read_to_string(&replica.config).expect("config I/O failed");
     let (own, members) = config.split_once("[[cluster.members]]").expect("no members");
     let own = own.replace(host, &elsewhere);
-    let quoted = |path| format!("{:?}", text(path));
+    let quoted = |dir| format!("{:?}", path(dir));
     let own = own.replace(&quoted(&replica.data_dir), &quoted(&old_copy));
     let file = cluster.dir().join("twin.toml");
     fs::write(&file, format!("{own}[[cluster.members]]{members}")).expect("I/O error");
 
     let mut twin = Command::new(STINT)
-        .args(["serve", "--stop-on-stdin-eof", "--config", text(&file)])
+        .args(["serve", "--stop-on-stdin-eof", "--config", path(&file)])
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
@@ -94,7 +95,6 @@ fn run_copy(options: &Options) {
     let output = String::from_utf8_lossy(&ended.stderr).into_owned();
     assert!(!ended.status.success(), "{output}");
     assert!(output.contains(&format!("replica {id} runs twice")), "{output}");
-    let job = cluster.submit(original, r#"{"action":"say"}"#);
-    cluster.wait_for_status(original, &job, "done");
+    cluster.run_job(original, r#"{"action":"say"}"#);
     assert!(!cluster.has_ended(original), "{}", cluster.log(original));
 }

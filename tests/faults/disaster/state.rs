@@ -1,28 +1,16 @@
 //! One replica's state file is damaged while the others work. The command that its error suggests repairs it.
 
-use std::fs::{self, OpenOptions};
-use std::os::unix::fs::FileExt as _;
-use std::path::Path;
+use std::fs;
 
-use super::{options, text};
+use crate::support::cluster::path;
+use crate::support::disk::garble;
 use crate::support::program::stint;
-use crate::support::{Cluster, Options, wait_for};
-
-/// Overwrites all pages of a file except its header.
-fn garble(path: &Path) {
-    let file = OpenOptions::new().write(true).open(path).expect("I/O error");
-    let len = file.metadata().expect("I/O error").len();
-    for offset in (1 << 13..len).step_by(1 << 12) {
-        file.write_all_at(&[0xa5; 1 << 12], offset).expect("page failed");
-    }
-    file.sync_all().expect("I/O error");
-}
+use crate::support::{Cluster, Options};
 
 #[test]
 fn damaged_state_is_repaired_from_peers() {
     let mut cluster = Cluster::start(&Options { tls: true, ..options() });
-    let finished = cluster.submit(0, r#"{"action":"say","parameters":{"LINES":"700"}}"#);
-    cluster.wait_for_status(0, &finished, "done");
+    let finished = cluster.run_job(0, r#"{"action":"say","parameters":{"LINES":"700"}}"#);
     let logs = format!("/api/v0/jobs/{finished}/logs");
     for is_missing in [false, true] {
         let i = (cluster.leader() + 1) % 3;
@@ -46,8 +34,7 @@ fn damaged_state_is_repaired_from_peers() {
         let meanwhile = cluster.submit(other, r#"{"action":"say"}"#);
 
         let config = cluster.replicas[i].config.clone();
-        let run = stint(&["repair", "--from-peers", "--config", text(&config)]);
-        assert_eq!(run.code, Some(0), "{run:?}");
+        let run = stint(&["repair", "--from-peers", "--config", path(&config)]).assert_code(0);
         assert!(run.err.contains("has state and history from replica"), "{run:?}");
         cluster.spawn(i);
         cluster.wait_until_healthy();
@@ -57,11 +44,7 @@ fn damaged_state_is_repaired_from_peers() {
         cluster.wait_for_status(i, &meanwhile, "done");
         let members = cluster.members(i).expect("request failed");
         assert_eq!(members.len(), 3, "the replica should keep its identity: {members:?}");
-        wait_for("the repaired replica to become leader", || {
-            let transfer = format!("/api/v0/meta/members/{id}/lead");
-            let response = cluster.post(other, &transfer, "")?;
-            if response.status == 204 { Ok(()) } else { Err(format!("{response:?}")) }
-        });
+        cluster.make_leader(other, i);
         cluster.wait_for_status(i, &cluster.submit(i, r#"{"action":"say"}"#), "done");
     }
 }

@@ -102,17 +102,13 @@ fn a_replica_keeps_its_warm_run_without_a_quorum() {
     assert!(cluster.cli_ok(&["action", "show", "warm"]).contains("604800s"));
     let id = submit(&cluster, &json!({"action": "warm"}));
     wait_for("its output", || lines(&cluster, 0, &id).pop().ok_or("none"));
-    let own = crate::faults::fencing::beats::index_of(&cluster, &cluster.job(0, &id));
+    let own = cluster.replica_running(&cluster.job(0, &id));
     let others = || (0..3).filter(|i| *i != own);
 
     others().for_each(|i| cluster.pause(i));
-    wait_for("a disconnect", || {
-        cluster.log(own).contains("is disconnected").then_some(()).ok_or(own)
-    });
+    cluster.wait_for_log(own, "is disconnected");
     others().for_each(|i| cluster.resume(i));
-    wait_for("a reconnect", || {
-        cluster.log(own).contains("has reconnected").then_some(()).ok_or(own)
-    });
+    cluster.wait_for_log(own, "has reconnected");
     fs::write(go, "").unwrap();
     assert_first_attempt(&cluster.wait_for_status(0, &id, "done"), "done");
 }

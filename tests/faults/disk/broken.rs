@@ -2,19 +2,19 @@
 //! explanation, and never starts from scratch by itself.
 
 use std::collections::BTreeSet;
-use std::fs::{self, OpenOptions};
-use std::os::unix::fs::FileExt as _;
+use std::fs;
 
 use super::DiskCluster;
-use crate::support::disk::corrupt_occurrences;
+use crate::support::disk::{corrupt_occurrences, garble};
 use crate::support::program::stint;
+use crate::support::requests::wait_for_response;
 use crate::support::{Options, wait_for};
 
 #[test]
 #[ignore = "needs root and loop devices"]
 fn failed_sync_stops_the_replica_until_a_restart() {
     let mut setup = DiskCluster::start(1);
-    setup.make_leader(0);
+    setup.cluster.make_leader(0, 0);
     setup.assert_runs_job(0);
     setup.disks[0].fail();
     let output = setup.wait_for_failure(0);
@@ -38,7 +38,7 @@ const JOBS: usize = 100_000;
 #[ignore = "needs root and loop devices"]
 fn uncertain_writes_are_reported_as_unknown() {
     let mut setup = DiskCluster::start(1);
-    setup.make_leader(0);
+    setup.cluster.make_leader(0, 0);
     let cluster = &setup.cluster;
     let submit = |marker: String| {
         let later = r#""scheduledAt":"2099-01-01T00:00:00Z""#;
@@ -113,7 +113,7 @@ fn read_only_disk_stops_only_its_replica() {
 #[ignore = "needs root and loop devices"]
 fn leader_stops_when_its_disk_turns_read_only() {
     let mut setup = DiskCluster::start(1);
-    setup.make_leader(0);
+    setup.cluster.make_leader(0, 0);
     setup.assert_runs_job(0);
     setup.disks[0].trigger_fs_error();
     // The worker renews its lease at least every second, which causes a write.
@@ -153,8 +153,7 @@ fn missing_file_is_reported_and_not_recreated() {
         if name == "format.toml" {
             let config =
                 setup.cluster.replicas[0].config.to_str().expect("invalid UTF-8").to_owned();
-            let run = stint(&["init", "--config", &config]);
-            assert_eq!(run.code, Some(1), "{run:?}");
+            stint(&["init", "--config", &config]).assert_code(1);
         }
     }
 }
@@ -167,15 +166,7 @@ fn damaged_log_is_detected_and_never_used() {
         setup.assert_runs_job(0);
     }
     setup.cluster.stop(0);
-    let path = setup.cluster.replicas[0].data_dir.join("log/0000000001.seg");
-    let file = OpenOptions::new().write(true).open(&path).expect("I/O error");
-    let len = file.metadata().expect("I/O error").len();
-    // Overwrite everything except the file header.
-    let garbage = vec![0xa5; 1 << 12];
-    for offset in (1 << 13..len).step_by(1 << 12) {
-        file.write_all_at(&garbage, offset).expect("page failed");
-    }
-    file.sync_all().expect("I/O error");
+    garble(&setup.cluster.replicas[0].data_dir.join("log/0000000001.seg"));
     setup.cluster.spawn(0);
     let output = setup.wait_for_failure(0);
     assert!(output.contains("0000000001.seg") && output.contains("damaged"), "{output}");
@@ -186,9 +177,7 @@ fn damaged_log_is_detected_and_never_used() {
 /// Runs a job with a parameter that can be searched for on disk.
 fn run_marked_job(setup: &DiskCluster, marker: &str) -> String {
     let body = format!(r#"{{"action":"say","parameters":{{"MARK":"{marker}"}}}}"#);
-    let id = setup.cluster.submit(0, &body);
-    setup.cluster.wait_for_status(0, &id, "done");
-    id
+    setup.cluster.run_job(0, &body)
 }
 
 #[test]
@@ -211,14 +200,8 @@ fn replica_with_one_damaged_entry_can_be_replaced() {
     setup.assert_runs_job(1);
 
     // The suggested command works.
-    let run = stint(&[
-        "cluster",
-        "remove",
-        "000000000001",
-        "--address",
-        &setup.cluster.replicas[1].address,
-    ]);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    stint(&["cluster", "remove", "000000000001", "--address", &setup.cluster.replicas[1].address])
+        .assert_code(0);
     setup.cluster.add_replica(1, 4, &Options::default());
     setup.assert_runs_job(3);
 }
@@ -238,9 +221,8 @@ fn damaged_history_is_hidden_and_repaired_from_peers() {
     );
     setup.cluster.spawn(0);
     // The replica serves replayed jobs from its log until it persists them, which a deletion forces.
-    wait_for("another job to be deleted", || {
-        let response = setup.cluster.delete(1, &format!("/api/v0/jobs/{other}"))?;
-        if response.status == 204 { Ok(()) } else { Err(format!("{response:?}")) }
+    wait_for_response("a deletion", 204, || {
+        setup.cluster.delete(1, &format!("/api/v0/jobs/{other}"))
     });
     // The replica either refuses to start or reports the damage in its response.
     let (output, has_ended) = wait_for("the replica to report the damage", || {
@@ -269,8 +251,7 @@ fn damaged_history_is_hidden_and_repaired_from_peers() {
         setup.cluster.stop(0);
     }
     let config = setup.cluster.replicas[0].config.to_str().expect("invalid UTF-8").to_owned();
-    let run = stint(&["repair", "--from-peers", "--config", &config]);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    stint(&["repair", "--from-peers", "--config", &config]).assert_code(0);
     setup.cluster.spawn(0);
     setup.cluster.wait_until_healthy();
     assert_eq!(setup.cluster.job(0, &id), job);

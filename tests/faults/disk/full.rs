@@ -4,7 +4,6 @@ use serde_json::json;
 
 use super::DiskCluster;
 use crate::integration::actions::scripts::{start_job, wait_for_finish};
-use crate::integration::actions::wait_for_newest_level;
 use crate::integration::notifications::servers::Receiver;
 use crate::support::disk::Disk;
 use crate::support::remote::RemoteWorker;
@@ -16,11 +15,23 @@ const LOW_SPACE: u64 = 48 << 20;
 /// A lease TTL that outlasts an election on a busy machine.
 const LEASE_TTL: &str = "6s";
 
+/// Waits until a worker has renewed its lease several times.
+fn wait_for_renewals(cluster: &Cluster) {
+    let mut expiry = String::new();
+    for _ in 0..4 {
+        expiry = wait_for("a renewal", || {
+            let workers = cluster.get(0, "/api/v0/workers")?.json();
+            let next = workers["workers"][0]["heartbeatExpiration"].as_str().unwrap_or_default();
+            if next > expiry.as_str() { Ok(next.to_owned()) } else { Err(workers.to_string()) }
+        });
+    }
+}
+
 #[test]
 #[ignore = "needs root and loop devices"]
 fn leader_with_a_full_disk_steps_down() {
     let setup = DiskCluster::start(1);
-    setup.make_leader(0);
+    setup.cluster.make_leader(0, 0);
     // The replica continues on its reserve.
     setup.disks[0].fill(20 << 20);
     wait_for("another leader", || match setup.cluster.leader() {
@@ -30,10 +41,7 @@ fn leader_with_a_full_disk_steps_down() {
     // Leave only the worker on the full disk. Its output must not wait for free space there.
     for replica in &setup.cluster.replicas[1..] {
         let drain = format!("/api/v0/workers/{}/drain", replica.id);
-        wait_for("a worker to be drained", || {
-            let response = setup.cluster.post(1, &drain, "")?;
-            if response.status == 202 { Ok(()) } else { Err(format!("{response:?}")) }
-        });
+        setup.cluster.post_until(1, &drain, "", 202);
     }
     setup.assert_runs_job(1);
     setup.wait_for_warning(0, "the disk is full");
@@ -61,21 +69,10 @@ fn full_disks_keep_runs_and_allow_compaction() {
     for disk in &setup.disks {
         disk.fill(LOW_SPACE);
     }
-    wait_for("new work to be refused", || {
-        let response = cluster.post(1, "/api/v0/jobs", r#"{"action":"say"}"#)?;
-        if response.status == 507 { Ok(()) } else { Err(format!("{response:?}")) }
-    });
+    cluster.post_until(1, "/api/v0/jobs", r#"{"action":"say"}"#, 507);
     // Wait for longer than the lease TTL, to show that leases are still renewed.
     let lease = cluster.job(0, &long)["attempts"][0]["lease"].clone();
-    let renewed = |from: &str| {
-        let workers = cluster.get(0, "/api/v0/workers")?.json();
-        let at = workers["workers"][0]["heartbeatExpiration"].as_str().unwrap_or_default();
-        if at > from { Ok(at.to_owned()) } else { Err(workers.to_string()) }
-    };
-    let mut at = String::new();
-    for _ in 0..4 {
-        at = wait_for("a renewal", || renewed(&at));
-    }
+    wait_for_renewals(cluster);
     let job = cluster.job(0, &long);
     assert_eq!(
         (&job["status"], &job["attempts"][0]["lease"]),
@@ -84,11 +81,9 @@ fn full_disks_keep_runs_and_allow_compaction() {
     );
 
     let settings = r#"{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":5}"#;
-    let response = cluster.post(0, "/api/v0/meta/settings", settings).expect("request failed");
-    assert_eq!(response.status, 202, "{response:?}");
-    let run = cluster.submit(0, r#"{"action":"onlinegc_joblogs"}"#);
-    cluster.wait_for_status(0, &run, "done");
-    let listed = cluster.get(0, "/api/v0/jobs?limit=100").expect("request failed").json();
+    cluster.assert_post(0, "/api/v0/meta/settings", settings, 202);
+    cluster.run_job(0, r#"{"action":"onlinegc_joblogs"}"#);
+    let listed = cluster.get_json(0, "/api/v0/jobs?limit=100");
     let count = listed["jobs"].as_array().map(Vec::len);
     assert!(count.is_some_and(|count| count <= 8), "{count:?} jobs are left");
 
@@ -116,19 +111,9 @@ fn replicas_survive_completely_full_disks() {
     for disk in &setup.disks {
         disk.fill(0);
     }
-    wait_for("new work to be refused", || {
-        let response = setup.cluster.post(1, "/api/v0/jobs", r#"{"action":"say"}"#)?;
-        if response.status == 507 { Ok(()) } else { Err(format!("{response:?}")) }
-    });
+    setup.cluster.post_until(1, "/api/v0/jobs", r#"{"action":"say"}"#, 507);
     // Each renewal writes a log entry to every disk.
-    let mut at = String::new();
-    for _ in 0..4 {
-        at = wait_for("a renewal", || {
-            let workers = setup.cluster.get(0, "/api/v0/workers")?.json();
-            let next = workers["workers"][0]["heartbeatExpiration"].as_str().unwrap_or_default();
-            if next > at.as_str() { Ok(next.to_owned()) } else { Err(workers.to_string()) }
-        });
-    }
+    wait_for_renewals(&setup.cluster);
     for i in 0..3 {
         assert!(!setup.cluster.has_ended(i), "{}", setup.cluster.log_tail(i));
         assert_eq!(setup.cluster.job(i, &long)["status"], "running");
@@ -151,13 +136,12 @@ fn replicas_survive_completely_full_disks() {
 fn a_failed_job_is_reported_while_the_disk_is_full() {
     let (disk, receiver) = (Disk::new(), Receiver::start(0));
     let cluster = Cluster::for_remote_workers(Options {
-        replicas: 1,
         data_dirs: vec![disk.mount.join("data")],
-        ..Options::default()
+        ..Options::one_replica()
     })
     .started();
     let _remote = RemoteWorker::new(&cluster, "[worker]\ndeclared_actions = true").start(&cluster);
-    wait_for_newest_level(&cluster);
+    cluster.wait_for_newest_level();
     let go = cluster.dir().join("go");
     // More output than the job's pipe and the worker's usual buffer hold.
     cluster.apply(&format!(
@@ -168,10 +152,7 @@ fn a_failed_job_is_reported_while_the_disk_is_full() {
     ));
     let failing = start_job(&cluster, &json!({"action": "fail"}));
     disk.fill(LOW_SPACE);
-    wait_for("new work to be refused", || {
-        let response = cluster.post(0, "/api/v0/jobs", r#"{"action":"sleep"}"#)?;
-        if response.status == 507 { Ok(()) } else { Err(format!("{response:?}")) }
-    });
+    cluster.post_until(0, "/api/v0/jobs", r#"{"action":"sleep"}"#, 507);
     std::fs::write(go, "").unwrap();
     let ended = wait_for_finish(&cluster, &failing);
     ended.assert_failed("code 3");

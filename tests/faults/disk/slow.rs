@@ -10,7 +10,7 @@ use crate::support::{http, wait_for};
 #[ignore = "needs root and loop devices"]
 fn follower_is_not_ready_while_its_disk_hangs() {
     let mut setup = DiskCluster::start(1);
-    setup.make_leader(1);
+    setup.cluster.make_leader(1, 1);
     let address = setup.cluster.replicas[0].address.clone();
     let wait_for_readyz = |expected: (u16, &str)| {
         wait_for(&format!("replica 0 to respond with {expected:?}"), || {
@@ -31,7 +31,7 @@ fn follower_is_not_ready_while_its_disk_hangs() {
 #[ignore = "needs root and loop devices"]
 fn leader_with_a_hung_disk_steps_down_and_recovers() {
     let mut setup = DiskCluster::start(1);
-    setup.make_leader(0);
+    setup.cluster.make_leader(0, 0);
     setup.assert_runs_job(1);
     setup.disks[0].freeze();
     wait_for("another leader", || {
@@ -77,7 +77,7 @@ fn hung_follower_stays_alive_while_a_member_starts() {
 #[ignore = "needs root and loop devices"]
 fn a_stall_of_all_disks_causes_no_election() {
     let mut setup = DiskCluster::with_lease_ttl(3, "10s");
-    setup.make_leader(0);
+    setup.cluster.make_leader(0, 0);
     setup.assert_runs_job(1);
     let term = setup.status(0).expect("no status")["term"].clone();
     setup.disks.iter_mut().for_each(Disk::freeze);

@@ -41,9 +41,7 @@ fn log_stream_continues_with_the_next_attempt() {
         Cluster::start(&Options { actions: ACTIONS, lease_ttl: "2s", ..Options::default() });
     let id = cluster.submit(0, r#"{"action":"say"}"#);
     let job = cluster.wait_for_status(0, &id, "running");
-    let worker = job["workerID"].as_str().expect("no worker");
-    let victim = cluster.replicas.iter().position(|replica| replica.id == worker);
-    let victim = victim.expect("unknown worker");
+    let victim = cluster.replica_running(&job);
     let mut lines = follow(&cluster, (victim + 1) % 3, &id, "application/x-ndjson");
     let mut events = follow(&cluster, (victim + 2) % 3, &id, "text/event-stream");
     let (mut printed, mut streamed) = (next(&mut lines), next(&mut events));

@@ -44,6 +44,6 @@ fn idempotency_keys_survive_a_leader_kill() {
     let again = ["job", "submit", "noop", "--idempotency-key", "over", "--address", &addresses];
     let run = stint(&again);
     assert_eq!((run.code, run.out.trim()), (Some(0), finished.as_str()), "{run:?}");
-    let jobs = cluster.get(leader, "/api/v0/jobs").expect("request failed").json();
+    let jobs = cluster.get_json(leader, "/api/v0/jobs");
     assert_eq!(jobs["jobs"].as_array().map(Vec::len), Some(2), "{jobs}");
 }

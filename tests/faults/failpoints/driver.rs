@@ -4,10 +4,10 @@ use std::fs;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::{Cluster, Options, TIMEOUT, wait_for};
+use crate::support::program::next_level_program;
+use crate::support::{Cluster, Options, TIMEOUT, text, wait_for};
 
 use super::catalog::{Failpoint, OnError, Target, Trigger};
-use super::failpoint_program;
 use super::newcomer::Newcomer;
 
 /// How often the action that leads to the failpoint is repeated.
@@ -50,7 +50,7 @@ impl Driver {
     pub(super) fn prepare(options: Options) -> Self {
         let mut cluster = Cluster::prepare(&options);
         for replica in &mut cluster.replicas {
-            replica.program = failpoint_program();
+            replica.program = next_level_program();
         }
         Self {
             cluster,
@@ -69,10 +69,7 @@ impl Driver {
     /// Prepares and starts the cluster.
     pub(super) fn start(options: Options) -> Self {
         let mut driver = Self::prepare(options);
-        for i in 0..3 {
-            driver.cluster.spawn(i);
-        }
-        driver.cluster.wait_until_healthy();
+        driver.cluster.spawn_all();
         driver
     }
 
@@ -379,7 +376,7 @@ impl Driver {
         }
         self.count += 1;
         let file = self.cluster.dir().join(format!("{}.backup", self.count));
-        let child = Command::new(failpoint_program())
+        let child = Command::new(next_level_program())
             .arg("backup")
             .arg(file)
             .args(["--address", &self.cluster.replicas[target].address])
@@ -465,16 +462,9 @@ impl Driver {
     /// Asserts that each replica accepts a job and that the job finishes.
     pub(super) fn assert_runs_jobs(&self) {
         for i in 0..3 {
-            let id = wait_for("a job to be accepted", || {
-                let body = r#"{"action":"noop","retries":5}"#;
-                match self.cluster.post(i, "/api/v0/jobs", body) {
-                    Ok(response) if response.status == 202 => {
-                        Ok(response.json()["id"].as_str().unwrap_or_default().to_owned())
-                    }
-                    other => Err(format!("{other:?}")),
-                }
-            });
-            self.cluster.wait_for_status((i + 1) % 3, &id, "done");
+            let body = r#"{"action":"noop","retries":5}"#;
+            let job = self.cluster.post_until(i, "/api/v0/jobs", body, 202).json();
+            self.cluster.wait_for_status((i + 1) % 3, text(&job["id"]), "done");
         }
     }
 }

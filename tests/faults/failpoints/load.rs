@@ -5,17 +5,14 @@ use std::time::{Duration, SystemTime};
 use chrono::{DateTime, SecondsFormat, Utc};
 
 use crate::support::load::{Clients, Load};
-use crate::support::{Cluster, records, wait_for};
+use crate::support::{Cluster, records};
 
 /// Number of jobs that may fail to start: one for each failpoint on the start path.
 const START_FAILURES_MAX: usize = 3;
 
 pub(super) fn start(cluster: &Cluster) -> Load {
     let cron = r#"{"action":"tick","schedule":"@every 1s"}"#;
-    wait_for("a cron", || match cluster.post(0, "/api/v0/crons", cron) {
-        Ok(response) if response.status == 202 => Ok(()),
-        other => Err(other),
-    });
+    cluster.post_until(0, "/api/v0/crons", cron, 202);
     let addresses = cluster.endpoints();
     let pace = Duration::from_millis(150);
     Load::start(addresses, Clients { count: 2, pace, tolerate_errors: true, reads: true, body })
@@ -36,17 +33,8 @@ fn body(_: &str, turn: u64) -> String {
 pub(super) fn end(mut load: Load, cluster: &Cluster) {
     let accepted = load.end();
     assert!(accepted.len() > 8, "only {} jobs were accepted", accepted.len());
-    let ends = accepted.iter().enumerate().map(|(n, job)| {
-        wait_for(&format!("accepted job {} to finish", job.id), || {
-            let job = cluster.job(n % 3, &job.id);
-            if records::is_finished(&job) {
-                Ok(records::end("some replica", &job))
-            } else {
-                Err(job)
-            }
-        })
-    });
-    let ends: Vec<_> = ends.collect();
+    let jobs = accepted.iter().enumerate().map(|(n, job)| cluster.wait_for_finish(n % 3, &job.id));
+    let ends: Vec<_> = jobs.map(|job| records::end("some replica", &job)).collect();
     let failed = ends.iter().filter(|end| end.status.as_deref() == Some("error")).count();
     let calls = accepted.iter().map(|job| records::accepted(&job.key, &job.id)).collect();
     records::assert_jobs_kept(calls, ends, true);

@@ -4,10 +4,10 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::thread::JoinHandle;
 
+use crate::support::program::next_level_program;
 use crate::support::{http, wait_for};
 
 use super::driver::Driver;
-use super::failpoint_program;
 
 /// A replica that is being added and then removed.
 pub(super) struct Newcomer {
@@ -69,7 +69,7 @@ impl Driver {
         self.numbers += 1;
         let options = self.options.clone();
         let number = self.cluster.new_replica(self.numbers, &options);
-        self.cluster.replicas[number].program = failpoint_program();
+        self.cluster.replicas[number].program = next_level_program();
         let joining = Some(join(&self.cluster.replicas[number].config, &invitation));
         self.newcomer = Some(Newcomer { number, invitation, joining, removal: None });
     }
@@ -98,7 +98,7 @@ impl Driver {
 }
 
 fn join(config: &Path, invitation: &str) -> Child {
-    Command::new(failpoint_program())
+    Command::new(next_level_program())
         .args(["cluster", "join", "--invitation", invitation, "--config"])
         .arg(config)
         .stdin(Stdio::null())

@@ -4,22 +4,17 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use crate::support::cluster::path;
+use crate::support::program::next_level_program;
 use crate::support::{Cluster, Options};
 
 use super::catalog::JOIN_FAILPOINT;
-use super::failpoint_program;
 
 /// Exercises a failpoint of `stint restore`.
 pub(super) fn restore(cluster: &Cluster, backup: &Path, failpoint: &str) {
-    let dir = cluster.dir().join(failpoint.replace(':', "-"));
-    fs::create_dir(&dir).expect("I/O error");
-    let (config, data) = (dir.join("stint.toml"), dir.join("data"));
-    let founder = &cluster.replicas[0];
-    let text = fs::read_to_string(&founder.config).expect("config I/O failed");
-    let text = text.replace(path_str(&founder.data_dir), path_str(&data));
-    let text = text.replace("000102030405060708090a0b0c0d0e0f", &"f0".repeat(16));
-    fs::write(&config, text).expect("I/O error");
-    let args = ["restore", "--config", path_str(&config), path_str(backup)];
+    let data = cluster.dir().join(failpoint.replace(':', "-"));
+    let config = cluster.restore_config(&data);
+    let args = ["restore", "--config", path(&config), path(backup)];
     for action in ["pause", "error", "crash"] {
         exercise(failpoint, action, &args);
         if action != "pause" {
@@ -42,7 +37,7 @@ pub(super) fn join(cluster: &mut Cluster, options: &Options) {
         let new = cluster.new_replica(number, options);
         let invitation = cluster.invite(0, "5m");
         let config: PathBuf = cluster.replicas[new].config.clone();
-        let args = ["cluster", "join", "--config", path_str(&config), "--invitation", &invitation];
+        let args = ["cluster", "join", "--config", path(&config), "--invitation", &invitation];
         exercise(JOIN_FAILPOINT, action, &args);
         if action != "pause" {
             let (code, message) = run("", &args);
@@ -73,15 +68,11 @@ fn exercise(failpoint: &str, action: &str, args: &[&str]) {
 
 /// Runs the program and returns its exit code and stderr.
 fn run(failpoints: &str, args: &[&str]) -> (Option<i32>, String) {
-    let output = Command::new(failpoint_program())
+    let output = Command::new(next_level_program())
         .args(args)
         .env("FAILPOINTS", failpoints)
         .stdin(Stdio::null())
         .output()
         .expect("spawn failed");
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
-}
-
-fn path_str(path: &Path) -> &str {
-    path.to_str().expect("invalid path")
 }

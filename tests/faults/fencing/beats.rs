@@ -49,7 +49,7 @@ impl Beats {
         let id = cluster.submit(0, body);
         let job = cluster.wait_for_status(0, &id, "running");
         self.wait_for(&id);
-        (id, index_of(cluster, &job))
+        (id, cluster.replica_running(&job))
     }
 
     /// Waits for heartbeats from this job.
@@ -96,10 +96,4 @@ impl Beats {
     fn read(&self, id: &str, suffix: &str) -> String {
         fs::read_to_string(self.dir.join(format!("{id}{suffix}"))).unwrap_or_default()
     }
-}
-
-/// Returns the index of the replica that runs the job, or last ran it.
-pub(crate) fn index_of(cluster: &Cluster, job: &Value) -> usize {
-    let worker = job["workerID"].as_str().expect("no worker");
-    cluster.replicas.iter().position(|replica| replica.id == worker).expect("unknown worker")
 }

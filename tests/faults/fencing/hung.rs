@@ -25,8 +25,7 @@ fn install(disk: &Disk) -> PathBuf {
 fn allow(cluster: &Cluster, replica: usize, count: u64) {
     let path = format!("/api/v0/workers/{}/capacity", cluster.replicas[replica].id);
     let body = format!(r#"{{"capacityMap":{{"only":{count}}}}}"#);
-    let response = cluster.post(1, &path, &body).expect("request failed");
-    assert_eq!(response.status, 202, "{response:?}");
+    cluster.assert_post(1, &path, &body, 202);
 }
 
 /// Starts a cluster whose first replica has its data and executables on the disk.
@@ -37,8 +36,7 @@ fn cluster(disk: &Disk, stall: &Stall, dir: &Path, actions: &'static str) -> Clu
     let program = dir.join("stalled");
     stall.wrap(&install(disk), &program);
     cluster.replicas[0].program = program;
-    (0..3).for_each(|i| cluster.spawn(i));
-    cluster.wait_until_healthy();
+    cluster.spawn_all();
     cluster
 }
 

@@ -7,11 +7,11 @@ use tokio::time::timeout;
 
 use crate::support::{Cluster, Options, TIMEOUT};
 
-use super::beats::{Beats, index_of};
+use super::beats::Beats;
 
 /// Returns a worker's epoch according to replica `i`.
 fn epoch(cluster: &Cluster, i: usize, worker: usize) -> u64 {
-    let workers = cluster.get(i, "/api/v0/workers").expect("request failed").json();
+    let workers = cluster.get_json(i, "/api/v0/workers");
     let id = cluster.replicas[worker].id.as_str();
     let mut workers = workers["workers"].as_array().into_iter().flatten();
     let found = workers.find(|worker| worker["id"] == id).expect("no worker");
@@ -42,9 +42,7 @@ async fn job_resumes_on_its_only_worker_in_a_new_epoch() {
     let leader = cluster.leader();
     let only = (leader + 1) % 3;
     let path = format!("/api/v0/workers/{}/capacity", cluster.replicas[only].id);
-    let response =
-        cluster.post(leader, &path, r#"{"capacityMap":{"only":1}}"#).expect("request failed");
-    assert_eq!(response.status, 202, "{response:?}");
+    cluster.assert_post(leader, &path, r#"{"capacityMap":{"only":1}}"#, 202);
 
     let job = r#"{"action":"beat","capacityMap":{"only":1}}"#;
     let (id, victim) = beats.start(&cluster, job);
@@ -55,7 +53,7 @@ async fn job_resumes_on_its_only_worker_in_a_new_epoch() {
     let job = cluster.wait_for_status(leader, &id, "worker_dead");
     assert_eq!(beats.alive(&id), Vec::<String>::new(), "the lease has expired");
     let written = beats.leases(&id).len();
-    assert_eq!(index_of(&cluster, &job), victim);
+    assert_eq!(cluster.replica_running(&job), victim);
     cluster.resume(victim);
 
     let job = cluster.wait_for_status(leader, &id, "done");

@@ -1,15 +1,15 @@
 //! Records the clients' requests and responses, with their times.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use serde_json::Value;
 use stint_checkers::{Answer, Ask, Call};
 use stint_core::JobId;
 
-use crate::support::http;
 use crate::support::records::shown;
+use crate::support::{http, lock};
 
 /// The outcome of a request.
 #[derive(Debug, Clone)]
@@ -32,32 +32,28 @@ pub(super) struct CallLog {
     lines: Mutex<BTreeMap<JobId, Vec<(u64, String)>>>,
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl CallLog {
     pub(super) fn add(&self, call: Call) {
         if let (Ask::Submit(_), Answer::Done(_), Some(job)) = (&call.ask, &call.answer, call.job) {
-            locked(&self.known).push(job);
+            lock(&self.known).push(job);
         }
-        locked(&self.calls).push(call);
+        lock(&self.calls).push(call);
     }
 
     pub(super) fn calls(&self) -> Vec<Call> {
-        locked(&self.calls).clone()
+        lock(&self.calls).clone()
     }
 
     pub(super) fn known(&self) -> Vec<JobId> {
-        locked(&self.known).clone()
+        lock(&self.known).clone()
     }
 
     pub(super) fn followed(&self, id: JobId, lines: Vec<(u64, String)>) {
-        locked(&self.lines).insert(id, lines);
+        lock(&self.lines).insert(id, lines);
     }
 
     pub(super) fn lines(&self) -> BTreeMap<JobId, Vec<(u64, String)>> {
-        locked(&self.lines).clone()
+        lock(&self.lines).clone()
     }
 }
 

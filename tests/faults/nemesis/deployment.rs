@@ -88,8 +88,7 @@ impl Deployment {
     pub(super) fn replace_wiped(&mut self, i: usize) {
         if self.is_initial_member(i) {
             let config = self.cluster.replicas[i].config.to_str().expect("invalid path").to_owned();
-            let run = stint(&["init", "--config", &config]);
-            assert_eq!(run.code, Some(1), "{run:?}");
+            let run = stint(&["init", "--config", &config]).assert_code(1);
             assert!(run.err.contains("with another disk"), "{run:?}");
         }
         self.cluster.spawn(i);

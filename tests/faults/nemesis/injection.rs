@@ -268,8 +268,5 @@ fn cancel_burst(deployment: &Deployment) {
 /// Retries a drain or resume request until it is accepted.
 fn worker(deployment: &Deployment, i: usize, what: &str, body: &str) {
     let path = format!("/api/v0/workers/{}/{what}", deployment.cluster.replicas[i].id);
-    wait_for(what, || {
-        let response = deployment.cluster.post(i, &path, body)?;
-        if response.status == 202 { Ok(()) } else { Err(format!("{response:?}")) }
-    });
+    deployment.cluster.post_until(i, &path, body, 202);
 }

@@ -14,7 +14,7 @@ use stint_test_rng::Rng;
 use crate::support::http::Response;
 use crate::support::records::id_of;
 use crate::support::watcher::now;
-use crate::support::{TIMEOUT, number, tls, wait_for};
+use crate::support::{TIMEOUT, number, runtime, tls, wait_for};
 
 use super::call_log::{CallLog, Outcome};
 use super::deployment::Deployment;
@@ -230,8 +230,7 @@ impl LoadClient {
 
     /// Submits jobs one at a time and follows the output of each to its end.
     fn follow_logs(&mut self) {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.expect("no runtime");
+        let runtime = runtime();
         let client = self.caller.client();
         let mut turn = 0;
         while !self.should_stop() {

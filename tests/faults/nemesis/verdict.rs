@@ -103,10 +103,7 @@ impl Observations<'_> {
 
     /// Fetches a job's output from replica `i`.
     fn lines(&self, i: usize, id: JobId) -> Vec<(u64, String)> {
-        let lines = wait_for("output", || {
-            let response = self.cluster.get(i, &format!("/api/v0/jobs/{id}/logs"))?;
-            if response.status == 200 { Ok(response.json()) } else { Err(format!("{response:?}")) }
-        });
+        let lines = self.cluster.get_with_retry(i, &format!("/api/v0/jobs/{id}/logs"));
         let line = |line: &Value| {
             let data = line["data"].as_str().unwrap_or_default().to_owned();
             (line["lineNum"].as_u64().unwrap_or(u64::MAX), data)

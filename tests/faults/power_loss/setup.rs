@@ -114,8 +114,8 @@ impl PowerCluster {
                 disk.replace();
                 disk.mount();
                 if self.is_reinitialized(i) {
-                    let run = stint(&["init", "--config", path(&self.cluster.replicas[i].config)]);
-                    assert_eq!(run.code, Some(0), "{run:?}");
+                    stint(&["init", "--config", path(&self.cluster.replicas[i].config)])
+                        .assert_code(0);
                 }
             }
             DiskFault::Damaged(i) => {

@@ -26,7 +26,7 @@ command = ["sh", "-c", 'env']
 
 fn cluster() -> Cluster {
     let capacity = "{ scan = 5 }";
-    Cluster::start(&Options { replicas: 1, capacity, actions: ACTIONS, ..Options::default() })
+    Cluster::start(&Options { capacity, actions: ACTIONS, ..Options::one_replica() })
 }
 
 #[test]
@@ -102,8 +102,7 @@ fn parameters_cannot_inject_options_or_variables() {
     let value = "$(id); rm -rf / `id` \"'\n* {param:image} --help";
     let parameters = json!({"image": "a", "PATH": value, "LD_PRELOAD": value, "a=b": value});
     let body = json!({"action": "plain", "parameters": parameters}).to_string();
-    let id = cluster.submit(0, &body);
-    cluster.wait_for_status(0, &id, "done");
+    let id = cluster.run_job(0, &body);
     let lines = lines(&cluster, 0, &id);
     let names = lines.iter().filter_map(|line| line.split_once('=')).map(|(name, _)| name);
     let known = ["PATH", "HOME", "USER", "LOGNAME", "SHELL", "PWD", "SHLVL", "_"];
@@ -118,7 +117,7 @@ fn parameters_cannot_inject_options_or_variables() {
 #[test]
 fn action_details_do_not_expose_the_command() {
     let cluster = cluster();
-    let one = cluster.get(0, "/api/v0/actions/scan/").expect("request failed").json();
+    let one = cluster.get_json(0, "/api/v0/actions/scan/");
     let expected = json!({
         "name": "scan",
         "description": "Looks into an image.",
@@ -143,7 +142,7 @@ fn action_details_do_not_expose_the_command() {
         "children": false,
     });
     assert_eq!(one, expected);
-    let all = cluster.get(0, "/api/v0/actions").expect("request failed").json();
+    let all = cluster.get_json(0, "/api/v0/actions");
     let names: Vec<_> = all["actions"].as_array().expect("no list").iter().map(name).collect();
     assert!(["false", "noop", "plain", "scan", "sleep"].iter().all(|n| names.contains(n)));
     assert!(!all.to_string().contains("printf"), "{all}");

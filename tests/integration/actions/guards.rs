@@ -5,11 +5,10 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 
 use super::scripts::run;
-use super::wait_for_newest_level;
 use crate::integration::upgrade::installation::Installation;
 use crate::support::cluster::path;
 use crate::support::remote::RemoteWorker;
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options};
 
 const DECLARED: &str = r#"
 [actions]
@@ -45,9 +44,8 @@ fn directories_are_checked_at_every_start() {
     let (user, shown) = (rustix::process::geteuid().as_raw(), path(&dir));
     let worker =
         format!("declared_actions = {{ users = ['{user}'], directories = ['{shown}/allowed'] }}");
-    let cluster =
-        Cluster::start(&Options { replicas: 1, worker: worker.leak(), ..Options::default() });
-    wait_for_newest_level(&cluster);
+    let cluster = Cluster::start(&Options { worker: worker.leak(), ..Options::one_replica() });
+    cluster.wait_for_newest_level();
     cluster.apply(&DECLARED.replace("$DIR", shown));
     assert_eq!(run(&cluster, "alias", "").out, [format!("{shown}/allowed/alias")]);
     assert_eq!(run(&cluster, "link", "").job["status"], "done");
@@ -64,10 +62,7 @@ fn directories_are_checked_at_every_start() {
         "the action sets BASH_ENV",
         "the action sets nice = -20",
     ] {
-        wait_for(reason, || {
-            let log = cluster.log(0);
-            if log.contains(reason) { Ok(()) } else { Err(log) }
-        });
+        cluster.wait_for_log(0, reason);
     }
 }
 
@@ -75,7 +70,7 @@ fn directories_are_checked_at_every_start() {
 fn a_job_gets_no_descriptor_that_its_worker_inherited() {
     let actions = "[actions.isolated]\ncommand = ['sh', '-c', '{param:script}']\n\
                    [actions.shared]\ncommand = ['sh', '-c', '{param:script}']\nprivate_pids = false";
-    let mut cluster = Cluster::prepare(&Options { replicas: 1, actions, ..Options::default() });
+    let mut cluster = Cluster::prepare(&Options { actions, ..Options::one_replica() });
     let installation = Installation::new();
     installation.install(r#"exec "$REAL" "$@" 3< "$0" 9< "$0""#);
     cluster.replicas[0].program = installation.program();
@@ -90,7 +85,7 @@ fn a_job_gets_no_descriptor_that_its_worker_inherited() {
 
 #[test]
 fn data_directories_and_backups_are_private() {
-    let mut cluster = Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() });
+    let mut cluster = Cluster::for_remote_workers(Options::one_replica());
     let data_dir = cluster.replicas[0].data_dir.clone();
     assert_eq!(mode(&data_dir), "700");
     // Earlier releases created it like this under the usual umask.

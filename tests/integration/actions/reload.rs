@@ -25,16 +25,14 @@ command = ["echo", "second"]
 "#;
 
 fn rewrite(cluster: &Cluster, from: &str, to: &str) {
-    for (i, replica) in cluster.replicas.iter().enumerate() {
-        let text = fs::read_to_string(&replica.config).expect("config I/O failed");
-        assert!(text.contains(from), "{from}");
-        fs::write(&replica.config, text.replace(from, to)).expect("config I/O failed");
+    for i in 0..cluster.replicas.len() {
+        cluster.edit_config(i, from, to);
         cluster.send_sighup(i);
     }
 }
 
 fn workers(cluster: &Cluster) -> Vec<Value> {
-    let response = cluster.get(0, "/api/v0/workers").expect("request failed").json();
+    let response = cluster.get_json(0, "/api/v0/workers");
     response["workers"].as_array().expect("no list").clone()
 }
 
@@ -69,8 +67,7 @@ fn reload_applies_changes_and_keeps_running_jobs() {
     assert_eq!(response.json()["errors"][0]["code"], "NO_SUCH_ACTION", "{response:?}");
     let new = cluster.submit(0, r#"{"action":"new","capacityMap":{"io":1}}"#);
     assert_eq!(cluster.wait_for_status(0, &new, "done")["retriesTotal"], 4);
-    let same = cluster.submit(0, r#"{"action":"same"}"#);
-    cluster.wait_for_status(0, &same, "done");
+    let same = cluster.run_job(0, r#"{"action":"same"}"#);
     assert_eq!(lines(&cluster, 0, &same), ["second"]);
 
     // The job that ran throughout finishes with its original command, in the same worker epoch.
@@ -84,12 +81,11 @@ fn reload_applies_changes_and_keeps_running_jobs() {
 
 #[test]
 fn invalid_reload_is_ignored_and_reported() {
-    let cluster = Cluster::start(&Options { replicas: 1, actions: BEFORE, ..Options::default() });
+    let cluster = Cluster::start(&Options { actions: BEFORE, ..Options::one_replica() });
     let id = cluster.replicas[0].id.clone();
     let health = |wanted: &str| {
         wait_for(&format!("the health to say {wanted}"), || {
-            let response =
-                cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
+            let response = cluster.status(0);
             let health = response["replica_health"][&id].as_str().expect("not a string").to_owned();
             if health.contains(wanted) { Ok(health) } else { Err(health) }
         })
@@ -101,8 +97,7 @@ fn invalid_reload_is_ignored_and_reported() {
     assert!(output.contains(&format!(":{line}:1:")), "{output}");
     assert!(cluster.log(0).contains("invalid configuration; keeping the current one"));
     assert_eq!(cluster.get(0, "/readyz").expect("request failed").status, 200);
-    let job = cluster.submit(0, r#"{"action":"same"}"#);
-    cluster.wait_for_status(0, &job, "done");
+    cluster.run_job(0, r#"{"action":"same"}"#);
 
     // Changes that need a restart are logged, and the others are applied.
     rewrite(&cluster, "retires = 1\n\n[actions.more]", "");

@@ -3,7 +3,6 @@
 use std::fs;
 
 use super::scripts::run;
-use super::wait_for_newest_level;
 use crate::support::{Cluster, Options};
 
 const ACTIONS: &str = r#"
@@ -16,9 +15,8 @@ user = "nobody"
 "#;
 
 fn cluster(worker: &'static str) -> Cluster {
-    let cluster =
-        Cluster::start(&Options { replicas: 1, worker, actions: ACTIONS, ..Options::default() });
-    wait_for_newest_level(&cluster);
+    let cluster = Cluster::start(&Options { worker, actions: ACTIONS, ..Options::one_replica() });
+    cluster.wait_for_newest_level();
     cluster
 }
 

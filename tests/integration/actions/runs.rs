@@ -2,7 +2,6 @@
 
 use serde_json::{Value, json};
 
-use super::wait_for_newest_level;
 use crate::support::program::stint;
 use crate::support::{Cluster, Options, wait_for};
 
@@ -32,8 +31,8 @@ interpreter = "/bin/bash"
 "#;
 
 fn cluster() -> Cluster {
-    let cluster = Cluster::start(&Options { replicas: 1, actions: ACTIONS, ..Options::default() });
-    wait_for_newest_level(&cluster);
+    let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::one_replica() });
+    cluster.wait_for_newest_level();
     cluster
 }
 
@@ -44,8 +43,7 @@ fn submit(cluster: &Cluster, action: &str, script: &str) -> String {
 
 /// Returns a job's output lines with their sources.
 fn lines(cluster: &Cluster, id: &str) -> Vec<(String, String)> {
-    let response =
-        cluster.get(0, &format!("/api/v0/jobs/{id}/logs")).expect("request failed").json();
+    let response = cluster.get_json(0, &format!("/api/v0/jobs/{id}/logs"));
     let text = |line: &Value, name: &str| line[name].as_str().expect("not a string").to_owned();
     let lines = response.as_array().expect("no lines").iter();
     lines.map(|line| (text(line, "source"), text(line, "data"))).collect()
@@ -63,8 +61,7 @@ fn shell_action_gets_parameters_as_literal_text() {
     let cluster = cluster();
     let name = "$(id) `id` \"; exit 3 #";
     let body = json!({"action": "greet", "parameters": {"name": name}});
-    let id = cluster.submit(0, &body.to_string());
-    cluster.wait_for_status(0, &id, "done");
+    let id = cluster.run_job(0, &body.to_string());
     assert_eq!(lines(&cluster, &id), [("stdout".to_owned(), format!("you: {name}"))]);
 }
 
@@ -152,9 +149,7 @@ fn parameters_unfit_for_the_environment_are_rejected() {
         let requests =
             [("jobs", job.clone()), ("crons", cron.to_string()), ("action_configs", job)];
         for (path, body) in requests {
-            let response =
-                cluster.post(0, &format!("/api/v0/{path}"), &body).expect("request failed");
-            assert_eq!(response.status, 400, "{path}: {response:?}");
+            let response = cluster.assert_post(0, &format!("/api/v0/{path}"), &body, 400);
             assert!(response.body.contains("INVALID_PARAMETERS"), "{response:?}");
             let message = &response.json()["errors"][0]["message"];
             assert!(message.as_str().expect("not a string").contains(named), "{message}");

@@ -37,11 +37,7 @@ pub(crate) fn start_job(cluster: &Cluster, body: &Value) -> String {
 }
 
 pub(crate) fn wait_for_finish(cluster: &Cluster, id: &str) -> FinishedJob {
-    let job = wait_for("the job to finish", || {
-        let job = cluster.job(0, id);
-        let is_finished = matches!(job["status"].as_str(), Some("done" | "error" | "cancel"));
-        if is_finished { Ok(job) } else { Err(job) }
-    });
+    let job = cluster.wait_for_finish(0, id);
     let (mut out, mut rest) = (Vec::new(), Vec::new());
     loop {
         let lines = page(cluster, id, out.len() + rest.len());

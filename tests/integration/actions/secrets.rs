@@ -5,7 +5,6 @@ use std::fs;
 use serde_json::json;
 
 use super::scripts::{run, start_job, wait_for_finish};
-use super::wait_for_newest_level;
 use crate::integration::upgrade::installation::{Installation, upgrade};
 use crate::support::cluster::path;
 use crate::support::{Cluster, Options};
@@ -28,14 +27,14 @@ reuse = 5
 
 fn start(installation: &Installation) -> Cluster {
     let worker = "secrets_dir = '.'";
-    let options = Options { replicas: 1, worker, actions: ACTIONS, ..Options::default() };
+    let options = Options { worker, actions: ACTIONS, ..Options::one_replica() };
     let mut cluster = Cluster::prepare(&options);
     fs::write(cluster.dir().join("db"), "it's-hunter2\n").expect("no secret");
     fs::write(cluster.dir().join("key"), "first-line\nsecond-line\n").expect("no secret");
     cluster.replicas[0].program = installation.program();
     cluster.spawn(0);
     cluster.wait_until_healthy();
-    wait_for_newest_level(&cluster);
+    cluster.wait_for_newest_level();
     cluster
 }
 
@@ -66,22 +65,20 @@ fn a_secret_split_by_an_upgrade_is_masked() {
     let script = format!("printf %s \"${{DB:0:22}}\"; {wait}; echo \"${{DB:22}}\"");
     let id = start_job(&cluster, &json!({"action": "sh", "parameters": {"script": script}}));
     fs::write(cluster.dir().join("db"), "rotated").unwrap();
-    let upgraded = upgrade(cluster.pid(0));
-    assert_eq!(upgraded.code, Some(0), "{upgraded:?}");
+    upgrade(cluster.pid(0)).assert_code(0);
     installation.touch("go");
     assert_eq!(wait_for_finish(&cluster, &id).out, [r"postgres://app:\x..", "***@db"]);
 }
 
 #[test]
 fn apply_warns_of_placeholders_in_shell() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
-    wait_for_newest_level(&cluster);
+    let cluster = Cluster::start(&Options::one_replica());
+    cluster.wait_for_newest_level();
     let file = cluster.dir().join("jobs.toml");
     let text = "[actions]\na.shell = 'login {secret:db}'\nb.shell = 'scan {param:image}'\n\
                 c.shell = 'echo ${secret:-none} ${param:1}'\nd.command = ['sh', '-c', '{secret:db}']";
     fs::write(&file, text).unwrap();
-    let applied = cluster.stint(&["apply", "--yes", path(&file)]);
-    assert_eq!(applied.code, Some(0), "{applied:?}");
+    let applied = cluster.stint(&["apply", "--yes", path(&file)]).assert_code(0);
     let warnings: Vec<_> = applied.err.lines().filter(|line| line.contains("literal")).collect();
     assert_eq!(warnings.len(), 2, "{applied:?}");
     assert!(warnings[0].contains("action a: {secret:db} stays literal"), "{applied:?}");

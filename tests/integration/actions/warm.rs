@@ -1,11 +1,10 @@
 //! Warm processes, which run several jobs one after another.
 
-use std::fs::{self, File};
+use std::fs::File;
 
 use serde_json::json;
 
 use super::scripts::{run, start_job, wait_for_finish};
-use super::wait_for_newest_level;
 use crate::support::{Cluster, Options, wait_for};
 
 /// The shell stays between the guardian and the process, like `uv run` does.
@@ -34,8 +33,8 @@ while True:
 
 fn cluster(lease_ttl: &'static str) -> Cluster {
     let cluster =
-        Cluster::start(&Options { replicas: 1, lease_ttl, actions: ACTIONS, ..Options::default() });
-    wait_for_newest_level(&cluster);
+        Cluster::start(&Options { lease_ttl, actions: ACTIONS, ..Options::one_replica() });
+    cluster.wait_for_newest_level();
     cluster
 }
 
@@ -88,9 +87,7 @@ fn warm_process_exits_on_reload_lease_loss_or_crash() {
         || wait_for("the process to exit", || File::open(&file).unwrap().try_lock());
 
     run(&cluster, "warm", &hold);
-    let config = &cluster.replicas[0].config;
-    fs::write(config, fs::read_to_string(config).unwrap().replace("count = dict", "count =  dict"))
-        .unwrap();
+    cluster.edit_config(0, "count = dict", "count =  dict");
     cluster.send_sighup(0);
     wait_until_gone();
 

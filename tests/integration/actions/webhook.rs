@@ -1,6 +1,5 @@
 //! The built-in action `webhook`, against real listeners.
 
-use std::fmt::Write as _;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -14,17 +13,14 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 
-use super::wait_for_newest_level;
 use crate::support::certificates::Authority;
-use crate::support::{Cluster, Options, TIMEOUT};
+use crate::support::records::ms_of;
+use crate::support::{Cluster, Options, TIMEOUT, text};
 
 /// Starts one replica that allows webhooks to 127.0.0.1, with `more` added to `[webhook]`.
 fn cluster(more: &str) -> Cluster {
-    let mut cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
-    let file = &cluster.replicas[0].config;
-    let mut text = fs::read_to_string(file).expect("config I/O failed");
-    write!(text, "\n[webhook]\nallow = [\"127.0.0.1\"]\n{more}\n").expect("format failed");
-    fs::write(file, text).expect("config I/O failed");
+    let mut cluster = Cluster::prepare(&Options::one_replica());
+    cluster.append_config(0, &format!("\n[webhook]\nallow = [\"127.0.0.1\"]\n{more}\n"));
     cluster.spawn(0);
     cluster.wait_until_healthy();
     cluster
@@ -126,7 +122,7 @@ fn payload_is_signed_and_the_response_becomes_output() {
 #[test]
 fn redirect_is_a_failure_and_retries_keep_their_key() {
     let cluster = cluster("");
-    wait_for_newest_level(&cluster);
+    cluster.wait_for_newest_level();
     let (elsewhere, reached) = server(OK);
     let redirect =
         format!("HTTP/1.1 302 Found\r\nLocation: http://{elsewhere}/\r\nContent-Length: 0\r\n\r\n");
@@ -172,11 +168,7 @@ fn retry_after_is_respected() {
         );
         let retry = failed["retriedByID"].as_str().unwrap_or_else(|| panic!("{failed}"));
         let retry = cluster.job(0, retry);
-        let time = |job: &Value, name: &str| {
-            let text = job[name].as_str().expect("invalid time");
-            chrono::DateTime::parse_from_rfc3339(text).expect("invalid time").timestamp_millis()
-        };
-        let wait = time(&retry, "scheduledAt") - time(&failed, "lastUpdated");
+        let wait = ms_of(text(&retry["scheduledAt"])) - ms_of(text(&failed["lastUpdated"]));
         assert_eq!(wait, seconds * 1_000, "{retry}");
         assert!(requests.try_recv().is_err(), "the request was retried too early");
     }

@@ -7,7 +7,7 @@ use crate::support::{Cluster, Options, http};
 #[test]
 fn checks_report_by_secret_url_or_by_wrapping_a_command() {
     let actions = "[log]\nlevel = \"info,stint_gateway=debug\"\n";
-    let options = Options { replicas: 1, requires_token: true, actions, ..Options::default() };
+    let options = Options { requires_token: true, actions, ..Options::one_replica() };
     let mut cluster = Cluster::start(&options);
     declare(
         &cluster,

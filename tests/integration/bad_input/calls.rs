@@ -7,6 +7,8 @@ use h2::client::SendRequest;
 use http::{HeaderMap, Method, Request};
 use prost::bytes::{BufMut as _, Bytes, BytesMut};
 
+use crate::support::runtime;
+
 /// Longer than any of these calls takes.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -21,10 +23,6 @@ pub(crate) struct Call {
     frame: Bytes,
     headers: Vec<(&'static str, &'static str)>,
     allowed: &'static [&'static str],
-}
-
-pub(crate) fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("no runtime")
 }
 
 /// Wraps a message in a gRPC frame.

@@ -6,10 +6,10 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use http::HeaderValue;
 
-use super::calls::{connect, framed, request, runtime, status};
+use super::calls::{connect, framed, request, status};
 use super::wire;
 use crate::support::document::ApiOperation;
-use crate::support::{Cluster, wait_for};
+use crate::support::{Cluster, runtime, wait_for};
 
 /// The roles, from least to most privileged.
 const ROLES: [&str; 3] = ["viewer", "operator", "admin"];
@@ -32,7 +32,7 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Caller> {
         all.push(Caller { name: name.to_owned(), values, role });
     };
     let tokens: BTreeMap<_, _> =
-        ROLES.iter().map(|role| (*role, create(cluster, role, role, "").1)).collect();
+        ROLES.iter().map(|role| (*role, cluster.create_token(role, role, "").1)).collect();
     for (rank, role) in ROLES.into_iter().enumerate() {
         let token = &tokens[role];
         caller(&format!("{role} by Bearer"), Some(rank), &[&format!("Bearer {token}")]);
@@ -40,10 +40,10 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Caller> {
         caller(&format!("{role} as another user"), None, &[&basic("nobody", token)]);
     }
     let admin = format!("Bearer {}", tokens["admin"]);
-    let (id, revoked) = create(cluster, "bob", "admin", "");
+    let (id, revoked) = cluster.create_token("bob", "admin", "");
     let gone = cluster.delete(0, &format!("/api/v0/tokens/{id}")).expect("request failed");
     assert_eq!(gone.status, 204, "{gone:?}");
-    let expired = create(cluster, "eve", "admin", "300ms").1;
+    let expired = cluster.create_token("eve", "admin", "300ms").1;
     wait_for("a token to expire", || {
         let head = "GET /api/v0/jobs HTTP/1.1\r\nHost: x\r\nConnection: close\r\n";
         let sent = format!("{head}Authorization: Bearer {expired}\r\n\r\n");
@@ -69,22 +69,6 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Caller> {
     let garbage = HeaderValue::from_bytes(b"Bearer \xff\xfe").expect("invalid header");
     all.push(Caller { name: "non-ASCII bytes".to_owned(), values: vec![garbage], role: None });
     all
-}
-
-/// Creates a token and returns its ID and secret.
-fn create(cluster: &Cluster, user: &str, role: &str, expires_in: &str) -> (String, String) {
-    let body = format!(r#"{{"user":"{user}","role":"{role}","expiresIn":"{expires_in}"}}"#);
-    let created = cluster.post(0, "/api/v0/tokens", &body).expect("request failed");
-    assert_eq!(created.status, 201, "{created:?}");
-    let created = created.json();
-    let text = |pointer: &str| {
-        created
-            .pointer(pointer)
-            .and_then(serde_json::Value::as_str)
-            .expect("not a string")
-            .to_owned()
-    };
-    (text("/token/id"), text("/secret"))
 }
 
 /// Encodes `Basic` credentials (RFC 7617).

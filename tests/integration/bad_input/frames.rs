@@ -5,8 +5,9 @@ use std::net::TcpStream;
 
 use prost::bytes::Bytes;
 
-use super::calls::{connect, request, runtime};
+use super::calls::{connect, request};
 use super::wire;
+use crate::support::runtime;
 
 /// Number of connections that the slow client holds open.
 const SLOW_CONNECTIONS: usize = 200;

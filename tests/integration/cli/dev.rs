@@ -5,15 +5,10 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::channel;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 
-use crate::support::program::{STINT, stint};
+use crate::support::program::{STINT, signal, stint};
 use crate::support::{TIMEOUT, http, wait_for};
-
-fn signal(pid: u32, signal: Signal) {
-    let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).expect("invalid PID");
-    kill_process(pid, signal).expect("kill failed");
-}
 
 #[test]
 fn dev_reloads_actions_and_its_suggested_commands_work() {

@@ -59,13 +59,12 @@ fn drop_in_directories_are_read() {
 
 #[test]
 fn apply_warns_of_an_earlier_import_of_the_same_job() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
-    crate::integration::actions::wait_for_newest_level(&cluster);
+    let cluster = Cluster::start(&Options::one_replica());
+    cluster.wait_for_newest_level();
     let (dir, address) = (tempfile::tempdir().expect("I/O error"), cluster.addresses());
     let apply = |text: &str| {
         let file = write(dir.path(), "jobs.toml", text);
-        let applied = stint(&["--address", &address, "apply", "--prune", &file]);
-        assert_eq!(applied.code, Some(0), "{applied:?}");
+        let applied = stint(&["--address", &address, "apply", "--prune", &file]).assert_code(0);
         applied.err
     };
     let crontab = write(dir.path(), "old.cron", "0 3 1 1 * /no/such/backup.sh\n");

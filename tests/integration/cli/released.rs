@@ -2,21 +2,16 @@
 
 use std::process::Command;
 
-use crate::integration::actions::wait_for_newest_level;
-use crate::support::program::{stint, under_test};
+use crate::support::program::under_test;
 use crate::support::records::ms_of;
 use crate::support::{Cluster, Options};
 
 #[test]
 fn commands_that_changed_keep_working_or_say_so() {
     let actions = "[actions.sync]\ncommand = ['true']\nretries = 3\n";
-    let cluster = Cluster::start(&Options { replicas: 1, actions, ..Options::default() });
-    wait_for_newest_level(&cluster);
-    let run = |args: &[&str]| {
-        let run = stint(&[&["--address", &cluster.addresses()], args].concat());
-        assert_eq!(run.code, Some(0), "{run:?}");
-        run
-    };
+    let cluster = Cluster::start(&Options { actions, ..Options::one_replica() });
+    cluster.wait_for_newest_level();
+    let run = |args: &[&str]| cluster.stint_ok(args);
     let next = run(&["cron", "next", "0 9 * * *", "-n", "3", "--tz", "Asia/Tokyo"]).out;
     assert!(next.lines().all(|line| line.ends_with("T00:00:00Z")), "{next}");
     assert_eq!(next.lines().map(ms_of).count(), 3, "{next}");
@@ -32,7 +27,7 @@ fn commands_that_changed_keep_working_or_say_so() {
 #[test]
 fn a_missing_program_does_not_block_a_reload() {
     let actions = "[actions.gone]\ncommand = ['/nonexistent/program']\n";
-    let cluster = Cluster::prepare(&Options { replicas: 1, actions, ..Options::default() });
+    let cluster = Cluster::prepare(&Options { actions, ..Options::one_replica() });
     for (variables, code) in [(&[][..], 2), (&[("MAINPID", "1")], 0)] {
         let mut check = Command::new(under_test());
         check.args(["config", "check", "--config"]).arg(&cluster.replicas[0].config);

@@ -6,8 +6,7 @@ use pty_process::Size;
 use pty_process::blocking::Command;
 use serde_json::json;
 
-use crate::integration::actions::wait_for_newest_level;
-use crate::support::program::{stint, under_test};
+use crate::support::program::under_test;
 use crate::support::{Cluster, Options};
 
 const ACTIONS: &str = r#"
@@ -39,8 +38,8 @@ fn on_a_terminal(cluster: &Cluster, args: &[&str]) -> String {
 
 #[test]
 fn a_terminal_gets_only_text_and_colours() {
-    let cluster = Cluster::start(&Options { replicas: 1, actions: ACTIONS, ..Options::default() });
-    wait_for_newest_level(&cluster);
+    let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::one_replica() });
+    cluster.wait_for_newest_level();
     let [done, failed] = [("0", "done"), ("1", "error")].map(|(code, status)| {
         let job = json!({"action": "say", "parameters": {"TEXT": HOSTILE, "CODE": code}});
         let id = cluster.submit(0, &job.to_string());
@@ -66,14 +65,14 @@ fn a_terminal_gets_only_text_and_colours() {
         assert!(!written.replace(SHOWN, "").contains(is_control), "{args:?}: {written:?}");
     }
     for command in ["logs", "result"] {
-        let piped = stint(&["--address", &cluster.addresses(), "job", command, &done]);
+        let piped = cluster.stint(&["job", command, &done]);
         assert_eq!(piped.out, format!("{HOSTILE}\n"), "a pipe gets the original");
     }
 }
 
 #[test]
 fn cron_next_shows_both_clocks_on_a_terminal() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    let cluster = Cluster::start(&Options::one_replica());
     let next = on_a_terminal(&cluster, &["cron", "next", "0 9 * * MON", "--tz", "Asia/Tokyo"]);
     let last = next.lines().last().expect("no line");
     assert!(last.contains("00:00:00 +00:00") && last.contains("09:00:00 +09:00"), "{next}");

@@ -1,18 +1,11 @@
 //! A new cluster starts at the newest feature level that all its initial members support.
 
-use serde_json::Value;
-
 use crate::support::{Cluster, Options};
 
 /// A batch needs feature level 5.
 fn assert_accepts_batch(cluster: &Cluster, i: usize) {
     let batch = r#"{"jobs":[{"action":"noop"},{"action":"noop"}]}"#;
-    let response = cluster.post(i, "/api/v0/jobs/batch", batch).expect("request failed");
-    assert_eq!(response.status, 202, "{response:?}");
-}
-
-fn status(cluster: &Cluster, i: usize) -> Value {
-    cluster.get(i, "/api/v0/meta/cluster_status").expect("request failed").json()
+    cluster.assert_post(i, "/api/v0/jobs/batch", batch, 202);
 }
 
 #[test]
@@ -23,7 +16,7 @@ fn a_new_cluster_accepts_a_batch_once_it_is_ready() {
         for i in 0..replicas {
             cluster.wait_until_ready(i);
             assert_accepts_batch(&cluster, i);
-            let status = status(&cluster, i);
+            let status = cluster.status(i);
             assert_eq!(status["featureLevel"], status["newestFeatureLevel"], "{status}");
         }
     }
@@ -36,7 +29,7 @@ fn absent_initial_member_holds_back_the_feature_level() {
     cluster.spawn(1);
     cluster.wait_until_ready(0);
     cluster.wait_for_status(0, &cluster.submit(0, r#"{"action":"noop"}"#), "done");
-    assert_eq!(status(&cluster, 0)["featureLevel"], 1, "the third may run an old version");
+    assert_eq!(cluster.status(0)["featureLevel"], 1, "the third may run an old version");
 
     cluster.spawn(2);
     cluster.wait_until_ready(2);

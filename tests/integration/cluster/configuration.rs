@@ -15,8 +15,7 @@ const SETTINGS: &str = "/api/v0/meta/settings";
 
 /// Posts to replica `i`, expects status 202 and returns the response body.
 fn put(cluster: &Cluster, i: usize, path: &str, body: &str) -> String {
-    let response = cluster.post(i, path, body).expect("request failed");
-    assert_eq!(response.status, 202, "{path}: {response:?}");
+    let response = cluster.assert_post(i, path, body, 202);
     without_replica(&response.body)
 }
 

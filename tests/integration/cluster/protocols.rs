@@ -1,10 +1,6 @@
 //! The gRPC health service on the client port.
 
-use crate::support::{Cluster, Options};
-
-fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().expect("no runtime")
-}
+use crate::support::{Cluster, Options, runtime};
 
 #[test]
 fn health_watch_reports_loss_of_quorum() {

@@ -9,8 +9,7 @@ fn accepted_jobs_survive_killing_all_replicas() {
     let mut cluster = Cluster::start(&Options::default());
     let later = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
     let mut ids: Vec<_> = (0..50).map(|i| cluster.submit(i % 3, later)).collect();
-    let finished = cluster.submit(0, r#"{"action":"noop"}"#);
-    cluster.wait_for_status(0, &finished, "done");
+    let finished = cluster.run_job(0, r#"{"action":"noop"}"#);
     ids.push(finished);
     ids.sort();
     for round in 0..3 {

@@ -10,7 +10,7 @@ use stint_client::{Client, v0};
 
 use crate::support::certificates::{Authority, peer_name};
 use crate::support::program::stint;
-use crate::support::{Cluster, Options, tls, wait_for};
+use crate::support::{Cluster, Options, runtime, tls, wait_for};
 
 fn options(replicas: usize) -> Options {
     Options { replicas, tls: true, ..Options::default() }
@@ -25,10 +25,9 @@ fn peer_address(cluster: &Cluster, i: usize) -> String {
 }
 
 fn wait_for_log(cluster: &Cluster, i: usize, texts: &[&str]) {
-    wait_for(&format!("replica {i} to log {texts:?}"), || {
-        let log = cluster.log(i);
-        if texts.iter().all(|text| log.contains(text)) { Ok(()) } else { Err(log) }
-    });
+    for text in texts {
+        cluster.wait_for_log(i, text);
+    }
 }
 
 #[test]
@@ -37,9 +36,7 @@ fn tls_works_with_http_grpc_and_the_cli() {
     let id = cluster.submit(0, r#"{"action":"noop"}"#);
     cluster.wait_for_status(1, &id, "done");
 
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("no runtime");
-    let job = runtime.block_on(async {
+    let job = runtime().block_on(async {
         let addresses = cluster.replicas.iter().map(|it| format!("https://{}", it.address));
         let client = Client::builder().endpoints(addresses).ca_certificate(ca(&cluster)).build();
         let client = client.expect("client failed");
@@ -51,11 +48,9 @@ fn tls_works_with_http_grpc_and_the_cli() {
 
     let authority = ca(&cluster).to_str().expect("invalid path");
     let addresses = cluster.addresses();
-    let list = stint(&["job", "list", "--address", &addresses, "--ca", authority]);
-    assert_eq!(list.code, Some(0), "{list:?}");
+    let list = stint(&["job", "list", "--address", &addresses, "--ca", authority]).assert_code(0);
     assert!(list.out.contains(&id), "{list:?}");
-    let status = stint(&["cluster", "status", "--address", &addresses, "--ca", authority]);
-    assert_eq!(status.code, Some(0), "{status:?}");
+    stint(&["cluster", "status", "--address", &addresses, "--ca", authority]).assert_code(0);
 }
 
 /// The CLI must fail at once on errors that waiting cannot fix. The timeout is longer than any test may take.
@@ -67,24 +62,20 @@ fn cli_explains_tls_misconfiguration() {
         let words = ["job", "list", "--timeout", "10m", "--address", address];
         stint(&[&words[..], more].concat())
     };
-    let run = list(&format!("https://{address}"), &[]);
-    assert_eq!(run.code, Some(2), "{run:?}");
+    let run = list(&format!("https://{address}"), &[]).assert_code(2);
     assert!(run.err.contains("--ca FILE"), "{run:?}");
 
-    let run = list(address, &[]);
-    assert_eq!(run.code, Some(6), "{run:?}");
+    let run = list(address, &[]).assert_code(6);
     assert!(run.err.contains("https://"), "{run:?}");
 
     let unknown_ca = Authority::new(cluster.dir());
     let unknown_ca = unknown_ca.certificate.to_str().expect("invalid path");
-    let run = list(address, &["--ca", unknown_ca]);
-    assert_eq!(run.code, Some(6), "{run:?}");
+    let run = list(address, &["--ca", unknown_ca]).assert_code(6);
     assert!(run.err.contains("not signed by"), "{run:?}");
 
-    let plain = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    let plain = Cluster::start(&Options::one_replica());
     let authority = ca(&cluster).to_str().expect("invalid path");
-    let run = list(&plain.replicas[0].address, &["--ca", authority]);
-    assert_eq!(run.code, Some(6), "{run:?}");
+    let run = list(&plain.replicas[0].address, &["--ca", authority]).assert_code(6);
     assert!(run.err.contains("http://"), "{run:?}");
 }
 
@@ -205,8 +196,7 @@ fn removing_a_ca_closes_its_connections() {
         again.and_then(|mut it| it.read(&mut [0; 64]).map_err(|error| error.to_string()));
     assert!(!matches!(received, Ok(1..)), "the stolen certificate is still accepted: {received:?}");
     for i in 0..3 {
-        let id = cluster.submit(i, r#"{"action":"noop"}"#);
-        cluster.wait_for_status(i, &id, "done");
+        cluster.run_job(i, r#"{"action":"noop"}"#);
     }
     cluster.wait_until_healthy();
 }
@@ -221,7 +211,7 @@ fn expiring_certificate_is_reported_until_renewed() {
     cluster.spawn(0);
     cluster.wait_until_healthy();
     let health = |cluster: &Cluster| {
-        let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
+        let status = cluster.status(0);
         status["replica_health"]["000000000001"].as_str().expect("not a string").to_owned()
     };
     let wait_for_health = |cluster: &Cluster, text: &str| {
@@ -254,9 +244,7 @@ fn peer_with_an_unknown_ca_is_rejected_with_a_reason() {
             trusted.extend(fs::read(ca(&cluster)).expect("I/O error"));
         }
         fs::write(dir.join("believed.pem"), trusted).expect("I/O error");
-        let text = fs::read_to_string(&cluster.replicas[2].config).expect("I/O error");
-        let text = text.replace("peer-ca.pem", "believed.pem");
-        fs::write(&cluster.replicas[2].config, text).expect("I/O error");
+        cluster.edit_config(2, "peer-ca.pem", "believed.pem");
         start_third_last(&mut cluster);
         wait_for_log(&cluster, 2, &["a peer cannot be reached", outsider_error]);
         wait_for_log(&cluster, 0, &["refused", member_error]);

@@ -21,13 +21,11 @@ fn a_container_finishes_while_the_quorum_is_lost() {
     let cluster = engine.cluster(dir.path(), &options);
     let id = cluster.submit(0, r#"{"action":"backup"}"#);
     wait_for("its output", || lines(&cluster, 0, &id).pop().ok_or("none"));
-    let own = crate::faults::fencing::beats::index_of(&cluster, &cluster.job(0, &id));
+    let own = cluster.replica_running(&cluster.job(0, &id));
     let others = || (0..3).filter(|i| *i != own);
 
     others().for_each(|i| cluster.pause(i));
-    wait_for("a disconnect", || {
-        cluster.log(own).contains("is disconnected").then_some(()).ok_or(own)
-    });
+    cluster.wait_for_log(own, "is disconnected");
     fs::write(dir.path().join("go"), "").unwrap();
     wait_for("the container to finish", || fs::metadata(dir.path().join("ended")));
     others().for_each(|i| cluster.resume(i));

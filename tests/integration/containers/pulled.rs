@@ -96,8 +96,7 @@ fn images_are_pulled_and_a_hung_engine_keeps_fencing() {
         || if engine.shell(PUSH).is_empty() { Err("no login") } else { Ok(()) },
     );
     let beats = Beats::new(dir.path());
-    let options =
-        Options { replicas: 1, actions: (beats.action() + ACTIONS).leak(), ..Options::default() };
+    let options = Options { actions: (beats.action() + ACTIONS).leak(), ..Options::one_replica() };
     let mut cluster = engine.cluster(dir.path(), &options);
 
     run(&cluster, "absent", "").assert_failed("check the name and the tag");

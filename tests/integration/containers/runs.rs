@@ -4,7 +4,6 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::Engine;
-use crate::faults::fencing::beats::index_of;
 use crate::integration::actions::scripts::{FinishedJob, run, start_job, wait_for_finish};
 use crate::integration::upgrade::installation::upgrade;
 use crate::support::guardians::{guardians, signal};
@@ -40,7 +39,7 @@ stranger = { container = { image = "$IMAGE" }, user = "stranger" }
 "#;
 
 fn options() -> Options {
-    Options { replicas: 1, actions: ACTIONS, lease_ttl: "1m", ..Options::default() }
+    Options { actions: ACTIONS, lease_ttl: "1m", ..Options::one_replica() }
 }
 
 #[test]
@@ -129,7 +128,7 @@ fn no_output_is_lost_while_the_quorum_is_down() {
     let script = "echo up; until [ -e /data/go ]; do sleep 0.1; done; line=$(printf %03999d 0)
         while echo $line; do echo >> /data/count; done & sleep 3";
     let id = start_job(&cluster, &json!({"action": "sh", "parameters": {"script": script}}));
-    let other = 1 - index_of(&cluster, &cluster.job(0, &id));
+    let other = 1 - cluster.replica_running(&cluster.job(0, &id));
     cluster.pause(other);
     std::fs::write(dir.path().join("go"), "").unwrap();
     engine.wait_until_empty();

@@ -4,16 +4,13 @@ use std::fs;
 
 use chrono::{Datelike as _, TimeDelta, Utc};
 
-use super::apply;
-use crate::integration::actions::wait_for_newest_level;
-use crate::support::program::stint;
 use crate::support::{Cluster, Options};
 
 const FILE: &str = "[calendars.off]\nfile = 'off.ics'\n";
 
 fn cluster_with(events: &[&str]) -> Cluster {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
-    wait_for_newest_level(&cluster);
+    let cluster = Cluster::start(&Options::one_replica());
+    cluster.wait_for_newest_level();
     let events = events.iter().map(|lines| ["BEGIN:VEVENT\n", lines, "\nEND:VEVENT\n"].concat());
     let text = format!("BEGIN:VCALENDAR\n{}END:VCALENDAR\n", events.collect::<String>());
     fs::write(cluster.dir().join("off.ics"), text).expect("I/O error");
@@ -28,8 +25,8 @@ fn the_differences_name_the_event_of_each_day() {
     ]);
     let all = "+ calendar off\n    + 2030-05-20  Day of Bees\n    + 2030-09-01  Harvest\n    \
                + 2030-09-02  Harvest\n";
-    assert_eq!(apply(&cluster, FILE, &[]).out, all);
-    let fewer = apply(&cluster, &format!("{FILE}include = ['public holiday', 'bank']"), &[]);
+    assert_eq!(cluster.try_apply(FILE, &[]).out, all);
+    let fewer = cluster.try_apply(&format!("{FILE}include = ['public holiday', 'bank']"), &[]);
     assert_eq!(fewer.out, "~ calendar off\n    - 2030-05-20\n");
     assert!(fewer.err.contains("WARNING: calendar off: \"bank\" in `include`"), "{fewer:?}");
 }
@@ -37,8 +34,8 @@ fn the_differences_name_the_event_of_each_day() {
 #[test]
 fn a_full_calendar_is_reported_before_it_runs_out() {
     let cluster = cluster_with(&["DTSTART:20000101\nRRULE:FREQ=DAILY"]);
-    let status = || stint(&["status", "--address", &cluster.addresses()]).out;
-    let fresh = apply(&cluster, FILE, &[]);
+    let status = || cluster.stint(&["status"]).out;
+    let fresh = cluster.try_apply(FILE, &[]);
     let horizon = format!("it is cut off after {}-03-", Utc::now().year() + 10);
     assert!(fresh.code == Some(0) && fresh.err.contains(&horizon), "{:?}", fresh.err);
     assert!(!status().contains("calendar"));
@@ -46,7 +43,7 @@ fn a_full_calendar_is_reported_before_it_runs_out() {
     // The same calendar as it will be in ten years.
     let last = Utc::now().date_naive() + TimeDelta::days(100);
     let days: Vec<_> = last.iter_days().rev().take(4_096).map(|day| day.to_string()).collect();
-    assert_eq!(apply(&cluster, &format!("calendars.off.dates = {days:?}"), &[]).code, Some(0));
+    assert_eq!(cluster.try_apply(&format!("calendars.off.dates = {days:?}"), &[]).code, Some(0));
     let output = status();
     assert!(output.contains(&format!("calendar off is full and ends on {last}")), "{output}");
 }

@@ -2,14 +2,12 @@
 
 use serde_json::json;
 
-use super::apply;
-use crate::integration::actions::wait_for_newest_level;
-use crate::support::program::{Run, stint};
+use crate::support::program::Run;
 use crate::support::{Cluster, Options};
 
 fn cluster() -> Cluster {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
-    wait_for_newest_level(&cluster);
+    let cluster = Cluster::start(&Options::one_replica());
+    cluster.wait_for_newest_level();
     cluster
 }
 
@@ -19,13 +17,13 @@ fn backup(set: &str, keys: &str) -> String {
 }
 
 fn applied(cluster: &Cluster, text: &str, options: &[&str]) -> Run {
-    let run = apply(cluster, text, options);
+    let run = cluster.try_apply(text, options);
     assert_eq!(run.code, Some(0), "{text}{run:?}");
     run
 }
 
 fn export(cluster: &Cluster, set: &str) -> String {
-    stint(&["export", "--set", set, "--address", &cluster.addresses()]).out
+    cluster.stint(&["export", "--set", set]).out
 }
 
 #[test]
@@ -33,7 +31,7 @@ fn an_exclusive_set_neither_takes_nor_is_taken_from() {
     let mut cluster = cluster();
     applied(&cluster, &backup("web", ""), &[]);
     for options in [&[][..], &["--dry-run"]] {
-        let run = apply(&cluster, &backup("db", "exclusive = true"), options);
+        let run = cluster.try_apply(&backup("db", "exclusive = true"), options);
         let words =
             "jobs.toml:3:10: action backup belongs to the set \"web\", and the set \"db\" is";
         assert!(run.code == Some(1) && run.err.contains(words), "{run:?}");
@@ -87,7 +85,7 @@ fn exclusive_sets_share_only_what_is_identical() {
     assert_eq!(export(&cluster, "web"), before);
 
     let other = shared.replace("= 1", "= 2").replace("01-01", "01-02").replace("/a", "/b");
-    let run = apply(&cluster, &format!("set = 'db'\n{other}{own}"), &[]);
+    let run = cluster.try_apply(&format!("set = 'db'\n{other}{own}"), &[]);
     for subject in [
         "limit lock",
         "calendar off",

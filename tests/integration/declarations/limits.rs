@@ -4,21 +4,17 @@ use std::fs;
 
 use serde_json::json;
 
-use crate::integration::actions::wait_for_newest_level;
 use crate::support::http::Response;
 use crate::support::{Cluster, Options};
 
 const MEMORY_MIB: u64 = 256;
 
 fn cluster() -> Cluster {
-    let mut cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
-    let config = &cluster.replicas[0].config;
-    let text = fs::read_to_string(config).expect("config I/O failed");
-    let memory = format!("[replica]\nmemory = \"{MEMORY_MIB}MiB\"\n");
-    fs::write(config, text.replacen("[replica]\n", &memory, 1)).expect("I/O error");
+    let mut cluster = Cluster::prepare(&Options::one_replica());
+    cluster.edit_config(0, "[replica]\n", &format!("[replica]\nmemory = \"{MEMORY_MIB}MiB\"\n"));
     cluster.spawn(0);
     cluster.wait_until_healthy();
-    wait_for_newest_level(&cluster);
+    cluster.wait_for_newest_level();
     cluster
 }
 

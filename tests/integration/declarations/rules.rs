@@ -7,10 +7,8 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use pty_process::blocking::Command;
 use serde_json::json;
 
-use super::apply;
-use crate::integration::actions::wait_for_newest_level;
 use crate::support::cluster::path;
-use crate::support::program::{STINT, stint};
+use crate::support::program::STINT;
 use crate::support::{Cluster, Options, wait_for};
 
 const BASE: &str = r#"set = "base"
@@ -41,8 +39,8 @@ late = "10m"
 
 fn cluster() -> Cluster {
     let worker = "declared_actions = true";
-    let cluster = Cluster::start(&Options { replicas: 1, worker, ..Options::default() });
-    wait_for_newest_level(&cluster);
+    let cluster = Cluster::start(&Options { worker, ..Options::one_replica() });
+    cluster.wait_for_newest_level();
     apply_diff(&cluster, BASE, &[]);
     apply_diff(&cluster, SHOP, &[]);
     cluster
@@ -50,14 +48,8 @@ fn cluster() -> Cluster {
 
 /// Applies a text and returns the printed diff.
 fn apply_diff(cluster: &Cluster, text: &str, options: &[&str]) -> String {
-    let run = apply(cluster, text, options);
+    let run = cluster.try_apply(text, options);
     assert_eq!(run.code, Some(0), "{text}{run:?}");
-    run.out
-}
-
-fn call(cluster: &Cluster, args: &[&str]) -> String {
-    let run = stint(&[&["--address", &cluster.addresses()], args].concat());
-    assert_eq!(run.code, Some(0), "{run:?}");
     run.out
 }
 
@@ -65,7 +57,7 @@ fn call(cluster: &Cluster, args: &[&str]) -> String {
 fn changes_to_rules_never_leave_dangling_references() {
     let cluster = cluster();
     for set in ["base", "shop"] {
-        let exported = call(&cluster, &["export", "--set", set]);
+        let exported = cluster.stint_ok(&["export", "--set", set]).out;
         assert_eq!(apply_diff(&cluster, &exported, &["--prune"]), "");
     }
     for (text, words) in [
@@ -76,7 +68,7 @@ fn changes_to_rules_never_leave_dangling_references() {
         (&format!("{BASE}parameters.event.values = ['a']"), "\"event\" accepts none of failure"),
         (&SHOP.replace("uses = \"database", "concurrency_key = \"{param:a}"), "cannot be filled"),
     ] {
-        let run = apply(&cluster, text, &["--prune"]);
+        let run = cluster.try_apply(text, &["--prune"]);
         assert!(run.code == Some(1) && run.err.contains(words), "{words}: {run:?}");
     }
     let dir = cluster.dir().join("jobs");
@@ -84,7 +76,7 @@ fn changes_to_rules_never_leave_dangling_references() {
     fs::write(dir.join("a.toml"), SHOP.replace("database", "db")).expect("I/O error");
     let more = "[[actions.sync.schedules]]\nname = 'b'\nschedule = '@daily'\nnotify.late = 'who'";
     fs::write(dir.join("b.toml"), more).expect("I/O error");
-    let output = stint(&["apply", path(&dir), "--address", &cluster.addresses()]).err;
+    let output = cluster.stint(&["apply", path(&dir)]).err;
     for words in ["a.toml:8:1: actions.sync.uses: there is no [limits.db]", "b.toml:4:8: "] {
         assert!(output.contains(words), "{output}");
     }
@@ -95,15 +87,12 @@ fn changes_to_rules_never_leave_dangling_references() {
     assert_eq!(fewer, "~ action sync\n    - uses = [\"database\"]\n");
     apply_diff(&cluster, "set = 'night'", &["--prune"]);
 
-    call(&cluster, &["cron", "delete", "sync"]);
-    assert!(call(&cluster, &["export"]).contains("#   late = \"10m\""));
+    cluster.stint_ok(&["cron", "delete", "sync"]);
+    assert!(cluster.stint_ok(&["export"]).out.contains("#   late = \"10m\""));
     let prune_one_action =
         json!({"text": "set = 'shop'", "prune": true, "action": "sync"}).to_string();
-    assert_eq!(
-        cluster.post(0, "/api/v0/declarations", &prune_one_action).expect("request failed").status,
-        200
-    );
-    let left = call(&cluster, &["export", "--set", "shop"]);
+    cluster.assert_post(0, "/api/v0/declarations", &prune_one_action, 200);
+    let left = cluster.stint_ok(&["export", "--set", "shop"]).out;
     assert!(!left.contains("sync") && left.contains("[defaults]") && left.contains("[checks.old]"));
 
     assert!(
@@ -111,8 +100,8 @@ fn changes_to_rules_never_leave_dangling_references() {
     );
     assert_eq!(apply_diff(&cluster, "set = 'base'", &["--prune"]), "");
     apply_diff(&cluster, "set = 'shop'", &["--prune"]);
-    assert_eq!(call(&cluster, &["export"]), "set = \"default\"\n");
-    assert!(!call(&cluster, &["queue", "list"]).contains("chat"));
+    assert_eq!(cluster.stint_ok(&["export"]).out, "set = \"default\"\n");
+    assert!(!cluster.stint_ok(&["queue", "list"]).out.contains("chat"));
 }
 
 #[test]
@@ -123,8 +112,8 @@ fn export_of_several_sets_keeps_their_notifiers() {
     apply_diff(&cluster, night, &[]);
     apply_diff(&cluster, "defaults.notify.success = 'chat'", &[]);
     for round in 1..=2 {
-        call(&cluster, &["cron", "run", "sync"]);
-        call(&cluster, &["cron", "run", "sync", "--name", "night"]);
+        cluster.stint_ok(&["cron", "run", "sync"]);
+        cluster.stint_ok(&["cron", "run", "sync", "--name", "night"]);
         wait_for("a notification of each schedule", || {
             let jobs = cluster.list(0, "action=page")?;
             let counts = [("", "one"), ("night", "two")].map(|(schedule, by)| {
@@ -133,7 +122,7 @@ fn export_of_several_sets_keeps_their_notifiers() {
             });
             if counts == [round; 2] { Ok(()) } else { Err(format!("{jobs:?}")) }
         });
-        let taken = apply_diff(&cluster, &call(&cluster, &["export"]), &["--prune"]);
+        let taken = apply_diff(&cluster, &cluster.stint_ok(&["export"]).out, &["--prune"]);
         assert_eq!(taken.is_empty(), round == 2, "{taken}");
     }
 }
@@ -154,7 +143,10 @@ fn prompt_repeats_if_the_plan_grew_meanwhile() {
     apply_diff(&cluster, "set = 'shop'\n[checks.new]", &[]);
     (&pty).write_all(b"yes\n").expect("I/O error");
     assert!(shown().contains("- check new"));
-    assert!(call(&cluster, &["export"]).contains("[checks.old]"), "nothing should be applied yet");
+    assert!(
+        cluster.stint_ok(&["export"]).out.contains("[checks.old]"),
+        "nothing should be applied yet"
+    );
 
     // An unrelated change does not cause another prompt.
     apply_diff(&cluster, "set = 'other'\n[checks.other]", &[]);

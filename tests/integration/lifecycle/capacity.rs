@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{cli, ends, worker};
+use super::{ends, worker};
 use crate::support::{Cluster, Options, wait_for};
 
 const SLEEPER: &str = "[actions.sleeper]\ncommand = [\"sleep\", \"{param:SECONDS}\"]\n";
@@ -14,13 +14,11 @@ fn sleeper(seconds: &str) -> String {
 
 #[test]
 fn lowering_capacity_blocks_only_new_jobs() {
-    let options =
-        Options { replicas: 1, capacity: "{ scan = 3 }", actions: SLEEPER, ..Options::default() };
+    let options = Options { capacity: "{ scan = 3 }", actions: SLEEPER, ..Options::one_replica() };
     let cluster = Cluster::start(&options);
     let id = cluster.replicas[0].id.clone();
     let set = |amount: &str| {
-        let run = cli(&cluster, &["worker", "capacity", &id, amount]);
-        assert_eq!(run.code, Some(0), "{run:?}");
+        cluster.stint(&["worker", "capacity", &id, amount]).assert_code(0);
     };
     let running: Vec<_> = ["3", "600", "600"].map(|s| cluster.submit(0, &sleeper(s))).into();
     for job in &running {

@@ -2,8 +2,9 @@
 
 use serde_json::Value;
 
-use super::{cli, ends, lines, wait_for_finish, worker};
+use super::{ends, lines, worker};
 use crate::support::program::STINT;
+use crate::support::records::ms_of;
 use crate::support::{Cluster, Options, wait_for};
 
 /// Returns the actions. `scan_check` uses the CLI and its run's environment to submit one job per layer, then
@@ -52,12 +53,8 @@ fn children(cluster: &Cluster, i: usize, ids: &[String]) -> Vec<Value> {
 
 #[test]
 fn parent_waits_for_children_without_holding_capacity() {
-    let options = Options {
-        replicas: 1,
-        capacity: "{ scan = 1 }",
-        actions: actions(""),
-        ..Options::default()
-    };
+    let options =
+        Options { capacity: "{ scan = 1 }", actions: actions(""), ..Options::one_replica() };
     let cluster = Cluster::start(&options);
     let id = cluster.submit(0, &scan("a b c", "1"));
     // The only capacity slot passes from the parent to each child in turn.
@@ -73,28 +70,17 @@ fn parent_waits_for_children_without_holding_capacity() {
         assert_eq!(child["parentID"], id.as_str(), "{child}");
         assert_eq!(child["status"], "done", "{child}");
         let start = child["attempts"][0]["startedAt"].as_str().expect("invalid time").to_owned();
-        assert!(
-            instant(&start) >= instant(&ended),
-            "two jobs overlapped: {start} is before {ended}"
-        );
+        assert!(ms_of(&start) >= ms_of(&ended), "two jobs overlapped: {start} is before {ended}");
         ended = child["attempts"][0]["endedAt"].as_str().expect("invalid time").to_owned();
     }
-}
-
-/// Converts a timestamp to a sortable key. The text does not sort, because fractions vary in length.
-fn instant(text: &str) -> (&str, u32) {
-    let (seconds, fraction) = text.trim_end_matches('Z').split_once('.').unwrap_or((text, "0"));
-    let digits = format!("{fraction:0<3}");
-    (seconds.trim_end_matches('Z'), digits.parse().expect("invalid number"))
 }
 
 #[test]
 fn failure_propagates_between_parent_and_children() {
     let options = Options {
-        replicas: 1,
         capacity: "{ scan = 9 }",
         actions: actions("exit $STINT_PARAM_CODE"),
-        ..Options::default()
+        ..Options::one_replica()
     };
     let cluster = Cluster::start(&options);
     // `sleep never` exits with an error.
@@ -117,15 +103,13 @@ fn canceling_a_parent_cancels_its_descendants_first() {
     // At most three children run, and the others wait.
     let id = cluster.submit(0, &scan("a b c d e f", "600"));
     let ids = wait_until_parent_waits(&cluster, 0, &id, 6);
-    let run = cli(&cluster, &["job", "cancel", &id]);
-    assert_eq!(run.code, Some(0), "{run:?}");
-    let job = wait_for_finish(&cluster, 1, &id);
+    cluster.stint(&["job", "cancel", &id]).assert_code(0);
+    let job = cluster.wait_for_finish(1, &id);
     assert_eq!(job["status"], "cancel", "{job}");
     for child in children(&cluster, 2, &ids) {
         assert_eq!(child["status"], "cancel", "the child outlived its parent: {child}");
     }
-    let again = cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("request failed");
-    assert_eq!(again.status, 409, "{again:?}");
+    cluster.assert_post(0, &format!("/api/v0/jobs/{id}/cancel"), "", 409);
 }
 
 #[test]
@@ -157,9 +141,7 @@ fn next_attempt_reuses_the_existing_children() {
         let job = cluster.job(0, &id);
         if lines(&cluster, 0, &id).len() == 2 { Ok(()) } else { Err(job) }
     });
-    let runs_on = cluster.job(0, &id)["workerID"].clone();
-    let dead = cluster.replicas.iter().position(|replica| runs_on == replica.id.as_str());
-    let dead = dead.expect("unknown worker");
+    let dead = cluster.replica_running(&cluster.job(0, &id));
     cluster.kill(dead);
     let other = (dead + 1) % 3;
     let job = cluster.wait_for_status(other, &id, "done");

@@ -1,6 +1,6 @@
 //! Draining workers, on an operator's request or on a signal.
 
-use super::{cli, ends, worker};
+use super::{ends, worker};
 use crate::support::{Cluster, Options, wait_for};
 
 const SLEEPER: &str = "[actions.sleeper]\ncommand = [\"sleep\", \"{param:SECONDS}\"]\n";
@@ -9,16 +9,11 @@ fn sleeper(seconds: &str) -> String {
     format!(r#"{{"action":"sleeper","parameters":{{"SECONDS":"{seconds}"}}}}"#)
 }
 
-fn run_ok(cluster: &Cluster, args: &[&str]) {
-    let run = cli(cluster, args);
-    assert_eq!(run.code, Some(0), "{args:?}: {run:?}");
-}
-
 #[test]
 fn drain_persists_across_a_worker_restart() {
     let mut cluster = Cluster::start(&Options { actions: SLEEPER, ..Options::default() });
     let ids: Vec<_> = cluster.replicas.iter().map(|replica| replica.id.clone()).collect();
-    run_ok(&cluster, &["worker", "drain", &ids[0]]);
+    cluster.stint_ok(&["worker", "drain", &ids[0]]);
     for round in 0..2 {
         let jobs: Vec<_> = (0..20).map(|_| cluster.submit(0, r#"{"action":"noop"}"#)).collect();
         for job in &jobs {
@@ -34,15 +29,15 @@ fn drain_persists_across_a_worker_restart() {
         }
     }
     // With all workers draining, a job waits and reports why.
-    run_ok(&cluster, &["worker", "drain", &ids[1]]);
-    run_ok(&cluster, &["worker", "drain", &ids[2]]);
+    cluster.stint_ok(&["worker", "drain", &ids[1]]);
+    cluster.stint_ok(&["worker", "drain", &ids[2]]);
     let job = cluster.submit(0, r#"{"action":"noop"}"#);
     let waiting = cluster.job(0, &job);
     assert_eq!(waiting["waitReason"], "the workers that could run it are draining", "{waiting}");
     let all: Vec<_> = ids.iter().map(String::as_str).collect();
     assert_eq!(waiting["waitDetail"]["kind"], "draining", "{waiting}");
     assert_eq!(waiting["waitDetail"]["workerIDs"], serde_json::json!(all), "{waiting}");
-    run_ok(&cluster, &["worker", "resume", &ids[0]]);
+    cluster.stint_ok(&["worker", "resume", &ids[0]]);
     let job = cluster.wait_for_status(0, &job, "done");
     assert_eq!(job["workerID"], ids[0].as_str(), "{job}");
     let response =
@@ -59,7 +54,7 @@ fn drain_lets_jobs_finish_unless_it_has_a_limit() {
     let job = cluster.submit(0, &sleeper("2"));
     let running = cluster.wait_for_status(0, &job, "running");
     let id = running["workerID"].as_str().expect("no worker");
-    run_ok(&cluster, &["worker", "drain", id, "--wait", "--timeout", "1m"]);
+    cluster.stint_ok(&["worker", "drain", id, "--wait", "--timeout", "1m"]);
     let done = cluster.job(0, &job);
     assert_eq!((&done["status"], ends(&done)), (&"done".into(), vec!["exited"]), "{done}");
 
@@ -67,7 +62,7 @@ fn drain_lets_jobs_finish_unless_it_has_a_limit() {
     let running = cluster.wait_for_status(0, &job, "running");
     let second = running["workerID"].as_str().expect("no worker");
     assert_ne!(second, id);
-    run_ok(&cluster, &["worker", "drain", second, "--limit", "500ms"]);
+    cluster.stint_ok(&["worker", "drain", second, "--limit", "500ms"]);
     assert!(worker(&cluster, 0, second)["drainStopsAt"].is_string());
     let moved = wait_for("another worker to run the job", || {
         let job = cluster.job(0, &job);

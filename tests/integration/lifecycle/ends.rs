@@ -1,6 +1,5 @@
 //! The job record states the exact cause for each way in which a job can end.
 
-use super::wait_for_finish;
 use crate::support::{Cluster, Options, wait_for};
 
 const ACTIONS: &str = r#"
@@ -47,7 +46,7 @@ fn each_end_is_recorded_with_its_cause() {
         (not_executable, "error", "could_not_start", "Permission denied"),
     ];
     for (id, status, end, words) in cases {
-        let job = wait_for_finish(&cluster, 1, &id);
+        let job = cluster.wait_for_finish(1, &id);
         let attempt = &job["attempts"][0];
         assert_eq!((&job["status"], &attempt["end"]), (&status.into(), &end.into()), "{job}");
         assert!(attempt["reason"].as_str().is_some_and(|why| why.contains(words)), "{job}");
@@ -66,13 +65,12 @@ fn cancel_is_idempotent_in_every_job_state() {
     }
     for (id, ends) in [(&later, vec![]), (&runs, vec!["canceled"]), (&ignores, vec!["canceled"])] {
         let path = format!("/api/v0/jobs/{id}/cancel");
-        let first = cluster.post(1, &path, "").expect("request failed");
-        assert_eq!(first.status, 204, "{first:?}");
+        cluster.assert_post(1, &path, "", 204);
         let second = cluster.post(2, &path, "").expect("request failed");
         assert!([204, 409].contains(&second.status), "{second:?}");
-        let job = wait_for_finish(&cluster, 1, id);
+        let job = cluster.wait_for_finish(1, id);
         assert_eq!((&job["status"], super::ends(&job)), (&"cancel".into(), ends), "{job}");
-        assert_eq!(cluster.post(2, &path, "").expect("request failed").status, 409);
+        cluster.assert_post(2, &path, "", 409);
     }
     // Deleting a running job cancels it first, and removes its output.
     let id = submit(&cluster, "echo here; exec sleep 600", "");
@@ -101,11 +99,11 @@ fn accepted_cancel_survives_a_leader_kill() {
     let leader = cluster.leader();
     for id in &ids {
         let path = format!("/api/v0/jobs/{id}/cancel");
-        assert_eq!(cluster.post(leader, &path, "").expect("request failed").status, 204);
+        cluster.assert_post(leader, &path, "", 204);
     }
     cluster.kill(leader);
     for id in &ids {
-        let job = wait_for_finish(&cluster, (leader + 1) % 3, id);
+        let job = cluster.wait_for_finish((leader + 1) % 3, id);
         assert_eq!(job["status"], "cancel", "{job}");
     }
 }

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::records::{is_finished, ms_of};
+use crate::support::{Cluster, Options, text, wait_for};
 
 const LINES: usize = 400_000;
 const ACTIONS: &str = r#"
@@ -24,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// Fetches the job's numbered output lines from replica `i`, starting at `offset`.
 fn page(cluster: &Cluster, i: usize, id: &str, offset: usize) -> Vec<(u64, String)> {
     let path = format!("/api/v0/jobs/{id}/logs?offset={offset}");
-    let response = cluster.get(i, &path).expect("request failed").json();
+    let response = cluster.get_json(i, &path);
     let lines = response.as_array().unwrap_or_else(|| panic!("no lines: {response}")).iter();
     lines
         .map(|line| {
@@ -80,7 +81,7 @@ fn output_flood_has_no_gaps_and_submissions_stay_fast() {
                 *read += check(&cluster, i, &id, *read);
             }
             let job = cluster.job(0, &id);
-            if super::is_finished(&job) {
+            if is_finished(&job) {
                 break job;
             }
         };
@@ -119,10 +120,6 @@ fn output_flood_has_no_gaps_and_submissions_stay_fast() {
 
 /// Returns the duration of the job's only attempt, which ends when all its lines are in the log.
 fn seconds(job: &Value) -> f64 {
-    let time = |name: &str| {
-        let text = job["attempts"][0][name].as_str().expect("invalid time");
-        chrono::DateTime::parse_from_rfc3339(text).expect("invalid time").timestamp_millis()
-    };
-    Duration::from_millis(u64::try_from(time("endedAt") - time("startedAt")).expect("out of range"))
-        .as_secs_f64()
+    let time = |name: &str| ms_of(text(&job["attempts"][0][name]));
+    Duration::from_millis(time("endedAt") - time("startedAt")).as_secs_f64()
 }

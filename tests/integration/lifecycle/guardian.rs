@@ -19,8 +19,7 @@ const ANONYMOUS_KIB_MAX: u64 = 512;
 fn guardian_uses_under_half_a_mebibyte_of_private_memory() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     for _ in 0..5 {
-        let id = cluster.submit(0, r#"{"action":"look"}"#);
-        cluster.wait_for_status(0, &id, "done");
+        let id = cluster.run_job(0, r#"{"action":"look"}"#);
         let output = lines(&cluster, 0, &id);
         assert_eq!(output[0], format!("{}-guardian", under_test().display()));
         for (line, name, limit) in

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{ends, wait_for_finish};
+use super::ends;
 use crate::support::{Cluster, Options, wait_for};
 
 const ACTIONS: &str = "[actions.short]\ncommand = [\"sleep\", \"{param:SECONDS}\"]\n";
@@ -60,7 +60,7 @@ fn cancel_racing_with_exit_leaves_a_consistent_record() {
             request.into_iter().map(|request| request.join().expect("request failed")).collect()
         });
         let response = *responses.iter().min().expect("no responses");
-        let job = wait_for_finish(&cluster, 2, &id);
+        let job = cluster.wait_for_finish(2, &id);
         check_canceled(&job, response);
         seen.insert(job["status"].as_str().expect("no status").to_owned());
         // A finished record never changes.
@@ -84,7 +84,7 @@ fn delete_racing_with_exit_leaves_a_tombstone() {
         assert!(!listed.contains(&id), "a deleted job is in the list");
     }
     wait_for("all workers to be idle", || {
-        let workers = cluster.get(0, "/api/v0/workers").expect("request failed").json();
+        let workers = cluster.get_json(0, "/api/v0/workers");
         let all = workers["workers"].as_array().expect("no workers").clone();
         if all.iter().all(|worker| worker["running"] == 0) { Ok(()) } else { Err(all) }
     });

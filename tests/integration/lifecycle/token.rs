@@ -5,7 +5,6 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::wait_for_finish;
 use crate::support::http::{self, Response};
 use crate::support::{Cluster, Options, wait_for};
 
@@ -74,8 +73,7 @@ fn run_token_is_limited_to_its_descendants() {
             let response = send(&cluster, 2, token, method, &path);
             assert_eq!(response.status, expected, "{method} {path}: {response:?}");
         }
-        let mute = cluster.submit(0, r#"{"action":"mute"}"#);
-        cluster.wait_for_status(0, &mute, "done");
+        let mute = cluster.run_job(0, r#"{"action":"mute"}"#);
         assert_eq!(super::lines(&cluster, 0, &mute), ["", ""], "other actions get no token");
     }
 }
@@ -90,15 +88,13 @@ fn run_token_expires_with_its_run() {
         |cluster: &Cluster, i: usize, token: &str| send(cluster, i, token, "POST", "/jobs");
     // Cancel the first job.
     cluster.post(0, &format!("/api/v0/jobs/{}/cancel", ids[0]), "").expect("request failed");
-    wait_for_finish(&cluster, 0, &ids[0]);
+    cluster.wait_for_finish(0, &ids[0]);
     for i in 0..3 {
         let response = submit(&cluster, i, &tokens[0]);
         assert_eq!((response.status, response.error_code().as_str()), (401, "NOT_AUTHENTICATED"));
     }
     // Pause the second job's worker, so that it loses its lease.
-    let runs_on = cluster.job(0, &ids[1])["workerID"].clone();
-    let frozen = cluster.replicas.iter().position(|replica| runs_on == replica.id.as_str());
-    let frozen = frozen.expect("unknown worker");
+    let frozen = cluster.replica_running(&cluster.job(0, &ids[1]));
     let other = (frozen + 1) % 3;
     assert_eq!(
         submit(&cluster, other, &tokens[1]).status,

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::thread;
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::support::program::stint;
+use crate::support::program::signal;
 use crate::support::{Cluster, Options, wait_for};
 
 /// Ten times the number of jobs that one log entry changes.
@@ -25,12 +26,7 @@ fn bulk_operations_apply_once_across_a_leader_kill() {
     cluster.post(0, "/api/v0/queues/noop/pause", "").expect("request failed");
     cluster.submit_many(JOBS, &json!({"action": "noop", "parameters": {"WHY": "the bulk"}}));
     let kept = cluster.submit(0, r#"{"action":"noop","parameters":{"WHY":"another thing"}}"#);
-    let addresses = cluster.addresses();
-    let job_command = |args: &[&str]| {
-        let run = stint(&[&["--address", &addresses, "--output", "json", "job"], args].concat());
-        assert_eq!(run.code, Some(0), "{run:?}");
-        serde_json::from_str::<Value>(&run.out).expect("invalid JSON")
-    };
+    let job_command = |args: &[&str]| cluster.stint_json(&[&["job"], args].concat());
     let filter = ["--action", "noop", "--text", "the bulk"];
     let counted = job_command(&[&["cancel", "--dry-run"], &filter[..]].concat());
     assert_eq!((&counted["matched"], &counted["changed"]), (&JOBS.into(), &0.into()), "{counted}");
@@ -53,9 +49,7 @@ fn bulk_operations_apply_once_across_a_leader_kill() {
             let due = due.and_then(Value::as_u64).unwrap_or_default();
             if due > 500 { Ok(()) } else { Err(format!("{due} are due")) }
         });
-        let pid = cluster.pid(leader).to_string();
-        let killed = std::process::Command::new("kill").args(["-9", &pid]).status();
-        assert!(killed.is_ok_and(|status| status.success()));
+        signal(cluster.pid(leader), Signal::KILL);
         retry.join().expect("thread panicked")
     });
     cluster.kill(leader);
@@ -74,17 +68,11 @@ fn bulk_operations_apply_once_across_a_leader_kill() {
 
 #[test]
 fn permanently_failed_jobs_can_be_retried_in_bulk() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
-    let addresses = cluster.addresses();
-    let job_command = |args: &[&str]| {
-        let run = stint(&[&["--address", &addresses, "--output", "json", "job"], args].concat());
-        assert_eq!(run.code, Some(0), "{run:?}");
-        serde_json::from_str::<Value>(&run.out).expect("invalid JSON")
-    };
+    let cluster = Cluster::start(&Options::one_replica());
+    let job_command = |args: &[&str]| cluster.stint_json(&[&["job"], args].concat());
     let body = r#"{"action":"false","retries":1}"#;
     let first: BTreeSet<_> = (0..3).map(|_| cluster.submit(0, body)).collect();
-    let done = cluster.submit(0, r#"{"action":"noop"}"#);
-    cluster.wait_for_status(0, &done, "done");
+    let done = cluster.run_job(0, r#"{"action":"noop"}"#);
     let failed =
         || job_command(&["list", "--failed"])["jobs"].as_array().cloned().expect("no jobs");
     wait_for("the retries to fail", || if failed().len() == 3 { Ok(()) } else { Err(failed()) });
@@ -115,7 +103,7 @@ fn permanently_failed_jobs_can_be_retried_in_bulk() {
 
     let one = job_command(&["retry", &done]);
     assert_eq!(one["retryFromID"], done.as_str(), "{one}");
-    let gone = stint(&["--address", &addresses, "job", "delete", "--status", "error"]);
+    let gone = cluster.stint(&["job", "delete", "--status", "error"]);
     assert!(gone.code == Some(0) && gone.out.starts_with("delete: 12 of 12 jobs"), "{gone:?}");
     assert_eq!(
         job_command(&["list", "--action", "false"])["jobs"].as_array().map(Vec::len),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use stint_test_rng::Rng;
 
-use crate::support::program::stint;
+use crate::support::records::ms_of;
 use crate::support::{Cluster, Options, wait_for};
 
 const SEED: u64 = 20_261_126;
@@ -63,13 +63,6 @@ fn started(job: &Value) -> Option<String> {
     job["attempts"].as_array()?.last()?["startedAt"].as_str().map(str::to_owned)
 }
 
-/// Pads a timestamp's fraction, which the API omits when it is zero, so that timestamps compare as text.
-fn instant(text: &str) -> String {
-    let text = text.strip_suffix('Z').expect("UTC");
-    let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
-    format!("{seconds}.{fraction:0<3}")
-}
-
 /// The reference implementation of each filter.
 fn matches(job: &Value, (name, value): &(&'static str, String)) -> bool {
     let text = |name: &str| job[name].as_str().unwrap_or_default();
@@ -80,8 +73,8 @@ fn matches(job: &Value, (name, value): &(&'static str, String)) -> bool {
         "status" => value.split(',').any(|one| one == status),
         "worker" => text("workerID") == value,
         "running" => (status == "running" || status == "cancel_request") == (value == "true"),
-        "since" => instant(text("scheduledAt")) >= instant(value),
-        "until" => instant(text("scheduledAt")) <= instant(value),
+        "since" => ms_of(text("scheduledAt")) >= ms_of(value),
+        "until" => ms_of(text("scheduledAt")) <= ms_of(value),
         "text" => job["parameters"].as_object().is_some_and(|all| {
             all.iter().any(|(name, of)| {
                 name.contains(value.as_str()) || of.as_str().is_some_and(|of| of.contains(value))
@@ -89,8 +82,8 @@ fn matches(job: &Value, (name, value): &(&'static str, String)) -> bool {
         }),
         "priority" => job["priority"].as_u64() == value.parse().ok(),
         "failed" => status == "error" && job["retriedByID"].is_null(),
-        "startedSince" => started(job).is_some_and(|at| instant(&at) >= instant(value)),
-        "endedUntil" => is_finished && instant(text("lastUpdated")) <= instant(value),
+        "startedSince" => started(job).is_some_and(|at| ms_of(&at) >= ms_of(value)),
+        "endedUntil" => is_finished && ms_of(text("lastUpdated")) <= ms_of(value),
         "cron" => text("cronID") == value,
         other => panic!("unknown filter {other}"),
     }
@@ -106,7 +99,7 @@ fn by_http(cluster: &Cluster, i: usize, pairs: &[(&str, String)], limit: usize) 
     let (query, mut after, mut all) = (query.collect::<String>(), String::new(), Vec::new());
     loop {
         let path = format!("/api/v0/jobs?limit={limit}&after={after}{query}");
-        let page = cluster.get(i, &path).expect("request failed").json();
+        let page = cluster.get_json(i, &path);
         all.extend(ids(page["jobs"].as_array().unwrap_or_else(|| panic!("{path}: {page}"))));
         let Some(next) = page["next"].as_str() else { return all };
         next.clone_into(&mut after);
@@ -116,9 +109,7 @@ fn by_http(cluster: &Cluster, i: usize, pairs: &[(&str, String)], limit: usize) 
 /// Fetches one page over gRPC, using the CLI.
 fn by_grpc(cluster: &Cluster, pairs: &[(&str, String)], start: usize, limit: usize) -> Vec<String> {
     let (start, limit) = (start.to_string(), limit.to_string());
-    let address = &cluster.addresses();
-    let mut args = vec!["--address", address, "--output", "json", "job", "list"];
-    args.extend(["--start", &start, "--limit", &limit]);
+    let mut args = vec!["job", "list", "--start", &start, "--limit", &limit];
     let options: Vec<_> = pairs
         .iter()
         .flat_map(|(name, value)| match *name {
@@ -129,9 +120,7 @@ fn by_grpc(cluster: &Cluster, pairs: &[(&str, String)], start: usize, limit: usi
         })
         .collect();
     args.extend(options.iter().map(String::as_str));
-    let run = stint(&args);
-    assert_eq!(run.code, Some(0), "{run:?}");
-    let list: Value = serde_json::from_str(&run.out).expect("invalid JSON");
+    let list = cluster.stint_json(&args);
     ids(list["jobs"].as_array().expect("no jobs"))
 }
 
@@ -150,7 +139,7 @@ fn settled_jobs(cluster: &Cluster, rng: &mut Rng) -> Vec<Value> {
         }
     }
     wait_for("all jobs to be settled", || {
-        let all = cluster.get(0, "/api/v0/jobs?limit=0").expect("request failed").json();
+        let all = cluster.get_json(0, "/api/v0/jobs?limit=0");
         let jobs = all["jobs"].as_array().cloned().unwrap_or_default();
         let is_changing = |job: &&Value| {
             let is_due = !job["scheduledAt"].as_str().unwrap_or_default().starts_with("2199");

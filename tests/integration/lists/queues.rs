@@ -1,14 +1,12 @@
 //! Pausing and resuming a queue.
 
-use crate::support::program::stint;
 use crate::support::{Cluster, Options, wait_for};
 
 #[test]
 fn queue_stays_paused_across_failover_until_resumed() {
     let mut cluster = Cluster::start(&Options { requires_token: true, ..Options::default() });
     let pause = r#"{"reason":"the disk is full"}"#;
-    let response = cluster.post(1, "/api/v0/queues/noop/pause", pause).expect("request failed");
-    assert_eq!(response.status, 200, "{response:?}");
+    cluster.assert_post(1, "/api/v0/queues/noop/pause", pause, 200);
     let id = cluster.submit(2, r#"{"action":"noop"}"#);
     let other = cluster.submit(0, r#"{"action":"false"}"#);
     cluster.wait_for_status(0, &other, "error");
@@ -33,15 +31,9 @@ fn queue_stays_paused_across_failover_until_resumed() {
     assert_eq!(job["waitDetail"]["kind"], "paused", "{job}");
     assert!(job["waitReason"].as_str().is_some_and(|why| why.contains("paused")), "{job}");
 
-    let addresses = cluster.addresses();
-    let token = cluster.admin.clone().expect("no token");
-    let cli =
-        |args: &[&str]| stint(&[&["--address", &addresses, "--token", &token], args].concat());
-    let shown = cli(&["queue", "list"]);
+    let shown = cluster.stint(&["queue", "list"]);
     assert!(shown.out.contains("admin") && shown.out.contains("the disk is full"), "{shown:?}");
-    let resumed = cli(&["queue", "resume", "noop"]);
-    assert_eq!(resumed.code, Some(0), "{resumed:?}");
+    cluster.stint(&["queue", "resume", "noop"]).assert_code(0);
     cluster.wait_for_status(alive, &id, "done");
-    let unknown = cli(&["queue", "pause", "nobodys"]);
-    assert_eq!(unknown.code, Some(7), "{unknown:?}");
+    cluster.stint(&["queue", "pause", "nobodys"]).assert_code(7);
 }

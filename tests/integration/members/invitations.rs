@@ -7,7 +7,7 @@ use crate::support::{Cluster, Options, wait_for};
 
 #[test]
 fn used_expired_or_foreign_invitations_are_rejected() {
-    let options = Options { replicas: 1, ..Options::default() };
+    let options = Options::one_replica();
     let mut cluster = Cluster::start(&options);
     let [first, second, third] = [2, 3, 4].map(|number| cluster.new_replica(number, &options));
     let invitation = cluster.invite(0, "1h");
@@ -40,10 +40,8 @@ fn used_expired_or_foreign_invitations_are_rejected() {
 /// Returns an invitation that has expired by cluster time, which never goes back.
 fn expired(cluster: &Cluster) -> String {
     // The request is rejected if the invitation expires before it is committed.
-    let response = wait_for("a short-lived invitation", || {
-        let response = cluster.post(0, "/api/v0/meta/invitations", r#"{"expiresIn":"300ms"}"#)?;
-        if response.status == 201 { Ok(response.json()) } else { Err(format!("{response:?}")) }
-    });
+    let response =
+        cluster.post_until(0, "/api/v0/meta/invitations", r#"{"expiresIn":"300ms"}"#, 201).json();
     let expires_at = time(&response["expiresAt"]).expect("invalid time");
     wait_for("the invitation to expire", || {
         let id = cluster.submit(0, r#"{"action":"noop"}"#);

@@ -25,8 +25,7 @@ fn removed_replica_is_replaced_and_cannot_return() {
     });
     let id = cluster.replicas[dead].id.clone();
     let addresses = cluster.replicas[by].address.clone();
-    let run = stint(&["cluster", "remove", &id, "--address", &addresses]);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    let run = stint(&["cluster", "remove", &id, "--address", &addresses]).assert_code(0);
     assert!(
         run.err.contains("2 replicas vote"),
         "expected a warning about an even number of voters: {run:?}"
@@ -62,16 +61,14 @@ fn wiped_replica_stops_with_instructions() {
         (replica.id.clone(), replica.config.to_str().expect("invalid UTF-8").to_owned());
     fs::remove_dir_all(&replica.data_dir).expect("I/O error");
     // The running replicas make `stint init` refuse.
-    let init = stint(&["init", "--config", &config]);
-    assert_eq!(init.code, Some(1), "{init:?}");
+    let init = stint(&["init", "--config", &config]).assert_code(1);
     assert!(init.err.contains("with another disk") && !replica.data_dir.exists(), "{init:?}");
     // If no peer is reachable during `init`, the new disk is detected before the replica votes.
     let others: Vec<_> = (0..3).filter(|i| *i != wiped).collect();
     for i in &others {
         cluster.stop(*i);
     }
-    let init = stint(&["init", "--config", &config]);
-    assert_eq!(init.code, Some(0), "{init:?}");
+    stint(&["init", "--config", &config]).assert_code(0);
     for i in others.into_iter().chain([wiped]) {
         cluster.spawn(i);
     }
@@ -79,8 +76,7 @@ fn wiped_replica_stops_with_instructions() {
     let log = cluster.log(wiped);
     assert!(log.contains("with another disk") && log.contains("stint cluster remove"), "{log}");
     let by = (wiped + 1) % 3;
-    let job = cluster.submit(by, r#"{"action":"noop"}"#);
-    cluster.wait_for_status(by, &job, "done");
+    cluster.run_job(by, r#"{"action":"noop"}"#);
     let joins =
         stint(&["cluster", "join", "--config", &config, "--invitation", &cluster.invite(by, "1h")]);
     assert_ne!(joins.code, Some(0), "initial member {id} must not be able to join: {joins:?}");

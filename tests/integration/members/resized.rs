@@ -14,7 +14,7 @@ const DEBUG_DOWNTIME_MAX: Duration = Duration::from_secs(15);
 #[test]
 #[expect(clippy::print_stderr, reason = "prints the longest interruption")]
 fn growing_and_shrinking_under_load_loses_nothing() {
-    let options = Options { replicas: 1, ..Options::default() };
+    let options = Options::one_replica();
     let mut cluster = Cluster::start(&options);
     let clients = Clients { count: 3, pace: Duration::from_millis(50), ..Clients::default() };
     let mut load = Load::start(addresses(&cluster, 0..1), clients);

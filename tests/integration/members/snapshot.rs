@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 fn snapshot_transfer_uses_bounded_memory() {
     let size_mib = number("STINT_SNAPSHOT_MIB", 2_048);
     let job_kib = number("STINT_SNAPSHOT_JOB_KIB", JOB_KIB);
-    let options = Options { replicas: 1, ..Options::default() };
+    let options = Options::one_replica();
     let mut cluster = Cluster::start(&options);
     let memory_mib = |pid| anonymous_kib(pid).expect("not running") / 1024;
     let idle = memory_mib(cluster.pid(0));

@@ -10,8 +10,7 @@ fn leadership_transfers_only_to_a_member() {
     for _ in 0..3 {
         let next = (cluster.leader() + 1) % 3;
         let id = &cluster.replicas[next].id;
-        let run = stint(&["cluster", "transfer-leader", id, "--address", &addresses]);
-        assert_eq!(run.code, Some(0), "{run:?}");
+        stint(&["cluster", "transfer-leader", id, "--address", &addresses]).assert_code(0);
         assert_eq!(cluster.leader(), next);
         let again = stint(&["cluster", "transfer-leader", id, "--address", &addresses]);
         assert_eq!(

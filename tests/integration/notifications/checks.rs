@@ -4,14 +4,14 @@ use std::fs;
 use std::process::Command;
 
 use super::servers::Receiver;
-use super::{apply, cluster, run};
+use super::{apply, cluster};
 use crate::support::cluster::path;
 use crate::support::program::under_test;
-use crate::support::{Cluster, http, wait_for};
+use crate::support::{Cluster, http, text, wait_for};
 
 fn status(cluster: &Cluster) -> String {
-    let all = cluster.get(0, "/api/v0/checks").expect("request failed").json();
-    super::text(&all["checks"][0]["status"]).to_owned()
+    let all = cluster.get_json(0, "/api/v0/checks");
+    text(&all["checks"][0]["status"]).to_owned()
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn a_short_run_does_not_hide_a_hanging_one() {
         .spawn()
         .expect("process error");
     wait_for("the check to start", || Some(status(&cluster)).filter(|it| it != "new").ok_or("new"));
-    assert_eq!(run(&cluster, &["check", "feed", "--", "/bin/true"]).code, Some(0));
+    assert_eq!(cluster.stint(&["check", "feed", "--", "/bin/true"]).code, Some(0));
     ops.wait_for_title(&["feed is slow"]);
     fs::write(end, "").expect("I/O error");
     assert!(hanging.wait().expect("wait failed").success());
@@ -66,7 +66,8 @@ fn a_check_accepts_head_log_and_run_ids() {
     let cluster = cluster(&[""]);
     apply(&cluster, "checks.feed.slow = '1h'");
     let address = &cluster.replicas[0].address;
-    let url = run(&cluster, &["check", "feed", "--url"])
+    let url = cluster
+        .stint(&["check", "feed", "--url"])
         .out
         .trim()
         .replace(&format!("http://{address}"), "");

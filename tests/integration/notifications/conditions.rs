@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use super::servers::Receiver;
-use super::{apply, cluster, run};
-use crate::integration::actions::wait_for_newest_level;
+use super::{apply, cluster};
 use crate::support::certificates::peer_name;
 use crate::support::remote::RemoteWorker;
 use crate::support::{Cluster, Options};
@@ -62,15 +61,14 @@ fn a_lost_replica_and_a_lost_majority_are_reported() {
 fn a_dead_worker_and_an_expiring_certificate_are_reported() {
     let worker = "declared_actions = true";
     let options = Options {
-        replicas: 1,
         tls: true,
         requires_token: true,
         lease_ttl: "3s",
         worker,
-        ..Options::default()
+        ..Options::one_replica()
     };
     let cluster = Cluster::start(&options);
-    wait_for_newest_level(&cluster);
+    cluster.wait_for_newest_level();
     let ops = Receiver::start(0);
     cluster.apply(&file(&ops, ""));
     let mut remote =
@@ -99,8 +97,8 @@ fn a_dead_worker_and_an_expiring_certificate_are_reported() {
 fn a_cluster_that_could_not_report_an_outage_says_so() {
     let cluster = cluster(&["declared_actions = true"]);
     apply(&cluster, "notifiers.ops.action = 'noop'\ncluster.notify = 'ops'");
-    let status = run(&cluster, &["status"]);
+    let status = cluster.stint(&["status"]);
     assert!(status.out.contains("no replica can report a lost majority"), "{status:?}");
-    let exported = run(&cluster, &["export"]).out;
+    let exported = cluster.stint(&["export"]).out;
     assert!(exported.contains("[cluster]\nnotify = [\"ops\"]"), "{exported}");
 }

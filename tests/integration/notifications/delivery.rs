@@ -5,7 +5,8 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 
 use super::servers::Receiver;
-use super::{apply, cluster, notifier_jobs, output, submit, text, write_secret};
+use super::{apply, cluster, notifier_jobs, output, submit, write_secret};
+use crate::support::text;
 
 /// Starts a mail server that rejects every login and echoes it in the reply. Returns its address.
 fn login_rejecting_server() -> String {

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::servers::{MailServer, PASSWORD, Receiver};
-use super::{apply, cluster, limits, notifier_jobs, run, text, write_secret};
+use super::{apply, cluster, limits, notifier_jobs, write_secret};
 use crate::support::cluster::path;
-use crate::support::{Cluster, wait_for};
+use crate::support::{Cluster, text, wait_for};
 
 const KILLS: usize = 10;
 const FAILURES_PER_KILL: usize = 20;
@@ -79,7 +79,7 @@ fn notifiers(server: &MailServer, receiver: &Receiver) -> String {
 fn victim(cluster: &Cluster, all_send: bool) -> usize {
     wait_for("a leader that does not send", || match cluster.leader() {
         0 if !all_send => {
-            Err(run(cluster, &["cluster", "transfer-leader", &cluster.replicas[1].id]))
+            Err(cluster.stint(&["cluster", "transfer-leader", &cluster.replicas[1].id]))
         }
         leader => Ok(leader),
     })

@@ -7,8 +7,8 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::text;
 use crate::support::records::ms_of;
+use crate::support::text;
 
 pub(super) const ACTIONS: [(&str, &str); 5] = [
     ("alone", "max_running = 1"),

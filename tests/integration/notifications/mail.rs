@@ -4,8 +4,9 @@
 use serde_json::json;
 
 use super::servers::{MailServer, PASSWORD};
-use super::{apply, cluster, notifier_jobs, output, submit, text, write_secret};
+use super::{apply, cluster, notifier_jobs, output, submit, write_secret};
 use crate::support::cluster::path;
+use crate::support::text;
 
 const TO: &str = "to = 'ops@example.org'";
 
@@ -74,6 +75,6 @@ fn mail_is_retried_until_its_retries_run_out() {
     let [mail] = server.mails().try_into().expect("expected one mail");
     let first = tried.iter().map(|job| text(&job["id"])).min().expect("no job");
     assert_eq!(mail["message-id"], format!("<{first}@example.org>"));
-    let status = super::run(&cluster, &["status"]);
+    let status = cluster.stint(&["status"]);
     assert!(status.code == Some(1) && status.out.contains("hasty"), "{status:?}");
 }

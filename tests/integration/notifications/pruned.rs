@@ -5,9 +5,9 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::servers::Receiver;
-use super::{apply, cluster, run, submit, text, write_secret};
+use super::{apply, cluster, submit, write_secret};
 use crate::support::cluster::path;
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options, text, wait_for};
 
 const WORKER: &str = "declared_actions = true";
 
@@ -30,23 +30,15 @@ fn peak_concurrency(cluster: &Cluster, count: usize) -> usize {
     running.max().unwrap_or(0)
 }
 
-fn call(cluster: &Cluster, args: &[&str]) -> String {
-    let done = run(cluster, args);
-    assert_eq!(done.code, Some(0), "{done:?}");
-    done.out
-}
-
 /// Submits jobs that wait until their queue is resumed.
 fn hold(cluster: &Cluster, action: &str, count: usize) -> Vec<String> {
-    call(cluster, &["queue", "pause", action]);
+    cluster.stint_ok(&["queue", "pause", action]);
     (0..count).map(|_| submit(cluster, action)).collect()
 }
 
 /// Applies a file with `--prune`, restarts the replica, and returns the differences.
 fn prune_and_restart(cluster: &mut Cluster, text: &str) -> Vec<Value> {
-    let file = cluster.dir().join("jobs.toml");
-    fs::write(&file, text).expect("I/O error");
-    let response = call(cluster, &["apply", path(&file), "--prune", "--output", "json"]);
+    let response = cluster.try_apply(text, &["--prune", "--output", "json"]).assert_code(0).out;
     assert_eq!(cluster.stop(0), Some(0));
     cluster.spawn(0);
     cluster.wait_until_healthy();
@@ -64,11 +56,10 @@ fn a_renamed_action_keeps_max_running() {
 
     // A restart replays the log. A backup is a checkpoint, which must have the limit too.
     let backup = cluster.dir().join("backup");
-    call(&cluster, &["backup", path(&backup)]);
-    let options =
-        Options { replicas: 1, worker: WORKER, backup: Some(backup), ..Options::default() };
+    cluster.stint_ok(&["backup", path(&backup)]);
+    let options = Options { worker: WORKER, backup: Some(backup), ..Options::one_replica() };
     let restored = Cluster::start(&options);
-    call(&restored, &["queue", "resume", "old"]);
+    restored.stint_ok(&["queue", "resume", "old"]);
     assert_eq!(peak_concurrency(&cluster, 6), 1);
 
     let [new, old] = differences.as_slice() else { panic!("{differences:?}") };
@@ -76,7 +67,7 @@ fn a_renamed_action_keeps_max_running() {
     assert!(
         text(&old["text"]).contains("! 6 unfinished jobs will still run, with the same limits")
     );
-    assert!(!call(&cluster, &["export"]).contains("actions.old"));
+    assert!(!cluster.stint_ok(&["export"]).out.contains("actions.old"));
 }
 
 #[test]
@@ -89,7 +80,7 @@ fn a_renamed_action_still_counts_for_a_shared_limit() {
     prune_and_restart(&mut cluster, &file.replace("actions.old", "actions.new"));
     hold(&cluster, "new", 4);
     for action in ["old", "new"] {
-        call(&cluster, &["queue", "resume", action]);
+        cluster.stint_ok(&["queue", "resume", action]);
     }
     let peak = peak_concurrency(&cluster, 24);
     assert!(peak <= 4, "{peak} ran at once");
@@ -106,12 +97,12 @@ fn failures_of_a_pruned_set_are_reported() {
     apply(&cluster, file);
     hold(&cluster, "sync", 6);
     prune_and_restart(&mut cluster, "set = 'shop'");
-    call(&cluster, &["queue", "resume", "sync"]);
+    cluster.stint_ok(&["queue", "resume", "sync"]);
 
     // The receiver refuses the first request, so the removed notifier has to retry it.
     let requests = receiver.requests(7);
     let keys = requests.iter().map(|request| &request.headers["idempotency-key"]);
     assert_eq!(keys.collect::<std::collections::BTreeSet<_>>().len(), 6);
     assert!(requests.iter().all(|request| request.body["event"] == "failure"), "{requests:?}");
-    assert_eq!(call(&cluster, &["export"]), "set = \"default\"\n");
+    assert_eq!(cluster.stint_ok(&["export"]).out, "set = \"default\"\n");
 }

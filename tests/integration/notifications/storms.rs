@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use super::servers::Receiver;
-use super::{apply, cluster, run, text, write_secret};
+use super::{apply, cluster, write_secret};
 use crate::support::cluster::path;
-use crate::support::wait_for;
+use crate::support::{text, wait_for};
 
 /// Replays the received events as the paging service would, and returns the keys of the open incidents. The
 /// incident `before` starts out open.
@@ -44,8 +44,7 @@ fn every_schedule_in_a_storm_opens_and_resolves_its_incident() {
     let old = "stint failure schedule backup a";
     let run_all_until = |count: usize| {
         for name in names {
-            let ran = run(&cluster, &["cron", "run", "backup", "--name", name]);
-            assert_eq!(ran.code, Some(0), "{ran:?}");
+            cluster.stint(&["cron", "run", "backup", "--name", name]).assert_code(0);
         }
         wait_for(&format!("{count} open incidents"), || {
             let open = open_incidents(&pager, old);
@@ -69,7 +68,7 @@ fn the_last_title_of_a_flapping_check_is_its_state() {
     );
     apply(&cluster, &file);
     for code in ["1", "0", "2", "0", "3"] {
-        assert_eq!(run(&cluster, &["check", "feed", "--exit-code", code]).code, Some(0));
+        assert_eq!(cluster.stint(&["check", "feed", "--exit-code", code]).code, Some(0));
     }
     wait_for("all five to be sent or counted", || {
         let all = chat.requests(0);

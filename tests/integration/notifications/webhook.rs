@@ -5,9 +5,9 @@ use std::fs;
 use serde_json::json;
 
 use super::servers::Receiver;
-use super::{apply, cluster, notifier_jobs, output, run, submit, text, write_secret};
+use super::{apply, cluster, notifier_jobs, output, submit, write_secret};
 use crate::support::cluster::path;
-use crate::support::wait_for;
+use crate::support::{text, wait_for};
 
 const FILE: &str = r#"
 [notifiers.chat]
@@ -79,8 +79,7 @@ fn failure_notifies_once_with_details_and_no_secrets() {
     assert_eq!(output(&cluster, &script), format!("{retry}\n{link}\n{lines}"));
 
     fs::write(cluster.dir().join("mended"), "").expect("I/O error");
-    let retried = run(&cluster, &retry.split(' ').skip(1).collect::<Vec<_>>());
-    assert_eq!(retried.code, Some(0), "{retried:?}");
+    cluster.stint(&retry.split(' ').skip(1).collect::<Vec<_>>()).assert_code(0);
     assert_eq!(receiver.requests(3)[2].body["title"], "backup has recovered");
 
     // This job takes the only worker's only slot.

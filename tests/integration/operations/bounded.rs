@@ -21,7 +21,7 @@ fn overwrite_config(cluster: &Cluster, i: usize, count: usize) {
 
 #[test]
 fn overwritten_action_configs_do_not_stay_in_memory() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    let cluster = Cluster::start(&Options::one_replica());
     // This fills the event buffer and the caches of the log.
     overwrite_config(&cluster, 0, 150);
     let before = anonymous_kib(cluster.pid(0)).expect("not running");
@@ -49,11 +49,7 @@ fn a_hung_follower_does_not_block_log_purging() {
     let mut disk = Disk::of(2 << 30);
     let options = Options { data_dirs: vec![disk.mount.join("data")], ..Options::default() };
     let cluster = Cluster::start(&options);
-    let lead = format!("/api/v0/meta/members/{}/lead", cluster.replicas[1].id);
-    wait_for("the second replica to lead", || {
-        let response = cluster.post(1, &lead, "")?;
-        (response.status == 204).then_some(()).ok_or(response.body)
-    });
+    cluster.make_leader(1, 1);
 
     disk.freeze();
     let frozen = Frozen(&mut disk);

@@ -89,16 +89,13 @@ fn assert_cluster_files(files: &BTreeMap<String, String>) {
 fn bundle_covers_all_replicas_and_has_no_secrets() {
     let mut cluster = Cluster::start(&options());
     let admin = cluster.admin.clone().expect("no token");
-    let body = r#"{"user":"bob","role":"operator"}"#;
-    let created = cluster.post(0, "/api/v0/tokens", body).expect("request failed").json();
-    let bob = created["secret"].as_str().expect("no secret").to_owned();
+    let (_, bob) = cluster.create_token("bob", "operator", "");
     let invited = cluster.post(0, "/api/v0/meta/invitations", "{}").expect("request failed").json();
     let invitation = invited["invitation"].as_str().expect("no invitation").to_owned();
     let job = r#"{"action":"say","parameters":{"PASSWORD":"tango-parameter"}}"#;
-    let id = cluster.submit(0, job);
-    cluster.wait_for_status(0, &id, "done");
+    cluster.run_job(0, job);
     let cron = r#"{"action":"say","schedule":"@yearly","parameters":{"P":"tango-parameter"}}"#;
-    assert_eq!(cluster.post(0, "/api/v0/crons", cron).expect("request failed").status, 202);
+    cluster.assert_post(0, "/api/v0/crons", cron, 202);
 
     let dead = (cluster.leader() + 1) % 3;
     cluster.kill(dead);
@@ -116,8 +113,7 @@ fn bundle_covers_all_replicas_and_has_no_secrets() {
         let connection_args = ["--address", &addresses, "--ca", ca, "--token", token];
         stint(&[&["debug", "bundle", "-o", path], &connection_args[..]].concat())
     };
-    let run = call(&admin, &path);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    let run = call(&admin, &path).assert_code(0);
     let files = read(&path);
     let names: Vec<_> = files.keys().collect();
     let summary = &files["SUMMARY.txt"];
@@ -145,11 +141,9 @@ fn bundle_covers_all_replicas_and_has_no_secrets() {
     }
 
     // A bundle never overwrites a file. A non-admin gets a partial bundle that says what is missing.
-    let again = call(&admin, &path);
-    assert_eq!(again.code, Some(1), "{again:?}");
+    call(&admin, &path).assert_code(1);
     let path = cluster.dir().join("bob.tar.gz");
-    let run = call(&bob, &path);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    call(&bob, &path).assert_code(0);
     let files = read(&path);
     assert!(files.contains_key("workers.json") && files.contains_key("cluster.txt"), "{files:?}");
     assert!(files.keys().all(|name| !name.ends_with("log.txt")), "{:?}", files.keys());
@@ -158,12 +152,11 @@ fn bundle_covers_all_replicas_and_has_no_secrets() {
 
 #[test]
 fn bundle_fails_with_advice_if_no_replica_responds() {
-    let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
+    let cluster = Cluster::prepare(&Options::one_replica());
     let path = cluster.dir().join("bundle.tar.gz");
     let (address, path) = (cluster.addresses(), path.to_str().expect("invalid UTF-8").to_owned());
     let args = ["debug", "bundle", "-o", &path, "--address", &address, "--timeout", "1s"];
-    let run = stint(&args);
-    assert_eq!(run.code, Some(6), "{run:?}");
+    let run = stint(&args).assert_code(6);
     assert!(run.err.contains("journalctl"), "{run:?}");
     assert!(!Path::new(&path).exists(), "{run:?}");
 }

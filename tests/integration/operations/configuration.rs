@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use crate::support::program::STINT;
 use crate::support::remote::RemoteWorker;
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options};
 
 /// Runs `stint ARGS` with these environment variables, and returns the exit code, stdout and stderr.
 fn stint(args: &[&str], variables: &[(&str, &str)]) -> (Option<i32>, String, String) {
@@ -20,7 +20,7 @@ fn stint(args: &[&str], variables: &[(&str, &str)]) -> (Option<i32>, String, Str
 
 #[test]
 fn file_environment_and_flags_are_layered() {
-    let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
+    let cluster = Cluster::prepare(&Options::one_replica());
     let file = cluster.replicas[0].config.to_str().expect("invalid path");
     let variables = [("STINT_CONFIG", file), ("STINT_LOG__FORMAT", "json"), ("STINT_LOG", "info")];
     let (code, out, err) = stint(&["config", "show", "--set", "raft.heartbeat=70ms"], &variables);
@@ -60,17 +60,14 @@ fn invalid_setting_is_reported_with_its_source() {
 #[test]
 fn check_rejects_unusable_actions_but_serve_starts() {
     let actions = "[actions.who]\ncommand = [\"/usr/bin/id\"]\nuser = \"nosuchuser\"\n";
-    let cluster = Cluster::start(&Options { replicas: 1, actions, ..Options::default() });
+    let cluster = Cluster::start(&Options { actions, ..Options::one_replica() });
     let config = ["--config", cluster.replicas[0].config.to_str().expect("invalid path")];
     for verb in [&["config", "check"][..], &["action", "check"], &["action", "check", "who"]] {
         let (code, _, err) = stint(&[verb, &config].concat(), &[]);
         assert_eq!(code, Some(2), "{verb:?}: {err}");
         assert!(err.contains("user not found: \"nosuchuser\""), "{verb:?}: {err}");
     }
-    wait_for("the replica to log the problem", || {
-        let log = cluster.log(0);
-        if log.contains("user not found") { Ok(()) } else { Err(log) }
-    });
+    cluster.wait_for_log(0, "user not found");
     for (level, expected, words) in
         [("warning", 0, ""), ("wran", 2, "not a log level or a stint target")]
     {
@@ -116,8 +113,7 @@ fn check_detects_what_would_fail_at_startup() {
 
 #[test]
 fn a_job_of_an_own_action_waits_until_the_worker_can_run_it() {
-    let cluster =
-        Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started();
+    let cluster = Cluster::for_remote_workers(Options::one_replica()).started();
     let config = "[worker]\nsecrets_dir = '.'\n\
                   [actions.dump]\ncommand = ['true']\nenvironment.A = '{secret:db}'\n\
                   [actions.stranger]\ncommand = ['true']\nuser = 'no-such'\n\

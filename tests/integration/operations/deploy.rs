@@ -2,30 +2,23 @@
 //! deployment sets.
 
 use std::fs;
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
 use crate::support::certificates::Authority;
+use crate::support::cluster::CLUSTER_ID;
 use crate::support::program::STINT;
+use crate::support::read_repository_file;
 
 const HASH: &str = "0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a";
-const CLUSTER: &str = "000102030405060708090a0b0c0d0e0f";
-
-fn read(file: &str) -> String {
-    let path =
-        Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("no workspace root").join(file);
-    fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
-}
-
 /// Asserts that `stint config check` accepts this configuration and environment. Creates the replica's
 /// certificates where the configuration expects them.
 fn check(text: &str, variables: &[(String, String)], id: &str) {
     let dir = TempDir::new().expect("I/O error");
     let authority = Authority::new(dir.path());
     authority.sign("localhost", &dir.path().join("client"));
-    authority.sign(&format!("{id}.{CLUSTER}.stint"), &dir.path().join("peer"));
+    authority.sign(&format!("{id}.{CLUSTER_ID}.stint"), &dir.path().join("peer"));
     let trusted = fs::read(&authority.certificate).expect("no certificate");
     for name in ["ca.pem", "peer-ca.pem"] {
         fs::write(dir.path().join(name), &trusted).expect("I/O error");
@@ -37,7 +30,7 @@ fn check(text: &str, variables: &[(String, String)], id: &str) {
     let run = Command::new(STINT)
         .args(["config", "check"])
         .env("STINT_CONFIG", &file)
-        .env("STINT_CLUSTER__ID", CLUSTER)
+        .env("STINT_CLUSTER__ID", CLUSTER_ID)
         .env("STINT_CLUSTER__ADMIN_TOKEN_HASH", HASH)
         .envs(variables.iter().map(|(name, value)| (name, at(value))))
         .stdin(Stdio::null())
@@ -51,7 +44,7 @@ fn check(text: &str, variables: &[(String, String)], id: &str) {
 fn compose_replicas_can_start() {
     for id in ["00000000000a", "00000000000b", "00000000000c"] {
         let variable = ("STINT_REPLICA__ID".to_owned(), id.to_owned());
-        check(&read("deploy/docker/config/stint.toml"), &[variable], id);
+        check(&read_repository_file("deploy/docker/config/stint.toml"), &[variable], id);
     }
 }
 
@@ -67,11 +60,11 @@ fn variables(manifest: &str, number: usize) -> Vec<(String, String)> {
 
 #[test]
 fn kubernetes_replicas_can_start() {
-    let map = read("deploy/kubernetes/base/configuration.yaml");
+    let map = read_repository_file("deploy/kubernetes/base/configuration.yaml");
     let (_, text) = map.split_once("stint.toml: |\n").expect("config I/O failed");
     let text: Vec<_> = text.lines().map(|line| line.strip_prefix("    ").unwrap_or(line)).collect();
     for manifest in ["base/replicas.yaml", "found/prepare.yaml"] {
-        let manifest = read(&format!("deploy/kubernetes/{manifest}"));
+        let manifest = read_repository_file(&format!("deploy/kubernetes/{manifest}"));
         for number in 0..3 {
             let mut variables = variables(&manifest, number);
             assert!(variables.len() >= 2, "{variables:?}");
@@ -89,10 +82,10 @@ fn kubernetes_workers_can_start() {
     let authority = Authority::new(dir.path());
     for kind in ["workers", "nodes"] {
         let file = dir.path().join("worker.toml");
-        let text = read(&format!("deploy/kubernetes/{kind}/worker.toml"));
+        let text = read_repository_file(&format!("deploy/kubernetes/{kind}/worker.toml"));
         // An invitation needs a running cluster, so leave it out.
         fs::write(&file, text.replace("invitation_file", "# invitation_file")).expect("I/O error");
-        let manifest = read(&format!("deploy/kubernetes/{kind}/workers.yaml"));
+        let manifest = read_repository_file(&format!("deploy/kubernetes/{kind}/workers.yaml"));
         let labels = manifest.lines().find_map(|line| line.trim().strip_prefix("value: "));
         let labels = labels.expect("labels").trim_matches('\'').replace("$(NODE)", "n-1.example");
         let run = Command::new(STINT)
@@ -111,12 +104,12 @@ fn kubernetes_workers_can_start() {
 /// jobs. `tests/external/kubernetes-cluster` tests the effect.
 #[test]
 fn kubernetes_runs_jobs_only_in_guaranteed_worker_pods() {
-    let map = read("deploy/kubernetes/base/configuration.yaml");
+    let map = read_repository_file("deploy/kubernetes/base/configuration.yaml");
     let (_, text) = map.split_once("stint.toml: |\n").expect("config I/O failed");
     let config: toml::Table = text.parse().expect("TOML");
     assert_eq!(config["worker"]["enabled"].as_bool(), Some(false));
     for kind in ["workers", "nodes"] {
-        let manifest = read(&format!("deploy/kubernetes/{kind}/workers.yaml"));
+        let manifest = read_repository_file(&format!("deploy/kubernetes/{kind}/workers.yaml"));
         let value_of =
             |key| manifest.lines().find_map(|line| line.trim().strip_prefix(key)).expect(key);
         let limits = value_of("limits: ");

@@ -54,8 +54,7 @@ fn local_cluster_script_keeps_its_data_across_runs() {
     };
     let mut script = start(dir.path());
     wait_until_it_runs(&mut script);
-    let run = call(&["job", "submit", "hello", "-p", "name=world"]);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    let run = call(&["job", "submit", "hello", "-p", "name=world"]).assert_code(0);
     let id = run.out.trim().to_owned();
     assert_eq!(call(&["job", "wait", &id]).code, Some(0));
     stop(script);

@@ -1,8 +1,5 @@
 //! A replica's log in text and JSON format.
 
-use std::fs::File;
-use std::io::Write as _;
-
 use serde_json::Value;
 
 use crate::support::{Cluster, Options, wait_for};
@@ -10,10 +7,9 @@ use crate::support::{Cluster, Options, wait_for};
 /// Starts a replica that logs requests in this format, and submits a job with a request ID. Returns the
 /// cluster and the job ID.
 fn cluster_with_logged_request(format: &str) -> (Cluster, String) {
-    let mut cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
+    let mut cluster = Cluster::prepare(&Options::one_replica());
     let table = format!("\n[log]\nlevel = \"info,stint_gateway=debug\"\nformat = \"{format}\"\n");
-    let config = File::options().append(true).open(&cluster.replicas[0].config);
-    config.and_then(|mut file| file.write_all(table.as_bytes())).expect("config I/O failed");
+    cluster.append_config(0, &table);
     cluster.spawn(0);
     cluster.wait_until_healthy();
     let url = format!("http://{}/api/v0/jobs", cluster.replicas[0].address);

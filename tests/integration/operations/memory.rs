@@ -1,7 +1,5 @@
 //! A cluster that runs low on memory.
 
-use std::fs;
-
 use crate::support::memory::anonymous_kib;
 use crate::support::{Cluster, Options, http::Response, wait_for};
 
@@ -34,14 +32,12 @@ fn is_refused(response: &Response, id: &str) -> bool {
 fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
     let mut cluster = Cluster::prepare(&Options::default());
     let limited = 2;
-    let config = &cluster.replicas[limited].config;
-    let text = fs::read_to_string(config).expect("config I/O failed");
-    let memory_setting = format!("[replica]\nmemory = \"{MEMORY_MIB}MiB\"\n");
-    fs::write(config, text.replace("[replica]\n", &memory_setting)).expect("I/O error");
-    for i in 0..3 {
-        cluster.spawn(i);
-    }
-    cluster.wait_until_healthy();
+    cluster.edit_config(
+        limited,
+        "[replica]\n",
+        &format!("[replica]\nmemory = \"{MEMORY_MIB}MiB\"\n"),
+    );
+    cluster.spawn_all();
     let id = cluster.replicas[limited].id.clone();
     let small = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
     let first = cluster.submit(0, small);
@@ -63,13 +59,7 @@ fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
     let is_warned = status.contains("MiB of memory") && status.contains("new jobs are refused");
     assert!(is_warned, "{status}");
     // Operations on existing jobs still work.
-    assert_eq!(
-        cluster
-            .post(1, &format!("/api/v0/jobs/{first}/cancel"), "")
-            .expect("request failed")
-            .status,
-        204
-    );
+    cluster.assert_post(1, &format!("/api/v0/jobs/{first}/cancel"), "", 204);
 
     // A restart must also fit within the limit.
     cluster.kill(limited);
@@ -83,8 +73,5 @@ fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
         let done = cluster.post(1, "/api/v0/jobs/bulk", bulk)?.json();
         if done["matched"] == 0 { Ok(()) } else { Err(done) }
     });
-    wait_for("jobs to be accepted again", || {
-        let response = cluster.post(0, "/api/v0/jobs", small)?;
-        if response.status == 202 { Ok(()) } else { Err(format!("{response:?}")) }
-    });
+    cluster.post_until(0, "/api/v0/jobs", small, 202);
 }

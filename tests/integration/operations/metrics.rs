@@ -161,8 +161,8 @@ fn queue_age_and_lost_runs_are_reported() {
 fn tick_metrics_match_the_crons_counters() {
     let cluster = Cluster::start(&Options::default());
     let body_json = r#"{"action":"sleep","schedule":"@every 1s","overlap":"skip","parameters":{"seconds":"600"}}"#;
-    assert_eq!(cluster.post(1, "/api/v0/crons", body_json).expect("request failed").status, 202);
-    let cron = || cluster.get(2, "/api/v0/crons/sleep").expect("request failed").json();
+    cluster.assert_post(1, "/api/v0/crons", body_json, 202);
+    let cron = || cluster.get_json(2, "/api/v0/crons/sleep");
     wait_for("ticks that are skipped", || {
         let cron = cron();
         if cron["skipped"]["overlap"].as_u64() >= Some(2) { Ok(()) } else { Err(cron) }
@@ -186,13 +186,10 @@ fn tick_metrics_match_the_crons_counters() {
 
 #[test]
 fn metrics_require_a_token() {
-    let cluster =
-        Cluster::start(&Options { replicas: 1, requires_token: true, ..Options::default() });
+    let cluster = Cluster::start(&Options { requires_token: true, ..Options::one_replica() });
     let anonymous = http::get(&cluster.replicas[0].address, "/metrics").expect("request failed");
     assert_eq!((anonymous.status, anonymous.error_code().as_str()), (401, "NOT_AUTHENTICATED"));
-    let body_json = r#"{"user":"prometheus","role":"viewer"}"#;
-    let created = cluster.post(0, "/api/v0/tokens", body_json).expect("request failed").json();
-    let bearer = format!("Bearer {}", created["secret"].as_str().expect("no secret"));
+    let bearer = format!("Bearer {}", cluster.create_token("prometheus", "viewer", "").1);
     let send = |path| http::request(&cluster.replicas[0].address, "GET", path, Some(&bearer), None);
     let response = send("/metrics").expect("request failed");
     assert_eq!(response.status, 200, "{response:?}");

@@ -1,17 +1,9 @@
 //! Alerts, the dashboard and the docs use only metrics that exist, and the docs cover every metric.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::path::Path;
 
 use super::metrics::text;
-use crate::support::{Cluster, Options};
-
-fn read(file: &str) -> String {
-    let path =
-        Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("no workspace root").join(file);
-    fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
-}
+use crate::support::{Cluster, Options, read_repository_file};
 
 /// Returns the metric names in a text.
 fn names_in(text: &str) -> BTreeSet<String> {
@@ -32,16 +24,16 @@ fn names_on_page(page: &str) -> (BTreeSet<String>, BTreeSet<String>) {
 
 #[test]
 fn alerts_dashboard_and_docs_use_existing_metrics() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    let cluster = Cluster::start(&Options::one_replica());
     let (families, queryable) = names_on_page(&text(&cluster, 0));
-    let documentation = read("docs/operations/monitoring.md");
+    let documentation = read_repository_file("docs/operations/monitoring.md");
     let documented = names_in(&documentation);
     for (file, at_least) in [
         ("deploy/prometheus/alerts.yml", 10),
         ("deploy/grafana/stint.json", 20),
         ("docs/operations/monitoring.md", families.len()),
     ] {
-        let named = names_in(&read(file));
+        let named = names_in(&read_repository_file(file));
         let unknown: Vec<_> = named.difference(&queryable).collect();
         assert!(unknown.is_empty(), "{file} uses unknown metrics: {unknown:?}");
         assert!(named.len() >= at_least, "{file} names only {named:?}");
@@ -56,7 +48,8 @@ fn alerts_dashboard_and_docs_use_existing_metrics() {
 #[test]
 fn dashboard_is_well_formed() {
     let dashboard: serde_json::Value =
-        serde_json::from_str(&read("deploy/grafana/stint.json")).expect("invalid JSON");
+        serde_json::from_str(&read_repository_file("deploy/grafana/stint.json"))
+            .expect("invalid JSON");
     let panels = dashboard["panels"].as_array().expect("panels");
     let graphs: Vec<_> = panels.iter().filter(|panel| panel["type"] == "timeseries").collect();
     assert!(graphs.len() > 15, "{} graphs", graphs.len());

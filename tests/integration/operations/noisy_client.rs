@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-use crate::support::{Cluster, Options};
+use crate::support::{Cluster, Options, percentile, runtime};
 
 /// Number of rounds of the quiet client. A round submits a job, fetches it and lists jobs.
 const ROUNDS: usize = 200;
@@ -63,10 +63,6 @@ impl Figures {
     }
 }
 
-fn percentile(sorted: &[Duration], percent: usize) -> Duration {
-    sorted[(sorted.len() * percent / 100).min(sorted.len() - 1)]
-}
-
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = |times: &[Duration], percent| percentile(times, percent).as_secs_f64() * 1e3;
@@ -96,23 +92,12 @@ fn noop() -> v0::SubmitJobRequest {
     v0::SubmitJobRequest { action: "noop".to_owned(), ..Default::default() }
 }
 
-/// Creates a token for a user.
-fn create_token(cluster: &Cluster, user: &str) -> String {
-    let body = format!(r#"{{"user":"{user}","role":"operator"}}"#);
-    let response = cluster.post(0, "/api/v0/tokens", &body).expect("request failed");
-    assert_eq!(response.status, 201, "{response:?}");
-    response.json()["secret"].as_str().expect("no secret").to_owned()
-}
-
 /// Measures the quiet client's rounds. It runs on its own thread, like a remote client would, so that it does
 /// not queue behind the flood's tasks.
 async fn rounds(target: &Target) -> Figures {
     let target = target.clone();
-    let baseline = tokio::task::spawn_blocking(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.expect("no runtime").block_on(measure_rounds(&target))
-    });
-    baseline.await.expect("thread panicked")
+    let measure = move || runtime().block_on(measure_rounds(&target));
+    tokio::task::spawn_blocking(measure).await.expect("thread panicked")
 }
 
 async fn measure_rounds(target: &Target) -> Figures {
@@ -214,7 +199,10 @@ async fn large_body(target: &Target) {
 #[expect(clippy::print_stdout, reason = "prints the measurements")]
 async fn flooding_client_does_not_starve_others() {
     let cluster = Cluster::start(&Options { requires_token: true, ..Options::default() });
-    let (ann, bob) = (create_token(&cluster, "ann"), create_token(&cluster, "bob"));
+    let (ann, bob) = (
+        cluster.create_token("ann", "operator", "").1,
+        cluster.create_token("bob", "operator", "").1,
+    );
     let target = |i: usize, token: &String| Target {
         address: cluster.replicas[i].address.clone(),
         token: token.clone(),

@@ -20,13 +20,12 @@ fn wait_for_readyz(cluster: &Cluster, i: usize, expected: (u16, &str)) {
 #[test]
 fn stopping_replica_is_not_ready_but_still_responds() {
     let options = Options {
-        replicas: 1,
         actions: r#"
 [actions.stubborn]
 command = ["sh", "-c", "trap '' TERM; echo deaf; while :; do sleep 0.1; done"]
 stop_timeout = "30s"
 "#,
-        ..Options::default()
+        ..Options::one_replica()
     };
     let cluster = Cluster::start(&options);
     let job = cluster.submit(0, r#"{"action":"stubborn"}"#);
@@ -43,14 +42,13 @@ stop_timeout = "30s"
 #[test]
 fn health_command_works_with_and_without_tls() {
     for tls in [false, true] {
-        let mut cluster = Cluster::start(&Options { replicas: 1, tls, ..Options::default() });
+        let mut cluster = Cluster::start(&Options { tls, ..Options::one_replica() });
         let address = cluster.replicas[0].address.clone();
         let send = || stint(&["health", &address]);
         let ready = send();
         assert_eq!((ready.code, ready.out.as_str()), (Some(0), "ready\n"), "{ready:?}");
         cluster.kill(0);
-        let gone = send();
-        assert_eq!(gone.code, Some(1), "{gone:?}");
+        let gone = send().assert_code(1);
         assert!(gone.err.contains(&address), "{gone:?}");
     }
 }

@@ -1,7 +1,5 @@
 //! `stint cluster status` shows each replica's own report.
 
-use std::fs;
-
 use serde_json::Value;
 
 use crate::support::program::stint;
@@ -53,14 +51,13 @@ fn status_shows_each_replica_and_its_problems() {
 #[test]
 fn blocked_work_causes_warnings_on_both_protocols() {
     let options = Options {
-        replicas: 1,
         capacity: "{ scan = 1 }",
         actions: "[actions.say]\ncommand = [\"true\"]\n[actions.hush]\ncommand = [\"true\"]\n",
-        ..Options::default()
+        ..Options::one_replica()
     };
     let cluster = Cluster::start(&options);
     let warnings = || {
-        let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("request failed").json();
+        let status = cluster.status(0);
         let all = status["clusterWarnings"].as_array().expect("warnings").clone();
         all.iter().map(|one| one.as_str().expect("not a string").to_owned()).collect::<Vec<_>>()
     };
@@ -69,13 +66,10 @@ fn blocked_work_causes_warnings_on_both_protocols() {
 
     cluster.submit(0, r#"{"action":"say","capacityMap":{"gpu":1}}"#);
     let pause = r#"{"reason":"the disk is full"}"#;
-    assert_eq!(
-        cluster.post(0, "/api/v0/queues/hush/pause", pause).expect("request failed").status,
-        200
-    );
+    cluster.assert_post(0, "/api/v0/queues/hush/pause", pause, 200);
     let worker = &cluster.replicas[0].id;
     let drain = format!("/api/v0/workers/{worker}/drain");
-    assert_eq!(cluster.post(0, &drain, "").expect("request failed").status, 202);
+    cluster.assert_post(0, &drain, "", 202);
     let words = [
         alone,
         &format!("worker {worker} is draining and takes no jobs"),
@@ -87,7 +81,7 @@ fn blocked_work_causes_warnings_on_both_protocols() {
     for (found, words) in all.iter().zip(words) {
         assert!(found.starts_with(words), "{found}");
     }
-    let run = stint(&["cluster", "status", "--address", &cluster.addresses()]);
+    let run = cluster.stint(&["cluster", "status"]);
     for words in words {
         assert!(run.out.contains(&format!("\n{words}")), "{words}: {run:?}");
     }
@@ -96,9 +90,9 @@ fn blocked_work_causes_warnings_on_both_protocols() {
 #[test]
 fn cron_without_a_worker_for_its_action_causes_a_warning() {
     let action = "[actions.report]\ncommand = [\"true\"]\n";
-    let cluster = Cluster::start(&Options { replicas: 1, actions: action, ..Options::default() });
+    let cluster = Cluster::start(&Options { actions: action, ..Options::one_replica() });
     let cron = r#"{"action":"report","schedule":"@yearly"}"#;
-    assert_eq!(cluster.post(0, "/api/v0/crons", cron).expect("request failed").status, 202);
+    cluster.assert_post(0, "/api/v0/crons", cron, 202);
     let is_warned = || {
         let status = cluster.get(0, "/api/v0/meta/cluster_status")?.json();
         let words = "no live worker offers the action \\\"report\\\", so the jobs of its cron";
@@ -106,9 +100,7 @@ fn cron_without_a_worker_for_its_action_causes_a_warning() {
         Ok::<_, String>((all.contains(words), all))
     };
     assert!(!is_warned().expect("request failed").0);
-    let config = &cluster.replicas[0].config;
-    let text = fs::read_to_string(config).expect("config I/O failed");
-    fs::write(config, text.replace("[actions.report]", "[actions.other]")).expect("I/O error");
+    cluster.edit_config(0, "[actions.report]", "[actions.other]");
     cluster.send_sighup(0);
     wait_for("a warning", || match is_warned()? {
         (true, _) => Ok(()),

@@ -68,7 +68,7 @@ impl Drop for Systemd {
 
 #[test]
 fn systemd_gets_ready_watchdog_and_stopping() {
-    let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
+    let cluster = Cluster::prepare(&Options::one_replica());
     let systemd = Systemd::start(&cluster);
     systemd.wait_for_message("READY=1");
     let alive = systemd.wait_for_message("WATCHDOG=1");
@@ -81,7 +81,7 @@ fn systemd_gets_ready_watchdog_and_stopping() {
 
 #[test]
 fn watchdog_messages_stop_while_the_replica_hangs() {
-    let cluster = Cluster::prepare(&Options { replicas: 1, ..Options::default() });
+    let cluster = Cluster::prepare(&Options::one_replica());
     let systemd = Systemd::start(&cluster);
     systemd.wait_for_message("WATCHDOG=1");
     systemd.send_signal(Signal::STOP);

@@ -1,7 +1,7 @@
 //! The traces that an OpenTelemetry collector receives.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
     TraceService, TraceServiceServer,
@@ -15,8 +15,7 @@ use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status};
 
-use crate::support::cluster::Replica;
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options, lock, wait_for};
 
 /// A collector that stores all spans.
 #[derive(Debug, Clone, Default)]
@@ -31,7 +30,7 @@ impl TraceService for Collector {
         let resources = request.into_inner().resource_spans;
         let scopes = resources.into_iter().flat_map(|resource| resource.scope_spans);
         let spans = scopes.flat_map(|scope| scope.spans);
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).extend(spans);
+        lock(&self.0).extend(spans);
         Ok(Response::new(ExportTraceServiceResponse::default()))
     }
 }
@@ -54,7 +53,7 @@ impl Collector {
 
     /// Returns the spans of a trace.
     fn trace(&self, id: &str) -> Vec<Span> {
-        let spans = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let spans = lock(&self.0);
         spans.iter().filter(|span| hex(&span.trace_id) == id).cloned().collect()
     }
 
@@ -146,8 +145,7 @@ fn traces_continue_after_worker_and_collector_failures() {
     let leader = cluster.leader();
     let job = cluster.submit(leader, "{\"action\":\"long\",\"deadline\":\"590s\"}");
     let running = cluster.wait_for_status(leader, &job, "running");
-    let runs_job = |replica: &Replica| running["workerID"] == replica.id.as_str();
-    let lost = cluster.replicas.iter().position(runs_job).expect("unknown worker");
+    let lost = cluster.replica_running(&running);
     cluster.kill(lost);
     let other = (lost + 1) % 3;
     wait_for("the second attempt", || {
@@ -155,9 +153,7 @@ fn traces_continue_after_worker_and_collector_failures() {
         let count = job["attempts"].as_array().map(Vec::len);
         if job["status"] == "running" && count == Some(2) { Ok(()) } else { Err(job) }
     });
-    let response =
-        cluster.post(other, &format!("/api/v0/jobs/{job}/cancel"), "").expect("request failed");
-    assert_eq!(response.status, 204, "{response:?}");
+    cluster.assert_post(other, &format!("/api/v0/jobs/{job}/cancel"), "", 204);
     let spans = collector.job(&job);
     let runs: Vec<_> = spans.iter().filter(|span| span.name == "run").collect();
     let [first, second] = runs.as_slice() else { panic!("{spans:#?}") };

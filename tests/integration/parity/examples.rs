@@ -280,10 +280,11 @@ fn access_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
             ]
         }
         "RevokeToken" => {
-            let first = cluster.get(0, "/api/v0/tokens").expect("request failed").json();
+            let token = || cluster.create_token("bob", "viewer", "").0;
+            let first = cluster.get_json(0, "/api/v0/tokens");
             let first = first["tokens"][0]["id"].as_str().expect("no ID").to_owned();
             vec![
-                separate(about(token(cluster)), about(token(cluster))),
+                separate(about(token()), about(token())),
                 same(about(first)).refused("CONFLICT"),
                 same(about(UNKNOWN_ID)).refused("NO_SUCH_TOKEN"),
             ]
@@ -442,14 +443,5 @@ fn waiting(cluster: &Cluster) -> String {
 
 /// Runs a job that writes output, and returns its ID once it is done.
 fn ended(cluster: &Cluster) -> String {
-    let id = cluster.submit(0, r#"{"action":"say"}"#);
-    cluster.wait_for_status(0, &id, "done");
-    id
-}
-
-/// Creates a token and returns its ID.
-fn token(cluster: &Cluster) -> String {
-    let body = r#"{"user":"bob","role":"viewer"}"#;
-    let created = cluster.post(0, "/api/v0/tokens", body).expect("request failed").json();
-    created["token"]["id"].as_str().expect("no ID").to_owned()
+    cluster.run_job(0, r#"{"action":"say"}"#)
 }

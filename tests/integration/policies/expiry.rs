@@ -42,10 +42,8 @@ fn running_until_it_expires(cluster: &Cluster, out: &Path) -> (String, SystemTim
             let has_begun = job["status"] == "running" && runs(out, &id) == 1;
             if has_begun || job["status"] == "cancel" { Ok(job) } else { Err(job) }
         });
-        let is_worker = |one: &crate::support::cluster::Replica| job["workerID"] == one.id.as_str();
         if job["status"] == "running" && SystemTime::now() + Duration::from_secs(3) < at {
-            let worker = cluster.replicas.iter().position(is_worker).expect("unknown worker");
-            return (id, at, worker);
+            return (id, at, cluster.replica_running(&job));
         }
         cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("request failed");
     }

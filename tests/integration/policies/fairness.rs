@@ -52,10 +52,9 @@ fn flood(cluster: &Cluster, should_stop: &AtomicBool) -> Vec<String> {
 #[test]
 fn urgent_jobs_overtake_only_within_their_head_start() {
     let cluster = Cluster::start(&Options {
-        replicas: 1,
         capacity: "{ a = 1 }",
         actions: ACTIONS,
-        ..Options::default()
+        ..Options::one_replica()
     });
     let should_stop = AtomicBool::new(false);
     let end = Instant::now() + TIMEOUT;

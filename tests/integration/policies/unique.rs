@@ -76,14 +76,14 @@ fn unique_key_holds_under_concurrency_and_failover() {
             cluster.wait_until_healthy();
         }
         for i in 0..3 {
-            let list = cluster.get(i, "/api/v0/jobs?limit=0").expect("request failed").json();
+            let list = cluster.get_json(i, "/api/v0/jobs?limit=0");
             let jobs = list["jobs"].as_array().expect("no jobs");
             let with_key = jobs.iter().filter(|job| job["uniqueKey"] == format!("key {round}"));
             assert_eq!(with_key.count(), 1, "at replica {i}: {list}");
         }
         let id = responses[0]["id"].as_str().expect("no ID");
         let path = format!("/api/v0/jobs/{id}/cancel");
-        assert_eq!(cluster.post(1, &path, "").expect("request failed").status, 204);
+        cluster.assert_post(1, &path, "", 204);
         let next = cluster.submit(2, &body);
         assert_ne!(next, id, "the key of a finished job should be free");
     }

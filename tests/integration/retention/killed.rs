@@ -42,8 +42,7 @@ fn compact_with_kills() -> bool {
     // Run them one at a time, so that the jobs scheduled last also finish last.
     let mut newest = Vec::new();
     for _ in 0..KEPT {
-        let id = cluster.submit(0, r#"{"action":"noop"}"#);
-        cluster.wait_for_status(0, &id, "done");
+        let id = cluster.run_job(0, r#"{"action":"noop"}"#);
         newest.insert(0, id);
     }
     let keep = format!(r#"{{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":{KEPT}}}"#);
@@ -56,13 +55,7 @@ fn compact_with_kills() -> bool {
             let job = cluster.job(alive, &gc);
             if job["status"] == "running" || job["status"] == "done" { Ok(job) } else { Err(job) }
         });
-        let victim = if round == 0 {
-            let worker = &job["workerID"];
-            let worker_index = cluster.replicas.iter().position(|one| *worker == one.id.as_str());
-            worker_index.expect("unknown worker")
-        } else {
-            cluster.leader()
-        };
+        let victim = if round == 0 { cluster.replica_running(&job) } else { cluster.leader() };
         cluster.kill(victim);
         killed = vec![victim];
         if round == 0 {

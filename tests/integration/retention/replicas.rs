@@ -69,8 +69,8 @@ fn newest_jobs_stay_intact_and_others_are_erased() {
 
 #[test]
 fn enabling_compaction_creates_an_editable_cron() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
-    let crons = || cluster.get(0, "/api/v0/crons").expect("request failed").json()["crons"].clone();
+    let cluster = Cluster::start(&Options::one_replica());
+    let crons = || cluster.get_json(0, "/api/v0/crons")["crons"].clone();
     settings(&cluster, r#"{"jobHistoryToKeep":10}"#);
     assert_eq!(crons(), serde_json::json!([]));
     settings(&cluster, r#"{"jobHistoryCompactionEnabled":true}"#);
@@ -82,7 +82,7 @@ fn enabling_compaction_creates_an_editable_cron() {
     let next = cron["nextRun"].as_str().expect("no next run");
     assert!(next.ends_with("T03:30:00Z"), "{next}");
     let own = r#"{"action":"onlinegc_joblogs","schedule":"@hourly"}"#;
-    assert_eq!(cluster.post(0, "/api/v0/crons", own).expect("request failed").status, 202);
+    cluster.assert_post(0, "/api/v0/crons", own, 202);
     settings(&cluster, r#"{"jobHistoryCompactionEnabled":false}"#);
     settings(&cluster, r#"{"jobHistoryCompactionEnabled":true}"#);
     assert_eq!(crons()[0]["schedule"], "@hourly", "the operator's schedule should be kept");
@@ -96,10 +96,9 @@ fn enabling_compaction_creates_an_editable_cron() {
 
 #[test]
 fn max_age_counts_from_the_end_of_a_job() {
-    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    let cluster = Cluster::start(&Options::one_replica());
     settings(&cluster, r#"{"jobHistoryCompactionEnabled":true,"jobHistoryMaxAge":"24h"}"#);
-    let id = cluster.submit(0, r#"{"action":"noop","scheduledAt":"2001-01-01T00:00:00Z"}"#);
-    cluster.wait_for_status(0, &id, "done");
+    let id = cluster.run_job(0, r#"{"action":"noop","scheduledAt":"2001-01-01T00:00:00Z"}"#);
     let (_, lines) = compact(&cluster);
     assert_eq!(lines[0], "the settings keep each for 86400 s after it finishes");
     assert!(lines[1].starts_with("removed 0 jobs"), "{lines:?}");

@@ -12,11 +12,11 @@ fn built_in_cron_compacts_history() {
         cluster.wait_for_status(0, id, "done");
     }
     settings(&cluster, r#"{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":5}"#);
-    let cron = || cluster.get(1, "/api/v0/crons/onlinegc_joblogs").expect("request failed").json();
+    let cron = || cluster.get_json(1, "/api/v0/crons/onlinegc_joblogs");
     assert_eq!(cron()["schedule"], "0 30 3 * * *");
     // Move the nightly schedule to every two seconds.
     let soon = r#"{"action":"onlinegc_joblogs","schedule":"*/2 * * * * *","overlap":"skip"}"#;
-    assert_eq!(cluster.post(2, "/api/v0/crons", soon).expect("request failed").status, 202);
+    cluster.assert_post(2, "/api/v0/crons", soon, 202);
     wait_for_compaction(&cluster, &ids);
     // It keeps firing after a leader change.
     let more: Vec<_> = (0..30).map(|i| cluster.submit(i % 3, r#"{"action":"noop"}"#)).collect();

@@ -51,10 +51,7 @@ fn new_replica_gets_only_the_compacted_history() {
     let gone = if leader == 1 { 2 } else { 1 };
     let (by, other) = (0, 3 - gone);
     cluster.kill(gone);
-    wait_for("the dead replica to be removed", || {
-        let response = cluster.remove(by, gone);
-        if response.status == 204 { Ok(()) } else { Err(format!("{response:?}")) }
-    });
+    cluster.remove_with_retry(by, gone);
     let new = cluster.add_replica(by, 4, &options);
 
     let expected = snapshot_of(&cluster, by, &ids);

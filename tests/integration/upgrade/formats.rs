@@ -6,14 +6,10 @@ use crate::support::cluster::path;
 use crate::support::program::stint;
 use crate::support::{Cluster, Options, wait_for};
 
-fn one_replica() -> Cluster {
-    Cluster::prepare(&Options { replicas: 1, ..Options::default() })
-}
-
 /// Replaces `from` with `to` in `format.toml`, and asserts that the replica refuses to start with these
 /// messages.
 fn assert_rejected(from: &str, to: &str, expected: &[&str]) {
-    let mut cluster = one_replica();
+    let mut cluster = Cluster::prepare(&Options::one_replica());
     let dir = cluster.replicas[0].data_dir.clone();
     let file = dir.join("format.toml");
     let text = fs::read_to_string(&file).expect("I/O error");
@@ -50,7 +46,7 @@ fn newer_feature_level_is_rejected() {
 
 #[test]
 fn downgrade_works_until_the_feature_level_rises() {
-    let mut cluster = one_replica();
+    let mut cluster = Cluster::prepare(&Options::one_replica());
     let (dir, config) = (cluster.replicas[0].data_dir.clone(), cluster.replicas[0].config.clone());
     let downgrade = || stint(&["repair", "--downgrade", "--config", path(&config)]);
     let identity = || fs::read_to_string(dir.join("format.toml")).expect("I/O error");

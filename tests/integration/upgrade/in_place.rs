@@ -9,7 +9,6 @@ use serde_json::json;
 
 use super::installation::{Installation, upgrade};
 use crate::integration::actions::scripts::{FinishedJob, run, start_job, wait_for_finish};
-use crate::integration::actions::wait_for_newest_level;
 use crate::support::guardians::{guardians, signal};
 use crate::support::remote::RemoteWorker;
 use crate::support::{Cluster, Options, wait_for};
@@ -33,7 +32,7 @@ fn replica(installation: &Installation, options: Options) -> Cluster {
     cluster.replicas[0].program = installation.program();
     cluster.spawn(0);
     cluster.wait_until_healthy();
-    wait_for_newest_level(&cluster);
+    cluster.wait_for_newest_level();
     cluster
 }
 
@@ -87,8 +86,7 @@ fn assert_keeps_jobs(cluster: &Cluster, installation: &Installation, pid: u32) {
     });
     assert!(first.code == Some(0) && first.out.contains("kept"), "{first:?}");
     assert_eq!(run(cluster, "sh", "echo new").out, ["new"]);
-    let second = upgrade(pid);
-    assert_eq!(second.code, Some(0), "{second:?}");
+    upgrade(pid).assert_code(0);
 
     let ending = assert_ends_as(cluster, &ending, "error");
     assert_eq!(ending.job["attempts"][0]["exitCode"], 3);
@@ -135,9 +133,8 @@ fn a_replica_keeps_its_jobs() {
 #[test]
 fn a_worker_keeps_its_jobs() {
     let installation = Installation::new();
-    let cluster =
-        Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started();
-    wait_for_newest_level(&cluster);
+    let cluster = Cluster::for_remote_workers(Options::one_replica()).started();
+    cluster.wait_for_newest_level();
     cluster.apply(ACTIONS);
     let mut remote = RemoteWorker::with_args(&cluster.invite_workers(&[]));
     remote.args.push("--set=worker.lease_ttl=1m".to_owned());
@@ -149,8 +146,7 @@ fn a_worker_keeps_its_jobs() {
 
 #[test]
 fn an_adopted_run_keeps_its_disconnect_timeout() {
-    let mut cluster =
-        Cluster::for_remote_workers(Options { replicas: 1, ..Options::default() }).started();
+    let mut cluster = Cluster::for_remote_workers(Options::one_replica()).started();
     let config = format!("worker.lease_ttl = '5s'\nworker.labels.host = 'a'\n{ACTIONS}");
     let remote = RemoteWorker::new(&cluster, &config).start(&cluster);
     let gate = Installation::new();
@@ -242,10 +238,7 @@ fn an_upgrade_waits_for_a_webhook() {
 
     let pid = cluster.pid(0);
     let upgrading = std::thread::spawn(move || upgrade(pid));
-    wait_for("a failed attempt", || {
-        let log = cluster.log(0);
-        if log.contains("upgrade postponed") { Ok(()) } else { Err(log) }
-    });
+    cluster.wait_for_log(0, "upgrade postponed");
     installation.touch("end");
     assert_eq!(assert_ends_as(&cluster, &parked, "done").out, ["a", "b"]);
     request.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").expect("connection failed");

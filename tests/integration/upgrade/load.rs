@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use serde_json::json;
@@ -11,7 +11,7 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
 use crate::support::load::longest_gap;
-use crate::support::{Cluster, records, wait_for};
+use crate::support::{Cluster, lock, records, wait_for};
 
 /// Delay between the jobs of one client.
 const PACE: Duration = Duration::from_millis(20);
@@ -79,7 +79,7 @@ impl Load {
 
     /// Waits until `count` more jobs were accepted.
     pub(super) fn wait_for_more(&self, count: usize) {
-        let accepted = || self.seen.lock().unwrap_or_else(PoisonError::into_inner).accepted.len();
+        let accepted = || lock(&self.seen).accepted.len();
         let before = accepted();
         wait_for("more jobs to be accepted", || {
             let found = accepted() - before;
@@ -97,7 +97,7 @@ impl Load {
                 client.await.expect("client failed");
             }
         });
-        let seen = std::mem::take(&mut *seen.lock().unwrap_or_else(PoisonError::into_inner));
+        let seen = std::mem::take(&mut *lock(&seen));
         assert!(seen.errors.is_empty(), "clients saw {:#?}", seen.errors);
         assert!(seen.lines >= 6 && seen.watched > seen.noops.len(), "{} lines", seen.lines);
         runtime.block_on(assert_all_done(&client, &seen));
@@ -147,7 +147,7 @@ async fn assert_all_done(client: &Client, seen: &Observations) {
 }
 
 fn record(seen: &Mutex<Observations>, record: impl FnOnce(&mut Observations)) {
-    record(&mut seen.lock().unwrap_or_else(PoisonError::into_inner));
+    record(&mut lock(seen));
 }
 
 fn new(action: &str, key: Option<String>) -> v0::SubmitJobRequest {

@@ -9,7 +9,6 @@ use serde_json::Value;
 use stint_core::Level;
 
 use crate::support::cluster::path;
-use crate::support::program::stint;
 use crate::support::{Cluster, Options, wait_for};
 
 /// The admin token of all fixtures.
@@ -41,7 +40,7 @@ fn backup_of_each_release_restores() {
 }
 
 fn one_replica() -> Options {
-    Options { replicas: 1, requires_token: true, ..Options::default() }
+    Options { requires_token: true, ..Options::one_replica() }
 }
 
 fn releases() -> Vec<PathBuf> {
@@ -68,11 +67,7 @@ fn assert_compatible(mut cluster: Cluster, release: &Path) {
         }
     }
 
-    let call = |args: &[&str]| {
-        let run = stint(&[&["--address", &cluster.addresses(), "--token", TOKEN], args].concat());
-        assert_eq!(run.code, Some(0), "{run:?}");
-        run.out.trim().to_owned()
-    };
+    let call = |args: &[&str]| cluster.stint_ok(args).out.trim().to_owned();
     let keyed = call(&["job", "submit", "noop", "--idempotency-key", "kept"]);
     assert!(
         recorded.get(format!("jobs/{keyed}")).is_some(),
@@ -84,10 +79,7 @@ fn assert_compatible(mut cluster: Cluster, release: &Path) {
 }
 
 fn get(cluster: &Cluster, route: &str) -> Value {
-    wait_for(route, || {
-        let response = cluster.get(0, &format!("/api/v0/{route}"))?;
-        if response.status == 200 { Ok(response.json()) } else { Err(format!("{response:?}")) }
-    })
+    cluster.get_with_retry(0, &format!("/api/v0/{route}"))
 }
 
 /// Asserts that `now` equals `then`, except that objects may have gained fields.

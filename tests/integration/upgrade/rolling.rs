@@ -6,7 +6,7 @@ use std::time::Duration;
 use stint_core::Level;
 
 use crate::support::program::{STINT, run_program};
-use crate::support::{Cluster, Options, cluster, wait_for};
+use crate::support::{Cluster, Options, cluster, print, wait_for};
 
 use super::load::Load;
 use super::{ACTIONS, leader_last, restart_as, wait_until_ready};
@@ -28,12 +28,9 @@ fn rolling_restarts_are_invisible_to_clients() {
     }
     let figures = load.end();
     assert!(figures.longest_gap < GAP_MAX, "{figures:?}");
-    #[expect(clippy::print_stderr, reason = "prints the measurements")]
-    {
-        eprintln!("two rolling restarts, leader last: {figures:?}");
-    }
+    print(&format!("two rolling restarts, leader last: {figures:?}"));
     for i in 0..3 {
-        let status = cluster.get(i, "/api/v0/meta/cluster_status").expect("request failed").json();
+        let status = cluster.status(i);
         assert!(!status["clusterWarnings"].to_string().contains("version"), "{status}");
         assert_eq!(status["featureLevel"], 6, "{status}");
     }
@@ -50,15 +47,10 @@ fn mixed_cluster(released: &Path, count: usize) -> Cluster {
     let mut cluster = Cluster::prepare(&Options { actions: ACTIONS, ..Options::default() });
     for replica in cluster.replicas.iter_mut().take(count) {
         std::fs::remove_dir_all(&replica.data_dir).expect("I/O error");
-        let run = run_program(released, &["init", "--config", cluster::path(&replica.config)]);
-        assert_eq!(run.code, Some(0), "{run:?}");
+        run_program(released, &["init", "--config", cluster::path(&replica.config)]).assert_code(0);
         released.clone_into(&mut replica.program);
     }
     cluster
-}
-
-fn status(cluster: &Cluster, i: usize) -> serde_json::Value {
-    cluster.get(i, "/api/v0/meta/cluster_status").expect("request failed").json()
 }
 
 #[test]
@@ -66,8 +58,7 @@ fn status(cluster: &Cluster, i: usize) -> serde_json::Value {
 fn released_versions_upgrade_under_load() {
     for released in released_programs() {
         let mut cluster = mixed_cluster(&released, 3);
-        (0..3).for_each(|i| cluster.spawn(i));
-        cluster.wait_until_healthy();
+        cluster.spawn_all();
         let load = Load::start(&cluster);
         load.wait_for_more(100);
         for i in leader_last(&cluster) {
@@ -75,16 +66,13 @@ fn released_versions_upgrade_under_load() {
             load.wait_for_more(100);
         }
         wait_for("the newest feature level", || {
-            let levels = [0, 1, 2].map(|i| status(&cluster, i)["featureLevel"].clone());
+            let levels = [0, 1, 2].map(|i| cluster.status(i)["featureLevel"].clone());
             levels.iter().all(|level| *level == Level::NEWEST.get()).then_some(()).ok_or(levels)
         });
         load.wait_for_more(100);
         let figures = load.end();
         assert!(figures.longest_gap < GAP_MAX, "{figures:?}");
-        #[expect(clippy::print_stderr, reason = "prints the measurements")]
-        {
-            eprintln!("upgrade from {}: {figures:?}", released.display());
-        }
+        print(&format!("upgrade from {}: {figures:?}", released.display()));
     }
 }
 
@@ -96,9 +84,9 @@ fn released_versions_create_a_cluster_with_this_one() {
             let mut cluster = mixed_cluster(&released, count);
             (0..3).for_each(|i| cluster.spawn(i));
             wait_until_ready(&cluster, 2);
-            let level = status(&cluster, 2)["featureLevel"].clone();
+            let level = cluster.status(2)["featureLevel"].clone();
             cluster.wait_until_healthy();
-            assert_eq!(level, status(&cluster, 0)["newestFeatureLevel"], "{}", released.display());
+            assert_eq!(level, cluster.status(0)["newestFeatureLevel"], "{}", released.display());
             for i in 0..3 {
                 cluster.wait_for_status(i, &cluster.submit(i, r#"{"action":"tick"}"#), "done");
             }

@@ -8,27 +8,22 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::support::program::{STINT, run_program};
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::program::{STINT, next_level_program, run_program};
+use crate::support::{Cluster, Options, print, wait_for};
 
 use super::load::Load;
 use super::{ACTIONS, VERSION_CHECK_WAIT, leader_last, restart_as, wait_until_ready};
 
 /// Returns the newer program. If it is missing, the test fails instead of being skipped.
 fn newer() -> PathBuf {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/next-level/stint");
-    assert!(path.is_file(), "{}: run tests/integration/upgrade/build first", path.display());
-    let path = path.canonicalize().expect("invalid path");
+    let path = next_level_program();
     let version = run_program(&path, &["--version"]);
     assert!(version.out.contains("next-level"), "{version:?}");
     path
 }
 
 fn status(cluster: &Cluster, i: usize) -> Value {
-    wait_for("the status", || {
-        let response = cluster.get(i, "/api/v0/meta/cluster_status")?;
-        if response.status == 200 { Ok(response.json()) } else { Err(format!("{response:?}")) }
-    })
+    cluster.get_with_retry(i, "/api/v0/meta/cluster_status")
 }
 
 fn warnings(status: &Value) -> String {
@@ -78,8 +73,7 @@ fn notches(cluster: &Cluster, i: usize) -> u64 {
 
 /// Asserts that replica `i` rejects the new feature and gives the reason.
 fn assert_feature_rejected(cluster: &Cluster, i: usize) {
-    let response = cluster.post(i, NOTCHES, "").expect("request failed");
-    assert_eq!(response.status, 503, "{response:?}");
+    let response = cluster.assert_post(i, NOTCHES, "", 503);
     assert!(response.body.contains("needs feature level 7, but the cluster has 6"), "{response:?}");
 }
 
@@ -92,7 +86,7 @@ fn feature_level_rises_once_all_replicas_support_it() {
     let load = Load::start(&cluster);
     let [first, second, leader] = leader_last(&cluster)[..] else { panic!("three replicas") };
     wait_for_level(&cluster, first, 6);
-    assert_eq!(cluster.post(first, NOTCHES, "").expect("request failed").status, 404);
+    cluster.assert_post(first, NOTCHES, "", 404);
 
     restart_as(&mut cluster, first, &new);
     let id = cluster.replicas[leader].id.clone();
@@ -108,8 +102,7 @@ fn feature_level_rises_once_all_replicas_support_it() {
     restart_as(&mut cluster, second, &new);
     let first_id = cluster.replicas[first].id.clone();
     let transfer = format!("/api/v0/meta/members/{first_id}/lead");
-    let response = cluster.post(leader, &transfer, "").expect("request failed");
-    assert_eq!(response.status, 204, "{response:?}");
+    cluster.assert_post(leader, &transfer, "", 204);
     std::thread::sleep(VERSION_CHECK_WAIT);
     for i in [first, second, leader] {
         wait_for_level(&cluster, i, 6);
@@ -128,8 +121,7 @@ fn feature_level_rises_once_all_replicas_support_it() {
     wait_until_ready(&cluster, leader);
     for i in [first, second, leader] {
         wait_for_level(&cluster, i, 7);
-        let response = cluster.post(i, NOTCHES, "").expect("request failed");
-        assert_eq!(response.status, 200, "{response:?}");
+        cluster.assert_post(i, NOTCHES, "", 200);
     }
     for i in [first, second, leader] {
         assert_eq!(notches(&cluster, i), 3);
@@ -139,10 +131,7 @@ fn feature_level_rises_once_all_replicas_support_it() {
         });
     }
     let figures = load.end();
-    #[expect(clippy::print_stderr, reason = "prints the measurements")]
-    {
-        eprintln!("upgrade by one level: {figures:?}");
-    }
+    print(&format!("upgrade by one level: {figures:?}"));
     assert_downgrade_rejected(&mut cluster, leader, &old, &new);
     assert_old_replica_cannot_join(&mut cluster, first, &options, &old, &new);
     assert_old_version_cannot_restore(&cluster, first, &old, &new);
@@ -187,8 +176,7 @@ fn assert_old_replica_cannot_join(
 
     // The same invitation works with the newer version.
     new.clone_into(&mut cluster.replicas[newcomer].program);
-    let run = cluster.join(newcomer, &invitation);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    cluster.join(newcomer, &invitation).assert_code(0);
     cluster.spawn(newcomer);
     wait_until_ready(cluster, newcomer);
     assert_eq!(notches(cluster, newcomer), 3);
@@ -198,40 +186,25 @@ fn assert_old_version_cannot_restore(cluster: &Cluster, i: usize, old: &Path, ne
     let file = cluster.dir().join("stint.backup");
     let name = file.to_str().expect("invalid name");
     // The older program can take the backup that it cannot restore.
-    let run = run_program(old, &["backup", name, "--address", &cluster.replicas[i].address]);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    let run = run_program(old, &["backup", name, "--address", &cluster.replicas[i].address])
+        .assert_code(0);
     assert!(run.err.contains("feature level 7"), "{run:?}");
-    let config = cluster.dir().join("restored.toml");
-    let text = fs::read_to_string(&cluster.replicas[0].config).expect("config I/O failed");
     let dir = cluster.dir().join("restored");
-    let text = text
-        .replace(
-            cluster.replicas[0].data_dir.to_str().expect("invalid name"),
-            dir.to_str().expect("invalid name"),
-        )
-        .replace("000102030405060708090a0b0c0d0e0f", "f0e0d0c0b0a090807060504030201000");
-    fs::write(&config, text).expect("I/O error");
+    let config = cluster.restore_config(&dir);
     let args = ["restore", "--config", config.to_str().expect("invalid name"), name];
     let run = run_program(old, &args);
     assert!(run.code != Some(0) && run.err.contains("feature level 7 is needed"), "{run:?}");
     assert!(!dir.join("format.toml").exists(), "no data directory should be created");
-    let run = run_program(new, &args);
-    assert_eq!(run.code, Some(0), "{run:?}");
+    run_program(new, &args).assert_code(0);
     let format = fs::read_to_string(dir.join("format.toml")).expect("I/O error");
     assert!(format.contains("level = 7"), "{format}");
 }
 
 fn assert_survives_restart(cluster: &mut Cluster) {
-    let all: Vec<_> = (0..cluster.replicas.len()).collect();
-    for i in &all {
-        cluster.kill(*i);
-    }
-    for i in &all {
-        cluster.spawn(*i);
-    }
-    for i in &all {
-        wait_until_ready(cluster, *i);
-        wait_for_level(cluster, *i, 7);
-        assert_eq!(notches(cluster, *i), 3);
+    cluster.restart_all();
+    for i in 0..cluster.replicas.len() {
+        wait_until_ready(cluster, i);
+        wait_for_level(cluster, i, 7);
+        assert_eq!(notches(cluster, i), 3);
     }
 }

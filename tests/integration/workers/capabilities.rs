@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use rustix::process::geteuid;
 use serde_json::{Value, json};
 
-use super::{small_cluster, submit_and_wait, text, wait_for_list_text};
+use super::{small_cluster, submit_and_wait, wait_for_list_text};
 use crate::integration::actions::scripts::wait_for_finish;
 use crate::support::remote::RemoteWorker;
-use crate::support::{Cluster, wait_for};
+use crate::support::{Cluster, text, wait_for};
 
 /// An ID that nothing else on the machine runs as.
 const UNPRIVILEGED: u32 = 54_329;
@@ -42,15 +42,6 @@ pub(crate) fn unprivileged(cluster: &Cluster, config: &str, group: u32) -> Remot
     remote.start(cluster)
 }
 
-/// Applies the text, and returns the warnings.
-fn apply(cluster: &Cluster, text: &str) -> String {
-    let file = cluster.dir().join("abilities.toml");
-    fs::write(&file, text).expect("I/O error");
-    let run = cluster.stint(&["apply", "--yes", file.to_str().expect("invalid UTF-8")]);
-    assert_eq!(run.code, Some(0), "{run:?}");
-    run.err
-}
-
 /// Submits a job, and returns its ID once it waits for this reason.
 fn submit_blocked(cluster: &Cluster, action: &str, reason: &str) -> String {
     let id = cluster.submit(0, &json!({"action": action}).to_string());
@@ -74,8 +65,10 @@ fn a_job_waits_until_its_worker_has_the_secret() {
         RemoteWorker::new(&cluster, &format!("{ACCEPTS_ALL}secrets_dir = '.'")).start(&cluster);
     cluster.apply("[actions.plain]\ncommand = ['true']");
     assert!(output_of(&cluster, "plain").is_empty());
-    let warnings =
-        apply(&cluster, "[actions.dump]\ncommand = ['true']\nenvironment.A = '{secret:db}'");
+    let warnings = cluster
+        .try_apply("[actions.dump]\ncommand = ['true']\nenvironment.A = '{secret:db}'", &["--yes"])
+        .assert_code(0)
+        .err;
     let reason = format!("worker {} refuses the action \"dump\": the secret \"db\"", remote.id());
     assert!(warnings.contains(&reason), "{warnings}");
 

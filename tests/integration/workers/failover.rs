@@ -2,10 +2,10 @@
 
 use serde_json::json;
 
-use super::{submit_and_wait, text};
+use super::submit_and_wait;
 use crate::support::records::lines;
 use crate::support::remote::RemoteWorker;
-use crate::support::{Cluster, Options, wait_for};
+use crate::support::{Cluster, Options, text, wait_for};
 
 const COUNTER: &str = r#"
 worker.lease_ttl = "30s"

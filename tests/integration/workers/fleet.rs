@@ -17,7 +17,7 @@ use crate::support::records::{is_finished, ms_of, now_ms};
 use crate::support::remote::RemoteWorker;
 use crate::support::watcher::Watcher;
 use crate::support::worker_fault::{ActiveFault, Direction, WorkerFault};
-use crate::support::{Cluster, Options, TIMEOUT, number, wait_for};
+use crate::support::{Cluster, Options, TIMEOUT, number, print, wait_for};
 
 const WORKERS: usize = 40;
 
@@ -91,7 +91,7 @@ say ends
 fn forty_workers_run_each_tick_once_under_faults() {
     let length = Duration::from_secs(number("STINT_FLEET_SECONDS", 30));
     let seed = number("STINT_FLEET_SEED", u64::from(std::process::id()));
-    report(&format!("{length:?}, STINT_FLEET_SEED={seed}"));
+    print(&format!("{length:?}, STINT_FLEET_SEED={seed}"));
     let options =
         Options { tls: true, has_hosts: true, spare_hosts: WORKERS, ..Options::default() };
     let cluster = Cluster::for_remote_workers(options);
@@ -186,7 +186,7 @@ fn inject_faults(
         assert!((0..3).all(|i| !cluster.has_ended(i)), "a replica exited unexpectedly");
         if is_finished {
             let rounds = step.div_ceil(REPLICA_STEPS);
-            return report(&format!("{step} worker faults, {rounds} replica faults"));
+            return print(&format!("{step} worker faults, {rounds} replica faults"));
         }
         let busy = ids.iter().position(|id| Some(id) == last_to_claim(watcher).as_ref());
         let generated = rng.index(WORKERS);
@@ -204,7 +204,7 @@ fn inject_faults(
             _ => {}
         }
         if step % 150 == 149 {
-            report(&format!("{} s, {} events", began.elapsed().as_secs(), watcher.events().len()));
+            print(&format!("{} s, {} events", began.elapsed().as_secs(), watcher.events().len()));
         }
     }
 }
@@ -225,9 +225,4 @@ fn pause_after(cluster: &Cluster, planned: &Planned, until: u64) {
         (cron["nextRun"].as_str().map(ms_of) >= Some(until)).then_some(()).ok_or(cron.to_string())
     });
     cluster.cli_ok(&["cron", "pause", planned.action]);
-}
-
-#[expect(clippy::print_stderr, reason = "a long test prints its progress")]
-fn report(text: &str) {
-    eprintln!("fleet: {text}");
 }

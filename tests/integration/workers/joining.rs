@@ -5,12 +5,12 @@ use std::os::unix::fs::MetadataExt as _;
 
 use serde_json::{Value, json};
 
-use super::{small_cluster, submit_and_wait, text, wait_for_list_text};
+use super::{small_cluster, submit_and_wait, wait_for_list_text};
 use crate::support::certificates::Authority;
 use crate::support::cluster::path;
 use crate::support::records::{lines, now_ms};
 use crate::support::remote::RemoteWorker;
-use crate::support::{Cluster, Options, http, wait_for};
+use crate::support::{Cluster, Options, http, text, wait_for};
 
 #[test]
 fn invited_worker_keeps_its_id_and_has_no_api_access() {
@@ -106,12 +106,10 @@ fn copied_identity_cannot_displace_a_running_worker() {
 
 #[test]
 fn workers_ca_requires_a_client_certificate() {
-    let cluster =
-        Cluster::for_remote_workers(Options { replicas: 1, tls: true, ..Options::default() });
+    let cluster = Cluster::for_remote_workers(Options { tls: true, ..Options::one_replica() });
     let (ours, other) = (Authority::new(cluster.dir()), Authority::new(cluster.dir()));
-    let file = &cluster.replicas[0].config;
     let table = format!("[tls]\nworkers_ca = '{}'\n", ours.certificate.display());
-    fs::write(file, fs::read_to_string(file).unwrap().replace("[tls]\n", &table)).unwrap();
+    cluster.edit_config(0, "[tls]\n", &table);
     let cluster = cluster.started();
 
     let mut remote = RemoteWorker::new(&cluster, "");

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use super::{small_cluster, submit_and_wait, text, wait_until_offered};
+use super::{small_cluster, submit_and_wait, wait_until_offered};
 use crate::support::records::ms_of;
 use crate::support::remote::RemoteWorker;
-use crate::support::{Cluster, wait_for};
+use crate::support::{Cluster, text, wait_for};
 
 fn labeled(cluster: &Cluster, labels: &str) -> RemoteWorker {
     RemoteWorker::with_args(&cluster.invite_workers(&["--labels", labels])).start(cluster)

@@ -3,7 +3,6 @@
 use serde_json::json;
 
 use super::{Example, UNKNOWN_ID, about, plain, query, same};
-use crate::integration::actions::wait_for_newest_level;
 use crate::support::Cluster;
 
 const DECLARED: &str = "set = 'alarms'\n[notifiers.pager]\naction = 'sleep'\n\
@@ -11,7 +10,7 @@ const DECLARED: &str = "set = 'alarms'\n[notifiers.pager]\naction = 'sleep'\n\
     [actions.false]\nnotify = { failure = 'pager' }\n";
 
 pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
-    wait_for_newest_level(cluster);
+    cluster.wait_for_newest_level();
     let declared = cluster.post(0, "/api/v0/declarations", &json!({"text": DECLARED}).to_string());
     assert!(declared.as_ref().is_ok_and(|response| response.status == 200), "{declared:?}");
     // Keep the notification jobs from changing between the two calls.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Example, ExampleRequest, about, access_examples, body, plain, query, same, separate};
-use crate::support::{Cluster, wait_for};
+use crate::support::Cluster;
 
 pub(super) const YEARLY: &str =
     r#"{"action":"noop","schedule":"@yearly","retries":2,"deadline":"1h"}"#;
@@ -141,10 +141,7 @@ fn put_named(cluster: &Cluster) {
     for name in ["daily", "weekly"] {
         let mut cron = json!({"action": "noop", "schedule": "@yearly", "name": name});
         cron["capacityMap"] = json!({"none": 1});
-        wait_for("a named cron to be accepted", || {
-            let response = cluster.post(0, "/api/v0/crons", &cron.to_string())?;
-            if response.status == 202 { Ok(()) } else { Err(format!("{response:?}")) }
-        });
+        cluster.post_until(0, "/api/v0/crons", &cron.to_string(), 202);
     }
 }
 

@@ -10,10 +10,10 @@ use serde_json::Value;
 use stint_checkers::{History, KEPT, LEASE, TABLE, check_beats, check_order};
 use stint_core::{CapacityMap, LeaseId};
 
-use super::{PLAN, Planned, WORKERS, report};
-use crate::integration::workers::text;
+use super::{PLAN, Planned, WORKERS};
 use crate::support::records::{end, entries, ms_of, tick};
 use crate::support::watcher::WatchRecord;
+use crate::support::{print, text};
 
 /// A line that a run wrote.
 struct Written<'a> {
@@ -64,7 +64,7 @@ pub(super) fn judge(
     if interrupted == 0 {
         errors.push("no fault interrupted a run".to_owned());
     }
-    report(&format!(
+    print(&format!(
         "{ticks} ticks, {} jobs, {runs} runs on {} workers, {interrupted} of them interrupted, {} events with {} gaps",
         jobs.len(),
         workers.len(),
