@@ -39,7 +39,7 @@ pub use members::even_voters_warning;
 pub use members::level::check_level;
 pub use members::status::{ClusterStatus, MemberStatus};
 pub use raft::leader_contact::LeaderOutage;
-pub use recovery::join::{JoinConfig, join, join_via};
+pub use recovery::join::{JoinConfig, join, join_managed, join_via};
 pub use recovery::recover::{RecoverConfig, Recovered, recover};
 pub use recovery::repair::{SurvivorInfo, examine, repair};
 pub use recovery::restore::{BackupInfo, read_backup, restore, verify_backup};

@@ -279,6 +279,11 @@ pub(crate) const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The retry interval for joining.
 pub(crate) const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
+/// The pause between two steps of a rotation of the authority, which takes three or four.
+pub(crate) const KEYRING_EXCHANGE_INTERVAL: Duration = Duration::from_secs(1);
+/// The timeout for one exchange of keyrings, which includes a read barrier and a write to disk.
+pub(crate) const KEYRING_EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// How long a removed replica keeps serving, so that it can answer the request that removed it.
 pub(crate) const REMOVED_GRACE: Duration = Duration::from_secs(1);
 

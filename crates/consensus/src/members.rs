@@ -4,6 +4,7 @@
 //! recorded in the state, which bans the ID forever and denies its worker a lease, and is then applied to the
 //! Raft membership. A leader that finds the membership behind the state finishes its predecessor's work.
 
+pub(crate) mod authority;
 pub(crate) mod build;
 pub(crate) mod condition;
 pub(crate) mod confirmed;
@@ -228,6 +229,10 @@ impl Inner {
         }
         if let Err(reason) = failpoint!("consensus::members::remove") {
             return ChangeOutcome::Unknown(reason.to_string());
+        }
+        // The removed replica has the key of a managed peer authority, and could go on signing with it.
+        if let Err(reason) = authority::rotate(self, stint_tls::Rotation::Without(replica)).await {
+            return ChangeOutcome::Unknown(reason);
         }
         let ids = BTreeSet::from([replica]);
         let change = if *is_voter {

@@ -37,7 +37,7 @@ pub(crate) struct PeerService(pub(crate) Weak<Inner>);
 type RpcResult<T> = Result<Response<T>, Status>;
 
 impl PeerService {
-    fn inner(&self) -> Result<Arc<Inner>, Status> {
+    pub(crate) fn inner(&self) -> Result<Arc<Inner>, Status> {
         let inner = self.0.upgrade().filter(|inner| !inner.failure.is_stopping());
         inner.ok_or_else(|| failed(Error::ShuttingDown))
     }
@@ -223,6 +223,7 @@ stint_proto::service!(Peer for PeerService, AppendEntriesStream = AppendStream, 
     clock(pb::ClockRequest) -> pb::ClockResponse;
     join(pb::JoinRequest) -> pb::JoinResponse;
     change_members(pb::ChangeMembersRequest) -> pb::ChangeMembersResponse;
+    exchange_keyring(pb::KeyringMessage) -> pb::KeyringMessage;
     propose(pb::ProposeRequest) -> pb::ProposeResponse;
     read_index(pb::ReadIndexRequest) -> pb::ReadIndexResponse;
     fetch_output(pb::FetchOutputRequest) -> pb::FetchOutputResponse;
@@ -386,8 +387,9 @@ impl PeerService {
 
     async fn clock(&self, request: Request<pb::ClockRequest>) -> RpcResult<pb::ClockResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let inner = self.inner()?;
-        crate::members::peer_status::answer(&inner, sender, request).await.map(Response::new)
+        crate::members::peer_status::answer(&self.inner()?, sender, request)
+            .await
+            .map(Response::new)
     }
 
     async fn join(&self, request: Request<pb::JoinRequest>) -> RpcResult<pb::JoinResponse> {

@@ -68,6 +68,11 @@ impl Peers {
         }
     }
 
+    /// Returns the source of this replica's certificates, if the cluster manages them.
+    pub(crate) fn managed(&self) -> Option<&Arc<stint_tls::Managed>> {
+        self.tls.as_ref()?.managed()
+    }
+
     /// Returns a client that connects, and reconnects, on use.
     pub(crate) fn client(
         &self,

@@ -288,8 +288,9 @@ fn spawn(
     // These two tasks keep running during shutdown, so that pending callers get an answer while Raft stops.
     running.spawn(Arc::clone(inner).forward(forward_queue));
     running.spawn(Arc::clone(inner).answer_barriers(barrier_queue));
-    let tasks: [BoxFuture<'static, ()>; 11] = [
+    let tasks: [BoxFuture<'static, ()>; 12] = [
         Box::pin(members::run(Arc::clone(inner))),
+        Box::pin(members::authority::run(Arc::clone(inner))),
         Box::pin(members::poll::run(Arc::clone(inner))),
         Box::pin(members::condition::run(Arc::clone(inner))),
         Box::pin(members::level::run(Arc::clone(inner))),

@@ -10,6 +10,8 @@ mod remote;
 mod replica;
 mod wire;
 
+pub use remote::discovery::{Application, Discovered, Enrolled, discover, refresh_authorities};
 pub use remote::{Route, Tls, connect, join};
 pub use replica::Dispatcher;
+pub use replica::enrollment::probe;
 pub use wire::Identity;

@@ -1,5 +1,6 @@
 //! The remote worker's side: access to the cluster over the network.
 
+pub(crate) mod discovery;
 mod route;
 mod search;
 mod stream;

@@ -4,6 +4,7 @@ mod admission;
 mod authorization;
 mod compaction;
 mod downgrade;
+pub(crate) mod enrollment;
 mod local;
 mod offers;
 mod queries;

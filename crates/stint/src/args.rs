@@ -28,6 +28,7 @@ pub(crate) mod job;
 pub(crate) mod notifier;
 pub(crate) mod queue;
 pub(crate) mod settings;
+pub(crate) mod setup;
 pub(crate) mod token;
 pub(crate) mod worker;
 
@@ -122,8 +123,10 @@ impl Cli {
                     | Command::Completion { .. }
                     | Command::Man(_)
                     | Command::Import(_)
-                    | Command::Worker(worker::Command::RemoveContainers { .. })
-                    | Command::Cluster(cluster::Command::Join(_))
+                    | Command::Worker(
+                        worker::Command::RemoveContainers { .. } | worker::Command::Join(_)
+                    )
+                    | Command::Cluster(cluster::Command::Create(_) | cluster::Command::Join(_))
                     | Command::Token(token::Command::ResetAdmin(_))
             );
         let Some((verb, matches)) = matches.subcommand().filter(|_| !is_call) else {

@@ -11,6 +11,7 @@ mod file;
 mod fixed;
 #[cfg(test)]
 mod fuzz;
+mod generated;
 mod keys;
 mod layers;
 mod levels;
@@ -35,9 +36,10 @@ use stint_worker::Action;
 
 pub(crate) use file::LogFormat;
 pub(crate) use fixed::fixed;
+pub(crate) use generated::Generated;
 pub(crate) use layers::{Layers, misspelled_variables, variables};
 pub(crate) use preflight::{Findings, preflight};
-pub(crate) use remote_worker::RemoteWorker;
+pub(crate) use remote_worker::{PINNED_CA_FILE, RemoteWorker};
 pub(crate) use source::Error;
 pub(crate) use text::AdminTokenHash;
 pub(crate) use tls::Tls;

@@ -87,6 +87,7 @@ fn run(cli: Cli) -> anyhow::Result<Exit> {
         Command::Notifier(args) => block_on(command::notifier::run(&caller()?, args))?,
         Command::Job(args) => block_on(command::job::run(&caller()?, args))?,
         Command::Queue(args) => block_on(command::queue::run(&caller()?, args))?,
+        Command::Worker(args::worker::Command::Join(args)) => remote_worker::join(&args),
         Command::Worker(args::worker::Command::Run(args)) => remote_worker::run(&args),
         Command::Worker(args::worker::Command::RemoveContainers { data_dir }) => {
             remote_worker::remove_containers(&data_dir)
@@ -97,6 +98,7 @@ fn run(cli: Cli) -> anyhow::Result<Exit> {
         Command::Cron(args) => block_on(command::cron::run(&caller()?, args))?,
         Command::ActionConfig(args) => block_on(command::action_config::run(&caller()?, args))?,
         Command::Settings(args) => block_on(command::settings::run(&caller()?, args))?,
+        Command::Cluster(args::cluster::Command::Create(args)) => setup::create::run(&args),
         Command::Cluster(args::cluster::Command::Join(args)) => setup::join::run(&args),
         Command::Cluster(args) => block_on(command::cluster::run(&caller()?, args))?,
         Command::Debug(args) => block_on(command::debug::run(&caller()?, args))?,

@@ -130,3 +130,23 @@ pub(crate) const ALERTS_PENDING_MAX: usize = 4;
 /// Maximum per-worker alerts. Further workers share one, so that losing a rack does not send a thousand
 /// messages.
 pub(crate) const ALERTS_WORKERS_MAX: usize = 10;
+
+/// How long `cluster create`, `cluster join` and `worker join` wait for each step. It covers the start of a
+/// service and an election.
+pub(crate) const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The largest difference between a joining host's clock and the cluster's. Synchronized clocks differ by
+/// milliseconds, and the shortest certificates tolerate about 30 s.
+pub(crate) const CLOCK_DIFFERENCE_MAX: Duration = Duration::from_secs(10);
+
+/// The default lifetime of managed certificates, as is usual for automatically renewed ones.
+pub(crate) const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(90 * 24);
+
+/// The shortest lifetime, which leaves several [`CERTIFICATES_POLL_INTERVAL`]s for a renewal.
+pub(crate) const CERTIFICATE_LIFETIME_MIN: Duration = Duration::from_mins(1);
+
+/// The longest lifetime. Apple's systems reject server certificates that last more than 825 days.
+pub(crate) const CERTIFICATE_LIFETIME_MAX: Duration = Duration::from_hours(366 * 24);
+
+/// The pause before a worker asks for the cluster's authorities again when no replica has answered.
+pub(crate) const AUTHORITY_RETRY_DELAY: Duration = Duration::from_secs(30);

@@ -20,13 +20,16 @@ use crate::limits::{UPGRADE_CONNECT_MAX, WORKER_SHUTDOWN_TIMEOUT, WORKER_THREADS
 use crate::runtime;
 use crate::upgrade::{self, End, Pinned, Requester, Resumed, Upgrades};
 
+mod authority;
 mod data_dir;
 mod enroll;
+mod join;
 mod routing;
 
 use data_dir::{DataDir, Saved, Stage};
 use enroll::Enrollment;
-pub(crate) use enroll::generate_identity;
+pub(crate) use enroll::{generate_identity, parse as parse_invitation};
+pub(crate) use join::run as join;
 
 pub(crate) fn run(args: &Run) -> anyhow::Result<Exit> {
     let layers = args.layers()?;
@@ -143,7 +146,7 @@ async fn work(
             RemoteWorker::load(layers).map_or_else(|_| config.worker.clone(), |new| new.worker);
         let mut latest = stint_worker::Config { data_dir, ..latest };
         latest.page_url.get_or_insert_with(|| page_url.clone());
-        let link = stint_dispatch::connect(route, saved.identity.clone());
+        let link = stint_dispatch::connect(route.clone(), saved.identity.clone());
         let cluster = Arc::clone(&link.cluster);
         let (worker, requester) = Resumed::start_worker(resumed.take(), Some((link, latest)))?;
         let worker = worker.expect("a configuration was given");
@@ -157,6 +160,7 @@ async fn work(
             switch = upgrades.next(Some(&worker)) => return Ok(End::Upgrade(switch, stop_requests)),
             never = Requester::answer(requester) => match never {},
             never = reload.on(hang_ups) => match never {},
+            never = Box::pin(authority::refresh(config, route, &cluster)) => match never {},
             never = routing::save_new_addresses(&cluster, dir, &mut saved) => match never {},
         };
         match asked {

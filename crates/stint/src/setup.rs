@@ -1,6 +1,9 @@
 //! The subcommands that create or repair a replica's data directory.
 
+pub(crate) mod create;
+pub(crate) mod enroll;
 pub(crate) mod first_token;
+pub(crate) mod host;
 pub(crate) mod init;
 pub(crate) mod join;
 pub(crate) mod ownership;

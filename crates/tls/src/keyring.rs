@@ -34,8 +34,9 @@ pub struct Keyring {
 /// The authorities to replace in a rotation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rotation {
-    /// Only the authority between replicas. Clients and workers notice nothing.
-    Peers,
+    /// Only the authority between replicas, to shut out the removed replica with this ID. Clients and workers
+    /// notice nothing.
+    Without(u64),
     /// Also the authority that clients and workers trust.
     All,
 }
@@ -54,6 +55,8 @@ pub(crate) struct Generation {
     pub(crate) clients: Authority,
     /// The previous client authorities, newest first.
     pub(crate) predecessors: Vec<Predecessor>,
+    /// The last replica whose removal caused a rotation.
+    without: Option<u64>,
 }
 
 /// A replaced client authority, without its key.
@@ -69,10 +72,13 @@ impl Generation {
         GenerationId { number: self.number, certificate: self.peers.certificate.clone() }
     }
 
-    fn successor(&self, rotation: Rotation) -> Result<Self, rcgen::Error> {
+    fn successor(&self, rotation: Option<Rotation>) -> Result<Self, rcgen::Error> {
         let peers = Authority::generate("peers")?;
         let mut next = Self { number: self.number.saturating_add(1), peers, ..self.clone() };
-        if rotation == Rotation::All {
+        if let Some(Rotation::Without(replica)) = rotation {
+            next.without = Some(replica);
+        }
+        if rotation == Some(Rotation::All) {
             next.clients = Authority::generate("clients")?;
             let certificate = self.clients.certificate.clone();
             let cross_signed = self.clients.cross_sign(&next.clients)?;
@@ -87,7 +93,8 @@ impl Keyring {
     /// Generates the authorities of a new cluster.
     pub fn generate() -> Result<Self, Error> {
         let (peers, clients) = (Authority::generate("peers")?, Authority::generate("clients")?);
-        let first = Generation { number: 1, peers, clients, predecessors: Vec::new() };
+        let first =
+            Generation { number: 1, peers, clients, predecessors: Vec::new(), without: None };
         Ok(Self { signing: first.id(), generations: vec![first] })
     }
 
@@ -144,7 +151,7 @@ impl Keyring {
 
     /// Returns the keyring for a restored cluster, which keeps its clients and rejects its previous replicas.
     pub fn for_restored_cluster(&self) -> Result<Self, Error> {
-        let next = self.newest().successor(Rotation::Peers)?;
+        let next = self.newest().successor(None)?;
         Ok(Self { signing: next.id(), generations: vec![next] })
     }
 
@@ -157,13 +164,15 @@ impl Keyring {
         found.expect("the signing generation is never deleted")
     }
 
-    /// Adds a generation. Repeating a rotation of all authorities while it is in progress changes nothing.
+    /// Adds a generation. Repeating a rotation while it is in progress changes nothing.
     pub(crate) fn rotate(&mut self, rotation: Rotation) -> Result<(), Error> {
         let newest = self.newest();
-        let is_repeated = rotation == Rotation::All
-            && self.generations.iter().any(|one| one.clients != newest.clients);
+        let is_repeated = match rotation {
+            Rotation::Without(replica) => newest.without == Some(replica),
+            Rotation::All => self.generations.iter().any(|one| one.clients != newest.clients),
+        };
         if !is_repeated {
-            self.generations.push(newest.successor(rotation)?);
+            self.generations.push(newest.successor(Some(rotation))?);
         }
         Ok(())
     }
@@ -239,7 +248,7 @@ mod tests {
     fn a_deleted_generation_does_not_come_back() {
         let old = Keyring::generate().unwrap();
         let mut new = old.clone();
-        new.rotate(Rotation::Peers).unwrap();
+        new.rotate(Rotation::Without(2)).unwrap();
         new.advance(&[]);
         new.merge(&old);
         assert!(!new.trusts(&old.signing));

@@ -75,7 +75,7 @@ async fn an_applicant_is_accepted_only_under_its_id() {
 async fn a_rotation_shuts_out_a_replica_with_the_old_keys() {
     let keyring = Keyring::generate().unwrap();
     let [first, removed] = [1, 2].map(|id| Replica::start(id, &keyring, HOUR));
-    first.managed().rotate(Rotation::Peers).unwrap();
+    first.managed().rotate(Rotation::Without(2)).unwrap();
     assert_eq!(first.accepts(&removed.peers).await, Some(2));
     first.managed().advance(&[]).unwrap();
     assert_eq!(first.accepts(&removed.peers).await, None);

@@ -10,7 +10,7 @@ use stint_proto::peer::v1 as pb;
 use stint_proto::peer::v1::change_members_request::Change;
 use stint_proto::peer::v1::join_response::Result as Answer;
 use stint_storage::{Lineage, Store};
-use stint_tls::Network;
+use stint_tls::{Keyring, Network};
 use tokio::time::Instant;
 
 use crate::config::Member;
@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{JOIN_RETRY_DELAY, JOIN_TIMEOUT, SNAPSHOT_BYTES_PER_SECOND};
 use crate::members::build::Build;
-use crate::members::disks;
+use crate::members::{authority, disks};
 use crate::peers::{Lane, Peers};
 
 /// The parameters for joining a cluster.
@@ -42,6 +42,26 @@ pub struct JoinConfig {
 /// the same store, because an invitation is bound to one disk ID.
 pub async fn join(config: JoinConfig, store: &Store) -> Result<u32, Error> {
     join_via(None, config, store).await
+}
+
+/// Like [`join`], for a cluster that manages its own certificates. Also returns the new member's keyring.
+pub async fn join_managed(config: JoinConfig, store: &Store) -> Result<(u32, Keyring), Error> {
+    let peers = Peers::new(config.peer_tls.clone(), None, SNAPSHOT_BYTES_PER_SECOND);
+    let (sources, configured) = (config.peers.clone(), config.cluster);
+    let members = join(config, store).await?;
+    let cluster = store.lineage()?.unwrap_or(configured);
+    let end = Instant::now() + JOIN_TIMEOUT;
+    let mut failure = String::new();
+    while Instant::now() < end {
+        for (id, address) in &sources {
+            match authority::exchange(&peers, &cluster, id.get(), address, None).await {
+                Ok(keyring) => return Ok((members, keyring.for_new_replica())),
+                Err(status) => failure = format!("{address}: {}", status.message()),
+            }
+        }
+        tokio::time::sleep(JOIN_RETRY_DELAY).await;
+    }
+    Err(Error::Unavailable(format!("cannot fetch the cluster's authority: {failure}")))
 }
 
 /// Like [`join`], but over a simulated network if one is given.

@@ -68,6 +68,11 @@ impl State {
         })
     }
 
+    /// Returns all stored worker invitations, including expired and used ones.
+    pub fn worker_invitations(&self) -> impl Iterator<Item = &WorkerInvitation> {
+        self.remote_workers.invitations.values()
+    }
+
     /// Refuses a remote worker that was revoked or forgotten.
     pub fn check_not_revoked_or_forgotten(&self, id: WorkerId) -> Result<(), Refusal> {
         let is_revoked = match self.workers.get(&id) {

@@ -75,6 +75,6 @@ pub(super) fn reason(status: &Status) -> String {
     std::error::Error::source(status).map_or_else(|| status.message().to_owned(), cause)
 }
 
-fn cause(error: &(dyn std::error::Error + 'static)) -> String {
+pub(super) fn cause(error: &(dyn std::error::Error + 'static)) -> String {
     error.source().map_or_else(|| error.to_string(), cause)
 }

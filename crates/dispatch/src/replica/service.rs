@@ -1,4 +1,4 @@
-//! The gRPC service for remote workers, with its two calls: join and attach.
+//! The gRPC service for remote workers, and for new replicas that have no certificate yet.
 
 use std::net::SocketAddr;
 
@@ -12,7 +12,7 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::worker_stream::{Caller, WorkerStream};
-use super::{Dispatcher, admission};
+use super::{Dispatcher, admission, enrollment};
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::wire::{Identity, VERDICT};
 
@@ -49,6 +49,20 @@ impl Work for Service {
         hub.refusals.lock().forget(worker);
         tracing::info!(%worker, from = caller.source(), "a worker has joined");
         Ok(Response::new(pb::JoinResponse {}))
+    }
+
+    async fn get_authority(
+        &self,
+        _request: Request<pb::GetAuthorityRequest>,
+    ) -> Result<Response<pb::Authority>, Status> {
+        enrollment::authority(&self.0.hub.replica).map(Response::new)
+    }
+
+    async fn enroll(
+        &self,
+        request: Request<pb::EnrollRequest>,
+    ) -> Result<Response<pb::EnrollResponse>, Status> {
+        enrollment::enroll(&self.0.hub.replica, request.into_inner()).await.map(Response::new)
     }
 
     type AttachStream = BoxStream<'static, Result<pb::ToWorker, Status>>;

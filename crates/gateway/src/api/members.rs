@@ -20,7 +20,13 @@ impl Api {
         caller: &Caller,
         expires_in: Option<Timeout>,
     ) -> Result<Invited, ApiError> {
-        let invited = self.generate_invitation(expires_in, |one| one.member.peer_address).await?;
+        // A replica that has no certificate yet starts on the client port.
+        let address: fn(MemberStatus) -> String = if self.replica.managed_tls().is_some() {
+            |one| one.member.client_address
+        } else {
+            |one| one.member.peer_address
+        };
+        let invited = self.generate_invitation(expires_in, address).await?;
         let (hash, expires_at) = (invited.invitation.secret.hash(), invited.expires_at);
         let change = MembersChange::Invite { hash, expires_at };
         self.execute(caller, Command::Members(Box::new(change))).await?;
@@ -42,7 +48,8 @@ impl Api {
         let members = self.replica.status().members.into_iter();
         let peers = members.map(|one| (one.id, address(one))).collect();
         let cluster = self.replica.cluster();
-        Ok(Invited { invitation: Invitation { secret, cluster, peers }, expires_at })
+        let authority = self.replica.managed_tls().and_then(|managed| managed.fingerprint());
+        Ok(Invited { invitation: Invitation { secret, cluster, peers, authority }, expires_at })
     }
 
     /// Removes a replica from the cluster, alive or dead.

@@ -1,6 +1,7 @@
 //! The text form of an invitation, which holds everything needed to join a cluster.
 
 use stint_core::WorkerId;
+use stint_tls::Fingerprint;
 
 use crate::identity::Secret;
 
@@ -13,6 +14,9 @@ pub struct Invitation {
     pub cluster: [u8; 16],
     /// The id and address of each member.
     pub peers: Vec<(WorkerId, String)>,
+    /// The authority that verifies these addresses, if the cluster manages its own certificates. They are then
+    /// client addresses in a replica's invitation too.
+    pub authority: Option<Fingerprint>,
 }
 
 impl Invitation {
@@ -21,13 +25,14 @@ impl Invitation {
     pub fn reveal(&self) -> String {
         let peers: Vec<_> = self.peers.iter().map(|(id, at)| format!("{id}={at}")).collect();
         let cluster = u128::from_be_bytes(self.cluster);
-        format!("{}/{cluster:032x}/{}", self.secret.reveal(), peers.join(","))
+        let authority = self.authority.map(|it| format!("/{it}")).unwrap_or_default();
+        format!("{}/{cluster:032x}/{}{authority}", self.secret.reveal(), peers.join(","))
     }
 
     /// Parses an invitation. The error describes what is malformed.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
-        let parts: Vec<&str> = text.trim().split('/').collect();
-        let [secret, cluster, peers] = parts[..] else {
+        let parts: Vec<&str> = text.trim().splitn(4, '/').collect();
+        let [secret, cluster, peers, ..] = parts[..] else {
             return Err(
                 "expected three parts separated by slashes; check that it was copied completely",
             );
@@ -42,7 +47,11 @@ impl Invitation {
         };
         let peers: Option<Vec<_>> = peers.split(',').map(peer).collect();
         let peers = peers.ok_or("the third part is not a list of ID=ADDRESS pairs")?;
-        Ok(Self { secret, cluster, peers })
+        let authority = parts.get(3).map(|text| text.parse()).transpose();
+        let authority = authority.map_err(
+            |_| "the fourth part is not a fingerprint; check that it was copied completely",
+        )?;
+        Ok(Self { secret, cluster, peers, authority })
     }
 }
 
@@ -55,7 +64,11 @@ mod tests {
         let id = WorkerId::new(10).unwrap();
         let peers = vec![(id, "a.example:7500".to_owned()), (id, "[::1]:7500".to_owned())];
         let secret = Secret::generate().unwrap();
-        let text = Invitation { secret, cluster: [0xab; 16], peers: peers.clone() }.reveal();
+        let text =
+            Invitation { secret, cluster: [0xab; 16], peers: peers.clone(), authority: None }
+                .reveal();
+        let managed = format!("{text}/sha256:{}", "0c".repeat(32));
+        assert_eq!(Invitation::parse(&managed).unwrap().reveal(), managed);
         let read = Invitation::parse(&format!(" {text}\n")).unwrap();
         assert_eq!((read.reveal(), read.cluster, read.peers), (text.clone(), [0xab; 16], peers));
         let (secret, rest) = text.split_once('/').unwrap();
@@ -63,6 +76,7 @@ mod tests {
             String::new(),
             secret.to_owned(),
             rest.to_owned(),
+            format!("{text}/sha256:0c"),
             format!("{secret}x/{rest}"),
             format!("{secret}/ab/00000000000a=a:1"),
             format!("{secret}/{}/00000000000a", "ab".repeat(16)),

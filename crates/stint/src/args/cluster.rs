@@ -1,17 +1,21 @@
 //! Arguments of `stint cluster`.
 
-use std::path::PathBuf;
-
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 
 use stint_client::Timestamp;
 
-use super::{Layered, duration_text};
+use super::duration_text;
+use super::setup::{Create, Join};
 use crate::local::ago;
 
 /// `stint cluster ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// Create a NEW cluster with TLS on this machine, and print the commands for the other machines.
+    ///
+    /// Generates the IDs, the certificate authority, the configuration and the first admin token. Start the
+    /// replica afterwards. It is safe to repeat the command after an interruption.
+    Create(Box<Create>),
     /// Show the replicas, the leader and replication lag.
     Status,
     /// Show recent counts of submitted, finished and waiting jobs, in 30-second intervals.
@@ -33,9 +37,10 @@ pub(crate) enum Command {
     },
     /// Join a NEW replica on this machine to a running cluster. Start it afterwards with `stint serve`.
     ///
-    /// Initializes the data directory. The replica starts as a learner and becomes a voter when it has caught
-    /// up. It is safe to repeat the command with the same invitation and directory.
-    Join(Join),
+    /// Initializes the data directory, and writes the configuration if the cluster was made by `stint cluster
+    /// create`. For other clusters, write it first. The replica starts as a learner and becomes a voter when it
+    /// has caught up. It is safe to repeat the command after an interruption.
+    Join(Box<Join>),
     /// Remove a live or dead replica. Its ID is never reused. Requires an admin token.
     ///
     /// Its running jobs restart elsewhere when its lease expires, so drain a live replica first. The removed
@@ -49,24 +54,4 @@ pub(crate) enum Command {
         /// Replica ID (12 hexadecimal digits).
         id: String,
     },
-}
-
-/// `stint cluster join`.
-#[derive(Debug, Args)]
-pub(crate) struct Join {
-    #[command(flatten)]
-    pub(crate) layered: Layered,
-    /// The invitation. Arguments are visible to other users of this machine, so prefer the environment
-    /// variable or --invitation-file.
-    #[arg(
-        long,
-        env = "STINT_INVITATION",
-        hide_env_values = true,
-        value_name = "INVITATION",
-        required_unless_present = "invitation_file"
-    )]
-    pub(crate) invitation: Option<String>,
-    /// Read the invitation from this file, or from standard input with `-`.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) invitation_file: Option<PathBuf>,
 }

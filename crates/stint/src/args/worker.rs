@@ -11,6 +11,10 @@ use super::{amount, duration_text, selector};
 pub(crate) enum Command {
     #[command(flatten)]
     Call(Call),
+    /// Make this machine a remote worker and write its configuration. Start it afterwards.
+    ///
+    /// It is safe to repeat the command with the same invitation.
+    Join(super::setup::JoinWorker),
     /// Run a remote worker on this machine until SIGTERM or SIGINT.
     ///
     /// The first start needs an invitation from `stint worker invite`.

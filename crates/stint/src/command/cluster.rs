@@ -34,7 +34,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             caller.client.transfer_leader(&id).await?;
             caller.printer.done(&format!("replica {id} is now the leader"));
         }
-        Command::Join(_) => unreachable!("handled without a cluster client"),
+        Command::Create(_) | Command::Join(_) => unreachable!("handled without a cluster client"),
     }
     Ok(Exit::Done)
 }

@@ -28,7 +28,7 @@ pub(super) fn config(source: Source<'_>) -> Result<Config, Error> {
     let id = replica.id.get_ref().0;
     let initial_members = members(source, &cluster.members)?;
     let member = member(source, &replica, &initial_members)?;
-    let tls = tls::tls(source, &replica, tls)?;
+    let tls = tls::tls(source, &replica, &member, tls)?;
     let is_open = is_open(source, &replica, &cluster)?;
     let allowed_origins = allowed_origins(source, replica.allowed_origins.as_ref())?;
     let gateway = stint_gateway::Config { is_open, allowed_origins, ..gateway(source, &limits)? };
@@ -36,7 +36,7 @@ pub(super) fn config(source: Source<'_>) -> Result<Config, Error> {
     let mut worker = actions::worker(source, &data_dir, worker, webhook, actions)?;
     if let Some(worker) = &mut worker {
         worker.ca.clone_from(&tls.client_ca);
-        let scheme = if tls.clients.is_some() { "https" } else { "http" };
+        let scheme = if tls.clients.is_some() || tls.managed.is_some() { "https" } else { "http" };
         worker.page_url.get_or_insert_with(|| format!("{scheme}://{}", member.client_address));
     }
     Ok(Config {

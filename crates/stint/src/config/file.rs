@@ -93,6 +93,10 @@ pub(super) struct Replica {
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Tls {
+    #[serde(default)]
+    pub(super) managed: bool,
+    pub(super) names: Option<Spanned<Vec<String>>>,
+    pub(super) certificate_lifetime: Option<Spanned<Length>>,
     pub(super) client_certificate: Option<PathBuf>,
     pub(super) client_key: Option<PathBuf>,
     pub(super) client_ca: Option<PathBuf>,

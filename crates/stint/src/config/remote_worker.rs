@@ -13,6 +13,9 @@ use super::check::{self, relative_to};
 use super::source::{Error, Source};
 use super::{Layers, Log, actions, file};
 
+/// The file in the data directory with the authorities of a cluster that manages its own certificates.
+pub(crate) const PINNED_CA_FILE: &str = "cluster-ca.pem";
+
 /// The validated configuration of a remote worker.
 #[derive(Debug)]
 pub(crate) struct RemoteWorker {
@@ -31,8 +34,10 @@ pub(crate) struct RemoteWorker {
 impl RemoteWorker {
     /// Reads and validates all layers.
     pub(crate) fn load(layers: &Layers) -> Result<Self, Error> {
-        let text = layers.read()?;
-        let source = text.source();
+        Self::of_source(layers.read()?.source(), layers.has_file())
+    }
+
+    pub(super) fn of_source(source: Source<'_>, has_file: bool) -> Result<Self, Error> {
         if let Some(replica) = source.tree()?.get_ref().get("replica") {
             let message =
                 "[replica] is for `stint serve`; a remote worker's configuration uses [machine]";
@@ -43,7 +48,7 @@ impl RemoteWorker {
             machine.data_dir.map_or_else(default_data_dir, |dir| relative_to(source.file, &dir));
         // Without a configuration file the worker has no actions of its own, so it accepts all declared ones
         // by default.
-        let accepts_all = !layers.has_file() && worker.declared_actions.is_none();
+        let accepts_all = !has_file && worker.declared_actions.is_none();
         let enabled = worker.enabled.as_ref().map_or(0..0, Spanned::span);
         let Some(mut worker) = actions::worker(source, &data_dir, worker, webhook, actions)? else {
             let message = "worker.enabled = false leaves a remote worker nothing to do; remove it";
@@ -53,7 +58,8 @@ impl RemoteWorker {
             worker.accepts = Accepts::Everything;
         }
         let tls = tls.map(|tls| self::tls(source, tls)).transpose()?.flatten();
-        worker.ca = tls.as_ref().and_then(|tls| tls.ca.clone());
+        let pinned = Some(data_dir.join(PINNED_CA_FILE)).filter(|file| file.exists());
+        worker.ca = tls.as_ref().and_then(|tls| tls.ca.clone()).or(pinned);
         Ok(Self {
             id: machine.id.map(|id| self::id(source, &id)).transpose()?,
             addresses: machine.addresses.into_iter().map(|address| address.0).collect(),
@@ -63,6 +69,21 @@ impl RemoteWorker {
             worker,
             log: check::log(source, log)?,
         })
+    }
+
+    /// Returns whether `tls.ca` is set.
+    pub(crate) fn has_ca(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.ca.is_some())
+    }
+
+    /// Returns the place for the authority that an invitation names.
+    pub(crate) fn pinned_ca_file(&self) -> PathBuf {
+        self.worker.data_dir.join(PINNED_CA_FILE)
+    }
+
+    /// Returns that file if it exists and `tls.ca` does not override it.
+    pub(crate) fn pinned_ca(&self) -> Option<PathBuf> {
+        Some(self.pinned_ca_file()).filter(|file| !self.has_ca() && file.exists())
     }
 }
 

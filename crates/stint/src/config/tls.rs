@@ -1,18 +1,26 @@
 //! Validates the TLS settings, and where plain text is allowed.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 
-use stint_tls::{Files, PeerFiles};
+use stint_consensus::Member;
+use stint_tls::{CA_FILE, Files, ManagedConfig, PeerFiles};
 use toml::Spanned;
 
 use super::check::relative_to;
 use super::file;
 use super::source::{Error, Source};
 use super::text::Listen;
+use crate::limits::{CERTIFICATE_LIFETIME, CERTIFICATE_LIFETIME_MAX, CERTIFICATE_LIFETIME_MIN};
+
+/// The names in every managed certificate for clients: the one that all replicas share, and the local host.
+const COMMON_NAMES: [&str; 4] = ["stint", "localhost", "127.0.0.1", "::1"];
 
 /// The paths of a replica's TLS files, which are loaded at startup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Tls {
+    /// Set if the replica signs its own certificates. It then has no files for clients or peers.
+    pub(crate) managed: Option<ManagedConfig>,
     /// `None` if clients connect in plain text.
     pub(crate) clients: Option<Files>,
     /// `None` if peers connect in plain text.
@@ -28,6 +36,70 @@ pub(crate) struct Tls {
 pub(super) fn tls(
     source: Source<'_>,
     replica: &file::Replica,
+    member: &Member,
+    tls: Spanned<file::Tls>,
+) -> Result<Tls, Error> {
+    let given = tls.get_ref();
+    if given.managed {
+        return managed(source, replica, member, &tls);
+    }
+    if given.names.is_some() || given.certificate_lifetime.is_some() {
+        let message = "tls: names and certificate_lifetime only apply with managed = true";
+        return Err(source.error_at(&tls.span(), message));
+    }
+    files(source, replica, tls)
+}
+
+fn managed(
+    source: Source<'_>,
+    replica: &file::Replica,
+    member: &Member,
+    tls: &Spanned<file::Tls>,
+) -> Result<Tls, Error> {
+    let given = tls.get_ref();
+    let client_files = [&given.client_certificate, &given.client_key, &given.workers_ca];
+    let peer_files = [&given.peer_certificate, &given.peer_key, &given.peer_ca];
+    if client_files.into_iter().chain(peer_files).any(Option::is_some) {
+        let message = "tls: with managed = true the replica signs its own certificates; remove all \
+             files except client_ca";
+        return Err(source.error_at(&tls.span(), message));
+    }
+    let lifetime =
+        given.certificate_lifetime.as_ref().map_or(CERTIFICATE_LIFETIME, |it| it.get_ref().0);
+    if !(CERTIFICATE_LIFETIME_MIN..=CERTIFICATE_LIFETIME_MAX).contains(&lifetime) {
+        let place = given.certificate_lifetime.as_ref().map_or(tls.span(), Spanned::span);
+        return Err(
+            source.error_at(&place, "tls.certificate_lifetime: must be between 1m and 366d")
+        );
+    }
+    let host = member.client_address.rsplit_once(':').map_or("", |(host, _)| host);
+    let mut names = vec![host.trim_matches(['[', ']']).to_owned()];
+    names.extend(given.names.iter().flat_map(Spanned::get_ref).cloned());
+    let is_dns = |c: char| c.is_ascii_alphanumeric() || "-._*".contains(c);
+    let is_name = |name: &str| {
+        name.parse::<IpAddr>().is_ok() || (!name.is_empty() && name.chars().all(is_dns))
+    };
+    if let Some(name) = names.iter().find(|name| !is_name(name)) {
+        let place = given.names.as_ref().map_or(tls.span(), Spanned::span);
+        let message = format!("tls: \"{name}\" is not a host name or IP address without a port");
+        return Err(source.error_at(&place, &message));
+    }
+    names.extend(COMMON_NAMES.map(str::to_owned));
+    let dir = relative_to(source.file, replica.data_dir.get_ref());
+    let client_ca =
+        given.client_ca.as_ref().map_or(dir.join(CA_FILE), |ca| relative_to(source.file, ca));
+    Ok(Tls {
+        managed: Some(ManagedConfig { dir, names, lifetime }),
+        clients: None,
+        peers: None,
+        client_ca: Some(client_ca),
+        workers_ca: None,
+    })
+}
+
+fn files(
+    source: Source<'_>,
+    replica: &file::Replica,
     tls: Spanned<file::Tls>,
 ) -> Result<Tls, Error> {
     let place = tls.span();
@@ -39,6 +111,7 @@ pub(super) fn tls(
         peer_certificate,
         peer_key,
         peer_ca,
+        ..
     } = tls.into_inner();
     let relative_to = |path: PathBuf| relative_to(source.file, &path);
     let incomplete = |side: &str| {
@@ -88,6 +161,7 @@ pub(super) fn tls(
     let peer_keys = "peer_certificate, peer_key and peer_ca";
     may_listen("peer_address", &replica.peer_address, peers.is_some(), peer_keys)?;
     Ok(Tls {
+        managed: None,
         clients,
         peers,
         client_ca: client_ca.map(relative_to),

@@ -1,4 +1,4 @@
-//! Loads a replica's certificates at startup and reloads them when they change.
+//! Loads a replica's certificates at startup and reloads or renews them.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -7,7 +7,7 @@ use std::time::{Instant, SystemTime};
 use anyhow::Context as _;
 use stint_consensus::Replica;
 use stint_failpoint::failpoint;
-use stint_tls::{Notice, PeerName, Peers, Server, Urgency};
+use stint_tls::{Managed, Notice, PeerName, Peers, Server, Urgency};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::config::Config;
@@ -21,9 +21,13 @@ pub(crate) struct Certificates {
 }
 
 impl Certificates {
-    /// Loads all certificate files named in the configuration.
+    /// Loads the certificate files named in the configuration, or signs managed certificates.
     pub(crate) fn load(config: &Config) -> Result<Self, stint_tls::Error> {
         let me = PeerName { replica: config.id.get(), cluster: config.cluster };
+        if let Some(managed) = config.tls.managed.clone() {
+            let (clients, peers) = Managed::load(me, managed)?;
+            return Ok(Self { clients: Some(clients), peers: Some(peers) });
+        }
         let server = |files| Server::load_with_workers(files, config.tls.workers_ca.clone());
         Ok(Self {
             clients: config.tls.clients.clone().map(server).transpose()?,
@@ -41,6 +45,11 @@ impl Certificates {
     fn reload(&self, is_forced: bool) {
         if let Err(why) = failpoint!("stint::certificates::reload") {
             return tracing::error!(%why, "failed to reload certificates");
+        }
+        if let Some(managed) = self.peers.as_ref().and_then(Peers::managed)
+            && let Err(error) = managed.renew_if_due()
+        {
+            tracing::error!(%error, "failed to renew certificates");
         }
         if let Some(clients) = &self.clients {
             clients.reload(is_forced);

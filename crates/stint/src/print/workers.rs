@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use stint_client::v0;
+use stint_gateway::Invitation;
 
 use super::{Error, Printer, counted, json, line, note, plain, shell_word, table};
 use crate::args::Output;
@@ -50,8 +51,11 @@ impl Printer {
         note(&format!(
             "{machines} can join with this command until {until}; it is shown only once:"
         ));
-        let command = format!("stint worker run --invitation {}", shell_word(&invited.invitation));
-        if let Some(ca) = ca {
+        let invitation = shell_word(&invited.invitation);
+        let command = format!("stint worker run --invitation {invitation}");
+        if Invitation::parse(&invited.invitation).is_ok_and(|parsed| parsed.authority.is_some()) {
+            line(&format!("stint worker join {invitation}"))?;
+        } else if let Some(ca) = ca {
             line(&format!("{command} --ca {}", shell_word(&ca.to_string_lossy())))?;
             note(&format!("copy {} to that machine first", ca.display()));
         } else if is_local {

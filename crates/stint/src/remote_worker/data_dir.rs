@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use stint_dispatch::Identity;
 use stint_gateway::Secret;
 
+use crate::config::PINNED_CA_FILE;
 use crate::exit::Usage;
 use crate::limits::ADDRESSES_KEPT;
 use crate::print;
@@ -21,7 +22,16 @@ use crate::setup::{init, ownership};
 const FILE: &str = "identity.json";
 
 /// The names of all files and directories that belong in a worker's data directory.
-const OWN_NAMES: [&str; 6] = [FILE, "identity.new", "worker.lock", "runs", "images", "lost+found"];
+const OWN_NAMES: [&str; 8] = [
+    FILE,
+    PINNED_CA_FILE,
+    "cluster-ca.new",
+    "identity.new",
+    "worker.lock",
+    "runs",
+    "images",
+    "lost+found",
+];
 
 /// A data directory, locked against other workers.
 pub(super) struct DataDir {
@@ -86,6 +96,16 @@ impl DataDir {
     pub(super) fn clear(&self) -> anyhow::Result<()> {
         let path = self.dir.join(FILE);
         fs::remove_file(&path).with_context(|| format!("cannot remove {}", path.display()))
+    }
+
+    /// Removes what a refused first join has left, and the directory too unless it existed before.
+    pub(super) fn discard(self, did_exist: bool) {
+        for name in [PINNED_CA_FILE, "worker.lock"] {
+            fs::remove_file(self.dir.join(name)).ok();
+        }
+        if !did_exist {
+            fs::remove_dir(&self.dir).ok();
+        }
     }
 
     pub(super) fn save(&self, saved: &Saved) -> anyhow::Result<()> {

@@ -11,7 +11,7 @@ use stint_gateway::{Invitation, Secret};
 use stint_worker_api::{Error, Update};
 
 use super::data_dir::{DataDir, Saved, Stage};
-use super::routing;
+use super::{authority, routing};
 use crate::config::RemoteWorker;
 use crate::exit::Usage;
 use crate::limits::JOIN_RETRY_DELAY;
@@ -57,6 +57,10 @@ impl Enrollment<'_> {
         let mut saved = self.identity_for(previous, &invitation)?;
         if saved.stage == Stage::Revoked {
             bail!(Usage(problem));
+        }
+        // A forgotten worker that uses its invitation again already has an authority, perhaps a newer one.
+        if saved.stage == Stage::Joining {
+            authority::pin(self.config, &invitation).await?;
         }
         dir.save(&saved)?;
         if is_forgotten {
@@ -106,8 +110,16 @@ impl Enrollment<'_> {
     /// Checks whether the worker was revoked while offline, if it has a new invitation. If not, the
     /// invitation is recorded as used, so that it cannot undo a later revocation.
     async fn check_revoked(&self, dir: &DataDir, saved: &mut Saved) -> anyhow::Result<()> {
-        let available = self.invitation().ok().flatten().as_ref().map(invitation_id);
-        let Some(new) = available.filter(|name| *name != saved.invited_by) else { return Ok(()) };
+        let available = self.invitation().ok().flatten();
+        let Some(invitation) = available.filter(|one| invitation_id(one) != saved.invited_by)
+        else {
+            return Ok(());
+        };
+        let new = invitation_id(&invitation);
+        // The stored authority may be too old to verify the replicas.
+        if invitation.authority.is_some() {
+            authority::pin(self.config, &invitation).await?;
+        }
         let route = routing::route(self.config, &saved.addresses);
         let mut link = stint_dispatch::connect(route, saved.identity.clone());
         match link.updates.recv().await {
@@ -154,9 +166,10 @@ impl Enrollment<'_> {
     }
 }
 
-/// Parses an invitation, alone or inside the command that `stint worker invite` prints.
-pub(super) fn parse(what: &str, text: &str) -> Result<Invitation, Usage> {
-    let in_command = text.split_whitespace().skip_while(|word| *word != "--invitation").nth(1);
+/// Parses an invitation, alone or inside a command that stint has printed.
+pub(crate) fn parse(what: &str, text: &str) -> Result<Invitation, Usage> {
+    let in_command =
+        text.split_whitespace().skip_while(|word| !matches!(*word, "--invitation" | "join")).nth(1);
     let word = stint_text::word(in_command.unwrap_or(text)).trim_matches(['\'', '"']);
     Invitation::parse(word).map_err(|why| Usage(format!("{what}: {why}")))
 }
@@ -170,7 +183,7 @@ pub(crate) fn generate_identity(cluster: [u8; 16]) -> anyhow::Result<Identity> {
     Ok(Identity { worker, cluster, token: secret()?.reveal() })
 }
 
-fn invitation_id(invitation: &Invitation) -> String {
+pub(super) fn invitation_id(invitation: &Invitation) -> String {
     TokenId::of(invitation.secret.hash()).to_string()
 }
 

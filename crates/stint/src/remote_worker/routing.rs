@@ -15,14 +15,17 @@ use crate::limits::ADDRESSES_POLL_INTERVAL;
 /// is explicitly allowed.
 pub(super) fn route(config: &RemoteWorker, known: &[String]) -> Route {
     let first = if config.addresses.is_empty() { known } else { &config.addresses };
-    let is_tls_unset = config.tls.is_none() && !config.is_plain_allowed;
+    let pinned =
+        config.pinned_ca().map(|ca| Tls { ca: Some(ca), ..config.tls.clone().unwrap_or_default() });
+    let tls = pinned.or_else(|| config.tls.clone());
+    let is_tls_unset = tls.is_none() && !config.is_plain_allowed;
     let is_loopback_only = is_tls_unset && first.iter().all(|address| is_loopback(address));
     let others = known.iter().filter(|address| !first.contains(address));
     let addresses =
         first.iter().chain(others).filter(|address| !is_loopback_only || is_loopback(address));
     Route {
         addresses: addresses.cloned().collect(),
-        tls: config.tls.clone().or_else(|| (is_tls_unset && !is_loopback_only).then(Tls::default)),
+        tls: tls.or_else(|| (is_tls_unset && !is_loopback_only).then(Tls::default)),
         may_learn: if is_loopback_only { Some(is_loopback) } else { None },
         network: None,
     }

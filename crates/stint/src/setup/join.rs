@@ -1,4 +1,5 @@
-//! `stint cluster join`: adds a new replica to a running cluster.
+//! `stint cluster join`: adds a new replica to a running cluster. With an existing configuration it uses
+//! the certificates named there, and otherwise `enroll.rs` sets up the host.
 
 use std::path::Path;
 
@@ -7,8 +8,8 @@ use stint_consensus::{JoinConfig, join};
 use stint_gateway::Invitation;
 use stint_storage::Store;
 
-use crate::args::cluster::Join;
-use crate::config::Config;
+use crate::args::setup::{InvitationSource, Join};
+use crate::config::{Config, Layers};
 use crate::daemon::certificates::Certificates;
 use crate::exit::{Exit, Usage};
 use crate::print::{self, hex};
@@ -16,8 +17,24 @@ use crate::runtime;
 use crate::setup::{init, ownership};
 
 pub(crate) fn run(args: &Join) -> anyhow::Result<Exit> {
-    let config = Config::load(&args.layered.layers()?)?;
-    let invitation = invitation(args)?;
+    let host = &args.host;
+    // A script that runs at every start may no longer have the invitation.
+    if host.if_needed && host.is_set_up()? {
+        return Ok(Exit::Done);
+    }
+    let invitation = args.invitation.read()?;
+    if let Some(authority) = invitation.authority {
+        host.is_set_up()?;
+        return super::enroll::run(host, &invitation, authority);
+    }
+    if host.describes_new_file() || !host.config.exists() {
+        bail!(Usage(format!(
+            "the invitation has no fingerprint: it is incomplete, or its cluster does not manage its \
+             own certificates. For such a cluster, write {} first, and pass only --config and --set",
+            host.config.display()
+        )));
+    }
+    let config = Config::load(&Layers::new(&host.config, &host.set)?)?;
     if invitation.cluster != config.cluster {
         bail!(
             "the invitation is for cluster {}, but the configuration is for cluster {}; to \
@@ -49,22 +66,26 @@ pub(crate) fn run(args: &Join) -> anyhow::Result<Exit> {
          serve --config {}",
         config.id,
         hex(config.cluster),
-        args.layered.config.display()
+        host.config.display()
     ));
     Ok(Exit::Done)
 }
 
-fn invitation(args: &Join) -> anyhow::Result<Invitation> {
-    let text = match (&args.invitation, &args.invitation_file) {
-        (Some(text), None) => text.clone(),
-        (_, Some(file)) if file == Path::new("-") => {
-            stint_text::read_from(std::io::stdin()).context("standard input")?
-        }
-        (_, Some(file)) => stint_text::read(file).with_context(|| file.display().to_string())?,
-        (None, None) => return Err(Usage("no invitation was given".to_owned()).into()),
-    };
-    Ok(Invitation::parse(stint_text::word(&text))
-        .map_err(|why| Usage(format!("the invitation: {why}")))?)
+impl InvitationSource {
+    /// Reads and parses the invitation. The argument and the file take precedence over the variable.
+    pub(crate) fn read(&self) -> anyhow::Result<Invitation> {
+        let text = match (self.text.as_ref().or(self.invitation.as_ref()), &self.invitation_file) {
+            (Some(text), None) => text.clone(),
+            (_, Some(file)) if file == Path::new("-") => {
+                stint_text::read_from(std::io::stdin()).context("standard input")?
+            }
+            (_, Some(file)) => {
+                stint_text::read(file).with_context(|| file.display().to_string())?
+            }
+            (None, None) => return Err(Usage("no invitation was given".to_owned()).into()),
+        };
+        Ok(crate::remote_worker::parse_invitation("the invitation", &text)?)
+    }
 }
 
 /// Opens the data directory, which is either new or left by an earlier attempt to join.

@@ -1,5 +1,5 @@
 //! Keeps root from writing to another user's data directory, where it would create files that the replica
-//! cannot open.
+//! cannot open. Commands either refuse to, or act as that user.
 
 use std::fs;
 use std::io;
@@ -7,6 +7,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
+use rustix::process::{Gid, Uid};
+use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 
 const ROOT: u32 = 0;
 
@@ -26,6 +28,27 @@ pub(crate) fn may_write(dir: &Path) -> anyhow::Result<()> {
         );
     }
     Ok(())
+}
+
+/// Runs `work` as the owner of `dir` if this process is root, and otherwise as the current user. On Linux each
+/// thread has its own credentials, which the threads that it starts inherit.
+pub(crate) fn as_owner<T: Send>(
+    dir: &Path,
+    work: impl FnOnce() -> anyhow::Result<T> + Send,
+) -> anyhow::Result<T> {
+    let user = rustix::process::geteuid().as_raw();
+    let foreign = fs::metadata(dir).ok().filter(|dir| is_root_in_foreign_dir(user, dir.uid()));
+    let Some(metadata) = foreign else { return work() };
+    let (uid, gid) = (Uid::from_raw(metadata.uid()), Gid::from_raw(metadata.gid()));
+    let as_user = || {
+        set_thread_groups(&[])
+            .and_then(|()| set_thread_res_gid(gid, gid, gid))
+            .and_then(|()| set_thread_res_uid(uid, uid, uid))
+            .with_context(|| format!("cannot switch to the owner of {}", dir.display()))?;
+        work()
+    };
+    let outcome = std::thread::scope(|scope| scope.spawn(as_user).join());
+    outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 /// Only root is a risk: other users can only write where the owner allows it.

@@ -1,0 +1,132 @@
+//! Distributes the authorities of a cluster that manages its own certificates.
+//!
+//! [`Keyring`] defines the steps of a rotation. While one is in progress, each replica exchanges keyrings with
+//! all other members. Keyrings contain private keys, so both sides first catch up with the log, and never send
+//! one to a replica that was removed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use stint_core::WorkerId;
+use stint_proto::peer::v1 as pb;
+use stint_tls::{Keyring, Managed, Rotation};
+use tonic::{Request, Response, Status};
+
+use crate::blocking::blocking;
+use crate::inner::Inner;
+use crate::limits::{KEYRING_EXCHANGE_INTERVAL, KEYRING_EXCHANGE_TIMEOUT};
+use crate::peer_service::{PeerService, check_cluster};
+use crate::peers::inbound::Sender;
+use crate::peers::{Lane, Peers};
+use crate::replica::Replica;
+
+impl Replica {
+    /// Returns this replica's certificates if the cluster manages them.
+    pub fn managed_tls(&self) -> Option<&Arc<Managed>> {
+        self.inner().peers.managed()
+    }
+}
+
+/// Completes rotations until shutdown. It is idle between them.
+pub(crate) async fn run(inner: Arc<Inner>) {
+    let Some(managed) = inner.peers.managed() else { return };
+    loop {
+        managed.rotating().await;
+        let problem = advance(&inner, managed).await.err();
+        let notice = problem.map(|why| format!("the rotation of the authority is waiting: {why}"));
+        inner.health.notices.lock().insert("authority", notice.into_iter().collect());
+        tokio::time::sleep(KEYRING_EXCHANGE_INTERVAL).await;
+    }
+}
+
+/// Exchanges keyrings with all other members, and takes the next step if all have answered.
+async fn advance(inner: &Inner, managed: &Arc<Managed>) -> Result<(), String> {
+    inner.barrier().await.map_err(|error| error.to_string())?;
+    let (members, own) = (other_members(inner), managed.keyring());
+    let mut exchanges = Vec::new();
+    for (id, address) in &members {
+        exchanges.push(exchange(&inner.peers, &inner.cluster, *id, address, Some(&own)));
+    }
+    let answers = join_all(exchanges).await;
+    let mut others = Vec::new();
+    for (id, answer) in members.keys().zip(answers) {
+        let silent = |_| format!("replica {id:012x} does not answer; start or remove it");
+        others.push(answer.map_err(silent)?);
+    }
+    if other_members(inner) != members {
+        return Ok(());
+    }
+    change(managed, move |managed| {
+        others.iter().try_for_each(|other| managed.merge(other))?;
+        managed.advance(&others)
+    })
+    .await
+}
+
+/// Starts a rotation on this replica. It does nothing unless the cluster manages its certificates.
+pub(crate) async fn rotate(inner: &Inner, rotation: Rotation) -> Result<(), String> {
+    let Some(managed) = inner.peers.managed() else { return Ok(()) };
+    change(managed, move |managed| managed.rotate(rotation)).await
+}
+
+/// Sends `own` to a member, and returns the member's keyring.
+pub(crate) async fn exchange(
+    peers: &Peers,
+    cluster: &[u8],
+    member: u64,
+    address: &str,
+    own: Option<&Keyring>,
+) -> Result<Keyring, Status> {
+    let mut client = peers.client(member, address, Lane::Request)?;
+    let keyring = own.map(Keyring::reveal).unwrap_or_default();
+    let request = pb::KeyringMessage { cluster: cluster.to_vec(), keyring };
+    let answer = tokio::time::timeout(KEYRING_EXCHANGE_TIMEOUT, client.exchange_keyring(request));
+    let answer =
+        answer.await.map_err(|_| Status::deadline_exceeded("the replica does not answer"))??;
+    Keyring::decode(&answer.get_ref().keyring)
+        .ok_or_else(|| Status::data_loss("the keyring is malformed"))
+}
+
+impl PeerService {
+    /// Answers another member's exchange.
+    pub(crate) async fn exchange_keyring(
+        &self,
+        request: Request<pb::KeyringMessage>,
+    ) -> Result<Response<pb::KeyringMessage>, Status> {
+        let (inner, sender) = (self.inner()?, Sender::of(&request));
+        let pb::KeyringMessage { cluster, keyring } = request.into_inner();
+        check_cluster(&inner, &cluster)?;
+        let unmanaged = || Status::failed_precondition("this replica does not have tls.managed");
+        let managed = inner.peers.managed().ok_or_else(unmanaged)?;
+        inner.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
+        if !sender.0.is_some_and(|id| other_members(&inner).contains_key(&id)) {
+            return Err(Status::permission_denied("only members receive the keyring"));
+        }
+        if let Some(other) = Keyring::decode(&keyring) {
+            change(managed, move |managed| managed.merge(&other))
+                .await
+                .map_err(Status::unavailable)?;
+        }
+        Ok(Response::new(pb::KeyringMessage { cluster, keyring: managed.keyring().reveal() }))
+    }
+}
+
+/// Returns the peer addresses of the other voters and learners, without those that are being removed.
+fn other_members(inner: &Inner) -> BTreeMap<u64, String> {
+    let (nodes, view) = (inner.nodes(), inner.applied.read());
+    let is_other =
+        |id| WorkerId::new(id).is_some_and(|id| id != inner.id && !view.state.is_removed(id));
+    let others = nodes.into_iter().filter(|(id, _)| is_other(*id));
+    others.map(|(id, (member, _))| (id, member.peer_address)).collect()
+}
+
+/// Changes the keyring on a thread that may block on the disk.
+async fn change(
+    managed: &Arc<Managed>,
+    change: impl FnOnce(&Managed) -> Result<(), stint_tls::Error> + Send + 'static,
+) -> Result<(), String> {
+    let managed = Arc::clone(managed);
+    let changed = blocking(move || change(&managed)).await;
+    changed.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+}

@@ -1,0 +1,187 @@
+//! First contact with a cluster that manages its own certificates.
+//!
+//! The host fetches the authorities without verifying the server, and keeps only the one that has the
+//! invitation's fingerprint. Everything else, and every secret, uses a connection that this authority verifies.
+
+use std::io;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime};
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use hyper_util::rt::TokioIo;
+use stint_proto::work::v1 as pb;
+use stint_tls::{Fingerprint, Outgoing};
+use stint_worker_api::Error;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tonic::transport::Endpoint;
+use tonic::{Code, Status};
+
+use super::route::{Client, Route, reason};
+use crate::limits::{
+    AUTHORITY_REFRESH_MAX, AUTHORITY_REFRESH_MIN, DISCOVERY_TIMEOUT, ENROLL_TIMEOUT,
+};
+
+/// A verified connection to a replica.
+#[derive(Debug)]
+pub struct Discovered {
+    /// The authorities to trust, in PEM.
+    pub authorities: String,
+    /// This host's address on the connection.
+    pub local_ip: IpAddr,
+    /// The difference between this host's clock and the cluster's.
+    pub clock_difference: Duration,
+    client: Client,
+}
+
+/// A new replica's request for a certificate.
+#[derive(Debug)]
+pub struct Application {
+    /// The new replica's ID.
+    pub replica: u64,
+    /// The result of [`stint_tls::Applicant::public_key`].
+    pub public_key: Vec<u8>,
+    /// The advertised addresses, at which the new replica must be listening.
+    pub member: stint_consensus::Member,
+}
+
+/// The cluster's answer to an [`Application`].
+#[derive(Debug)]
+pub struct Enrolled {
+    /// The certificate for joining and the peer authorities, in PEM. `None` if this replica has already
+    /// redeemed the invitation.
+    pub certificates: Option<(String, String)>,
+    /// The ID and peer address of each member.
+    pub peers: Vec<(u64, String)>,
+    /// The lifetime of the answering replica's certificates.
+    pub lifetime: Duration,
+}
+
+/// Connects to the first of `addresses` that proves to belong to the authority with this fingerprint.
+///
+/// # Errors
+/// [`Error::Refused`] if the servers that answered have other authorities or cannot be verified, and
+/// [`Error::Unavailable`] if none answered.
+pub async fn discover(addresses: &[String], fingerprint: Fingerprint) -> Result<Discovered, Error> {
+    let attempt = async |address| {
+        (address, timeout(DISCOVERY_TIMEOUT, Box::pin(discover_at(address, fingerprint))).await)
+    };
+    let mut attempts: FuturesUnordered<_> =
+        addresses.iter().map(String::as_str).map(attempt).collect();
+    let (mut failures, mut is_refused) = (Vec::new(), false);
+    while let Some((address, outcome)) = attempts.next().await {
+        match outcome {
+            Ok(Ok(discovered)) => return Ok(discovered),
+            Ok(Err(status)) => {
+                is_refused |= status.code() == Code::FailedPrecondition;
+                failures.push(format!("{address}: {}", reason(&status)));
+            }
+            Err(_) => failures.push(format!("{address}: no answer")),
+        }
+    }
+    let failures = failures.join("; ");
+    Err(if is_refused { Error::Refused(failures) } else { Error::Unavailable(failures) })
+}
+
+async fn discover_at(address: &str, fingerprint: Fingerprint) -> Result<Discovered, Status> {
+    let (mut unverified, _) = open(address, Outgoing::unverified()).await?;
+    let claimed = unverified.get_authority(pb::GetAuthorityRequest {}).await?.into_inner();
+    let difference = clock_difference(&claimed);
+    let Some(pinned) = fingerprint.select(&(claimed.trusted + &claimed.previous)) else {
+        return Err(Status::failed_precondition(
+            "the server's authority does not have the expected fingerprint, so no secret was sent; \
+             check that the text was copied completely and is for this cluster, or make a new \
+             invitation",
+        ));
+    };
+    let tls = Outgoing::trusting(&pinned).map_err(|error| Status::internal(error.to_string()))?;
+    let (mut client, local_ip) = open(address, tls).await.map_err(|status| {
+        if !status.message().contains("invalid peer certificate") {
+            return status;
+        }
+        Status::failed_precondition(format!(
+            "the server cannot be verified ({}); its clock and this host's differ by {} s, so \
+             synchronize them if that is a lot",
+            status.message(),
+            difference.as_secs()
+        ))
+    })?;
+    let verified = client.get_authority(pb::GetAuthorityRequest {}).await?.into_inner();
+    let clock_difference = clock_difference(&verified);
+    Ok(Discovered { authorities: verified.trusted, local_ip, clock_difference, client })
+}
+
+impl Discovered {
+    /// Asks for the certificate with which a new replica can join. It does not use up the invitation.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] with the cluster's reason, or [`Error::Unavailable`] if a retry may succeed.
+    pub async fn enroll(&mut self, invitation: &str, new: Application) -> Result<Enrolled, Error> {
+        let request = pb::EnrollRequest {
+            invitation: invitation.to_owned(),
+            replica: new.replica,
+            public_key: new.public_key,
+            peer_address: new.member.peer_address,
+            client_address: new.member.client_address,
+        };
+        let answer = match timeout(ENROLL_TIMEOUT, self.client.enroll(request)).await {
+            Ok(Ok(answer)) => answer.into_inner(),
+            Ok(Err(status)) if status.code() == Code::InvalidArgument => {
+                return Err(Error::Refused(reason(&status)));
+            }
+            Ok(Err(status)) => return Err(Error::Unavailable(reason(&status))),
+            Err(_) => return Err(Error::Unavailable("the replica does not answer".to_owned())),
+        };
+        let is_signed = !answer.certificate.is_empty();
+        Ok(Enrolled {
+            certificates: is_signed.then_some((answer.certificate, answer.authorities)),
+            peers: answer.peers.into_iter().collect(),
+            lifetime: Duration::from_millis(answer.lifetime_ms),
+        })
+    }
+}
+
+/// Fetches the current authorities over a worker's verified route. Returns them in PEM with the time until the
+/// next refresh, or `None` if no replica answers.
+pub async fn refresh_authorities(route: &Route) -> Option<(String, Duration)> {
+    for address in &route.addresses {
+        let fetch =
+            async { route.open(address).await?.get_authority(pb::GetAuthorityRequest {}).await };
+        if let Ok(Ok(answer)) = timeout(DISCOVERY_TIMEOUT, Box::pin(fetch)).await {
+            let pb::Authority { trusted, refresh_ms, .. } = answer.into_inner();
+            let pause = Duration::from_millis(refresh_ms);
+            return Some((trusted, pause.clamp(AUTHORITY_REFRESH_MIN, AUTHORITY_REFRESH_MAX)));
+        }
+    }
+    None
+}
+
+/// Connects, and returns the client with this host's address on the connection.
+async fn open(address: &str, tls: Outgoing) -> Result<(Client, IpAddr), Status> {
+    // The connector handles TLS, so the scheme is always `http`.
+    let endpoint = Endpoint::from_shared(format!("http://{address}"))
+        .map_err(|_| Status::failed_precondition("invalid address: use host:port"))?;
+    let local_ip = Arc::new(OnceLock::new());
+    let (address, seen) = (address.to_owned(), Arc::clone(&local_ip));
+    let connector = tower::service_fn(move |_| {
+        let (address, tls, seen) = (address.clone(), tls.clone(), Arc::clone(&seen));
+        async move {
+            let stream = TcpStream::connect(&address).await?;
+            stream.set_nodelay(true)?;
+            seen.set(stream.local_addr()?.ip()).ok();
+            let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
+            let stream = tls.connect(stream, host.trim_matches(['[', ']'])).await?;
+            Ok::<_, io::Error>(TokioIo::new(stream))
+        }
+    });
+    let channel = endpoint.connect_with_connector(connector).await;
+    let channel = channel.map_err(|error| Status::unavailable(super::route::cause(&error)))?;
+    Ok((Client::new(channel), *local_ip.get().expect("the connector has succeeded")))
+}
+
+fn clock_difference(answer: &pb::Authority) -> Duration {
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    now.abs_diff(Duration::from_millis(answer.now_ms))
+}

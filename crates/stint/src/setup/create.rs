@@ -1,0 +1,257 @@
+//! `stint cluster create`: sets up the first replica of a cluster that manages its own certificates.
+//!
+//! The command runs the replica for a moment, without its gateway, to commit the first token and the
+//! invitations. So it can print everything that the other hosts need before the service is started.
+
+use std::fmt::Write as _;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow, bail};
+use stint_consensus::Replica;
+use stint_core::{Command, Labels, Level, MembersChange, RemoteWorkersChange, Span, limits};
+use stint_gateway::{Invitation, Secret};
+use stint_storage::Store;
+use stint_tls::{CA_FILE, Fingerprint, KEYRING_FILE, Keyring, Managed, replace_file};
+
+use super::host::{self, Progress};
+use super::{init, ownership};
+use crate::args::setup::Create;
+use crate::config::{Config, Generated};
+use crate::daemon::certificates::Certificates;
+use crate::exit::{Exit, Usage};
+use crate::limits::{POLL_INTERVAL, SETUP_TIMEOUT};
+use crate::print;
+use crate::runtime::block_on;
+
+/// The results that the administrator needs.
+struct Created {
+    /// The authorities for clients, in PEM.
+    authorities: String,
+    replicas: Vec<Invitation>,
+    workers: Option<Invitation>,
+}
+
+pub(crate) fn run(args: &Create) -> anyhow::Result<Exit> {
+    let host = &args.host;
+    if host.is_set_up()? {
+        return Ok(Exit::Done);
+    }
+    let cluster = *generate_secret()?.hash().0.first_chunk().expect("a hash has 32 bytes");
+    let mut progress = Progress::resume_or_start(host, cluster)?;
+    check_options(args, &progress)?;
+    let (generated, config) = configure(args, &progress)?;
+    let [_clients, peers] = host.check(&config, &progress)?;
+    block_on(async {
+        stint_dispatch::probe(&config.member.client_address).await.map_err(Usage)?;
+        stint_dispatch::probe(&config.member.peer_address).await.map_err(Usage)
+    })??;
+    let keyring = match &args.authority {
+        Some(file) => Keyring::read(file)?.for_restored_cluster()?,
+        None => Keyring::generate()?,
+    };
+    if let Some(file) = &args.from_backup {
+        let read =
+            ownership::as_owner(&config.data_dir, || Ok(stint_consensus::read_backup(file)?));
+        read.with_context(|| format!("{}: the replica's user cannot restore it", file.display()))?;
+    }
+    let token =
+        progress.token.as_deref().and_then(Secret::parse).map_or_else(generate_secret, Ok)?;
+    progress.token = Some(token.reveal());
+
+    host.create_dirs(&config)?;
+    progress.save(host, &config)?;
+    let created = ownership::as_owner(&config.data_dir, || {
+        let store = prepare(args, &config, &keyring)?;
+        block_on(Box::pin(bootstrap(args, &config, store, peers, token)))?
+    })?;
+    report(args, &config, &created, token)?;
+    host.finish(&generated)?;
+    Ok(Exit::Done)
+}
+
+fn check_options(args: &Create, progress: &Progress) -> anyhow::Result<()> {
+    if args.expires_in < Duration::from_secs(1) || lifetime(args) > limits::INVITATION_MAX {
+        bail!(Usage("--expires-in must be between 1s and 168h".to_owned()));
+    }
+    if progress.applicant.is_some() {
+        bail!(Usage(format!(
+            "an interrupted `stint cluster join` left {}; run that command again, or remove the file",
+            args.host.progress_file().display()
+        )));
+    }
+    let ca = args.invitations_dir.as_ref().map(|dir| ("--invitations-dir", dir.join(CA_FILE)));
+    for (flag, file) in ca.into_iter().chain([("--admin-token-file", token_file(args))]) {
+        host::check_writable(flag, &file)?;
+        if file.exists() && progress.token.is_none() {
+            bail!(Usage(format!(
+                "{} exists, probably from another cluster; nothing was changed. Remove it, or choose \
+                 another place with {flag}",
+                file.display()
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Generates the configuration of a cluster whose only initial member is this replica.
+fn configure(args: &Create, progress: &Progress) -> anyhow::Result<(Generated, Config)> {
+    let advertised = args.host.advertise.clone().map_or_else(host::only_address, Ok)?;
+    let mut generated = args.host.generate(progress, &advertised)?;
+    generated.apply(&args.host.set);
+    let Config { id, member, .. } = generated.replica()?;
+    let entry = [
+        ("id", id.to_string()),
+        ("client_address", member.client_address),
+        ("peer_address", member.peer_address),
+    ];
+    let entry: toml::Table =
+        entry.into_iter().map(|(key, text)| (key.to_owned(), text.into())).collect();
+    generated.put("cluster", "members", vec![toml::Value::Table(entry)]);
+    let config = generated.replica()?;
+    Ok((generated, config))
+}
+
+/// Opens the data directory, and creates whatever an earlier attempt has not.
+fn prepare(args: &Create, config: &Config, keyring: &Keyring) -> anyhow::Result<Store> {
+    let dir = &config.data_dir;
+    if let Some(file) = &args.from_backup
+        && init::owner(dir)?.is_none()
+    {
+        stint_consensus::restore(file, dir, config.identity(), &config.initial_members)
+            .with_context(|| format!("{}: restore failed", file.display()))?;
+    }
+    let store = Store::open(dir, config.identity())
+        .with_context(|| format!("{}: cannot initialize the data directory", dir.display()))?;
+    // No other host can have joined yet, so the authorities of an earlier attempt are not needed.
+    Managed::save(dir, keyring)?;
+    Ok(store)
+}
+
+/// Runs the replica until the token and the invitations are committed.
+async fn bootstrap(
+    args: &Create,
+    config: &Config,
+    store: Store,
+    peers: TcpListener,
+    token: Secret,
+) -> anyhow::Result<Created> {
+    let consensus = stint_consensus::Config {
+        id: config.id,
+        cluster: config.cluster,
+        initial_members: config.initial_members.clone(),
+        peer_listener: peers.into(),
+        wall_clock: stint_consensus::WallClock::default(),
+        memory: crate::daemon::memory::of_this_process(config.memory_bytes),
+        peer_tls: Certificates::load(config)?.peers,
+        timing: config.timing,
+        retention: stint_consensus::LogRetention::default(),
+    };
+    let replica = Replica::start(consensus, store).await?;
+    let created = tokio::time::timeout(SETUP_TIMEOUT, commit(args, config, &replica, token)).await;
+    replica.shutdown().await?;
+    created
+        .with_context(|| format!("the replica was not ready within {SETUP_TIMEOUT:?}; try again"))?
+}
+
+async fn commit(
+    args: &Create,
+    config: &Config,
+    replica: &Replica,
+    token: Secret,
+) -> anyhow::Result<Created> {
+    while replica.barrier().await.is_err()
+        || replica.with_state(stint_core::State::level) < Level::NEWEST
+    {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    let propose = async |command| anyhow::Ok(replica.propose(command).await??);
+    let hash = token.hash();
+    propose(Command::Close { hash }).await?;
+    if args.from_backup.is_some() {
+        propose(Command::ResetAdmin { hash }).await?;
+    }
+    let managed = replica.managed_tls().context("tls.managed is not set")?;
+    let authorities = managed.keyring().client_authorities();
+    let invitation = || {
+        let (cluster, authority) = (config.cluster, Fingerprint::of_first(&authorities));
+        let peers = vec![(config.id, config.member.client_address.clone())];
+        anyhow::Ok(Invitation { secret: generate_secret()?, cluster, peers, authority })
+    };
+    let expires_at = replica.now().plus(lifetime(args));
+    let replicas = (1..args.replicas).map(|_| invitation()).collect::<anyhow::Result<Vec<_>>>()?;
+    for one in &replicas {
+        let change = MembersChange::Invite { hash: one.secret.hash(), expires_at };
+        propose(Command::Members(Box::new(change))).await?;
+    }
+    let workers = (args.workers > 0).then(invitation).transpose()?;
+    if let Some(one) = &workers {
+        let (hash, labels, uses) = (one.secret.hash(), Labels::default(), args.workers);
+        let change = RemoteWorkersChange::Invite { hash, labels, uses, expires_at };
+        propose(Command::RemoteWorkers(Box::new(change))).await?;
+    }
+    Ok(Created { authorities, replicas, workers })
+}
+
+/// Saves the token, and prints the next steps.
+fn report(args: &Create, config: &Config, created: &Created, token: Secret) -> anyhow::Result<()> {
+    let token_file = token_file(args);
+    host::create_parent(&token_file)?;
+    replace_file(&token_file, (token.reveal() + "\n").as_bytes(), 0o600)?;
+    let (address, cluster) = (&config.member.client_address, init::hex(config.cluster));
+    let mut text = format!("Created cluster {cluster} with replica {} at {address}.\n", config.id);
+    write!(text, "\nStart this replica:\n  {}\n", args.host.start_command())?;
+    if let Some(dir) = &args.invitations_dir {
+        write_invitations(dir, created)?;
+        write!(text, "\nThe invitations for the other hosts are in {}.\n", dir.display())?;
+    } else {
+        let valid = format!("within {} minutes", args.expires_in.as_secs().div_ceil(60));
+        for (number, one) in (2..).zip(&created.replicas) {
+            let invitation = print::shell_word(&one.reveal());
+            write!(
+                text,
+                "\nThen, on replica {number}, {valid}:\n  stint cluster join {invitation}\n"
+            )?;
+        }
+        if let Some(one) = &created.workers {
+            let (hosts, invitation) =
+                (print::counted(args.workers, "worker"), print::shell_word(&one.reveal()));
+            write!(text, "\nOn up to {hosts}, {valid}:\n  stint worker join {invitation}\n")?;
+        }
+    }
+    let path = |file: &Path| print::shell_word(&file.to_string_lossy());
+    write!(
+        text,
+        "\nCheck the cluster:\n  stint --address {} --ca {} --token-file {} cluster status\n\
+         \n{} has the keys of the cluster's authority, which backups do not include.\n",
+        print::shell_word(address),
+        path(&config.data_dir.join(CA_FILE)),
+        path(&token_file),
+        config.data_dir.join(KEYRING_FILE).display()
+    )?;
+    Ok(print::text(&text)?)
+}
+
+fn write_invitations(dir: &Path, created: &Created) -> anyhow::Result<()> {
+    host::create_parent(&dir.join(CA_FILE))?;
+    let replicas =
+        (2..).zip(&created.replicas).map(|(number, one)| (format!("replica-{number}"), one));
+    for (name, one) in replicas.chain(created.workers.iter().map(|one| ("worker".to_owned(), one)))
+    {
+        replace_file(&dir.join(name), (one.reveal() + "\n").as_bytes(), 0o644)?;
+    }
+    Ok(replace_file(&dir.join(CA_FILE), created.authorities.as_bytes(), 0o644)?)
+}
+
+fn token_file(args: &Create) -> PathBuf {
+    args.admin_token_file.clone().unwrap_or_else(|| args.host.config.with_file_name("admin.token"))
+}
+
+fn lifetime(args: &Create) -> Span {
+    Span::from_ms(u64::try_from(args.expires_in.as_millis()).unwrap_or(u64::MAX))
+}
+
+fn generate_secret() -> anyhow::Result<Secret> {
+    Secret::generate().map_err(|error| anyhow!("cannot generate a secret: {error}"))
+}
