@@ -108,6 +108,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "consensus",
         &[
+            "replica",
+            "peer_service",
             "recovery",
             "members",
             "tasks",

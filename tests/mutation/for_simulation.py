@@ -70,7 +70,7 @@ BUGS = [
          "        self.write(move || log.put(VOTE, &bytes, Durable::Now)).await?;\n"),
     ]),
     ("a restart reads the checkpoint index one too low", [
-        ("consensus/src/apply/state_machine.rs",
+        ("consensus/src/apply/applied.rs",
          "        applied: applied.as_ref().map(log_id_of),\n",
          "        applied: applied.as_ref().map(log_id_of).map(|mut id| {\n"
          "            id.index -= u64::from(SABOTAGED);\n            id\n        }),\n"),
@@ -91,14 +91,14 @@ BUGS = [
     ]),
     ("a read does not wait for the read index to be applied", [
         ("consensus/src/requests/read.rs",
-         "        let applied = self.wait_applied(index, end).await;",
+         "        let applied = self.node.wait_applied(index, end).await;",
          "        if SABOTAGED {\n            return Ok(());\n        }\n"
-         "        let applied = self.wait_applied(index, end).await;"),
+         "        let applied = self.node.wait_applied(index, end).await;"),
     ]),
     ("a lease expires after half its duration", [
         ("consensus/src/tasks/ticker.rs",
-         "let lease = Duration::from_millis(worker.ttl.as_ms()) + inner.timing.lease_margin;",
-         "let lease = (Duration::from_millis(worker.ttl.as_ms()) + inner.timing.lease_margin) / if SABOTAGED { 2 } else { 1 };"),
+         "Duration::from_millis(worker.ttl.as_ms()) + requests.node.timing.lease_margin;",
+         "(Duration::from_millis(worker.ttl.as_ms()) + requests.node.timing.lease_margin) / if SABOTAGED { 2 } else { 1 };"),
     ]),
     ("a skewed leader clock sets the log time", [
         ("consensus/src/clock.rs",

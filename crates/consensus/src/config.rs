@@ -8,7 +8,7 @@ use stint_tls::BoundListener;
 
 use crate::clock::WallClock;
 use crate::limits;
-use crate::requests::memory::Memory;
+use crate::memory::Memory;
 
 /// The initial members of a cluster.
 pub(crate) type InitialMembers = BTreeMap<WorkerId, Member>;

@@ -1,5 +1,8 @@
 //! The gRPC service that handles requests from other replicas.
 
+mod checks;
+mod status;
+
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -11,19 +14,22 @@ use openraft::raft::{
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
 use stint_codec::{DecodeError, level_of_header};
 use stint_failpoint::failpoint;
-use stint_proto::log::v1::Vote;
 use stint_proto::peer::v1 as pb;
 use stint_proto::peer::v1::peer_server::Peer;
 use stint_storage::{CheckpointHeader, Received};
-use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use crate::blocking::blocking;
 use crate::error::Error;
-use crate::inner::Inner;
-use crate::limits::{APPEND_TIMEOUT_FACTOR, REFUSAL_LOG_INTERVAL};
+use crate::members::authority;
+use crate::members::group::Group;
+use crate::peer_service::checks::{
+    check_cluster, check_disk, check_member, check_not_self, check_raft_request, check_vote_sender,
+    denied,
+};
 use crate::peers::inbound::Sender;
 use crate::raft::heartbeat;
+use crate::raft::node::Node;
 use crate::raft_types::{
     Types, decode_entry, log_id_of, log_id_to_wire, stored_membership_of, vote_of, vote_to_wire,
 };
@@ -32,14 +38,14 @@ use crate::snapshot::SnapshotData;
 /// The peer service of one replica. It holds a weak reference, because connections can outlive the replica
 /// and must not keep its data directory locked.
 #[derive(Clone)]
-pub(crate) struct PeerService(pub(crate) Weak<Inner>);
+pub(crate) struct PeerService(pub(crate) Weak<Group>);
 
 type RpcResult<T> = Result<Response<T>, Status>;
 
 impl PeerService {
-    pub(crate) fn inner(&self) -> Result<Arc<Inner>, Status> {
-        let inner = self.0.upgrade().filter(|inner| !inner.failure.is_stopping());
-        inner.ok_or_else(|| failed(Error::ShuttingDown))
+    fn group(&self) -> Result<Arc<Group>, Status> {
+        let group = self.0.upgrade().filter(|group| !group.node().failure.is_stopping());
+        group.ok_or_else(|| failed(Error::ShuttingDown))
     }
 
     /// Returns the replica if it is the request's target and may handle Raft messages.
@@ -48,109 +54,17 @@ impl PeerService {
         sender: Sender,
         cluster: &[u8],
         target: u64,
-    ) -> Result<Arc<Inner>, Status> {
-        let inner = self.inner()?;
-        check_raft_request(&inner, sender, cluster, target)?;
-        Ok(inner)
+    ) -> Result<Arc<Group>, Status> {
+        let group = self.group()?;
+        check_raft_request(&group, sender, cluster, target)?;
+        Ok(group)
     }
 
-    fn authorize_member(&self, sender: Sender, cluster: &[u8]) -> Result<Arc<Inner>, Status> {
-        let inner = self.inner()?;
-        check_member(&inner, sender, cluster)?;
-        check_not_self(&inner, sender)?;
-        Ok(inner)
-    }
-}
-
-/// Rejects a request for another replica or cluster, which means that the sender has a wrong address.
-pub(crate) fn check_target(
-    inner: &Inner,
-    sender: Sender,
-    cluster: &[u8],
-    target: u64,
-) -> Result<(), Status> {
-    check_member(inner, sender, cluster)?;
-    if target == inner.id.get() {
-        return Ok(());
-    }
-    Err(Status::failed_precondition(format!("this is replica {}, not {target:012x}", inner.id)))
-}
-
-pub(crate) fn check_cluster(inner: &Inner, cluster: &[u8]) -> Result<(), Status> {
-    if cluster == inner.cluster.as_ref() {
-        return Ok(());
-    }
-    let reason = "this replica belongs to another cluster, or one side was restored or repaired";
-    log_foreign_peer(inner, reason);
-    Err(Status::failed_precondition(reason))
-}
-
-/// Checks the target and the sender, and rejects Raft messages until this replica is admitted.
-fn check_raft_request(
-    inner: &Inner,
-    sender: Sender,
-    cluster: &[u8],
-    target: u64,
-) -> Result<(), Status> {
-    check_target(inner, sender, cluster, target)?;
-    check_not_self(inner, sender)?;
-    if *inner.rollback.admitted.borrow() {
-        return Ok(());
-    }
-    Err(Status::unavailable("this replica is still starting"))
-}
-
-fn check_member(inner: &Inner, sender: Sender, cluster: &[u8]) -> Result<(), Status> {
-    check_cluster(inner, cluster)?;
-    match sender.0 {
-        Some(id) if !inner.is_member(id) => {
-            Err(denied(format!("replica {id:012x} is not a member of this cluster")))
-        }
-        Some(_) | None => Ok(()),
-    }
-}
-
-/// Rejects a sender with this replica's own certificate. A duplicate of this replica may only poll the peer
-/// status.
-fn check_not_self(inner: &Inner, sender: Sender) -> Result<(), Status> {
-    if sender.0 != Some(inner.id.get()) {
-        return Ok(());
-    }
-    Err(denied(format!("the sender uses the certificate of this replica, {}", inner.id)))
-}
-
-/// Prevents impersonation: the replica named in a vote must match the certificate of the connection.
-fn check_vote_sender(sender: Sender, vote: Option<&Vote>) -> Result<(), Status> {
-    let claimed = vote.and_then(|vote| vote.leader.as_ref()).map(|leader| leader.replica);
-    match (sender.0, claimed) {
-        (Some(sender), Some(claimed)) if sender != claimed => {
-            Err(denied(format!("replica {sender:012x} claims to be replica {claimed:012x}")))
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Rejects entries and snapshots once a disk write has been pending for the leader's append timeout. More
-/// entries would only pile up in memory here, and a snapshot would keep the leader from purging its log.
-fn check_disk(inner: &Inner) -> Result<(), Status> {
-    if inner.log.longest_wait() < inner.timing.election_max * APPEND_TIMEOUT_FACTOR {
-        return Ok(());
-    }
-    Err(Status::failed_precondition("the disk of this replica does not complete writes"))
-}
-
-/// Logs and builds a permission error for a peer's request.
-fn denied(message: String) -> Status {
-    tracing::warn!(message, "rejected a peer request");
-    Status::permission_denied(message)
-}
-
-/// Logs a request from another cluster. Such a replica retries many times a second, so this is rate limited.
-fn log_foreign_peer(inner: &Inner, reason: &str) {
-    let mut logged_at = inner.health.foreign_peer_logged_at.lock();
-    if logged_at.is_none_or(|at| at.elapsed() >= REFUSAL_LOG_INTERVAL) {
-        tracing::warn!(reason, "rejecting requests from another cluster");
-        *logged_at = Some(Instant::now());
+    fn authorize_member(&self, sender: Sender, cluster: &[u8]) -> Result<Arc<Group>, Status> {
+        let group = self.group()?;
+        check_member(&group, sender, cluster)?;
+        check_not_self(&group, sender)?;
+        Ok(group)
     }
 }
 
@@ -236,9 +150,9 @@ impl PeerService {
         request: Request<Streaming<pb::AppendEntriesRequest>>,
     ) -> RpcResult<AppendStream> {
         let sender = Sender::of(&request);
-        let inner = self.inner()?;
+        let group = self.group()?;
         let is_heartbeat_stream = heartbeat::is_heartbeat_stream(&request);
-        let receiver = Arc::clone(&inner);
+        let receiver = Arc::clone(&group);
         // A rejection ends the stream with an error status. The leader would treat a clean end as a pause.
         let refusal = Arc::new(OnceLock::new());
         let last_error = Arc::clone(&refusal);
@@ -246,8 +160,8 @@ impl PeerService {
             let append = message.and_then(|message| {
                 check_raft_request(&receiver, sender, &message.cluster, message.target)
                     .and_then(|()| check_vote_sender(sender, message.vote.as_ref()))
-                    .inspect(|()| receiver.record_contact(message.vote.as_ref()))
-                    .and_then(|()| receiver.check_reserve_for(&message.entries))
+                    .inspect(|()| receiver.node().record_contact(message.vote.as_ref()))
+                    .and_then(|()| receiver.requests.check_reserve_for(&message.entries))
                     .and_then(|()| {
                         if message.entries.is_empty() { Ok(()) } else { check_disk(&receiver) }
                     })
@@ -262,45 +176,51 @@ impl PeerService {
         });
         let appends = appends.take_while(|append| std::future::ready(append.is_some()));
         // The request stream stays open as long as the leader lives, so end it at shutdown.
-        let appends = appends.filter_map(std::future::ready).take_until(inner.failure.stopped());
+        let appends =
+            appends.filter_map(std::future::ready).take_until(group.node().failure.stopped());
         let answers = if is_heartbeat_stream {
-            let inner = Arc::clone(&inner);
+            let group = Arc::clone(&group);
             let answer = move |request| {
-                let inner = Arc::clone(&inner);
-                async move { heartbeat::answer(&inner, request).await }
+                let group = Arc::clone(&group);
+                async move { heartbeat::answer(group.node(), request).await }
             };
             appends.then(answer).boxed()
         } else {
-            inner.raft.stream_append(Box::pin(appends)).map(|answer| answer.map_err(failed)).boxed()
+            group
+                .node()
+                .raft
+                .stream_append(Box::pin(appends))
+                .map(|answer| answer.map_err(failed))
+                .boxed()
         };
         let answers = answers.map(|answer| answer.map(|answer| append_answer(&answer)));
         let end = futures_util::stream::once(async move { last_error.get().cloned().map(Err) });
         let answers = answers.chain(end.filter_map(std::future::ready));
-        Ok(Response::new(Box::pin(answers.take_until(inner.failure.stopped()))))
+        Ok(Response::new(Box::pin(answers.take_until(group.node().failure.stopped()))))
     }
 
     async fn vote(&self, request: Request<pb::VoteRequest>) -> RpcResult<pb::VoteResponse> {
         let (sender, request) = (Sender::of(&request), request.get_ref());
-        let inner = self.authorize_raft(sender, &request.cluster, request.target)?;
+        let group = self.authorize_raft(sender, &request.cluster, request.target)?;
         check_vote_sender(sender, request.vote.as_ref())?;
         failpoint!("consensus::peer::vote").map_err(failed)?;
         let request = vote_request(request)?;
-        if let Some(refusal) = inner.vote_refusal(&request) {
+        if let Some(refusal) = group.vote_refusal(&request) {
             return Ok(Response::new(vote_answer(&refusal)));
         }
-        let answer = inner.raft.vote(request).await.map_err(failed)?;
+        let answer = group.node().raft.vote(request).await.map_err(failed)?;
         Ok(Response::new(vote_answer(&answer)))
     }
 
     async fn pre_vote(&self, request: Request<pb::VoteRequest>) -> RpcResult<pb::VoteResponse> {
         let (sender, request) = (Sender::of(&request), request.get_ref());
-        let inner = self.authorize_raft(sender, &request.cluster, request.target)?;
+        let group = self.authorize_raft(sender, &request.cluster, request.target)?;
         check_vote_sender(sender, request.vote.as_ref())?;
         let request = vote_request(request)?;
-        if let Some(refusal) = inner.vote_refusal(&request) {
+        if let Some(refusal) = group.vote_refusal(&request) {
             return Ok(Response::new(vote_answer(&refusal)));
         }
-        let answer = inner.raft.pre_vote(request).await.map_err(failed)?;
+        let answer = group.node().raft.pre_vote(request).await.map_err(failed)?;
         Ok(Response::new(vote_answer(&answer)))
     }
 
@@ -312,9 +232,9 @@ impl PeerService {
         let mut frames = request.into_inner();
         let first = frames.message().await?.ok_or_else(|| missing("frame"))?;
         let header = first.header.ok_or_else(|| missing("header"))?;
-        let inner = self.authorize_raft(sender, &header.cluster, header.target)?;
+        let group = self.authorize_raft(sender, &header.cluster, header.target)?;
         check_vote_sender(sender, header.vote.as_ref())?;
-        check_disk(&inner)?;
+        check_disk(&group)?;
         let (transfer, from) = (header.transfer, header.from_frame);
         let vote = vote_of(&header.vote.ok_or_else(|| missing("vote"))?);
         let membership = stored_membership_of(header.last_membership.unwrap_or_default());
@@ -324,7 +244,8 @@ impl PeerService {
         };
         // A handler is cancelled when its connection drops. A separate task can still keep the partial
         // transfer.
-        let receiving = tokio::spawn(receive(Arc::clone(&inner), transfer, from, frames)).await;
+        let receiving =
+            tokio::spawn(receive(Arc::clone(group.node()), transfer, from, frames)).await;
         let received = receiving.map_err(|error| Status::internal(error.to_string()))??;
         let index = meta.last_log_id.as_ref().map_or(0, |id| id.index);
         if received.checkpoint().index != index {
@@ -333,7 +254,8 @@ impl PeerService {
         }
         let snapshot = SnapshotData::Received(Box::new(received));
         let snapshot = SnapshotOf::<Types, SnapshotData> { meta, snapshot };
-        let answer = inner.raft.install_full_snapshot(vote, snapshot).await.map_err(failed)?;
+        let answer =
+            group.node().raft.install_full_snapshot(vote, snapshot).await.map_err(failed)?;
         Ok(Response::new(pb::SnapshotResponse { vote: Some(vote_to_wire(&answer.vote)) }))
     }
 
@@ -342,15 +264,15 @@ impl PeerService {
         request: Request<pb::FetchSnapshotRequest>,
     ) -> RpcResult<FrameStream> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let inner = self.authorize_raft(sender, &request.cluster, request.target)?;
+        let group = self.authorize_raft(sender, &request.cluster, request.target)?;
         if sender.0.is_some_and(|sender| sender != request.replica) {
             return Err(denied(format!(
                 "replica {:012x} requested a snapshot with another replica's certificate",
                 request.replica
             )));
         }
-        let frames = crate::recovery::recover::serve_snapshot(&inner, &request).await?;
-        Ok(Response::new(Box::pin(frames.map(Ok).take_until(inner.failure.stopped()))))
+        let frames = crate::recovery::recover::serve_snapshot(group.node(), &request).await?;
+        Ok(Response::new(Box::pin(frames.map(Ok).take_until(group.node().failure.stopped()))))
     }
 
     async fn snapshot_place(
@@ -358,8 +280,8 @@ impl PeerService {
         request: Request<pb::SnapshotPlaceRequest>,
     ) -> RpcResult<pb::SnapshotPlaceResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let inner = self.authorize_raft(sender, &request.cluster, request.target)?;
-        let next_frame = inner.peers.incoming.next_frame(request.transfer).await?;
+        let group = self.authorize_raft(sender, &request.cluster, request.target)?;
+        let next_frame = group.node().peers.incoming.next_frame(request.transfer).await?;
         Ok(Response::new(pb::SnapshotPlaceResponse { next_frame }))
     }
 
@@ -368,15 +290,16 @@ impl PeerService {
         request: Request<pb::TransferLeaderRequest>,
     ) -> RpcResult<pb::TransferLeaderResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let inner = self.authorize_raft(sender, &request.cluster, request.target)?;
+        let group = self.authorize_raft(sender, &request.cluster, request.target)?;
         check_vote_sender(sender, request.from_leader.as_ref())?;
-        if let Some(required) = inner.missing_entries().await {
+        if let Some(required) = group.missing_entries().await {
             return Err(Status::failed_precondition(required.to_string()));
         }
         let from = vote_of(&request.from_leader.ok_or_else(|| missing("vote"))?);
         let last = request.last_log_id.as_ref().map(log_id_of);
         let transfer = TransferLeaderRequest::new(from, request.to, last);
-        inner
+        group
+            .node()
             .raft
             .handle_transfer_leader(transfer)
             .await
@@ -387,26 +310,24 @@ impl PeerService {
 
     async fn clock(&self, request: Request<pb::ClockRequest>) -> RpcResult<pb::ClockResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        crate::members::peer_status::answer(&self.inner()?, sender, request)
-            .await
-            .map(Response::new)
+        status::answer(&self.group()?, sender, request).await.map(Response::new)
     }
 
     async fn join(&self, request: Request<pb::JoinRequest>) -> RpcResult<pb::JoinResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let inner = self.inner()?;
-        if request.cluster != inner.configured_cluster {
+        let group = self.group()?;
+        if request.cluster != group.configured_cluster {
             return Err(Status::failed_precondition("this replica belongs to another cluster"));
         }
-        check_not_self(&inner, sender)?;
+        check_not_self(&group, sender)?;
         if sender.0.is_some_and(|sender| sender != request.replica) {
             return Err(denied(format!(
                 "replica {:012x} tried to join with another replica's certificate",
                 request.replica
             )));
         }
-        let result = crate::recovery::join::accept(&inner, request).await;
-        let lineage = inner.cluster.to_vec();
+        let result = crate::recovery::join::accept(&group, request).await;
+        let lineage = group.node().cluster.to_vec();
         Ok(Response::new(pb::JoinResponse { result: Some(result), lineage }))
     }
 
@@ -415,10 +336,20 @@ impl PeerService {
         request: Request<pb::ChangeMembersRequest>,
     ) -> RpcResult<pb::ChangeMembersResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let inner = self.authorize_member(sender, &request.cluster)?;
+        let group = self.authorize_member(sender, &request.cluster)?;
         let change = request.change.ok_or_else(|| missing("change"))?;
-        let result = crate::members::to_wire(inner.change_as_leader(&change).await);
+        let result = crate::members::changes::to_wire(group.change_as_leader(&change).await);
         Ok(Response::new(pb::ChangeMembersResponse { result: Some(result) }))
+    }
+
+    async fn exchange_keyring(
+        &self,
+        request: Request<pb::KeyringMessage>,
+    ) -> RpcResult<pb::KeyringMessage> {
+        let (sender, request) = (Sender::of(&request), request.into_inner());
+        let group = self.group()?;
+        check_cluster(&group, &request.cluster)?;
+        authority::answer(&group.requests, sender, request).await.map(Response::new)
     }
 
     async fn propose(
@@ -426,8 +357,8 @@ impl PeerService {
         request: Request<pb::ProposeRequest>,
     ) -> RpcResult<pb::ProposeResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let inner = self.authorize_member(sender, &request.cluster)?;
-        let results = inner.propose_for_peer(request.proposals).await;
+        let group = self.authorize_member(sender, &request.cluster)?;
+        let results = group.requests.propose_for_peer(request.proposals).await;
         Ok(Response::new(pb::ProposeResponse {
             results: results.into_iter().map(crate::requests::propose::to_wire).collect(),
         }))
@@ -438,8 +369,8 @@ impl PeerService {
         request: Request<pb::ReadIndexRequest>,
     ) -> RpcResult<pb::ReadIndexResponse> {
         use pb::read_index_response::Result as Wire;
-        let inner = self.authorize_member(Sender::of(&request), &request.get_ref().cluster)?;
-        let result = match inner.read_index_as_leader().await {
+        let group = self.authorize_member(Sender::of(&request), &request.get_ref().cluster)?;
+        let result = match group.requests.read_index_as_leader().await {
             Ok(index) => Wire::ReadIndex(index),
             Err(reason) => Wire::Unavailable(reason),
         };
@@ -451,9 +382,9 @@ impl PeerService {
         request: Request<pb::FetchOutputRequest>,
     ) -> RpcResult<pb::FetchOutputResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let inner = self.authorize_member(sender, &request.cluster)?;
+        let group = self.authorize_member(sender, &request.cluster)?;
         let job = <[u8; 16]>::try_from(request.job.as_slice()).map_err(|_| missing("job"))?;
-        let output = inner.applied.store().output.clone();
+        let output = group.node().applied.store().output.clone();
         let read = blocking(move || {
             let limit = crate::limits::LINES_BYTES_MAX;
             let batches = output.read(request.period, &job, request.first, limit)?;
@@ -481,7 +412,7 @@ impl PeerService {
 
 /// Receives a snapshot, and rejects it early if this version cannot read its header.
 async fn receive(
-    inner: Arc<Inner>,
+    node: Arc<Node>,
     transfer: u64,
     from: u32,
     frames: Streaming<pb::SnapshotFrame>,
@@ -489,13 +420,13 @@ async fn receive(
     let validate = |head: &CheckpointHeader| {
         let known = level_of_header(&head.header);
         known.map(drop).map_err(|error| {
-            drop(inner.failure.unreadable("a snapshot", &error));
+            drop(node.failure.unreadable("a snapshot", &error));
             Status::failed_precondition(error.to_string())
         })
     };
-    let state = &inner.applied.store().state;
+    let state = &node.applied.store().state;
     tokio::select! {
-        received = inner.peers.incoming.receive(state, transfer, from, frames, validate) => received,
-        () = inner.failure.stopped() => Err(failed(Error::ShuttingDown)),
+        received = node.peers.incoming.receive(state, transfer, from, frames, validate) => received,
+        () = node.failure.stopped() => Err(failed(Error::ShuttingDown)),
     }
 }

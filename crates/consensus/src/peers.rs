@@ -1,7 +1,10 @@
 //! Lazily created connections to the other replicas.
 
+pub(crate) mod build;
+pub(crate) mod condition;
 pub(crate) mod failures;
 pub(crate) mod inbound;
+pub(crate) mod table;
 
 use std::collections::BTreeMap;
 use std::io;

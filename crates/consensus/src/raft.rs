@@ -6,6 +6,7 @@ pub(crate) mod heartbeat;
 pub(crate) mod leader_contact;
 pub(crate) mod log_store;
 pub(crate) mod network;
+pub(crate) mod node;
 pub(crate) mod timers;
 
 use std::collections::BTreeMap;
@@ -20,8 +21,8 @@ use stint_core::WorkerId;
 use crate::apply::state_machine::StateMachine;
 use crate::config::{InitialMembers, LogRetention, Member, Timing};
 use crate::error::Error;
-use crate::inner::Inner;
 use crate::limits;
+use crate::raft::node::Node;
 use crate::raft_types::Types;
 
 /// Builds the openraft configuration.
@@ -82,8 +83,8 @@ pub(crate) fn not_invited(id: WorkerId) -> Error {
 }
 
 /// Tracks leader changes, and fails the replica if Raft stops. Wakes on state changes, not on every entry.
-pub(crate) async fn watch(inner: Arc<Inner>) {
-    let mut server = inner.raft.server_metrics();
+pub(crate) async fn watch(node: Arc<Node>) {
+    let mut server = node.raft.server_metrics();
     let (mut leader, mut has_led) = (None, false);
     loop {
         let (leads, is_leading) = {
@@ -92,25 +93,25 @@ pub(crate) async fn watch(inner: Arc<Inner>) {
         };
         if std::mem::replace(&mut has_led, is_leading) && !is_leading {
             // This replica was the leader until now, so its successor gets the full grace period.
-            inner.leader_contact.record();
+            node.leader_contact.record();
         }
         if leads.is_some() && leads != leader {
             leader = leads;
-            if leader == Some(inner.id.get()) {
+            if leader == Some(node.id.get()) {
                 // Winning an election counts as contact with a majority.
-                inner.leader_contact.record();
+                node.leader_contact.record();
             }
-            inner.health.counts.leader_changes.increment();
+            node.leader_changes.increment();
         }
         if server.changed().await.is_err() {
             break;
         }
     }
-    let reason = match &inner.metrics().running_state {
+    let reason = match &node.metrics().running_state {
         Err(fatal) => fatal.to_string(),
         // The Raft task exited without an error, so it panicked. Without it the replica would serve stale
         // data forever.
         Ok(()) => "the Raft task stopped unexpectedly; the cause is earlier in this log".to_owned(),
     };
-    inner.failure.record(Error::Failed(reason));
+    node.failure.record(Error::Failed(reason));
 }

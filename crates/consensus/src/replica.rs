@@ -1,5 +1,10 @@
-//! The public handle of a replica: start, propose, subscribe and shut down. Job reads are in `requests`.
+//! The public handle of a replica: start, propose, subscribe and shut down. Its submodules add the reads.
 
+pub(crate) mod audit;
+pub(crate) mod compaction;
+mod count;
+mod job_status;
+mod jobs;
 pub(crate) mod stats;
 
 use std::sync::Arc;
@@ -12,8 +17,8 @@ use parking_lot::Mutex;
 use stint_codec::Origin;
 use stint_core::{Command, Refusal, Reply, State, Timestamp, WorkerId};
 use stint_proto::peer::v1::peer_server::PeerServer;
-use stint_storage::Store;
-use stint_tls::{BoundListener, Listener};
+use stint_storage::{Counter, Store};
+use stint_tls::{BoundListener, Listener, Managed};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -25,26 +30,30 @@ use crate::clock::Clock;
 use crate::config::{Config, LogRetention};
 use crate::error::Error;
 use crate::failure::Failure;
-use crate::inner::{Health, Inner, Queues};
 use crate::members::disks;
-use crate::members::peer_table::PeerTable;
-use crate::members::rollback::{self, RollbackState};
+use crate::members::group::Group;
+use crate::members::rollback;
 use crate::members::status::ClusterStatus;
+use crate::memory::MemoryUsage;
 use crate::peer_service::PeerService;
-use crate::peers::Peers;
-use crate::peers::inbound;
+use crate::peers::table::PeerTable;
+use crate::peers::{Peers, inbound};
+use crate::raft::leader_contact::LeaderContact;
 use crate::raft::log_store::LogStore;
 use crate::raft::network::Network;
+use crate::raft::node::Node;
 use crate::replica::stats::RaftStats;
+use crate::requests::backup::Backup;
+use crate::requests::handle::Requests;
 use crate::{limits, members, raft, tasks};
 
 /// A handle to one replica of the cluster. Clones refer to the same replica.
 #[derive(Clone)]
 pub struct Replica(Arc<Handle>);
 
-/// The data that clones share. This is the only reference to `inner` that survives a shutdown.
+/// The data that clones share. This is the only reference to `group` that survives a shutdown.
 struct Handle {
-    inner: Arc<Inner>,
+    group: Arc<Group>,
     tasks: Mutex<Option<Tasks>>,
 }
 
@@ -56,7 +65,7 @@ struct Tasks {
 
 impl std::fmt::Debug for Replica {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Replica({})", self.0.inner.id)
+        write!(f, "Replica({})", self.node().id)
     }
 }
 
@@ -108,13 +117,10 @@ impl Replica {
             return Err(raft::not_invited(config.id));
         }
 
-        let (forwards, forward_queue) = mpsc::channel(limits::FORWARD_QUEUE_MAX);
-        let (barriers, barrier_queue) = mpsc::channel(limits::FORWARD_QUEUE_MAX);
         let initial_members = config.initial_members.keys().map(|id| id.get()).collect();
-        let inner = Arc::new(Inner {
+        let node = Arc::new(Node {
             id: config.id,
             cluster,
-            configured_cluster: config.cluster,
             timing: config.timing,
             clock: Clock::new(config.wall_clock),
             raft_metrics: raft.metrics(),
@@ -122,29 +128,34 @@ impl Replica {
             log,
             applied,
             peers,
-            peer_table: PeerTable::new(initial_members, disks::Disks::read(&store_log)?),
-            rollback: RollbackState::read(&store_log)?,
-            awaits_level: bootstraps.into(),
-            leader_contact: raft::leader_contact::LeaderContact::default(),
-            queues: Queues { forwards, barriers },
-            health: Health::new(config.memory),
+            peer_table: PeerTable::new(initial_members),
+            leader_contact: LeaderContact::default(),
+            leader_changes: Counter::default(),
+            notices: Mutex::default(),
             failure,
         });
+        let (requests, forward_queue, barrier_queue) =
+            Requests::new(node, config.memory, bootstraps);
+        let group = Arc::new(Group::new(requests, config.cluster, &store_log)?);
         let (listener, tls) = (listen(config.peer_listener)?, config.peer_tls);
         let mut running =
-            spawn(&inner, listener, tls, config.retention, forward_queue, barrier_queue);
+            spawn(&group, listener, tls, config.retention, forward_queue, barrier_queue);
         let initial_members = bootstraps.then_some(config.initial_members);
-        running.running.spawn(rollback::run(Arc::clone(&inner), initial_members));
-        Ok(Self(Arc::new(Handle { inner, tasks: Mutex::new(Some(running)) })))
+        running.running.spawn(rollback::run(Arc::clone(&group), initial_members));
+        Ok(Self(Arc::new(Handle { group, tasks: Mutex::new(Some(running)) })))
     }
 
-    pub(crate) fn inner(&self) -> &Arc<Inner> {
-        &self.0.inner
+    fn requests(&self) -> &Arc<Requests> {
+        &self.0.group.requests
+    }
+
+    fn node(&self) -> &Node {
+        self.0.group.node()
     }
 
     /// Returns the replica's ID.
     pub fn id(&self) -> WorkerId {
-        self.0.inner.id
+        self.node().id
     }
 
     /// Proposes `command` through the leader. Returns its answer once the entry is applied on both the leader
@@ -153,7 +164,7 @@ impl Replica {
     /// Waits up to [`crate::Timing::request`] for a leader, if there was recent contact with one. A command
     /// is retried only if it is known not to be in the log, or is idempotent.
     pub async fn propose(&self, command: Command) -> Result<Result<Reply, Refusal>, Error> {
-        self.0.inner.propose(command, None).await
+        self.requests().propose(command, None).await
     }
 
     /// Like [`Self::propose`], but records the client and the outcome in the audit log.
@@ -162,74 +173,111 @@ impl Replica {
         origin: &Origin,
         command: Command,
     ) -> Result<Result<Reply, Refusal>, Error> {
-        self.0.inner.propose(command, Some(origin)).await
+        self.requests().propose(command, Some(origin)).await
+    }
+
+    /// Runs the same checks as [`Self::propose_for`] without proposing anything: free disk space and memory,
+    /// feature level and size.
+    pub async fn check_proposal(
+        &self,
+        origin: &Origin,
+        command: &Command,
+    ) -> Result<Result<(), Refusal>, Error> {
+        Ok(self.requests().prepare(command, Some(origin)).await?.map(drop))
+    }
+
+    /// Returns this replica's memory use and limit.
+    pub fn memory(&self) -> MemoryUsage {
+        self.requests().memory.usage()
+    }
+
+    /// Starts a backup of unfinished jobs, history, the audit log and output, as of an entry no older than
+    /// this call. The cluster keeps working and memory use stays constant. The disk space of data deleted
+    /// during the backup is reclaimed after it ends.
+    pub async fn backup(&self) -> Result<Backup, Error> {
+        self.requests().backup().await
+    }
+
+    /// Removes a replica on behalf of a client. The replica may be down. Its ID is never reused.
+    pub async fn remove(&self, origin: &Origin, replica: WorkerId) -> Result<(), Error> {
+        self.0.group.remove(origin, replica).await
+    }
+
+    /// Transfers leadership to a replica on behalf of a client.
+    pub async fn transfer_leader(&self, origin: &Origin, replica: WorkerId) -> Result<(), Error> {
+        self.0.group.transfer_leader(origin, replica).await
+    }
+
+    /// Returns this replica's certificates if the cluster manages them.
+    pub fn managed_tls(&self) -> Option<&Arc<Managed>> {
+        self.node().peers.managed()
     }
 
     /// Returns the timestamp that a new entry would get: cluster time, but not before the last entry. Use it
     /// for values computed before proposing, such as a cron's first tick.
     pub fn now(&self) -> Timestamp {
-        let now = self.0.inner.clock.now().unwrap_or_else(|| self.0.inner.clock.wall());
+        let now = self.node().clock.now().unwrap_or_else(|| self.node().clock.wall());
         now.max(self.with_state(State::now))
     }
 
     /// Calls a closure with the locally applied state, which may be stale. The closure must not block.
     pub fn with_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
-        read(&self.0.inner.applied.read().state)
+        read(&self.node().applied.read().state)
     }
 
     /// Waits until this replica has applied everything committed before the call. A following
     /// [`Self::with_state`] is then linearizable.
     pub async fn barrier(&self) -> Result<(), Error> {
-        self.0.inner.barrier().await
+        self.requests().barrier().await
     }
 
     /// Subscribes to applied events from index `from`, or from now. Recent events are kept in memory, and are
     /// identical on every replica.
     pub fn events(&self, from: Option<u64>) -> Events {
-        let inner = &self.0.inner;
-        Events::new(Arc::clone(&inner.applied.feed), from, inner.failure.stopping())
+        let node = self.node();
+        Events::new(Arc::clone(&node.applied.feed), from, node.failure.stopping())
     }
 
     /// Returns the cluster ID from the configuration, which joining replicas also use. After a restore or
     /// repair, peers exchange a different ID (the lineage), which a new replica receives when it joins.
     pub fn cluster(&self) -> [u8; 16] {
-        self.0.inner.configured_cluster
+        self.0.group.configured_cluster
     }
 
     /// Returns this replica's view of the cluster.
     pub fn status(&self) -> ClusterStatus {
-        members::status::of(&self.0.inner)
+        members::status::of(&self.0.group)
     }
 
     /// Replaces the status warnings for `topic`. Use it for problems of this process other than its disk or
     /// Raft. It does not affect readiness.
     pub fn notice(&self, topic: &'static str, notices: Vec<String>) {
-        self.0.inner.health.notices.lock().insert(topic, notices);
+        self.node().notices.lock().insert(topic, notices);
     }
 
     /// Returns the age of the oldest pending log write, if it is so old that the disk appears to hang.
     pub fn disk_hangs_for(&self) -> Option<Duration> {
-        Some(self.0.inner.log.longest_wait()).filter(|waits| *waits >= limits::DISK_SLOW)
+        Some(self.node().log.longest_wait()).filter(|waits| *waits >= limits::DISK_SLOW)
     }
 
     /// Returns the current metrics.
     pub fn stats(&self) -> RaftStats {
-        stats::of(&self.0.inner)
+        stats::of(self.requests())
     }
 
     /// Returns the last known leader. This is cheap enough to call for every request.
     pub fn leader(&self) -> Option<WorkerId> {
-        self.0.inner.metrics().current_leader.and_then(WorkerId::new)
+        self.node().metrics().current_leader.and_then(WorkerId::new)
     }
 
     /// Returns whether this replica believes that it is the leader.
     pub fn is_leader(&self) -> bool {
-        self.0.inner.raft.is_leader()
+        self.node().raft.is_leader()
     }
 
     /// Waits for a fatal error, such as a disk failure, a Raft failure or a corrupt state.
     pub async fn failed(&self) -> Error {
-        self.0.inner.failure.wait().await
+        self.node().failure.wait().await
     }
 
     /// Transfers leadership if necessary, stops the replica and flushes its data. The data directory is
@@ -237,16 +285,16 @@ impl Replica {
     pub async fn shutdown(&self) -> Result<(), Error> {
         let tasks = self.0.tasks.lock().take();
         let Some(Tasks { mut running, mut peer_service }) = tasks else { return Ok(()) };
-        self.0.inner.hand_over().await;
-        self.0.inner.failure.stop();
-        let stopped = self.0.inner.raft.shutdown().await;
+        self.node().hand_over().await;
+        self.node().failure.stop();
+        let stopped = self.node().raft.shutdown().await;
         running.abort_all();
         while running.join_next().await.is_some() {}
         if tokio::time::timeout(limits::SHUTDOWN_TIMEOUT, &mut peer_service).await.is_err() {
             peer_service.abort();
         }
-        self.0.inner.flush_on_shutdown().await;
-        Inner::wait_until_released(&self.0.inner).await;
+        self.node().flush_on_shutdown().await;
+        Group::wait_until_released(&self.0.group).await;
         stopped.map_err(|error| Error::Failed(error.to_string()))
     }
 }
@@ -258,21 +306,21 @@ fn listen(bound: BoundListener) -> Result<Listener, Error> {
 }
 
 fn spawn(
-    inner: &Arc<Inner>,
+    group: &Arc<Group>,
     listener: Listener,
     tls: Option<stint_tls::Peers>,
     retention: LogRetention,
-    forward_queue: mpsc::Receiver<crate::requests::propose::Forward>,
-    barrier_queue: mpsc::Receiver<crate::requests::read::Waiting>,
+    forward_queue: mpsc::Receiver<crate::requests::handle::Forward>,
+    barrier_queue: mpsc::Receiver<crate::requests::handle::Waiting>,
 ) -> Tasks {
     let (opened, incoming) = mpsc::channel(1);
     let incoming = tokio_stream::wrappers::ReceiverStream::new(incoming);
     let mut running = JoinSet::new();
     running.spawn(inbound::accept(listener, tls, opened));
-    let service = PeerServer::new(PeerService(Arc::downgrade(inner)))
+    let service = PeerServer::new(PeerService(Arc::downgrade(group)))
         .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
         .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
-    let (failure, stop) = (inner.failure.clone(), inner.failure.stopped());
+    let (failure, stop) = (group.node().failure.clone(), group.node().failure.stopped());
     let peer_service = tokio::spawn(async move {
         let server = tonic::transport::Server::builder()
             .http2_keepalive_interval(Some(limits::CALLER_PING_INTERVAL))
@@ -286,24 +334,24 @@ fn spawn(
         }
     });
     // These two tasks keep running during shutdown, so that pending callers get an answer while Raft stops.
-    running.spawn(Arc::clone(inner).forward(forward_queue));
-    running.spawn(Arc::clone(inner).answer_barriers(barrier_queue));
+    running.spawn(Arc::clone(&group.requests).forward(forward_queue));
+    running.spawn(Arc::clone(&group.requests).answer_barriers(barrier_queue));
     let tasks: [BoxFuture<'static, ()>; 12] = [
-        Box::pin(members::run(Arc::clone(inner))),
-        Box::pin(members::authority::run(Arc::clone(inner))),
-        Box::pin(members::poll::run(Arc::clone(inner))),
-        Box::pin(members::condition::run(Arc::clone(inner))),
-        Box::pin(members::level::run(Arc::clone(inner))),
-        Box::pin(raft::timers::run(Arc::clone(inner))),
-        Box::pin(raft::watch(Arc::clone(inner))),
-        Box::pin(tasks::ticker::run(Arc::clone(inner))),
-        Box::pin(tasks::maintenance::run(Arc::clone(inner), retention)),
-        Box::pin(tasks::disk_usage::run(Arc::clone(inner))),
-        Box::pin(tasks::refill::run(Arc::clone(inner))),
-        Box::pin(tasks::sweep::run(Arc::clone(inner))),
+        Box::pin(members::changes::run(Arc::clone(group))),
+        Box::pin(members::authority::run(Arc::clone(&group.requests))),
+        Box::pin(members::monitor::poll_peers(Arc::clone(group))),
+        Box::pin(members::monitor::refresh_condition(Arc::clone(group))),
+        Box::pin(members::level::run(Arc::clone(group))),
+        Box::pin(raft::timers::run(Arc::clone(group.node()))),
+        Box::pin(raft::watch(Arc::clone(group.node()))),
+        Box::pin(tasks::ticker::run(Arc::clone(&group.requests))),
+        Box::pin(tasks::maintenance::run(Arc::clone(&group.requests), retention)),
+        Box::pin(tasks::disk_usage::run(Arc::clone(group.node()))),
+        Box::pin(tasks::refill::run(Arc::clone(&group.requests))),
+        Box::pin(tasks::sweep::run(Arc::clone(group.node()))),
     ];
     for task in tasks {
-        let stopped = inner.failure.stopped();
+        let stopped = group.node().failure.stopped();
         running.spawn(async move {
             tokio::select! {
                 biased;

@@ -5,49 +5,14 @@
 //! like any other unsynced write.
 
 use std::io;
-use std::sync::Arc;
 
 use parking_lot::MutexGuard;
 use stint_codec::{decode_job, encode_job, encode_lines};
 use stint_core::{Event, Job, JobId, Status};
-use stint_storage::{Audited, Record};
+use stint_storage::Record;
 
-use crate::apply::state_machine::Applied;
-use crate::error::Error;
-use crate::inner::Inner;
-use crate::limits::{HISTORY_BUFFER_BYTES_MAX, HISTORY_BUFFER_MAX, OUTPUT_BATCH_LINES_MAX};
-
-/// The write buffer for history. Readers find the buffered jobs and audit records in the view.
-#[derive(Default)]
-pub(crate) struct HistoryBuffer {
-    records: Vec<Record>,
-    audited: usize,
-    bytes: usize,
-}
-
-impl HistoryBuffer {
-    fn push(&mut self, record: Record) {
-        self.bytes += record.body.len();
-        self.records.push(record);
-    }
-
-    /// Counts audit records that were added to the view.
-    pub(crate) fn count_audited(&mut self, audited: &[Audited]) {
-        self.audited += audited.len();
-        self.bytes += audited.iter().map(|audited| audited.body.len()).sum::<usize>();
-    }
-
-    /// Returns whether the buffer has reached its record or byte limit.
-    pub(crate) fn is_full(&self) -> bool {
-        self.records.len() + self.audited >= HISTORY_BUFFER_MAX
-            || self.bytes >= HISTORY_BUFFER_BYTES_MAX
-    }
-
-    /// Empties the buffer, after a write or after a snapshot has replaced the state.
-    pub(crate) fn clear(&mut self) {
-        *self = Self::default();
-    }
-}
+use crate::apply::applied::{Applied, HistoryBuffer};
+use crate::limits::OUTPUT_BATCH_LINES_MAX;
 
 /// Returns whether an event modifies existing history or deletes output. Such an event must be written
 /// immediately, or readers would see stale data. Other finished jobs only add records.
@@ -190,25 +155,6 @@ impl Applied {
             buffer.clear();
         }
         Ok(())
-    }
-}
-
-impl Inner {
-    /// Flushes applied entries to history, for a caller that reads only history. Does nothing on a full disk.
-    pub(crate) async fn flush_history(&self) -> Result<(), Error> {
-        let applied = Arc::clone(&self.applied);
-        let write = move || match applied.flushed() {
-            Ok(_) | Err(stint_storage::Error::DiskFull { .. }) => Ok(()),
-            Err(error) => Err(error),
-        };
-        self.blocking(write).await
-    }
-
-    /// Flushes history at shutdown. Anything that cannot be written is still in the log.
-    pub(crate) async fn flush_on_shutdown(&self) {
-        if let Err(error) = self.flush_history().await {
-            tracing::debug!(%error, "cannot flush finished jobs to history");
-        }
     }
 }
 

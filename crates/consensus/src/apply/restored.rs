@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use stint_storage::Store;
 
+use crate::apply::applied::Applied;
 use crate::apply::observer::ApplyObserver;
-use crate::apply::state_machine::Applied;
 use crate::blocking::blocking;
 use crate::error::Error;
 use crate::failure::Failure;

@@ -1,215 +1,33 @@
 //! The Raft state machine. Applies committed entries to the state, history and output, then notifies
 //! proposers and subscribers.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use futures_util::{FutureExt as _, Stream, StreamExt as _};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::{EntryPayload, OptionalSend};
-use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use stint_codec::{
-    AuditRecord, DecodeError, decode_audited, decode_header, encode_audit, kind_of_job,
-    level_of_header, wire_level,
+    AuditRecord, DecodeError, decode_audited, encode_audit, level_of_header, wire_level,
 };
-use stint_core::{Event, Job, JobId, State};
+use stint_core::{Event, State};
 use stint_failpoint::failpoint;
-use stint_storage::{Audited, Store};
-use tokio::sync::{Notify, watch};
+use stint_storage::Audited;
 
-use crate::apply::events::Feed;
-use crate::apply::observer::{AppliedEntry, ApplyObserver};
-use crate::apply::persist::{HistoryBuffer, changes_history};
+use crate::apply::applied::{Applied, HistoryBuffer, restore_view};
+use crate::apply::persist::changes_history;
 use crate::apply::recent::Position;
+use crate::apply::state_machine::checkpoint::{Checkpointer, current};
 use crate::blocking::{blocking, in_place};
 use crate::error::Error;
-use crate::failure::Failure;
-use crate::limits::{APPLY_BATCH_BYTES, APPLY_BATCH_MAX, DISK_FULL_RETRY_DELAY};
-use crate::raft_types::{
-    Answer, Entry, LogId, StoredMembership, Types, log_id_of, stored_membership_of,
-};
+use crate::limits::{APPLY_BATCH_BYTES, APPLY_BATCH_MAX};
+use crate::raft_types::{Answer, Entry, LogId, StoredMembership, Types};
 use crate::snapshot::SnapshotData;
 
 mod checkpoint;
-
-use checkpoint::{Checkpointer, current};
-
-/// The applied state, shared by the applier and all readers.
-pub(crate) struct Applied {
-    view: RwLock<View>,
-    store: Arc<Store>,
-    /// Recent events, for subscribers.
-    pub(crate) feed: Arc<Feed>,
-    /// The index of the last entry whose effects are all visible, updated after each batch. The state itself
-    /// may be ahead of it.
-    progress: watch::Sender<Option<u64>>,
-    /// The history write buffer. The applier holds this lock from changing the state until history and output
-    /// are updated, so a checkpoint that takes it and flushes finds all three at the same entry.
-    history_buffer: Mutex<HistoryBuffer>,
-    /// Held while the checkpoint is replaced by a new one or by a received snapshot.
-    checkpointing: Mutex<()>,
-    /// Notified when a received snapshot replaces the state, after which output may be missing.
-    pub(crate) snapshot_installed: Notify,
-    /// Notified when jobs are removed from history, so that their output and space can be reclaimed.
-    pub(crate) compacted: Notify,
-    /// The total size of the entries applied since startup.
-    bytes: AtomicU64,
-    /// The part of `bytes` that the last checkpoint covers.
-    bytes_checkpointed: AtomicU64,
-    pub(crate) failure: Failure,
-    observer: Option<Arc<dyn ApplyObserver>>,
-}
-
-/// The applied state at one log index.
-pub(crate) struct View {
-    pub(crate) state: State,
-    pub(crate) applied: Option<LogId>,
-    pub(crate) membership: StoredMembership,
-    /// Finished jobs that have left the state and are not yet written to history.
-    pub(crate) leaving: BTreeMap<JobId, Arc<Job>>,
-    /// Audit records that are not yet written to disk, oldest first.
-    pub(crate) audited: Vec<Audited>,
-}
-
-impl View {
-    /// Returns the position of the last applied entry.
-    fn position(&self) -> Option<Position> {
-        self.applied.as_ref().map(|id| Position { index: id.index, at: self.state.now() })
-    }
-}
-
-impl Applied {
-    /// Restores the state from the last checkpoint.
-    pub(crate) fn restore(
-        store: Arc<Store>,
-        failure: Failure,
-        observer: Option<Arc<dyn ApplyObserver>>,
-    ) -> Result<Self, io::Error> {
-        let counting = store.state.count_by(kind_of_job);
-        counting.map_err(|error| failure.report("history", &error))?;
-        let view = restore_view(&store, &failure)?;
-        let progress = watch::Sender::new(view.applied.as_ref().map(|id| id.index));
-        let feed = Arc::new(Feed::after(view.position()));
-        Ok(Self {
-            view: RwLock::new(view),
-            store,
-            feed,
-            progress,
-            history_buffer: Mutex::default(),
-            checkpointing: Mutex::new(()),
-            snapshot_installed: Notify::new(),
-            compacted: Notify::new(),
-            bytes: AtomicU64::new(0),
-            bytes_checkpointed: AtomicU64::new(0),
-            failure,
-            observer,
-        })
-    }
-
-    fn notify_observer(&self, entry: &Entry, events: &[Event], state: &State) {
-        let Some(observer) = &self.observer else { return };
-        let command = match &entry.payload {
-            EntryPayload::Normal(payload) => Some(payload.0.as_ref()),
-            EntryPayload::Blank | EntryPayload::Membership(_) => None,
-        };
-        let (index, term) = (entry.log_id.index, entry.log_id.leader_id.term);
-        observer.applied(AppliedEntry { index, term, command, events, state });
-    }
-
-    pub(crate) fn read(&self) -> RwLockReadGuard<'_, View> {
-        self.view.read()
-    }
-
-    pub(crate) fn write(&self) -> RwLockWriteGuard<'_, View> {
-        self.view.write()
-    }
-
-    /// Subscribes to the index of the last entry whose effects are visible to all readers.
-    pub(crate) fn progress(&self) -> watch::Receiver<Option<u64>> {
-        self.progress.subscribe()
-    }
-
-    /// Returns the total size of the entries applied since startup.
-    pub(crate) fn bytes(&self) -> u64 {
-        self.bytes.load(Ordering::Relaxed)
-    }
-
-    /// Returns the total size of the entries applied since the last checkpoint.
-    pub(crate) fn bytes_since_checkpoint(&self) -> u64 {
-        let checkpointed = self.bytes_checkpointed.load(Ordering::Relaxed);
-        self.bytes().saturating_sub(checkpointed)
-    }
-
-    pub(crate) fn history_buffer(&self) -> MutexGuard<'_, HistoryBuffer> {
-        self.history_buffer.lock()
-    }
-
-    /// Locks the write buffer. Its holder may be waiting for the disk, so contention uses `block_in_place`.
-    fn lock_buffer_blocking(&self) -> MutexGuard<'_, HistoryBuffer> {
-        self.history_buffer.try_lock().unwrap_or_else(|| in_place(|| self.history_buffer()))
-    }
-
-    pub(crate) fn store(&self) -> &Store {
-        &self.store
-    }
-
-    pub(crate) fn fail(&self, what: &str, error: &stint_storage::Error) -> io::Error {
-        self.failure.report(what, error)
-    }
-
-    /// Runs a required storage operation. Retries while the disk is full; any other error is fatal.
-    pub(crate) fn retry_while_full<T>(
-        &self,
-        what: &str,
-        mut work: impl FnMut() -> Result<T, stint_storage::Error>,
-    ) -> Result<T, io::Error> {
-        loop {
-            match work() {
-                Err(stint_storage::Error::DiskFull { .. }) if !self.failure.is_stopping() => {
-                    self.failure.pause(DISK_FULL_RETRY_DELAY);
-                }
-                done => return done.map_err(|error| self.fail(what, &error)),
-            }
-        }
-    }
-}
-
-fn restore_view(store: &Store, failure: &Failure) -> Result<View, io::Error> {
-    let failed = |error: &stint_storage::Error| failure.report("the checkpoint", error);
-    let Some(header) = store.state.checkpoint().map_err(|error| failed(&error))? else {
-        return Ok(View {
-            state: State::default(),
-            applied: None,
-            membership: StoredMembership::default(),
-            leaving: BTreeMap::new(),
-            audited: Vec::new(),
-        });
-    };
-    let (mut restored, applied, membership) = decode_header(&header.header)?;
-    store
-        .state
-        .read_checkpoint(|chunk| restored.add(&chunk).map_err(|cause| RestoreError(cause.into())))
-        .map_err(|RestoreError(error)| error)?;
-    Ok(View {
-        state: restored.finish()?,
-        applied: applied.as_ref().map(log_id_of),
-        membership: stored_membership_of(membership)?,
-        leaving: BTreeMap::new(),
-        audited: Vec::new(),
-    })
-}
-
-struct RestoreError(io::Error);
-
-impl From<stint_storage::Error> for RestoreError {
-    fn from(error: stint_storage::Error) -> Self {
-        Self(io::Error::other(error))
-    }
-}
 
 /// The state machine as openraft drives it. This is the only applier.
 pub(crate) struct StateMachine(pub(crate) Arc<Applied>);

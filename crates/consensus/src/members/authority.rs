@@ -11,42 +11,39 @@ use futures_util::future::join_all;
 use stint_core::WorkerId;
 use stint_proto::peer::v1 as pb;
 use stint_tls::{Keyring, Managed, Rotation};
-use tonic::{Request, Response, Status};
+use tonic::Status;
 
 use crate::blocking::blocking;
-use crate::inner::Inner;
 use crate::limits::{KEYRING_EXCHANGE_INTERVAL, KEYRING_EXCHANGE_TIMEOUT};
-use crate::peer_service::{PeerService, check_cluster};
 use crate::peers::inbound::Sender;
 use crate::peers::{Lane, Peers};
-use crate::replica::Replica;
-
-impl Replica {
-    /// Returns this replica's certificates if the cluster manages them.
-    pub fn managed_tls(&self) -> Option<&Arc<Managed>> {
-        self.inner().peers.managed()
-    }
-}
+use crate::requests::handle::Requests;
 
 /// Completes rotations until shutdown. It is idle between them.
-pub(crate) async fn run(inner: Arc<Inner>) {
-    let Some(managed) = inner.peers.managed() else { return };
+pub(crate) async fn run(requests: Arc<Requests>) {
+    let Some(managed) = requests.node.peers.managed() else { return };
     loop {
         managed.rotating().await;
-        let problem = advance(&inner, managed).await.err();
+        let problem = advance(&requests, managed).await.err();
         let notice = problem.map(|why| format!("the rotation of the authority is waiting: {why}"));
-        inner.health.notices.lock().insert("authority", notice.into_iter().collect());
+        requests.node.notices.lock().insert("authority", notice.into_iter().collect());
         tokio::time::sleep(KEYRING_EXCHANGE_INTERVAL).await;
     }
 }
 
 /// Exchanges keyrings with all other members, and takes the next step if all have answered.
-async fn advance(inner: &Inner, managed: &Arc<Managed>) -> Result<(), String> {
-    inner.barrier().await.map_err(|error| error.to_string())?;
-    let (members, own) = (other_members(inner), managed.keyring());
+async fn advance(requests: &Requests, managed: &Arc<Managed>) -> Result<(), String> {
+    requests.barrier().await.map_err(|error| error.to_string())?;
+    let (members, own) = (other_members(requests), managed.keyring());
     let mut exchanges = Vec::new();
     for (id, address) in &members {
-        exchanges.push(exchange(&inner.peers, &inner.cluster, *id, address, Some(&own)));
+        exchanges.push(exchange(
+            &requests.node.peers,
+            &requests.node.cluster,
+            *id,
+            address,
+            Some(&own),
+        ));
     }
     let answers = join_all(exchanges).await;
     let mut others = Vec::new();
@@ -54,7 +51,7 @@ async fn advance(inner: &Inner, managed: &Arc<Managed>) -> Result<(), String> {
         let silent = |_| format!("replica {id:012x} does not answer; start or remove it");
         others.push(answer.map_err(silent)?);
     }
-    if other_members(inner) != members {
+    if other_members(requests) != members {
         return Ok(());
     }
     change(managed, move |managed| {
@@ -65,8 +62,8 @@ async fn advance(inner: &Inner, managed: &Arc<Managed>) -> Result<(), String> {
 }
 
 /// Starts a rotation on this replica. It does nothing unless the cluster manages its certificates.
-pub(crate) async fn rotate(inner: &Inner, rotation: Rotation) -> Result<(), String> {
-    let Some(managed) = inner.peers.managed() else { return Ok(()) };
+pub(crate) async fn rotate(requests: &Requests, rotation: Rotation) -> Result<(), String> {
+    let Some(managed) = requests.node.peers.managed() else { return Ok(()) };
     change(managed, move |managed| managed.rotate(rotation)).await
 }
 
@@ -88,35 +85,31 @@ pub(crate) async fn exchange(
         .ok_or_else(|| Status::data_loss("the keyring is malformed"))
 }
 
-impl PeerService {
-    /// Answers another member's exchange.
-    pub(crate) async fn exchange_keyring(
-        &self,
-        request: Request<pb::KeyringMessage>,
-    ) -> Result<Response<pb::KeyringMessage>, Status> {
-        let (inner, sender) = (self.inner()?, Sender::of(&request));
-        let pb::KeyringMessage { cluster, keyring } = request.into_inner();
-        check_cluster(&inner, &cluster)?;
-        let unmanaged = || Status::failed_precondition("this replica does not have tls.managed");
-        let managed = inner.peers.managed().ok_or_else(unmanaged)?;
-        inner.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
-        if !sender.0.is_some_and(|id| other_members(&inner).contains_key(&id)) {
-            return Err(Status::permission_denied("only members receive the keyring"));
-        }
-        if let Some(other) = Keyring::decode(&keyring) {
-            change(managed, move |managed| managed.merge(&other))
-                .await
-                .map_err(Status::unavailable)?;
-        }
-        Ok(Response::new(pb::KeyringMessage { cluster, keyring: managed.keyring().reveal() }))
+/// Answers another member's exchange.
+pub(crate) async fn answer(
+    requests: &Requests,
+    sender: Sender,
+    request: pb::KeyringMessage,
+) -> Result<pb::KeyringMessage, Status> {
+    let pb::KeyringMessage { cluster, keyring } = request;
+    let unmanaged = || Status::failed_precondition("this replica does not have tls.managed");
+    let managed = requests.node.peers.managed().ok_or_else(unmanaged)?;
+    requests.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
+    if !sender.0.is_some_and(|id| other_members(requests).contains_key(&id)) {
+        return Err(Status::permission_denied("only members receive the keyring"));
     }
+    if let Some(other) = Keyring::decode(&keyring) {
+        change(managed, move |managed| managed.merge(&other)).await.map_err(Status::unavailable)?;
+    }
+    Ok(pb::KeyringMessage { cluster, keyring: managed.keyring().reveal() })
 }
 
 /// Returns the peer addresses of the other voters and learners, without those that are being removed.
-fn other_members(inner: &Inner) -> BTreeMap<u64, String> {
-    let (nodes, view) = (inner.nodes(), inner.applied.read());
-    let is_other =
-        |id| WorkerId::new(id).is_some_and(|id| id != inner.id && !view.state.is_removed(id));
+fn other_members(requests: &Requests) -> BTreeMap<u64, String> {
+    let (nodes, view) = (requests.node.nodes(), requests.node.applied.read());
+    let is_other = |id| {
+        WorkerId::new(id).is_some_and(|id| id != requests.node.id && !view.state.is_removed(id))
+    };
     let others = nodes.into_iter().filter(|(id, _)| is_other(*id));
     others.map(|(id, (member, _))| (id, member.peer_address)).collect()
 }

@@ -8,22 +8,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures_util::future::join_all;
 use parking_lot::Mutex;
-use stint_core::WorkerId;
-use stint_proto::peer::v1 as pb;
 use stint_storage::{Durable, Log};
 
-use crate::blocking::blocking;
-use crate::config::InitialMembers;
 use crate::error::Error;
-use crate::inner::Inner;
-use crate::limits::{
-    ADMISSION_ATTEMPTS_PER_LOG, ADMISSION_RETRY_DELAY, PEER_POLL_TIMEOUT, SNAPSHOT_BYTES_PER_SECOND,
-};
-use crate::members::poll;
-use crate::peers::{Lane, Peers};
-use crate::raft::bootstrap;
 
 /// The random ID of a data directory.
 pub(crate) type DiskId = [u8; 16];
@@ -68,7 +56,7 @@ pub(crate) struct Disks {
     /// The peers' disk IDs. Runtime threads take this lock, so it is never held during I/O.
     known: Mutex<BTreeMap<u64, DiskId>>,
     /// Serializes writes. Callers wait here as tasks, so a hung disk occupies one blocking thread at most.
-    writing: Arc<tokio::sync::Mutex<()>>,
+    pub(super) writing: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Disks {
@@ -91,7 +79,7 @@ impl Disks {
 
     /// Durably records a member's disk ID unless one is known, and drops the IDs of non-members. Blocks on
     /// the disk. The caller holds `writing`.
-    fn record(
+    pub(super) fn record(
         &self,
         replica: u64,
         disk: DiskId,
@@ -108,103 +96,4 @@ impl Disks {
         *self.known.lock() = next;
         Ok(())
     }
-}
-
-impl Inner {
-    /// Records a peer's disk ID durably, unless one is already known.
-    pub(crate) async fn record_disk(self: &Arc<Self>, peer: u64, disk: DiskId) {
-        if self.peer_table.disks.of(peer).is_some() {
-            return;
-        }
-        let writing = Arc::clone(&self.peer_table.disks.writing).lock_owned().await;
-        let (mut members, _) = self.members();
-        if members.is_empty() {
-            members.clone_from(&self.peer_table.initial_members);
-        }
-        let inner = Arc::clone(self);
-        let record = move || {
-            // The write continues if the caller is cancelled, so the guard stays with the write.
-            let _writing = writing;
-            inner.peer_table.disks.record(peer, disk, &members)
-        };
-        match blocking(record).await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(%error, "cannot record a peer's disk id"),
-            Err(error) => tracing::warn!(%error, "the task that records a peer's disk id failed"),
-        }
-    }
-}
-
-/// Admits a replica with an empty log. Checks its disk ID with a majority of the initial members, then
-/// bootstraps the cluster with them.
-pub(crate) async fn admit(inner: &Arc<Inner>, initial_members: InitialMembers) {
-    let others: Vec<_> = initial_members.iter().filter(|(id, _)| **id != inner.id).collect();
-    let mut tries: u32 = 0;
-    loop {
-        let polls = others
-            .iter()
-            .map(|(id, member)| poll::poll_peer(inner, id.get(), &member.peer_address));
-        let answers: Vec<_> = join_all(polls).await.into_iter().flatten().collect();
-        let other_disk = answers
-            .iter()
-            .find(|answer| answer.your_disk.is_some_and(|disk| disk != inner.peer_table.disks.own));
-        if let Some(answer) = other_disk {
-            return inner.failure.record(Error::Failed(wiped_disk_error(inner.id, answer.peer)));
-        }
-        // This replica counts towards the majority.
-        if 2 * (answers.len() + 1) > initial_members.len() {
-            break;
-        }
-        if tries.is_multiple_of(ADMISSION_ATTEMPTS_PER_LOG) {
-            let (answers, initial_members) = (answers.len() + 1, initial_members.len());
-            tracing::info!(
-                answers,
-                initial_members,
-                "waiting for a majority of the initial members"
-            );
-        }
-        tries += 1;
-        tokio::time::sleep(ADMISSION_RETRY_DELAY).await;
-    }
-    inner.rollback.admitted.send_replace(true);
-    // A new replica cannot have lost entries, so it may campaign immediately.
-    inner.raft.runtime_config().elect(true);
-    if let Err(error) = bootstrap(&inner.raft, &initial_members).await {
-        inner.failure.record(error);
-    }
-}
-
-/// Checks that a data directory may be created for `id`. Fails if a running initial member has a disk ID for
-/// it or knows that it was removed. Unreachable members are ignored.
-pub async fn check_can_bootstrap(
-    id: WorkerId,
-    cluster: [u8; 16],
-    initial_members: &InitialMembers,
-    peer_tls: Option<stint_tls::Peers>,
-) -> Result<(), Error> {
-    let peers = Peers::new(peer_tls, None, SNAPSHOT_BYTES_PER_SECOND);
-    let others = initial_members.iter().filter(|(other, _)| **other != id);
-    let polls = others.map(async |(other, member)| {
-        let mut client = peers.client(other.get(), &member.peer_address, Lane::Control).ok()?;
-        let (cluster, target, sender) = (cluster.to_vec(), other.get(), id.get());
-        let none = pb::ClockRequest::default();
-        let mut request = tonic::Request::new(pb::ClockRequest { cluster, target, sender, ..none });
-        request.set_timeout(PEER_POLL_TIMEOUT);
-        let answer = client.clock(request).await.ok()?.into_inner();
-        if answer.is_removed {
-            return Some(Error::Removed(id));
-        }
-        (!answer.your_disk.is_empty())
-            .then(|| Error::MembershipRefused(wiped_disk_error(id, target)))
-    });
-    join_all(polls).await.into_iter().flatten().next().map_or(Ok(()), Err)
-}
-
-fn wiped_disk_error(us: WorkerId, by: u64) -> String {
-    format!(
-        "replica {by:012x} knows replica {us} with another disk. This data directory is new and lacks \
-         the votes and entries of replica {us}, so it must not use that id. Restore the old disk, or, \
-         if it is lost, remove the replica with `stint cluster remove {us}` and join with a new id \
-         and a new data directory"
-    )
 }

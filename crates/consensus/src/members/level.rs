@@ -19,12 +19,12 @@ use stint_storage::Store;
 use tokio::time::Instant;
 
 use crate::error::Error;
-use crate::inner::Inner;
 use crate::limits::{
     ABSENT_MEMBER_TIMEOUT, BOOTSTRAP_POLL_INTERVAL, BOOTSTRAP_TIMEOUT, LEVEL_CHECK_INTERVAL,
 };
-use crate::members::build::Build;
+use crate::members::group::Group;
 use crate::members::poll;
+use crate::peers::build::Build;
 
 /// Rejects a data directory that needs an unsupported feature level, before any of its databases is opened.
 ///
@@ -84,53 +84,10 @@ fn blocker(member: &MemberVersion, level: Level, newest: Level) -> Option<String
     }
 }
 
-impl Inner {
-    /// Rejects a command that needs a higher feature level than the cluster has. This replica may not have
-    /// applied a recent raise, so it runs a read barrier before rejecting.
-    pub(crate) async fn require_level(&self, command: &Command) -> Result<(), Error> {
-        // The barrier also waits for the first level of a new cluster.
-        let must_wait = self.is_bootstrapping() && !matches!(command, Command::RaiseLevel { .. });
-        if !must_wait && self.check_level_for(command).is_ok() {
-            return Ok(());
-        }
-        self.barrier().await?;
-        self.check_level_for(command)
-    }
-
-    /// Checks a command against the locally applied feature level. A stale rejection is safe to retry, and an
-    /// acceptance stays valid because the level never falls.
-    pub(crate) fn check_level_for(&self, command: &Command) -> Result<(), Error> {
-        let needs = command.needs_level();
-        if needs == Level::FIRST {
-            return Ok(());
-        }
-        let has = self.level();
-        if needs <= has { Ok(()) } else { Err(Error::LevelTooLow { needs, has }) }
-    }
-
-    /// Returns whether this replica is bootstrapping the cluster, and requests must wait for its first level.
-    pub(crate) fn is_bootstrapping(&self) -> bool {
-        self.awaits_level.load(Ordering::Relaxed) && self.level() == Level::FIRST
-    }
-
-    /// Explains what a request waits for while [`Self::is_bootstrapping`] holds.
-    pub(crate) fn bootstrap_status(&self) -> String {
-        match self.leader() {
-            Some(_) => {
-                "the initial members of this new cluster have not agreed on a feature level yet"
-            }
-            None => "none is known",
-        }
-        .to_owned()
-    }
-
-    fn level(&self) -> Level {
-        self.applied.read().state.level()
-    }
-
+impl Group {
     /// Polls every member and returns the highest level that all support, or `None` if one does not answer.
     async fn shared_level(self: &Arc<Self>) -> Option<Level> {
-        let others = self.other_nodes();
+        let others = self.node().other_nodes();
         let polls = others.iter().map(|(id, address)| poll::poll_peer(self, *id, address));
         let mut all = Level::NEWEST;
         for answer in join_all(polls).await {
@@ -141,13 +98,13 @@ impl Inner {
 
     /// Proposes feature level `to` if this replica is the leader and the cluster's level is lower.
     async fn raise_level(&self, to: Level) {
-        if !self.raft.is_leader()
-            || to <= self.level()
+        if !self.node().raft.is_leader()
+            || to <= self.requests.level()
             || failpoint!("consensus::level::raise").is_err()
         {
             return;
         }
-        match self.propose(Command::RaiseLevel { to }, None).await {
+        match self.requests.propose(Command::RaiseLevel { to }, None).await {
             Ok(Err(refusal)) => {
                 tracing::warn!(%refusal, level = to.get(), "cannot raise the feature level");
             }
@@ -162,35 +119,35 @@ impl Inner {
 }
 
 /// Raises the cluster's feature level whenever this replica is the leader and all members allow it.
-pub(crate) async fn run(inner: Arc<Inner>) {
-    agree_on_first_level(&inner).await;
-    inner.awaits_level.store(false, Ordering::Relaxed);
+pub(crate) async fn run(group: Arc<Group>) {
+    agree_on_first_level(&group).await;
+    group.requests.awaits_level.store(false, Ordering::Relaxed);
     loop {
         tokio::time::sleep(LEVEL_CHECK_INTERVAL).await;
-        if inner.raft.is_leader()
-            && inner.level() < Level::NEWEST
-            && let Some(to) = inner.shared_level().await
+        if group.node().raft.is_leader()
+            && group.requests.level() < Level::NEWEST
+            && let Some(to) = group.shared_level().await
         {
-            inner.raise_level(to).await;
+            group.raise_level(to).await;
         }
     }
 }
 
 /// Waits until a new cluster has the level common to its initial members, or gives up after a timeout.
-async fn agree_on_first_level(inner: &Arc<Inner>) {
+async fn agree_on_first_level(group: &Arc<Group>) {
     let mut elected = None;
-    while inner.is_bootstrapping() {
-        if inner.leader().is_some() {
+    while group.requests.is_bootstrapping() {
+        if group.node().leader().is_some() {
             let elected = *elected.get_or_insert_with(Instant::now);
-            let timeout = match inner.shared_level().await {
+            let timeout = match group.shared_level().await {
                 Some(Level::FIRST) => return,
                 Some(to) => {
-                    inner.raise_level(to).await;
+                    group.raise_level(to).await;
                     BOOTSTRAP_TIMEOUT
                 }
                 None => ABSENT_MEMBER_TIMEOUT,
             };
-            if elected.elapsed() >= timeout && inner.is_bootstrapping() {
+            if elected.elapsed() >= timeout && group.requests.is_bootstrapping() {
                 return tracing::warn!(
                     "some initial members are unreachable; staying at feature level 1 until they respond"
                 );

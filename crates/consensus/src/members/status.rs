@@ -7,12 +7,14 @@ use stint_core::{Level, Timestamp, WorkerId};
 use stint_storage::Usage;
 
 use crate::config::Member;
-use crate::inner::Inner;
 use crate::limits::STANDSTILL_REPORT_MIN;
-use crate::members::build::Build;
-use crate::members::condition::{Condition, REPORT_AGE_MAX};
+use crate::members::group::Group;
 use crate::members::level::MemberVersion;
-use crate::raft::leader_contact::{self, LeaderOutage};
+use crate::peers::build::Build;
+use crate::peers::condition::{Condition, REPORT_AGE_MAX};
+use crate::raft::leader_contact::LeaderOutage;
+use crate::raft::node::Node;
+use crate::tasks::maintenance::{low_space_warning, slow_disk_warning};
 
 /// One replica's view of its cluster.
 #[derive(Debug, Clone)]
@@ -91,25 +93,27 @@ impl MemberStatus {
 }
 
 /// Computes [`ClusterStatus::standstill`] for the log time `reached`.
-fn standstill(inner: &Inner, reached: Timestamp) -> Option<Duration> {
-    let clocks = inner.clock.now().unwrap_or(reached);
+fn standstill(node: &Node, reached: Timestamp) -> Option<Duration> {
+    let clocks = node.clock.now().unwrap_or(reached);
     let ahead = Duration::from_millis(reached.as_ms().saturating_sub(clocks.as_ms()));
     (ahead >= STANDSTILL_REPORT_MIN).then_some(ahead)
 }
 
 /// Returns the applied feature level and log time.
-fn level_and_time(inner: &Inner) -> (Level, Timestamp) {
-    let view = inner.applied.read();
+fn level_and_time(node: &Node) -> (Level, Timestamp) {
+    let view = node.applied.read();
     (view.state.level(), view.state.now())
 }
 
 /// Builds the status of the cluster.
-pub(crate) fn of(inner: &Inner) -> ClusterStatus {
+pub(crate) fn of(group: &Group) -> ClusterStatus {
+    let node = group.node();
     // These calls borrow the Raft metrics too, so they come first. A nested borrow deadlocks if Raft
     // publishes new metrics in between.
-    let disk = inner.applied.store().usage().ok();
-    let (warnings, no_vote) = (own_warnings(inner, disk), inner.no_vote_reason());
-    let metrics = inner.metrics();
+    let disk = node.applied.store().usage().ok();
+    let (warnings, no_vote) = (own_warnings(group, disk), group.no_vote_reason());
+    let metrics = node.metrics();
+    let memory = &group.requests.memory;
     let index = |id: Option<u64>| id.unwrap_or(0);
     let last_log_index = index(metrics.last_log_index);
     let membership = metrics.membership_config.membership();
@@ -117,29 +121,27 @@ pub(crate) fn of(inner: &Inner) -> ClusterStatus {
     // substitute for another voter.
     let configs = membership.get_joint_config();
     let is_voter = |id: &u64| configs.iter().all(|voters| voters.contains(id));
-    let outage = leader_contact::of(inner, &metrics);
-    let skewed = inner.clock.skewed(inner.id.get());
-    let learners = inner.peer_table.learners.lock().clone();
+    let outage = node.outage_in(&metrics);
+    let skewed = node.clock.skewed(node.id.get());
+    let learners = group.learners.lock().clone();
     let leader = metrics.current_leader.filter(|_| metrics.replication.is_none());
-    let newest = leader.and_then(|id| Some(inner.peer_table.report(id)?.condition?.last_log_index));
+    let newest = leader.and_then(|id| Some(node.peer_table.report(id)?.condition?.last_log_index));
     let members = membership
         .nodes()
-        .filter_map(|(id, node)| {
-            let is_us = *id == inner.id.get();
+        .filter_map(|(id, member)| {
+            let is_us = *id == node.id.get();
             let matched = metrics.replication.as_ref().and_then(|known| known.get(id));
             let lag = matched.map(|at| last_log_index - at.as_ref().map_or(0, |at| at.index));
             let last_ack = metrics.heartbeat.as_ref().and_then(|known| known.get(id));
-            let latest = inner.peer_table.report(*id).filter(|_| !is_us);
+            let latest = node.peer_table.report(*id).filter(|_| !is_us);
             let report_age = latest.as_ref().map(|report| report.at.elapsed());
             let is_reachable = match last_ack {
                 _ if is_us => Some(true),
-                Some(Some(at)) => Some(at.elapsed() < 2 * inner.timing.election_max),
+                Some(Some(at)) => Some(at.elapsed() < 2 * node.timing.election_max),
                 Some(None) => Some(false),
                 None => report_age.map(|ago| ago < REPORT_AGE_MAX),
             };
-            let own = || {
-                Condition::new(last_log_index, disk, inner.health.memory.usage(), warnings.clone())
-            };
+            let own = || Condition::new(last_log_index, disk, memory.usage(), warnings.clone());
             let (build, condition) = match latest {
                 Some(report) => (Some(report.build), report.condition),
                 None => (is_us.then(Build::own), is_us.then(own)),
@@ -149,7 +151,7 @@ pub(crate) fn of(inner: &Inner) -> ClusterStatus {
                 lag.or_else(|| Some(newest?.saturating_sub(condition.as_ref()?.last_log_index)));
             Some(MemberStatus {
                 id: WorkerId::new(*id)?,
-                member: node.clone(),
+                member: member.clone(),
                 is_voter: is_voter(id),
                 lag,
                 is_reachable,
@@ -161,11 +163,11 @@ pub(crate) fn of(inner: &Inner) -> ClusterStatus {
             })
         })
         .collect::<Vec<_>>();
-    let (level, reached) = level_and_time(inner);
+    let (level, reached) = level_and_time(node);
     let known: Vec<_> = members.iter().map(MemberStatus::known).collect();
     let level_warnings = crate::members::level::warnings(level, &known);
     ClusterStatus {
-        id: inner.id,
+        id: node.id,
         leader: metrics.current_leader.and_then(WorkerId::new).filter(|_| outage.is_none()),
         outage,
         term: metrics.current_term,
@@ -174,7 +176,7 @@ pub(crate) fn of(inner: &Inner) -> ClusterStatus {
         last_log_index,
         committed_index: index(metrics.local_committed.as_ref().map(|id| id.index)),
         applied_index: index(metrics.last_applied.as_ref().map(|id| id.index)),
-        standstill: standstill(inner, reached),
+        standstill: standstill(node, reached),
         members,
         warnings,
         no_vote,
@@ -183,22 +185,20 @@ pub(crate) fn of(inner: &Inner) -> ClusterStatus {
 }
 
 /// Returns warnings about this replica's disk, memory or Raft, and those that other components have set.
-pub(crate) fn own_warnings(inner: &Inner, disk: Option<Usage>) -> Vec<String> {
+pub(crate) fn own_warnings(group: &Group, disk: Option<Usage>) -> Vec<String> {
+    let node = group.node();
     let mut warnings: Vec<String> =
-        inner.failure.current_error().iter().map(ToString::to_string).collect();
-    warnings.extend(inner.no_vote_reason());
-    warnings.extend(inner.check_disk_space().err().map(|error| error.to_string()));
-    warnings.extend(crate::tasks::maintenance::slow_disk_warning(inner));
-    let is_full = inner.check_disk_space().is_err();
-    warnings.extend(
-        disk.filter(|_| !is_full)
-            .and_then(|disk| crate::tasks::maintenance::low_space_warning(inner, disk)),
-    );
-    warnings.extend(inner.memory_warning());
-    for loss in inner.applied.store().output.losses() {
+        node.failure.current_error().iter().map(ToString::to_string).collect();
+    warnings.extend(group.no_vote_reason());
+    warnings.extend(group.requests.check_disk_space().err().map(|error| error.to_string()));
+    warnings.extend(slow_disk_warning(node));
+    let is_full = group.requests.check_disk_space().is_err();
+    warnings.extend(disk.filter(|_| !is_full).and_then(|disk| low_space_warning(node, disk)));
+    warnings.extend(group.requests.memory_warning());
+    for loss in node.applied.store().output.losses() {
         warnings.push(format!("output of day {} was lost: {}", loss.period, loss.reason));
     }
-    let notices = inner.health.notices.lock();
+    let notices = node.notices.lock();
     warnings.extend(notices.values().flatten().cloned());
     warnings
 }

@@ -3,10 +3,10 @@
 use openraft::async_runtime::WatchReceiver as _;
 use stint_failpoint::failpoint;
 
-use crate::inner::Inner;
 use crate::limits::HANDOVER_TIMEOUT;
+use crate::raft::node::Node;
 
-impl Inner {
+impl Node {
     /// Transfers leadership to the most up-to-date voter, and waits for it with a timeout. Does nothing on a
     /// follower.
     pub(crate) async fn hand_over(&self) {

@@ -10,9 +10,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataValue;
 use tonic::{Request, Status, Streaming};
 
-use crate::inner::Inner;
 use crate::limits::APPEND_TIMEOUT_FACTOR;
 use crate::peers::Client;
+use crate::raft::node::Node;
 use crate::raft_types::Types;
 
 /// The header that marks a stream of heartbeats. Older releases neither send nor read it.
@@ -30,21 +30,21 @@ pub(crate) fn is_heartbeat_stream<T>(request: &Request<T>) -> bool {
 /// acknowledges no entries: it only confirms that the follower has not voted in a later term. A disk that
 /// hangs for [`APPEND_TIMEOUT_FACTOR`] election timeouts still makes the follower look unreachable.
 pub(crate) async fn answer(
-    inner: &Inner,
+    node: &Node,
     heartbeat: AppendEntriesRequest<Types>,
 ) -> Result<StreamAppendResult<Types>, Status> {
     let (vote, position) = (heartbeat.vote, heartbeat.prev_log_id);
     let without_disk = async {
         // Give openraft time to answer first, because it also detects a log that has lost entries.
-        tokio::time::sleep(inner.timing.heartbeat / 8).await;
-        let is_hung = inner.log.longest_wait() >= inner.timing.election_max * APPEND_TIMEOUT_FACTOR;
-        let follows = inner.raft.with_raft_state(move |state| *state.vote_ref() == vote);
+        tokio::time::sleep(node.timing.heartbeat / 8).await;
+        let is_hung = node.log.longest_wait() >= node.timing.election_max * APPEND_TIMEOUT_FACTOR;
+        let follows = node.raft.with_raft_state(move |state| *state.vote_ref() == vote);
         !is_hung && follows.await.unwrap_or(false)
     };
     let has_entries = !heartbeat.entries.is_empty();
     tokio::select! {
         biased;
-        answer = inner.raft.append_entries(heartbeat) => {
+        answer = node.raft.append_entries(heartbeat) => {
             let answer = answer.map_err(|fatal| Status::unavailable(fatal.to_string()))?;
             Ok(answer.into_stream_result(position, position))
         }

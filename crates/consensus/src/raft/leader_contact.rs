@@ -10,14 +10,11 @@ use std::time::Duration;
 
 use openraft::{Instant as _, RaftMetrics};
 use stint_core::WorkerId;
-use stint_proto::log::v1 as pb;
 use tokio::time::Instant;
 
 use crate::config::Timing;
-use crate::error::Error;
-use crate::inner::Inner;
 use crate::limits::OUTAGE_TIMEOUT_FACTOR;
-use crate::raft_types::{Types, Vote, vote_of};
+use crate::raft_types::Types;
 
 /// When this replica last received a leader's message, or became the leader.
 pub(crate) struct LeaderContact {
@@ -42,6 +39,26 @@ impl LeaderContact {
     /// Returns the time since the last contact, or `None` if there was none since startup.
     pub(crate) fn elapsed(&self) -> Option<Duration> {
         (self.last_ms.load(Ordering::Relaxed) > 0).then(|| self.age())
+    }
+
+    /// Returns the current leader outage of replica `us`, if any, according to the Raft metrics.
+    pub(crate) fn outage(
+        &self,
+        us: u64,
+        timing: &Timing,
+        metrics: &RaftMetrics<Types>,
+    ) -> Option<LeaderOutage> {
+        let is_own = metrics.state.is_leader();
+        let mut duration = self.age();
+        if is_own {
+            if metrics.membership_config.membership().voter_ids().all(|voter| voter == us) {
+                return None;
+            }
+            let ack_age = metrics.last_quorum_acked.as_ref().map(|at| at.elapsed());
+            duration = ack_age.map_or(duration, |ack_age| ack_age.min(duration));
+        }
+        let last = metrics.current_leader.and_then(WorkerId::new);
+        (duration >= limit(timing)).then_some(LeaderOutage { last, is_own, duration })
     }
 
     fn age(&self) -> Duration {
@@ -81,47 +98,6 @@ impl fmt::Display for LeaderOutage {
 /// Returns how long a replica goes without leader contact before it reports no leader.
 fn limit(timing: &Timing) -> Duration {
     timing.election_max * OUTAGE_TIMEOUT_FACTOR
-}
-
-/// Returns the current leader outage, if any, according to the Raft metrics.
-pub(crate) fn of(inner: &Inner, metrics: &RaftMetrics<Types>) -> Option<LeaderOutage> {
-    let us = inner.id.get();
-    let is_own = metrics.state.is_leader();
-    let mut duration = inner.leader_contact.age();
-    if is_own {
-        if metrics.membership_config.membership().voter_ids().all(|voter| voter == us) {
-            return None;
-        }
-        let ack_age = metrics.last_quorum_acked.as_ref().map(|at| at.elapsed());
-        duration = ack_age.map_or(duration, |ack_age| ack_age.min(duration));
-    }
-    let last = metrics.current_leader.and_then(WorkerId::new);
-    (duration >= limit(&inner.timing)).then_some(LeaderOutage { last, is_own, duration })
-}
-
-impl Inner {
-    /// Returns the current leader outage, if any. During one, requests should not wait for a leader.
-    pub(crate) fn leader_outage(&self) -> Option<LeaderOutage> {
-        let metrics = self.metrics();
-        of(self, &metrics)
-    }
-
-    /// Records a message from the current leader. It counts even if a full or hung disk rejects its entries.
-    pub(crate) fn record_contact(&self, vote: Option<&pb::Vote>) {
-        let term = self.metrics().current_term;
-        let is_current = |vote: Vote| vote.committed && vote.leader_id.term >= term;
-        if vote.map(vote_of).is_some_and(is_current) {
-            self.leader_contact.record();
-        }
-    }
-
-    /// Fails immediately during a leader outage.
-    pub(crate) fn require_leader(&self) -> Result<(), Error> {
-        match self.leader_outage() {
-            Some(outage) => Err(Error::NoLeader(outage.to_string())),
-            None => Ok(()),
-        }
-    }
 }
 
 #[cfg(test)]

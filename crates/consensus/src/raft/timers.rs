@@ -11,29 +11,29 @@ use std::time::Duration;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
 
-use crate::inner::Inner;
+use crate::raft::node::Node;
 
 /// Runs until Raft stops.
-pub(crate) async fn run(inner: Arc<Inner>) {
-    let mut server = inner.raft.server_metrics();
+pub(crate) async fn run(node: Arc<Node>) {
+    let mut server = node.raft.server_metrics();
     loop {
         let state = server.borrow_and_update().state;
         let pause = match state {
             ServerState::Leader => {
-                inner.raft.runtime_config().tick(false);
-                if inner.raft.trigger().heartbeat().await.is_err() {
+                node.raft.runtime_config().tick(false);
+                if node.raft.trigger().heartbeat().await.is_err() {
                     return;
                 }
-                inner.timing.heartbeat
+                node.timing.heartbeat
             }
             ServerState::Follower | ServerState::Learner => {
-                let idle_time = idle_time(&inner);
-                inner.raft.runtime_config().tick(idle_time.is_none());
-                idle_time.unwrap_or(inner.timing.election_min)
+                let idle_time = idle_time(&node);
+                node.raft.runtime_config().tick(idle_time.is_none());
+                idle_time.unwrap_or(node.timing.election_min)
             }
             ServerState::Candidate => {
-                inner.raft.runtime_config().tick(true);
-                inner.timing.election_min
+                node.raft.runtime_config().tick(true);
+                node.timing.election_min
             }
             ServerState::Shutdown => return,
         };
@@ -46,7 +46,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
 
 /// Returns how long a follower's ticks can stay disabled: the rest of the minimum election timeout since the
 /// last leader contact.
-fn idle_time(inner: &Inner) -> Option<Duration> {
-    let left = inner.timing.election_min.checked_sub(inner.leader_contact.elapsed()?)?;
+fn idle_time(node: &Node) -> Option<Duration> {
+    let left = node.timing.election_min.checked_sub(node.leader_contact.elapsed()?)?;
     (!left.is_zero()).then_some(left)
 }

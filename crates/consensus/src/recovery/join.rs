@@ -15,10 +15,10 @@ use tokio::time::Instant;
 
 use crate::config::Member;
 use crate::error::Error;
-use crate::inner::Inner;
 use crate::limits::{JOIN_RETRY_DELAY, JOIN_TIMEOUT, SNAPSHOT_BYTES_PER_SECOND};
-use crate::members::build::Build;
+use crate::members::group::Group;
 use crate::members::{authority, disks};
+use crate::peers::build::Build;
 use crate::peers::{Lane, Peers};
 
 /// The parameters for joining a cluster.
@@ -128,17 +128,17 @@ async fn request_join(
 }
 
 /// Handles a join request from a new replica.
-pub(crate) async fn accept(inner: &Inner, request: pb::JoinRequest) -> Answer {
+pub(crate) async fn accept(group: &Group, request: pb::JoinRequest) -> Answer {
     let parsed = WorkerId::new(request.replica).zip(disk_of(&request.disk).ok());
     let Some((replica, disk)) = parsed else {
         return Answer::Refused("the request lacks a valid replica id or disk id".to_owned());
     };
     let hash = TokenHash(Sha256::digest(&request.secret).into());
-    if let Err(error) = inner.barrier().await {
+    if let Err(error) = group.requests.barrier().await {
         return Answer::Unavailable(error.to_string());
     }
     let build = Build::of_wire(request.newest_level, &request.version);
-    let level = inner.applied.read().state.level();
+    let level = group.node().applied.read().state.level();
     if build.newest_level < level {
         tracing::warn!(%replica, ?build, level = level.get(), "rejected a join: the new replica's version is too old");
         return Answer::Refused(format!(
@@ -148,8 +148,8 @@ pub(crate) async fn accept(inner: &Inner, request: pb::JoinRequest) -> Answer {
             build.version, build.newest_level
         ));
     }
-    let is_retry = inner.applied.read().state.has_taken(hash, replica, disk);
-    if inner.members().0.contains(&replica.get()) && !is_retry {
+    let is_retry = group.node().applied.read().state.has_taken(hash, replica, disk);
+    if group.node().members().0.contains(&replica.get()) && !is_retry {
         return Answer::Refused(format!(
             "replica {replica} is already a member. If its disk is lost, remove it with `stint \
              cluster remove {replica}`, and join with a new id and a new data directory"
@@ -163,7 +163,7 @@ pub(crate) async fn accept(inner: &Inner, request: pb::JoinRequest) -> Answer {
     let newest_level = build.newest_level;
     let taken =
         Command::Members(Box::new(MembersChange::Join { hash, replica, disk, newest_level }));
-    match inner.propose(taken, Some(&origin)).await {
+    match group.requests.propose(taken, Some(&origin)).await {
         Ok(Ok(_)) => {}
         Ok(Err(refusal)) => return Answer::Refused(refusal.to_string()),
         Err(error) => return Answer::Unavailable(error.to_string()),
@@ -174,8 +174,8 @@ pub(crate) async fn accept(inner: &Inner, request: pb::JoinRequest) -> Answer {
     let pb::JoinRequest { peer_address, client_address, .. } = request;
     let node = Some(Member { peer_address, client_address }.into());
     let add = Change::Add(pb::NewMember { replica: replica.get(), node });
-    match inner.change(&add, replica).await {
-        Ok(()) => Answer::Joined(u32::try_from(inner.members().0.len()).unwrap_or(u32::MAX)),
+    match group.change(&add, replica).await {
+        Ok(()) => Answer::Joined(u32::try_from(group.node().members().0.len()).unwrap_or(u32::MAX)),
         Err(Error::MembershipRefused(reason)) => Answer::Refused(reason),
         Err(error) => Answer::Unavailable(error.to_string()),
     }

@@ -20,13 +20,13 @@ use tonic::Status;
 
 use crate::blocking::blocking;
 use crate::error::Error;
-use crate::inner::Inner;
 use crate::limits::{
     EXAMINE_BYTES, RECOVER_CHECKPOINT_TIMEOUT, RECOVER_POLL_INTERVAL, SNAPSHOT_BYTES_PER_SECOND,
     SNAPSHOT_FRAME_TIMEOUT,
 };
 use crate::members::level::check_level;
 use crate::peers::{Lane, Peers};
+use crate::raft::node::Node;
 use crate::raft_types::{LogId, Membership, decode_entry, log_id_of};
 use crate::recovery::restore::invalid;
 use crate::snapshot::outgoing::{Sending, frames};
@@ -217,23 +217,22 @@ fn cut_stale_tail(store: &StateRebuild, applied: &LogId) -> Result<(), Error> {
 
 /// Streams a checkpoint that covers the requested index, and the history, to a member that lost its state.
 pub(crate) async fn serve_snapshot(
-    inner: &Arc<Inner>,
+    node: &Arc<Node>,
     request: &pb::FetchSnapshotRequest,
 ) -> Result<impl Stream<Item = pb::SnapshotFrame> + Send + use<>, Status> {
-    let Some(replica) = WorkerId::new(request.replica).filter(|id| inner.is_member(id.get()))
-    else {
+    let Some(replica) = WorkerId::new(request.replica).filter(|id| node.is_member(id.get())) else {
         let reason = format!("replica {:012x} is not a member of this cluster", request.replica);
         return Err(Status::permission_denied(reason));
     };
-    let applied = inner.applied.read().applied.as_ref().map_or(0, |id| id.index);
+    let applied = node.applied.read().applied.as_ref().map_or(0, |id| id.index);
     if applied < request.index {
         return Err(Status::unavailable(format!(
             "it has applied entries up to {applied}, but {} is needed",
             request.index
         )));
     }
-    let state = inner.applied.store().state.clone();
-    let sending = begin(inner, request.index.max(1), state);
+    let state = node.applied.store().state.clone();
+    let sending = begin(node, request.index.max(1), state);
     let sending = timeout(RECOVER_CHECKPOINT_TIMEOUT, sending).await;
     let sending =
         sending.map_err(|_| Status::unavailable("timed out while writing a checkpoint"))??;
@@ -244,16 +243,16 @@ pub(crate) async fn serve_snapshot(
         ..pb::SnapshotHeader::default()
     };
     // This transfer is not resumable. The receiver starts again after an interruption.
-    let outgoing = Arc::new(inner.peers.outgoing.detached());
+    let outgoing = Arc::new(node.peers.outgoing.detached());
     Ok(frames(sending, request.replica, 0, header, outgoing))
 }
 
 /// Opens a checkpoint that covers `index`, and triggers a new one if necessary.
-async fn begin(inner: &Inner, index: u64, state: StateStore) -> Result<Sending, Status> {
+async fn begin(node: &Node, index: u64, state: StateStore) -> Result<Sending, Status> {
     let mut requested_at: Option<Instant> = None;
     loop {
         let from = state.clone();
-        let started = inner.blocking(move || Sending::begin(&from, 0)).await;
+        let started = node.blocking(move || Sending::begin(&from, 0)).await;
         let started = started.map_err(|error| Status::unavailable(error.to_string()))?;
         if let Some(sending) = started.filter(|sending| sending.index() >= index) {
             return Ok(sending);
@@ -261,7 +260,7 @@ async fn begin(inner: &Inner, index: u64, state: StateStore) -> Result<Sending, 
         // Raft ignores the trigger while it is writing a checkpoint, so repeat it.
         if requested_at.is_none_or(|at| at.elapsed() >= RECOVER_POLL_INTERVAL * 10) {
             requested_at = Some(Instant::now());
-            let triggered = inner.raft.trigger().snapshot().await;
+            let triggered = node.raft.trigger().snapshot().await;
             triggered.map_err(|error| Status::unavailable(error.to_string()))?;
         }
         tokio::time::sleep(RECOVER_POLL_INTERVAL).await;

@@ -21,7 +21,7 @@ use crate::config::Member;
 use crate::error::Error;
 use crate::limits::EXAMINE_BYTES;
 use crate::members::level::check_level;
-use crate::members::rollback::clear_vote_floor;
+use crate::members::vote_floor::clear_vote_floor;
 use crate::raft::log_store::{COMMITTED, VOTE};
 use crate::raft_types::{
     Entry, LeaderId, LogId, Membership, StoredMembership, decode_entry, log_id_of,

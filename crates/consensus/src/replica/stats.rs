@@ -1,19 +1,8 @@
 //! Replica metrics: proposals, leader changes and the log.
 
-use stint_storage::{Counter, Distribution, LatencyHistogram};
+use stint_storage::Distribution;
 
-use crate::inner::Inner;
-
-/// The live counters.
-#[derive(Debug, Default)]
-pub(crate) struct Counts {
-    /// The latency of proposals that got a reply or a refusal.
-    pub(crate) proposals: LatencyHistogram,
-    /// The number of proposals that ended in an error.
-    pub(crate) proposals_failed: Counter,
-    /// The number of observed leader changes.
-    pub(crate) leader_changes: Counter,
-}
+use crate::requests::handle::Requests;
 
 /// A snapshot of one replica's metrics.
 #[derive(Debug, Clone)]
@@ -32,20 +21,19 @@ pub struct RaftStats {
     pub purged_index: u64,
 }
 
-pub(crate) fn of(inner: &Inner) -> RaftStats {
+pub(crate) fn of(requests: &Requests) -> RaftStats {
     let (checkpoint_index, purged_index) = {
-        let metrics = inner.metrics();
+        let metrics = requests.node.metrics();
         (
             metrics.snapshot.as_ref().map_or(0, |id| id.index),
             metrics.purged.as_ref().map_or(0, |id| id.index),
         )
     };
-    let Counts { proposals, proposals_failed, leader_changes } = &inner.health.counts;
     RaftStats {
-        proposals: proposals.read(),
-        proposals_failed: proposals_failed.read(),
-        leader_changes: leader_changes.read(),
-        commits: inner.log.commits(),
+        proposals: requests.proposals.read(),
+        proposals_failed: requests.proposals_failed.read(),
+        leader_changes: requests.node.leader_changes.read(),
+        commits: requests.node.log.commits(),
         checkpoint_index,
         purged_index,
     }

@@ -16,15 +16,14 @@ use stint_storage::{BackupEncoder, Batch, CheckpointHeader, SnapshotReader, Stor
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
-use crate::apply::state_machine::Applied;
+use crate::apply::applied::Applied;
 use crate::error::Error;
-use crate::inner::Inner;
 use crate::limits::{
     BACKUP_FETCHES_FAILED_MAX, BACKUP_QUEUE_MAX, BACKUP_SEND_TIMEOUT, BACKUP_STEP_BYTES,
     LINES_BYTES_MAX,
 };
 use crate::raft_types::{log_id_to_wire, membership_to_wire, stored_membership_to_wire};
-use crate::replica::Replica;
+use crate::requests::handle::Requests;
 
 /// The block kind of the `BackupAbout` message, which comes first.
 pub(crate) const ABOUT: u8 = 1;
@@ -61,16 +60,14 @@ impl<E: Into<Error>> From<E> for Abort {
     }
 }
 
-impl Replica {
-    /// Starts a backup of unfinished jobs, history, the audit log and output, as of an entry no older than
-    /// this call. The cluster keeps working and memory use stays constant. The disk space of data deleted
-    /// during the backup is reclaimed after it ends.
-    pub async fn backup(&self) -> Result<Backup, Error> {
+impl Requests {
+    /// Starts a backup of everything that was committed before the call.
+    pub(crate) async fn backup(self: &Arc<Self>) -> Result<Backup, Error> {
         self.barrier().await?;
         let (sender, pieces) = mpsc::channel(BACKUP_QUEUE_MAX);
-        let (inner, runtime) = (Arc::clone(self.inner()), Handle::current());
+        let (requests, runtime) = (Arc::clone(self), Handle::current());
         tokio::task::spawn_blocking(move || {
-            let writer = Writer { inner, runtime: runtime.clone(), to: sender.clone() };
+            let writer = Writer { requests, runtime: runtime.clone(), to: sender.clone() };
             match writer.write() {
                 Ok(()) => tracing::info!("backup completed"),
                 Err(Abort::Disconnected) => tracing::warn!("backup aborted by the client"),
@@ -102,7 +99,7 @@ struct Lines {
 }
 
 impl BackupPoint {
-    fn of(applied: &Applied, inner: &Inner) -> Result<Self, Error> {
+    fn of(applied: &Applied, requests: &Requests) -> Result<Self, Error> {
         let _buffer = applied.flushed()?;
         let view = applied.read();
         let (parts, index) = (view.state.parts(), view.applied.as_ref().map_or(0, |id| id.index));
@@ -113,7 +110,7 @@ impl BackupPoint {
         let cluster = Store::identity_of(dir)?.map(|identity| identity.cluster);
         let about = pb::BackupAbout {
             cluster: cluster.unwrap_or_default().to_vec(),
-            replica: inner.id.get(),
+            replica: requests.node.id.get(),
             version: VERSION.to_owned(),
             level: wire_level(parts.level),
             at_ms: parts.now.as_ms(),
@@ -136,7 +133,7 @@ impl BackupPoint {
 
 /// Produces the backup blocks, with backpressure from the client.
 struct Writer {
-    inner: Arc<Inner>,
+    requests: Arc<Requests>,
     runtime: Handle,
     to: mpsc::Sender<Result<Bytes, Error>>,
 }
@@ -144,7 +141,7 @@ struct Writer {
 impl Writer {
     fn write(&self) -> Result<(), Abort> {
         let BackupPoint { about, live, mut reader } =
-            BackupPoint::of(&self.inner.applied, &self.inner)?;
+            BackupPoint::of(&self.requests.node.applied, &self.requests)?;
         failpoint!("consensus::backup::begin").map_err(stint_storage::Error::from)?;
         let (mut encoder, head) = BackupEncoder::new();
         self.send(head)?;
@@ -186,7 +183,7 @@ impl Writer {
         while next < of.count {
             let batches = self.batches(of, next, output)?;
             if batches.is_empty() {
-                let store = self.inner.applied.store();
+                let store = self.requests.node.applied.store();
                 let after_gap = store.output.next_line(of.period, &of.job, next)?;
                 let after_gap = after_gap.filter(|after_gap| *after_gap > next).unwrap_or(of.count);
                 let after_gap = after_gap.min(of.count);
@@ -208,10 +205,10 @@ impl Writer {
 
     /// Reads output batches from line `next`, and fetches them from a peer if they are missing locally.
     fn batches(&self, of: &Lines, next: u64, output: &mut Output) -> Result<Vec<Batch>, Abort> {
-        if self.inner.failure.is_stopping() {
+        if self.requests.node.failure.is_stopping() {
             return Err(Error::ShuttingDown.into());
         }
-        let local = &self.inner.applied.store().output;
+        let local = &self.requests.node.applied.store().output;
         let batches = local.read(of.period, &of.job, next, LINES_BYTES_MAX)?;
         if !batches.is_empty() || output.fetches_failed >= BACKUP_FETCHES_FAILED_MAX {
             return Ok(batches);
@@ -219,7 +216,7 @@ impl Writer {
         // If the job was deleted since the backup started, do not restore its output from a lagging peer.
         let is_removed = !self.is_known(of)?;
         if !is_removed {
-            self.runtime.block_on(self.inner.fetch_output(of.period, of.job, next));
+            self.runtime.block_on(self.requests.fetch_output(of.period, of.job, next));
         }
         let batches = local.read(of.period, &of.job, next, LINES_BYTES_MAX)?;
         output.fetches_failed += usize::from(batches.is_empty() && !is_removed);
@@ -227,7 +224,7 @@ impl Writer {
     }
 
     fn is_known(&self, of: &Lines) -> Result<bool, Error> {
-        let applied = &self.inner.applied;
+        let applied = &self.requests.node.applied;
         let id = stint_core::JobId::from_bytes(of.job);
         let is_live = {
             let view = applied.read();
@@ -253,7 +250,7 @@ impl Writer {
                 sent = self.to.send_timeout(Ok(bytes.into()), BACKUP_SEND_TIMEOUT) => {
                     sent.map_err(|_| Abort::Disconnected)
                 }
-                () = self.inner.failure.stopped() => Err(Error::ShuttingDown.into()),
+                () = self.requests.node.failure.stopped() => Err(Error::ShuttingDown.into()),
             }
         };
         self.runtime.block_on(sent)

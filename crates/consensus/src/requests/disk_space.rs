@@ -7,8 +7,8 @@ use stint_storage::Error as StorageError;
 use tonic::Status;
 
 use crate::error::Error;
-use crate::inner::Inner;
 use crate::limits::FULL_DISK_TAIL_BYTES_MAX;
+use crate::requests::handle::Requests;
 use crate::requests::memory::Source;
 
 /// The resources that a command needs.
@@ -99,13 +99,13 @@ fn is_tail(lines: &[Line]) -> bool {
         && lines.iter().map(|line| line.text.len() + 1).sum::<usize>() <= FULL_DISK_TAIL_BYTES_MAX
 }
 
-impl Inner {
+impl Requests {
     /// Checks that the resources are available. The error tells the operator what to do.
     pub(crate) fn check_space(&self, class: SpaceClass) -> Result<(), Error> {
         if let SpaceClass::Memory(source) = class {
             self.check_memory_for(source)?;
         }
-        let store = self.applied.store();
+        let store = self.node.applied.store();
         let found = match class {
             SpaceClass::Memory(_) | SpaceClass::Work => store.has_free_space(),
             SpaceClass::Essential => store.has_reserve(),
@@ -126,10 +126,10 @@ impl Inner {
     /// Checks a local proposal. Only the leader rejects output on a full disk: a follower stores all other
     /// workers' output anyway, and rejecting its own would only stall its runs.
     pub(crate) fn check_space_to_propose(&self, command: &Command) -> Result<(), Error> {
-        if matches!(command, Command::AppendLines { .. }) && !self.raft.is_leader() {
+        if matches!(command, Command::AppendLines { .. }) && !self.node.raft.is_leader() {
             return self.check_space(SpaceClass::Essential);
         }
-        let class = SpaceClass::of(command, &self.applied.read().state);
+        let class = SpaceClass::of(command, &self.node.applied.read().state);
         self.check_space(class)
     }
 

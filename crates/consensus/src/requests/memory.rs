@@ -1,96 +1,9 @@
 //! Rejects new jobs before memory runs out. Every replica holds all unfinished jobs in memory, so a replica
 //! that was killed for using too much would need just as much after a restart.
 
-use std::fmt;
-use std::sync::Arc;
-
-use parking_lot::Mutex;
-use tokio::time::Instant;
-
 use crate::error::Error;
-use crate::inner::Inner;
-use crate::limits::{
-    MEMORY_CRITICAL_PERCENT, MEMORY_FULL_PERCENT, MEMORY_SAMPLE_INTERVAL, MEMORY_WARN_PERCENT,
-};
-
-/// The memory limit of this process, and a function that measures its usage.
-#[derive(Clone)]
-pub struct Memory {
-    limit_bytes: u64,
-    used_bytes: Arc<dyn Fn() -> u64 + Send + Sync>,
-}
-
-impl Memory {
-    /// Creates a limit of `limit_bytes`. `used_bytes` returns the current usage.
-    pub fn new(limit_bytes: u64, used_bytes: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
-        Self { limit_bytes, used_bytes: Arc::new(used_bytes) }
-    }
-}
-
-impl Default for Memory {
-    /// Returns an unlimited budget.
-    fn default() -> Self {
-        Self::new(u64::MAX, || 0)
-    }
-}
-
-impl fmt::Debug for Memory {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Memory({} of {} bytes)", (self.used_bytes)(), self.limit_bytes)
-    }
-}
-
-/// A replica's memory usage and limit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct MemoryUsage {
-    /// The memory in use.
-    pub used_bytes: u64,
-    /// The memory limit.
-    pub limit_bytes: u64,
-}
-
-impl MemoryUsage {
-    /// Returns whether usage has reached `percent` of the limit.
-    pub(crate) const fn is_at(self, percent: u64) -> bool {
-        self.used_bytes >= self.threshold(percent)
-    }
-
-    const fn threshold(self, percent: u64) -> u64 {
-        self.limit_bytes / 100 * percent
-    }
-}
-
-impl fmt::Display for MemoryUsage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {} MiB of memory", self.used_bytes >> 20, self.limit_bytes >> 20)
-    }
-}
-
-/// Caches the memory usage, so that it is not measured for every request.
-#[derive(Debug)]
-pub(crate) struct Gauge {
-    memory: Memory,
-    sample: Mutex<Option<(Instant, u64)>>,
-}
-
-impl Gauge {
-    pub(crate) const fn new(memory: Memory) -> Self {
-        Self { memory, sample: Mutex::new(None) }
-    }
-
-    pub(crate) fn usage(&self) -> MemoryUsage {
-        let mut sample = self.sample.lock();
-        let used_bytes = match *sample {
-            Some((at, used_bytes)) if at.elapsed() < MEMORY_SAMPLE_INTERVAL => used_bytes,
-            Some(_) | None => {
-                let used_bytes = (self.memory.used_bytes)();
-                *sample = Some((Instant::now(), used_bytes));
-                used_bytes
-            }
-        };
-        MemoryUsage { used_bytes, limit_bytes: self.memory.limit_bytes }
-    }
-}
+use crate::limits::{MEMORY_CRITICAL_PERCENT, MEMORY_FULL_PERCENT, MEMORY_WARN_PERCENT};
+use crate::requests::handle::Requests;
 
 /// The source of new work that will stay in memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,18 +14,18 @@ pub(crate) enum Source {
     Schedules,
 }
 
-impl Inner {
+impl Requests {
     /// Checks that this replica and its reachable peers have memory for new work from `source`.
     pub(crate) fn check_memory_for(&self, source: Source) -> Result<(), Error> {
         let percent = match source {
             Source::Clients => MEMORY_FULL_PERCENT,
             Source::Schedules => MEMORY_CRITICAL_PERCENT,
         };
-        let own = self.health.memory.usage();
-        let own = own.is_at(percent).then_some((self.id.get(), own));
-        let full = own.or_else(|| self.peer_table.find_memory_above(percent));
+        let own = self.memory.usage();
+        let own = own.is_at(percent).then_some((self.node.id.get(), own));
+        let full = own.or_else(|| self.node.peer_table.find_memory_above(percent));
         let Some((id, usage)) = full else { return Ok(()) };
-        let jobs = self.applied.read().state.live_count();
+        let jobs = self.node.applied.read().state.live_count();
         Err(Error::MemoryFull(format!(
             "replica {id:012x} uses {usage}, and every replica holds the {jobs} unfinished jobs in \
              memory. New jobs are accepted again when there are fewer, or when the replicas have more \
@@ -122,8 +35,8 @@ impl Inner {
 
     /// Returns a warning if local memory is low or exhausted.
     pub(crate) fn memory_warning(&self) -> Option<String> {
-        let usage = self.health.memory.usage();
-        let jobs = self.applied.read().state.live_count();
+        let usage = self.memory.usage();
+        let jobs = self.node.applied.read().state.live_count();
         let what = if usage.is_at(MEMORY_FULL_PERCENT) {
             "new jobs are refused".to_owned()
         } else {
@@ -135,19 +48,5 @@ impl Inner {
                  waiting, or give the replicas more memory"
             )
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn usage_is_compared_as_a_percentage_of_the_limit() {
-        let usage = MemoryUsage { used_bytes: 384 << 20, limit_bytes: 512 << 20 };
-        assert!(usage.is_at(75) && !usage.is_at(76));
-        assert_eq!(usage.to_string(), "384 of 512 MiB of memory");
-        let unlimited = Gauge::new(Memory::default()).usage();
-        assert!(!unlimited.is_at(MEMORY_WARN_PERCENT));
     }
 }

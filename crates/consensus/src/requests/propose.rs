@@ -18,34 +18,14 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::error::Error;
-use crate::inner::Inner;
 use crate::limits::{FORWARD_BYTES_MAX, LEADER_RETRY_DELAY};
 use crate::peers::Lane;
 use crate::peers::failures::unanswered;
 use crate::raft_types::Payload;
-use crate::replica::Replica;
 use crate::requests::batcher::{BATCH_LIMITS, run_batcher};
 use crate::requests::disk_space::SpaceClass;
-use crate::requests::memory::{MemoryUsage, Source};
-
-/// The outcome of one proposal attempt.
-#[derive(Debug, Clone)]
-pub(crate) enum Proposed {
-    /// The entry is committed at this index, and the leader has applied it.
-    Answered(u64, Result<Reply, Refusal>),
-    /// The entry is not in the log, because this replica is not the leader.
-    NotLeader,
-    /// The entry is not in the log, because of this error.
-    Refused(Error),
-    /// The entry may be in the log.
-    Unknown(String),
-}
-
-/// A queued proposal.
-pub(crate) struct Forward {
-    command: Bytes,
-    answer: oneshot::Sender<Proposed>,
-}
+use crate::requests::handle::{Forward, Proposed, Requests};
+use crate::requests::memory::Source;
 
 /// Returns whether a command is safe to repeat. Most are, because they carry job IDs, lease numbers or line
 /// numbers. Among the exceptions, a repeated claim takes more jobs. A repeated deletion reports a missing
@@ -105,24 +85,7 @@ fn is_idempotent(command: &Command) -> bool {
     }
 }
 
-impl Replica {
-    /// Runs the same checks as [`Self::propose_for`] without proposing anything: free disk space and memory,
-    /// feature level and size.
-    pub async fn check_proposal(
-        &self,
-        origin: &Origin,
-        command: &Command,
-    ) -> Result<Result<(), Refusal>, Error> {
-        Ok(self.inner().prepare(command, Some(origin)).await?.map(drop))
-    }
-
-    /// Returns this replica's memory use and limit.
-    pub fn memory(&self) -> MemoryUsage {
-        self.inner().health.memory.usage()
-    }
-}
-
-impl Inner {
+impl Requests {
     /// Proposes a command through the leader, within the request timeout.
     pub(crate) async fn propose(
         &self,
@@ -132,15 +95,15 @@ impl Inner {
         let started = Instant::now();
         let outcome = self.propose_until_answered(command, origin).await;
         if outcome.is_ok() {
-            self.health.counts.proposals.record(started.elapsed());
+            self.proposals.record(started.elapsed());
         } else {
-            self.health.counts.proposals_failed.increment();
+            self.proposals_failed.increment();
         }
         outcome
     }
 
     /// Encodes a command, unless it must be refused before it reaches the log.
-    async fn prepare(
+    pub(crate) async fn prepare(
         &self,
         command: &Command,
         origin: Option<&Origin>,
@@ -175,10 +138,11 @@ impl Inner {
             Ok(encoded) => encoded,
             Err(refusal) => return Ok(Err(refusal)),
         };
-        let end = Instant::now() + self.timing.request;
+        let end = Instant::now() + self.node.timing.request;
         let mut unknown = None;
         loop {
-            let ready = self.failure.current_error().map_or_else(|| self.require_leader(), Err);
+            let ready =
+                self.node.failure.current_error().map_or_else(|| self.node.require_leader(), Err);
             if let Err(error) = ready {
                 return Err(with_uncertainty(unknown, error));
             }
@@ -190,7 +154,7 @@ impl Inner {
             };
             let reason = match outcome {
                 Proposed::Answered(index, answer) => {
-                    let applied = self.wait_applied(index, end).await;
+                    let applied = self.node.wait_applied(index, end).await;
                     let reason = || Some(format!("entry {index} is committed"));
                     return applied
                         .map(|()| answer)
@@ -216,13 +180,14 @@ impl Inner {
     fn check_id_not_member(&self, command: &Command) -> Option<Refusal> {
         let Command::RemoteWorkers(change) = command else { return None };
         let RemoteWorkersChange::Admit { worker, .. } = **change else { return None };
-        let is_member = self.applied.read().membership.nodes().any(|(id, _)| *id == worker.get());
+        let is_member =
+            self.node.applied.read().membership.nodes().any(|(id, _)| *id == worker.get());
         is_member.then(|| RemoteWorkerRefusal::IdInUse(worker).into())
     }
 
     async fn propose_once(&self, command: Bytes) -> Proposed {
         let (answer, answered) = oneshot::channel();
-        if self.queues.forwards.send(Forward { command, answer }).await.is_err() {
+        if self.forwards.send(Forward { command, answer }).await.is_err() {
             return Proposed::Refused(Error::ShuttingDown);
         }
         // The forwarding task has stopped, possibly after sending the proposal.
@@ -258,7 +223,7 @@ impl Inner {
             return self.propose_as_leader(commands).await;
         }
         let classes: Vec<_> = {
-            let view = self.applied.read();
+            let view = self.node.applied.read();
             decoded.iter().map(|command| SpaceClass::of(command, &view.state)).collect()
         };
         let refused: Vec<_> =
@@ -279,14 +244,14 @@ impl Inner {
         if count == 0 {
             return Vec::new();
         }
-        if self.leader_outage().is_some() {
+        if self.node.leader_outage().is_some() {
             // Without a quorum the entries would stay uncommitted in the local log, with an unknown outcome.
             return vec![Proposed::NotLeader; count];
         }
         if let Err(error) = self.check_space(SpaceClass::Essential) {
             return vec![Proposed::Refused(error); count];
         }
-        let Some(at) = self.clock.wait(self.timing.request).await else {
+        let Some(at) = self.node.clock.wait(self.node.timing.request).await else {
             let reason = "cluster time is unknown until a majority of replicas responds".to_owned();
             return vec![Proposed::Refused(Error::Unavailable(reason)); count];
         };
@@ -295,7 +260,7 @@ impl Inner {
         }
         let entries: Vec<_> =
             commands.into_iter().map(|command| Payload(stamp(at, &command))).collect();
-        let Ok(mut answers) = self.raft.client_write_many(entries).await else {
+        let Ok(mut answers) = self.node.raft.client_write_many(entries).await else {
             // Raft has stopped and did not accept the batch. `failure` has the reason, and another replica
             // may lead.
             return vec![Proposed::NotLeader; count];
@@ -343,22 +308,23 @@ impl Inner {
 
     async fn send_to_leader(&self, commands: Vec<Bytes>) -> Vec<Proposed> {
         let count = commands.len();
-        if self.raft.is_leader() {
+        if self.node.raft.is_leader() {
             // The callers time out after the same duration.
             let answers = self.propose_as_leader(commands);
             let reason = "the request timed out".to_owned();
-            let answers = tokio::time::timeout(self.timing.request, answers).await;
+            let answers = tokio::time::timeout(self.node.timing.request, answers).await;
             return answers.unwrap_or_else(|_| vec![Proposed::Unknown(reason); count]);
         }
-        let Some((leader, address)) = self.leader() else {
+        let Some((leader, address)) = self.node.leader() else {
             return vec![Proposed::NotLeader; count];
         };
-        let Ok(mut client) = self.peers.client(leader, &address, Lane::Request) else {
+        let Ok(mut client) = self.node.peers.client(leader, &address, Lane::Request) else {
             return vec![Proposed::NotLeader; count];
         };
-        let message = pb::ProposeRequest { cluster: self.cluster.to_vec(), proposals: commands };
+        let message =
+            pb::ProposeRequest { cluster: self.node.cluster.to_vec(), proposals: commands };
         let mut request = tonic::Request::new(message);
-        request.set_timeout(self.timing.request);
+        request.set_timeout(self.node.timing.request);
         if failpoint!("consensus::forward::send").is_err() {
             return vec![Proposed::NotLeader; count];
         }

@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use stint_storage::Error as StorageError;
 
-use crate::apply::state_machine::Applied;
-use crate::inner::Inner;
+use crate::apply::applied::Applied;
 use crate::limits::DISK_USAGE_INTERVAL;
+use crate::raft::node::Node;
 
 /// Runs until it is aborted.
-pub(crate) async fn run(inner: Arc<Inner>) {
+pub(crate) async fn run(node: Arc<Node>) {
     let mut interval = tokio::time::interval(DISK_USAGE_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         interval.tick().await;
-        let applied = Arc::clone(&inner.applied);
-        if let Err(error) = inner.blocking(move || measure(&applied)).await {
+        let applied = Arc::clone(&node.applied);
+        if let Err(error) = node.blocking(move || measure(&applied)).await {
             tracing::warn!(%error, "cannot measure disk usage or reserve space");
         }
     }

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, VecDeque};
 use stint_failpoint::failpoint;
 
 use crate::config::LogRetention;
-use crate::inner::Inner;
 use crate::limits::{BYTES_KEPT_STEPS, PURGE_ENTRIES_MAX};
+use crate::raft::node::Node;
 use crate::snapshot::retention::Progress;
 
 /// Decides when and where to purge. openraft's own policy would count only entries, not bytes.
@@ -26,8 +26,8 @@ struct Indexes {
 }
 
 impl Indexes {
-    fn of(inner: &Inner) -> Self {
-        let metrics = inner.metrics();
+    fn of(node: &Node) -> Self {
+        let metrics = node.metrics();
         let matched = metrics.replication.iter().flatten();
         let matched = matched.filter_map(|(id, last)| Some((*id, last.as_ref()?.index)));
         Self {
@@ -45,18 +45,18 @@ impl Purge {
     }
 
     /// Asks Raft to purge the entries that a checkpoint covers and that no follower should need.
-    pub(crate) async fn run_once(&mut self, inner: &Inner) {
-        let applied = inner.applied.read().applied.as_ref().map_or(0, |id| id.index);
-        self.size_limit.record(applied, inner.applied.bytes());
-        let indexes = Indexes::of(inner);
+    pub(crate) async fn run_once(&mut self, node: &Node) {
+        let applied = node.applied.read().applied.as_ref().map_or(0, |id| id.index);
+        self.size_limit.record(applied, node.applied.bytes());
+        let indexes = Indexes::of(node);
         // Tests force a purge with this failpoint instead of writing enough data.
         let is_wanted = failpoint!("consensus::upkeep::purge").is_err();
         let point =
-            if is_wanted { applied } else { self.purge_point(&indexes, inner.applied.bytes()) };
-        let needed = self.needed_by_followers(inner, &indexes).unwrap_or(u64::MAX);
+            if is_wanted { applied } else { self.purge_point(&indexes, node.applied.bytes()) };
+        let needed = self.needed_by_followers(node, &indexes).unwrap_or(u64::MAX);
         let upto = point.min(indexes.checkpoint).min(needed);
         if upto > indexes.purged
-            && let Err(error) = inner.raft.trigger().purge_log(upto).await
+            && let Err(error) = node.raft.trigger().purge_log(upto).await
         {
             tracing::debug!(%error, "cannot purge the log: Raft has stopped");
         }
@@ -72,14 +72,14 @@ impl Purge {
     }
 
     /// Returns the index after which entries are held for followers that receive a snapshot.
-    fn needed_by_followers(&self, inner: &Inner, indexes: &Indexes) -> Option<u64> {
+    fn needed_by_followers(&self, node: &Node, indexes: &Indexes) -> Option<u64> {
         let now = Progress {
             matched: &indexes.matched,
             near: indexes.last.saturating_sub(self.retention.entries),
-            bytes: inner.applied.bytes(),
-            free_bytes: inner.applied.store().free_bytes().unwrap_or(0),
+            bytes: node.applied.bytes(),
+            free_bytes: node.applied.store().free_bytes().unwrap_or(0),
         };
-        inner.peers.retention.oldest_needed(&now)
+        node.peers.retention.oldest_needed(&now)
     }
 }
 

@@ -12,10 +12,10 @@ use stint_storage::{Filter, Key, StateStore};
 
 use crate::apply::missing_output;
 use crate::error::Error;
-use crate::inner::Inner;
 use crate::limits::{
     LINES_BYTES_MAX, REFILL_INTERVAL, REFILL_INTERVAL_MAX, REFILL_STEP, REFILL_STEP_BYTES,
 };
+use crate::requests::handle::Requests;
 use crate::requests::read::decoded;
 
 /// The jobs that may be missing output.
@@ -37,8 +37,8 @@ impl Scope {
 }
 
 /// Runs until it is aborted.
-pub(crate) async fn run(inner: Arc<Inner>) {
-    let mut needs_full_scan = match missing_output::is_set(&inner.applied.store().log) {
+pub(crate) async fn run(requests: Arc<Requests>) {
+    let mut needs_full_scan = match missing_output::is_set(&requests.node.applied.store().log) {
         Ok(is_marked) => is_marked,
         Err(error) => {
             tracing::warn!(%error, "cannot read the missing output flag; assuming that it is set");
@@ -48,30 +48,30 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     let mut pause = REFILL_INTERVAL;
     loop {
         tokio::select! {
-            () = inner.applied.snapshot_installed.notified() => {
+            () = requests.node.applied.snapshot_installed.notified() => {
                 needs_full_scan = true;
                 pause = REFILL_INTERVAL;
             }
             () = tokio::time::sleep(pause) => {}
         }
         let lost: BTreeSet<u32> =
-            inner.applied.store().output.losses().iter().map(|loss| loss.period).collect();
+            requests.node.applied.store().output.losses().iter().map(|loss| loss.period).collect();
         if !needs_full_scan && lost.is_empty() {
             pause = REFILL_INTERVAL;
             continue;
         }
-        if needs_full_scan && let Err(error) = inner.mark_all_for_sweep().await {
+        if needs_full_scan && let Err(error) = requests.mark_all_for_sweep().await {
             tracing::warn!(%error, "cannot schedule a sweep of orphaned output");
         }
         let scope = if needs_full_scan { Scope::All } else { Scope::Periods(lost.clone()) };
-        match inner.refill(&scope).await {
+        match requests.refill(&scope).await {
             Ok(incomplete) => {
                 for period in lost.difference(&incomplete) {
-                    inner.mark_recovered(*period);
+                    requests.mark_recovered(*period);
                 }
                 if needs_full_scan && incomplete.is_empty() {
                     needs_full_scan = false;
-                    inner.clear_missing_flag();
+                    requests.clear_missing_flag();
                 }
             }
             Err(error) => tracing::warn!(%error, "cannot scan for missing output"),
@@ -100,14 +100,14 @@ fn records(
     Ok((bodies, last))
 }
 
-impl Inner {
+impl Requests {
     /// Schedules a sweep of all periods. A snapshot does not list the removed jobs whose output is still
     /// here.
     async fn mark_all_for_sweep(&self) -> Result<(), Error> {
-        let store = self.applied.store();
+        let store = self.node.applied.store();
         let (state, output) = (store.state.clone(), store.output.clone());
-        self.blocking(move || state.mark_for_sweep(&output.periods()?)).await?;
-        self.applied.compacted.notify_one();
+        self.node.blocking(move || state.mark_for_sweep(&output.periods()?)).await?;
+        self.node.applied.compacted.notify_one();
         Ok(())
     }
 
@@ -115,17 +115,17 @@ impl Inner {
     async fn refill(&self, scope: &Scope) -> Result<BTreeSet<u32>, Error> {
         let mut incomplete = BTreeSet::new();
         let live: Vec<Arc<Job>> = {
-            let view = self.applied.read();
+            let view = self.node.applied.read();
             view.state.jobs().filter(|job| scope.contains(job)).map(Arc::clone).collect()
         };
         for job in live {
             self.refill_job(&job, &mut incomplete).await?;
         }
-        self.flush_history().await?;
+        self.node.flush_history().await?;
         let mut after = None;
         loop {
-            let state = self.applied.store().state.clone();
-            let (bodies, last) = self.blocking(move || records(&state, after)).await?;
+            let state = self.node.applied.store().state.clone();
+            let (bodies, last) = self.node.blocking(move || records(&state, after)).await?;
             if last.is_none() {
                 return Ok(incomplete);
             }
@@ -144,9 +144,9 @@ impl Inner {
         let (period, id) = (job.created_at.day(), job.id.to_bytes());
         let mut next = 0;
         while next < job.line_count {
-            let output = self.applied.store().output.clone();
+            let output = self.node.applied.store().output.clone();
             let local =
-                self.blocking(move || output.read(period, &id, next, LINES_BYTES_MAX)).await?;
+                self.node.blocking(move || output.read(period, &id, next, LINES_BYTES_MAX)).await?;
             let local = local.last().map(|batch| batch.first_line + u64::from(batch.line_count));
             if let Some(end) = local.filter(|end| *end > next) {
                 next = end;
@@ -154,8 +154,9 @@ impl Inner {
             }
             let fetched = self.fetch_output(period, id, next).await;
             // Check whether the fetched lines were stored.
-            let output = self.applied.store().output.clone();
+            let output = self.node.applied.store().output.clone();
             let (is_stored, next_local) = self
+                .node
                 .blocking(move || {
                     let is_stored = !output.read(period, &id, next, 1)?.is_empty();
                     Ok((is_stored, output.next_line(period, &id, next)?))
@@ -176,13 +177,13 @@ impl Inner {
     }
 
     fn clear_missing_flag(&self) {
-        if let Err(error) = missing_output::clear(&self.applied.store().log) {
+        if let Err(error) = missing_output::clear(&self.node.applied.store().log) {
             tracing::warn!(%error, "cannot clear the missing output flag");
         }
     }
 
     fn mark_recovered(&self, period: u32) {
-        match self.applied.store().output.recovered(period) {
+        match self.node.applied.store().output.recovered(period) {
             Ok(()) => tracing::info!(period, "recovered lost output"),
             Err(error) => tracing::warn!(period, %error, "cannot clear an output loss record"),
         }

@@ -11,20 +11,20 @@ use stint_failpoint::failpoint;
 use stint_storage::{Error as StorageError, Removed, Swept};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::apply::state_machine::Applied;
+use crate::apply::applied::Applied;
 use crate::error::Error;
-use crate::inner::Inner;
 use crate::limits::{SHRINK_RECORDS_MIN, SWEEP_DELAY_MAX, SWEEP_INTERVAL, SWEEP_QUIET};
+use crate::raft::node::Node;
 
 /// Runs until it is aborted.
-pub(crate) async fn run(inner: Arc<Inner>) {
+pub(crate) async fn run(node: Arc<Node>) {
     loop {
-        wait_until_quiet(&inner.applied).await;
-        if let Err(error) = inner.sweep().await {
+        wait_until_quiet(&node.applied).await;
+        if let Err(error) = node.sweep().await {
             tracing::warn!(%error, "cannot reclaim the space of compacted jobs");
         }
         tokio::select! {
-            () = inner.applied.compacted.notified() => {}
+            () = node.applied.compacted.notified() => {}
             () = sleep(SWEEP_INTERVAL) => {}
         }
     }
@@ -41,7 +41,7 @@ async fn wait_until_quiet(applied: &Applied) {
     }
 }
 
-impl Inner {
+impl Node {
     async fn sweep(&self) -> Result<(), Error> {
         let state = self.applied.store().state.clone();
         for removed in self.blocking(move || state.removed_by_period()).await? {

@@ -9,10 +9,10 @@ use stint_core::{Command, Epoch, WorkerId, WorkerStatus};
 use stint_failpoint::failpoint;
 use tokio::time::Instant;
 
-use crate::inner::Inner;
 use crate::limits::{
     DISCONNECTED_CHECK, DISCONNECTED_CHECK_FOLLOWER, DUE_CHECK_INTERVAL, LEASE_CHECK_INTERVAL,
 };
+use crate::requests::handle::Requests;
 
 mod crons;
 mod disconnected;
@@ -54,39 +54,39 @@ impl Leases {
 
 /// Runs until shutdown. The lease timers are reset while this replica is not a leader with a quorum, so a new
 /// leader grants every worker a full lease.
-pub(crate) async fn run(inner: Arc<Inner>) {
+pub(crate) async fn run(requests: Arc<Requests>) {
     let mut leases = Leases::new();
     let mut invalid = crons::InvalidSchedules::new();
-    let mut progress = inner.applied.progress();
-    let mut server = inner.raft.server_metrics();
+    let mut progress = requests.node.applied.progress();
+    let mut server = requests.node.raft.server_metrics();
     let mut timers = disconnected::Timers::default();
     let (mut timers_checked, mut leads_since) = (Instant::now(), None);
     loop {
         let is_leader = server.borrow_and_update().state.is_leader();
-        let leads = is_leader && inner.leader_outage().is_none();
+        let leads = is_leader && requests.node.leader_outage().is_none();
         let now = Instant::now();
         leads_since = leads.then(|| leads_since.unwrap_or(now));
         if timers_checked + DISCONNECTED_CHECK <= now {
             let led_for = leads_since.map_or(Duration::ZERO, |since| now.duration_since(since));
             let expired = {
-                let view = inner.applied.read();
+                let view = requests.node.applied.read();
                 // Read the clock after locking the state, so that no timer starts before its entry was
                 // applied.
                 timers_checked = Instant::now();
                 timers.update(&view.state, timers_checked, led_for)
             };
-            join_all(expired.into_iter().map(|run| disconnected::expire(&inner, run))).await;
+            join_all(expired.into_iter().map(|run| disconnected::expire(&requests, run))).await;
         }
         let pause = if leads {
             let applied = *progress.borrow_and_update();
             let now = Instant::now();
             if leases.next_check(applied).is_some_and(|at| at <= now) {
                 (leases.checked_at, leases.applied) = (now, applied);
-                leases.end = expire(&inner, &mut leases.renewals).await;
+                leases.end = expire(&requests, &mut leases.renewals).await;
             }
             let until_check =
                 leases.next_check(applied).map(|at| at.saturating_duration_since(now));
-            tick(&inner, &mut invalid).await.min(until_check.unwrap_or(DUE_CHECK_INTERVAL))
+            tick(&requests, &mut invalid).await.min(until_check.unwrap_or(DUE_CHECK_INTERVAL))
         } else {
             leases.clear();
             if is_leader { LEASE_CHECK_INTERVAL } else { DISCONNECTED_CHECK_FOLLOWER }
@@ -101,17 +101,17 @@ pub(crate) async fn run(inner: Arc<Inner>) {
 }
 
 /// Proposes a `Tick` if a deadline has passed. Returns the longest time to sleep.
-async fn tick(inner: &Inner, invalid: &mut crons::InvalidSchedules) -> Duration {
+async fn tick(requests: &Requests, invalid: &mut crons::InvalidSchedules) -> Duration {
     let (due, cron_due, reached) = {
-        let view = inner.applied.read();
+        let view = requests.node.applied.read();
         (view.state.next_deadline(), view.state.next_cron_due(), view.state.now())
     };
-    let Some(now) = inner.clock.now() else { return LEASE_CHECK_INTERVAL };
+    let Some(now) = requests.node.clock.now() else { return LEASE_CHECK_INTERVAL };
     // Log time does not go back with the clocks. Any deadline that log time has reached is due now.
     let now = now.max(reached);
     let mut wait_max = DUE_CHECK_INTERVAL;
     if cron_due.is_some_and(|due| due <= now) {
-        wait_max = crons::fire(inner, invalid, now).await;
+        wait_max = crons::fire(requests, invalid, now).await;
         if wait_max.is_zero() {
             return Duration::ZERO;
         }
@@ -121,7 +121,7 @@ async fn tick(inner: &Inner, invalid: &mut crons::InvalidSchedules) -> Duration 
             if failpoint!("consensus::ticker::tick").is_err() {
                 return LEASE_CHECK_INTERVAL;
             }
-            if let Err(error) = inner.propose(Command::Tick, None).await {
+            if let Err(error) = requests.propose(Command::Tick, None).await {
                 tracing::warn!(%error, "cannot propose a tick");
                 return LEASE_CHECK_INTERVAL;
             }
@@ -136,16 +136,17 @@ async fn tick(inner: &Inner, invalid: &mut crons::InvalidSchedules) -> Duration 
 }
 
 /// Proposes the expiry of overdue leases. Returns the earliest time at which another can expire.
-async fn expire(inner: &Inner, renewals: &mut Renewals) -> Option<Instant> {
+async fn expire(requests: &Requests, renewals: &mut Renewals) -> Option<Instant> {
     let now = Instant::now();
     let mut expired = Vec::new();
     let mut ends = Vec::new();
     {
-        let view = inner.applied.read();
+        let view = requests.node.applied.read();
         let before = std::mem::replace(renewals, Vec::with_capacity(renewals.len()));
         let mut before = before.into_iter().peekable();
         for worker in view.state.workers().filter(|worker| worker.status == WorkerStatus::Running) {
-            let lease = Duration::from_millis(worker.ttl.as_ms()) + inner.timing.lease_margin;
+            let lease =
+                Duration::from_millis(worker.ttl.as_ms()) + requests.node.timing.lease_margin;
             let last = (worker.id, worker.epoch, worker.renewal);
             while before.next_if(|(known, _)| *known < last).is_some() {}
             let since = before.next_if(|(known, _)| *known == last).map_or(now, |(_, at)| at);
@@ -160,16 +161,16 @@ async fn expire(inner: &Inner, renewals: &mut Renewals) -> Option<Instant> {
         }
     }
     // A partition can expire hundreds of leases at once, and ticks wait meanwhile, so propose concurrently.
-    join_all(expired.into_iter().map(|lease| end(inner, lease))).await;
+    join_all(expired.into_iter().map(|lease| end(requests, lease))).await;
     ends.into_iter().min()
 }
 
-async fn end(inner: &Inner, (worker, epoch, renewal): (WorkerId, Epoch, u64)) {
+async fn end(requests: &Requests, (worker, epoch, renewal): (WorkerId, Epoch, u64)) {
     if failpoint!("consensus::ticker::expire").is_err() {
         return;
     }
     tracing::warn!(%worker, %epoch, "the worker's lease expired without a renewal");
-    match inner.propose(Command::Expire { worker, epoch, renewal }, None).await {
+    match requests.propose(Command::Expire { worker, epoch, renewal }, None).await {
         Ok(Ok(_)) => {}
         Ok(Err(refusal)) => tracing::info!(%refusal, "the lease expiry no longer applies"),
         Err(error) => tracing::warn!(%error, "cannot propose a lease expiry"),

@@ -9,7 +9,7 @@ use openraft::type_config::alias::{SnapshotMetaOf, SnapshotOf};
 use stint_codec::{decode_header, encode_chunks, encode_header};
 use stint_failpoint::failpoint;
 
-use super::Applied;
+use crate::apply::applied::Applied;
 use crate::blocking::blocking;
 use crate::raft_types::{
     Types, log_id_of, log_id_to_wire, stored_membership_of, stored_membership_to_wire,

@@ -15,11 +15,11 @@ use stint_schedule::{Schedule, ScheduleError};
 use tokio::time::Instant;
 
 use crate::blocking::blocking;
-use crate::inner::Inner;
 use crate::limits::{
     FIRE_BYTES_MAX, FIRING_TICKS_MAX, LEASE_CHECK_INTERVAL, SCHEDULE_RETRY_DELAY, TICKS_SCANNED_MAX,
 };
 use crate::requests::disk_space::SpaceClass;
+use crate::requests::handle::Requests;
 use crate::requests::memory::Source;
 
 mod days;
@@ -33,15 +33,15 @@ pub(super) type InvalidSchedules = BTreeMap<(CronKey, Generation), Instant>;
 
 /// Proposes the due ticks of one batch of crons. Returns how long to sleep.
 pub(super) async fn fire(
-    inner: &Inner,
+    requests: &Requests,
     invalid: &mut InvalidSchedules,
     now: Timestamp,
 ) -> Duration {
     invalid.retain(|_, until| *until > Instant::now());
     // When disk or memory is full, only the compaction cron may fire.
-    let has_space = inner.check_space(SpaceClass::Memory(Source::Schedules)).is_ok();
+    let has_space = requests.check_space(SpaceClass::Memory(Source::Schedules)).is_ok();
     let due: Vec<_> = {
-        let view = inner.applied.read();
+        let view = requests.node.applied.read();
         let due = view.state.crons_due(now);
         let known = due.filter(|cron| !invalid.contains_key(&name(cron)));
         let known = known.filter(|cron| has_space || cron.spec.action == COMPACTION_ACTION);
@@ -65,7 +65,7 @@ pub(super) async fn fire(
     if failpoint!("consensus::ticker::fire").is_err() {
         return LEASE_CHECK_INTERVAL;
     }
-    match inner.propose(Command::Fire(plan.firings), None).await {
+    match requests.propose(Command::Fire(plan.firings), None).await {
         Ok(Ok(_)) => Duration::ZERO,
         Ok(Err(refusal)) => {
             tracing::error!(%refusal, "cron ticks were refused");

@@ -11,8 +11,8 @@ use std::time::Duration;
 use stint_core::{Command, Disconnect, DisconnectedRun, State};
 use tokio::time::Instant;
 
-use crate::inner::Inner;
 use crate::limits::{DISCONNECT_MARGIN_DIVISOR, DISCONNECTED_EXPIRIES_MAX};
+use crate::requests::handle::Requests;
 
 /// When this replica first saw each disconnected run.
 #[derive(Debug, Default)]
@@ -50,9 +50,9 @@ impl Timers {
     }
 }
 
-pub(super) async fn expire(inner: &Inner, run: DisconnectedRun) {
+pub(super) async fn expire(requests: &Requests, run: DisconnectedRun) {
     tracing::warn!(job = %run.job, lease = %run.lease, "disconnect_timeout has passed");
-    match inner.propose(Command::Disconnect(Disconnect::Expire(run)), None).await {
+    match requests.propose(Command::Disconnect(Disconnect::Expire(run)), None).await {
         Ok(Ok(_)) => {}
         Ok(Err(refusal)) => tracing::info!(%refusal, "the run is no longer disconnected"),
         Err(error) => tracing::warn!(%error, "cannot propose the expiry of a disconnected run"),

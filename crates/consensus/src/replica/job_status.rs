@@ -41,12 +41,12 @@ impl Replica {
         map: impl Fn(usize, &Job) -> T + Send + 'static,
     ) -> Result<Vec<T>, Error> {
         let live: Vec<_> = {
-            let view = self.inner().applied.read();
+            let view = self.node().applied.read();
             let find = |id: &JobId| view.state.job(*id).or_else(|| view.leaving.get(id));
             jobs.iter().map(|(_, id)| find(id).cloned()).collect()
         };
-        let state = self.inner().applied.store().state.clone();
-        let found = self.inner().blocking(move || {
+        let state = self.node().applied.store().state.clone();
+        let found = self.node().blocking(move || {
             let ids: Vec<_> = jobs.iter().map(|(_, id)| id.to_bytes()).collect();
             let mut found = Vec::new();
             for (((slot, id), live), is_finished) in

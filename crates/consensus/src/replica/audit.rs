@@ -5,9 +5,9 @@ use stint_core::Timestamp;
 use stint_storage::Audited;
 
 use crate::error::Error;
-use crate::inner::Inner;
 use crate::limits::{AUDIT_BYTES_MAX, AUDIT_PAGE};
 use crate::replica::Replica;
+use crate::requests::handle::Requests;
 
 /// A filter for audit records.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -38,15 +38,15 @@ impl Replica {
         start: usize,
         limit: usize,
     ) -> Result<AuditPage, Error> {
-        let inner = self.inner();
-        inner.barrier().await?;
+        let requests = self.requests();
+        requests.barrier().await?;
         let (mut left, mut bytes) = (start, 0);
         let (mut records, mut before) = (Vec::<AuditRecord>::new(), filter.before);
-        let mut buffered = buffered(inner, before);
+        let mut buffered = buffered(requests, before);
         while records.len() < limit {
-            let state = inner.applied.store().state.clone();
+            let state = requests.node.applied.store().state.clone();
             let page = if buffered.is_empty() {
-                inner.blocking(move || state.audit(before, AUDIT_PAGE)).await?
+                requests.node.blocking(move || state.audit(before, AUDIT_PAGE)).await?
             } else {
                 std::mem::take(&mut buffered)
             };
@@ -82,8 +82,8 @@ impl Replica {
 
 /// Returns the buffered audit records, newest first. Read these before the disk, so that a record that is
 /// flushed in between is found in at least one place.
-fn buffered(inner: &Inner, before: Option<u64>) -> Vec<Audited> {
-    let view = inner.applied.read();
+fn buffered(requests: &Requests, before: Option<u64>) -> Vec<Audited> {
+    let view = requests.node.applied.read();
     let newest = view.audited.iter().rev();
     newest.filter(|one| before.is_none_or(|index| one.index < index)).cloned().collect()
 }

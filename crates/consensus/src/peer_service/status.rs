@@ -8,56 +8,57 @@ use stint_core::{Level, WorkerId};
 use stint_proto::peer::v1 as pb;
 use tonic::Status;
 
-use crate::inner::Inner;
 use crate::members::disks::DiskId;
-use crate::peer_service::{check_cluster, check_target};
+use crate::members::group::Group;
+use crate::peer_service::checks::{check_cluster, check_target};
 use crate::peers::inbound::Sender;
 use crate::raft_types::{log_id_to_wire, vote_to_wire};
 
 /// Builds the status response. The caller need not be a member, so that a removed replica learns of its
 /// removal.
 pub(crate) async fn answer(
-    inner: &Arc<Inner>,
+    group: &Arc<Group>,
     sender: Sender,
     request: pb::ClockRequest,
 ) -> Result<pb::ClockResponse, Status> {
-    check_cluster(inner, &request.cluster)?;
+    let node = group.node();
+    check_cluster(group, &request.cluster)?;
     let caller =
         WorkerId::new(request.sender).filter(|id| sender.0.is_none_or(|by| by == id.get()));
-    let is_removed = caller.is_some_and(|id| inner.is_removed(id));
+    let is_removed = caller.is_some_and(|id| node.is_removed(id));
     if !is_removed {
-        check_target(inner, sender, &request.cluster, request.target)?;
+        check_target(group, sender, &request.cluster, request.target)?;
     }
-    if caller == Some(inner.id) && request.run != inner.rollback.run {
+    if caller == Some(node.id) && request.run != group.rollback.run {
         tracing::warn!("a copy of this replica is running on another machine and will stop");
     }
-    let other = caller.filter(|id| *id != inner.id);
+    let other = caller.filter(|id| *id != node.id);
     if let (Some(id), Ok(disk)) = (other, DiskId::try_from(request.disk.as_slice())) {
-        inner.record_disk(id.get(), disk).await;
+        group.record_disk(id.get(), disk).await;
     }
     // A new replica calls this before it has a disk ID.
-    let your_disk = other.and_then(|id| inner.peer_table.disks.of(id.get()));
+    let your_disk = other.and_then(|id| group.disks.of(id.get()));
     let your_disk = your_disk.map(|disk| disk.to_vec()).unwrap_or_default();
-    let memory = inner.health.memory.usage();
-    let (members, membership_index) = inner.members();
-    let own = inner.health.condition.lock().clone();
-    let metrics = inner.metrics().clone();
+    let memory = group.requests.memory.usage();
+    let (members, membership_index) = node.members();
+    let own = group.condition.lock().clone();
+    let metrics = node.metrics().clone();
     let confirmed = other.and_then(|id| {
-        let position = inner.rollback.confirmed.of(id.get(), &metrics)?;
+        let position = group.rollback.confirmed.of(id.get(), &metrics)?;
         Some(position.to_wire(id.get()))
     });
     let committed = metrics.cluster_committed.max(metrics.local_committed);
     let (disk_free_bytes, disk_total_bytes) = own.disk.unwrap_or_default();
     Ok(pb::ClockResponse {
-        wall_ms: inner.clock.wall().as_ms(),
-        disk: inner.peer_table.disks.own.to_vec(),
+        wall_ms: node.clock.wall().as_ms(),
+        disk: group.disks.own.to_vec(),
         your_disk,
         is_removed,
         members,
         membership_index,
         newest_level: Level::NEWEST.get(),
         version: VERSION.to_owned(),
-        cluster_level: inner.applied.read().state.level().get(),
+        cluster_level: node.applied.read().state.level().get(),
         last_log_index: metrics.last_log_index.unwrap_or(0),
         disk_free_bytes,
         disk_total_bytes,
@@ -65,7 +66,7 @@ pub(crate) async fn answer(
         time_zone_rules: own.time_zone_rules,
         memory_used_bytes: memory.used_bytes,
         memory_limit_bytes: memory.limit_bytes,
-        run: inner.rollback.run.to_vec(),
+        run: group.rollback.run.to_vec(),
         vote: Some(vote_to_wire(&metrics.vote)),
         committed: committed.as_ref().map(log_id_to_wire),
         confirmed,

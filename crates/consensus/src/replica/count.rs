@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stint_codec::status_of_kind;
 use stint_core::Status;
 
-use crate::apply::state_machine::Applied;
+use crate::apply::applied::Applied;
 use crate::error::Error;
 use crate::replica::Replica;
 
@@ -15,10 +15,10 @@ impl Replica {
     /// the number of buffered history records. Returns `None` if the stored counters are invalid, which lasts
     /// until the next start.
     pub async fn count_jobs(&self) -> Result<Option<BTreeMap<Status, u64>>, Error> {
-        let inner = self.inner();
-        inner.barrier().await?;
-        let applied = Arc::clone(&inner.applied);
-        inner.blocking(move || applied.count_jobs()).await
+        let requests = self.requests();
+        requests.barrier().await?;
+        let applied = Arc::clone(&requests.node.applied);
+        requests.node.blocking(move || applied.count_jobs()).await
     }
 }
 

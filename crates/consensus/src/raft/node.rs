@@ -1,9 +1,11 @@
-//! State shared by the components of one replica.
+//! The lowest layer of a running replica: Raft, the applied state and the peer connections.
+//!
+//! `Requests` adds proposals and reads to a `Node`, and `Group` adds membership to both. Each task holds the
+//! lowest of the three that it needs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver as _;
@@ -11,35 +13,32 @@ use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Raft, RaftMetrics};
 use parking_lot::Mutex;
 use stint_core::WorkerId;
-use tokio::sync::mpsc;
+use stint_proto::log::v1 as pb;
+use stint_storage::Counter;
 use tokio::time::Instant;
 
-use crate::apply::state_machine::{Applied, StateMachine};
+use crate::apply::applied::Applied;
+use crate::apply::state_machine::StateMachine;
+use crate::blocking::blocking;
 use crate::clock::Clock;
-use crate::config::Timing;
+use crate::config::{Member, Timing};
 use crate::error::Error;
 use crate::failure::Failure;
-use crate::limits::{RELEASE_POLL_INTERVAL, SHUTDOWN_TIMEOUT};
-use crate::members::condition::Condition;
-use crate::members::peer_table::PeerTable;
-use crate::members::rollback::RollbackState;
 use crate::peers::Peers;
-use crate::raft::leader_contact::{self, LeaderContact};
+use crate::peers::table::PeerTable;
+use crate::raft::leader_contact::{LeaderContact, LeaderOutage};
 use crate::raft::log_store::LogStore;
-use crate::raft_types::Types;
-use crate::replica::stats::Counts;
-use crate::requests::memory::{Gauge, Memory};
-use crate::requests::propose::Forward;
-use crate::requests::read::Waiting;
+use crate::raft_types::{Types, Vote, vote_of};
 
-/// The internals of a replica, shared by its tasks.
-pub(crate) struct Inner {
+/// The status topic for warnings about disk corruption.
+const DAMAGE: &str = "damage";
+
+/// A replica's Raft instance, with its storage and connections.
+pub(crate) struct Node {
     pub(crate) id: WorkerId,
     /// The cluster ID that peers exchange. A restore or repair replaces it with a new ID, the lineage, so
     /// that replicas of the old cluster are rejected.
     pub(crate) cluster: Bytes,
-    /// The cluster ID from the configuration, which is the only one that a joining replica knows.
-    pub(crate) configured_cluster: [u8; 16],
     pub(crate) timing: Timing,
     pub(crate) clock: Clock,
     pub(crate) raft: Raft<Types, StateMachine>,
@@ -49,78 +48,26 @@ pub(crate) struct Inner {
     pub(crate) applied: Arc<Applied>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) peer_table: PeerTable,
-    /// State for detecting disk rollbacks, of this replica and of its peers.
-    pub(crate) rollback: RollbackState,
-    /// Whether this process bootstraps the cluster and is still waiting for its first feature level.
-    pub(crate) awaits_level: AtomicBool,
     /// The time of the last contact with a leader.
     pub(crate) leader_contact: LeaderContact,
-    pub(crate) queues: Queues,
-    pub(crate) health: Health,
+    /// The number of observed leader changes.
+    pub(crate) leader_changes: Counter,
+    /// Warnings from other components of this process, by topic.
+    pub(crate) notices: Mutex<BTreeMap<&'static str, Vec<String>>>,
     pub(crate) failure: Failure,
 }
 
-/// Queues of requests that are batched and sent to the leader.
-pub(crate) struct Queues {
-    pub(crate) forwards: mpsc::Sender<Forward>,
-    pub(crate) barriers: mpsc::Sender<Waiting>,
-}
-
-/// The health and counters of this replica.
-pub(crate) struct Health {
-    /// The condition reported to peers, except for the last log index.
-    pub(crate) condition: Mutex<Condition>,
-    /// The memory usage of this process.
-    pub(crate) memory: Gauge,
-    /// Counters for metrics.
-    pub(crate) counts: Counts,
-    /// Warnings from other components of this process, by topic.
-    pub(crate) notices: Mutex<BTreeMap<&'static str, Vec<String>>>,
-    /// When a request from another cluster was last logged.
-    pub(crate) foreign_peer_logged_at: Mutex<Option<Instant>>,
-}
-
-impl Health {
-    pub(crate) fn new(memory: Memory) -> Self {
-        Self {
-            condition: Mutex::default(),
-            memory: Gauge::new(memory),
-            counts: Counts::default(),
-            notices: Mutex::default(),
-            foreign_peer_logged_at: Mutex::default(),
-        }
-    }
-}
-
-impl Inner {
+impl Node {
     /// Borrows the Raft metrics. Raft cannot publish new metrics while the guard is held, so borrowing them a
     /// second time while holding it can deadlock.
     pub(crate) fn metrics(&self) -> impl Deref<Target = RaftMetrics<Types>> {
         self.raft_metrics.borrow_watched()
     }
 
-    /// Waits until no peer request or Raft task uses the storage. They were asked to stop, but do not report
-    /// when they have, so this polls reference counts.
-    pub(crate) async fn wait_until_released(this: &Arc<Self>) {
-        let is_released = || {
-            Arc::strong_count(this) == 1
-                && Arc::strong_count(&this.applied) == 1
-                && this.log.is_unshared()
-        };
-        let released = async {
-            while !is_released() {
-                tokio::time::sleep(RELEASE_POLL_INTERVAL).await;
-            }
-        };
-        if tokio::time::timeout(SHUTDOWN_TIMEOUT, released).await.is_err() {
-            tracing::warn!("a request still holds the data directory after shutdown");
-        }
-    }
-
     /// Returns the ID and peer address of the known leader, or `None` if contact with it was lost.
     pub(crate) fn leader(&self) -> Option<(u64, String)> {
         let metrics = self.metrics();
-        if leader_contact::of(self, &metrics).is_some() {
+        if self.outage_in(&metrics).is_some() {
             return None;
         }
         let id = metrics.current_leader?;
@@ -187,5 +134,80 @@ impl Inner {
                 }
             }
         }
+    }
+
+    /// Returns the current leader outage, if any. During one, requests should not wait for a leader.
+    pub(crate) fn leader_outage(&self) -> Option<LeaderOutage> {
+        let metrics = self.metrics();
+        self.outage_in(&metrics)
+    }
+
+    /// Records a message from the current leader. It counts even if a full or hung disk rejects its entries.
+    pub(crate) fn record_contact(&self, vote: Option<&pb::Vote>) {
+        let term = self.metrics().current_term;
+        let is_current = |vote: Vote| vote.committed && vote.leader_id.term >= term;
+        if vote.map(vote_of).is_some_and(is_current) {
+            self.leader_contact.record();
+        }
+    }
+
+    /// Fails immediately during a leader outage.
+    pub(crate) fn require_leader(&self) -> Result<(), Error> {
+        match self.leader_outage() {
+            Some(outage) => Err(Error::NoLeader(outage.to_string())),
+            None => Ok(()),
+        }
+    }
+
+    /// Like [`Self::leader_outage`], for a caller that has already borrowed the metrics.
+    pub(crate) fn outage_in(&self, metrics: &RaftMetrics<Types>) -> Option<LeaderOutage> {
+        self.leader_contact.outage(self.id.get(), &self.timing, metrics)
+    }
+
+    /// Converts a storage read error. Corruption adds a status warning and is reported as unavailable, so
+    /// that the client tries a replica with intact data.
+    fn unreadable(&self, error: &stint_storage::Error) -> Error {
+        if !error.is_damage() {
+            return Error::Failed(error.to_string());
+        }
+        let message = crate::failure::damage::describe(error, self.id);
+        tracing::error!("{message}");
+        let mut notices = self.notices.lock();
+        notices.insert(DAMAGE, vec![message.clone()]);
+        Error::Unavailable(format!("{message}. Ask another replica"))
+    }
+
+    /// Runs a storage read on the blocking thread pool.
+    pub(crate) async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, stint_storage::Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let done = blocking(work).await;
+        done.map_err(|_| Error::ShuttingDown)?.map_err(|error| self.unreadable(&error))
+    }
+
+    /// Flushes applied entries to history, for a caller that reads only history. Does nothing on a full disk.
+    pub(crate) async fn flush_history(&self) -> Result<(), Error> {
+        let applied = Arc::clone(&self.applied);
+        let write = move || match applied.flushed() {
+            Ok(_) | Err(stint_storage::Error::DiskFull { .. }) => Ok(()),
+            Err(error) => Err(error),
+        };
+        self.blocking(write).await
+    }
+
+    /// Flushes history at shutdown. Anything that cannot be written is still in the log.
+    pub(crate) async fn flush_on_shutdown(&self) {
+        if let Err(error) = self.flush_history().await {
+            tracing::debug!(%error, "cannot flush finished jobs to history");
+        }
+    }
+
+    /// Returns all members, each with whether it is a voter.
+    pub(crate) fn nodes(&self) -> BTreeMap<u64, (Member, bool)> {
+        let metrics = self.metrics();
+        let membership = metrics.membership_config.membership();
+        let voters: BTreeSet<u64> = membership.voter_ids().collect();
+        membership.nodes().map(|(id, node)| (*id, (node.clone(), voters.contains(id)))).collect()
     }
 }

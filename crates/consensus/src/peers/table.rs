@@ -6,20 +6,14 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::members::build::Build;
-use crate::members::condition::{Condition, REPORT_AGE_MAX};
-use crate::members::disks::Disks;
-use crate::members::poll::PeerStatus;
-use crate::requests::memory::MemoryUsage;
+use crate::memory::MemoryUsage;
+use crate::peers::build::Build;
+use crate::peers::condition::{Condition, REPORT_AGE_MAX};
 
 /// Everything that this replica knows about its peers.
 pub(crate) struct PeerTable {
     /// The initial members from the configuration, possibly including this replica.
     pub(crate) initial_members: Vec<u64>,
-    /// The disk IDs of this replica and its peers.
-    pub(crate) disks: Disks,
-    /// When this leader first saw each learner.
-    pub(crate) learners: Mutex<BTreeMap<u64, Instant>>,
     /// The newest membership that a peer has reported, with its log index. The local log may not have it yet.
     newest_members: Mutex<(u64, Vec<u64>)>,
     reports: Mutex<BTreeMap<u64, Report>>,
@@ -35,19 +29,16 @@ pub(crate) struct Report {
 }
 
 impl PeerTable {
-    pub(crate) fn new(initial_members: Vec<u64>, disks: Disks) -> Self {
-        let (learners, newest_members, reports) =
-            (Mutex::default(), Mutex::default(), Mutex::default());
-        Self { initial_members, disks, learners, newest_members, reports }
+    pub(crate) fn new(initial_members: Vec<u64>) -> Self {
+        Self { initial_members, newest_members: Mutex::default(), reports: Mutex::default() }
     }
 
-    /// Records a peer's status and its view of the membership.
-    pub(crate) fn handle_status(&self, answer: &PeerStatus) {
-        let (build, condition) = (answer.build.clone(), answer.condition.clone());
-        self.reports.lock().insert(answer.peer, Report { build, condition, at: Instant::now() });
+    /// Records a peer's status, and its view of the membership as of log index `index`.
+    pub(crate) fn record(&self, peer: u64, report: Report, index: u64, members: &[u64]) {
+        self.reports.lock().insert(peer, report);
         let mut newest_members = self.newest_members.lock();
-        if answer.membership_index > newest_members.0 {
-            *newest_members = (answer.membership_index, answer.members.clone());
+        if index > newest_members.0 {
+            *newest_members = (index, members.to_vec());
         }
     }
 

@@ -24,11 +24,11 @@ impl Replica {
     /// Returns up to `limit` jobs that the policy removes, oldest first. Reads local data, which may be
     /// stale. The cost is proportional to the result.
     pub async fn outdated(&self, by: Retention, limit: usize) -> Result<CompactionBatch, Error> {
-        let inner = self.inner();
-        inner.flush_history().await?;
-        let now = inner.applied.read().state.now();
-        let state = inner.applied.store().state.clone();
-        let found = inner.blocking(move || {
+        let requests = self.requests();
+        requests.node.flush_history().await?;
+        let now = requests.node.applied.read().state.now();
+        let state = requests.node.applied.store().state.clone();
+        let found = requests.node.blocking(move || {
             let mut ids = select(&state.oldest(limit)?, &by, now);
             let jobs = ids.len();
             ids.extend(select(&state.oldest_tombstones(limit - jobs)?, &by, now));

@@ -1,16 +1,12 @@
 //! The health that a replica reports to its peers.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use stint_proto::peer::v1 as pb;
 use stint_storage::Usage;
 
-use crate::blocking::blocking;
-use crate::inner::Inner;
-use crate::limits::{HEALTH_CHECK_INTERVAL, RULES_BYTES_MAX, WARNING_BYTES_MAX, WARNINGS_MAX};
-use crate::members::status::own_warnings;
-use crate::requests::memory::MemoryUsage;
+use crate::limits::{RULES_BYTES_MAX, WARNING_BYTES_MAX, WARNINGS_MAX};
+use crate::memory::MemoryUsage;
 
 /// The self-reported health of a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -57,22 +53,6 @@ impl Condition {
             warnings: answer.warnings.iter().take(WARNINGS_MAX).map(warning).collect(),
             time_zone_rules: rules.take(RULES_BYTES_MAX).collect(),
         })
-    }
-}
-
-/// Refreshes the cached local condition until shutdown, so that status responses never wait for a hung disk.
-pub(crate) async fn run(inner: Arc<Inner>) {
-    loop {
-        let shared = Arc::clone(&inner);
-        let check = blocking(move || {
-            let disk = shared.applied.store().usage().ok();
-            let mut warnings = own_warnings(&shared, disk);
-            warnings.truncate(WARNINGS_MAX);
-            let own = Condition::new(0, disk, shared.health.memory.usage(), warnings);
-            *shared.health.condition.lock() = own;
-        });
-        drop(check.await);
-        tokio::time::sleep(HEALTH_CHECK_INTERVAL).await;
     }
 }
 

@@ -1,0 +1,452 @@
+//! Online membership changes, which the leader performs one step at a time.
+//!
+//! A new member joins as a learner, and is promoted to voter once it has caught up. A removal is first
+//! recorded in the state, which bans the ID forever and denies its worker a lease, and is then applied to the
+//! Raft membership. A leader that finds the membership behind the state finishes its predecessor's work.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::{ChangeMembers, Instant as _};
+use stint_codec::Origin;
+use stint_core::{Command, MembersChange, WorkerId};
+use stint_failpoint::failpoint;
+use stint_proto::peer::v1 as pb;
+use stint_proto::peer::v1::change_members_request::Change as WireChange;
+use tokio::time::Instant;
+
+use crate::config::Member;
+use crate::error::Error;
+use crate::limits::{
+    CHANGE_TIMEOUT, LEADER_RETRY_DELAY, MEMBERSHIP_CHECK_INTERVAL, PROMOTION_LAG_MAX, REMOVED_GRACE,
+};
+use crate::members::authority;
+use crate::members::group::Group;
+use crate::members::poll::PeerStatus;
+use crate::peers::Lane;
+use crate::peers::table::Report;
+
+/// The outcome of a membership change.
+#[derive(Debug)]
+pub(crate) enum ChangeOutcome {
+    Done,
+    /// This replica is not, or is no longer, the leader.
+    NotLeader,
+    NoSuchMember,
+    /// The change was rejected for this reason.
+    Refused(String),
+    Unknown(String),
+}
+
+impl Group {
+    /// Removes a replica on behalf of a client. The replica may be down. Its ID is never reused.
+    pub(crate) async fn remove(&self, origin: &Origin, replica: WorkerId) -> Result<(), Error> {
+        self.change(&WireChange::MayRemove(replica.get()), replica).await?;
+        self.commit_change(origin, MembersChange::Remove { replica }).await?;
+        self.change(&WireChange::Remove(replica.get()), replica).await
+    }
+
+    /// Transfers leadership to a replica on behalf of a client.
+    pub(crate) async fn transfer_leader(
+        &self,
+        origin: &Origin,
+        replica: WorkerId,
+    ) -> Result<(), Error> {
+        if !self.node().members().0.contains(&replica.get()) {
+            return Err(Error::NoSuchMember(replica));
+        }
+        self.commit_change(origin, MembersChange::Lead { replica }).await?;
+        self.change(&WireChange::Lead(replica.get()), replica).await
+    }
+
+    /// Commits a client's membership request to the log.
+    async fn commit_change(&self, origin: &Origin, change: MembersChange) -> Result<(), Error> {
+        let answer =
+            self.requests.propose(Command::Members(Box::new(change)), Some(origin)).await?;
+        answer.map(drop).map_err(|refusal| Error::MembershipRefused(refusal.to_string()))
+    }
+
+    /// Asks the current leader to perform a membership change, and retries until the timeout.
+    pub(crate) async fn change(&self, change: &WireChange, replica: WorkerId) -> Result<(), Error> {
+        let end = Instant::now() + CHANGE_TIMEOUT;
+        loop {
+            if let Some(error) = self.node().failure.current_error() {
+                return Err(error);
+            }
+            let left = end.saturating_duration_since(Instant::now());
+            let outcome = tokio::time::timeout(left, self.change_once(change)).await;
+            let reason = match outcome {
+                Ok(ChangeOutcome::Done) => return Ok(()),
+                Ok(ChangeOutcome::NoSuchMember) => return Err(Error::NoSuchMember(replica)),
+                Ok(ChangeOutcome::Refused(reason)) => return Err(Error::MembershipRefused(reason)),
+                Ok(ChangeOutcome::NotLeader) => "no leader is known".to_owned(),
+                Ok(ChangeOutcome::Unknown(reason)) => reason,
+                Err(_) => "the request timed out".to_owned(),
+            };
+            if Instant::now() + LEADER_RETRY_DELAY >= end {
+                return Err(Error::Unknown(format!("membership change: {reason}")));
+            }
+            tokio::time::sleep(LEADER_RETRY_DELAY).await;
+        }
+    }
+
+    async fn change_once(&self, change: &WireChange) -> ChangeOutcome {
+        if self.node().raft.is_leader() {
+            return self.change_as_leader(change).await;
+        }
+        let Some((leader, address)) = self.node().leader() else { return ChangeOutcome::NotLeader };
+        if leader == self.node().id.get() {
+            return ChangeOutcome::NotLeader;
+        }
+        let Ok(mut client) = self.node().peers.client(leader, &address, Lane::Request) else {
+            return ChangeOutcome::NotLeader;
+        };
+        let request = pb::ChangeMembersRequest {
+            cluster: self.node().cluster.to_vec(),
+            change: Some(change.clone()),
+        };
+        match client.change_members(request).await {
+            Ok(answer) => of_wire(answer.into_inner()),
+            Err(status) => ChangeOutcome::Unknown(status.to_string()),
+        }
+    }
+
+    /// Performs a membership change if this replica is the leader.
+    pub(crate) async fn change_as_leader(&self, change: &WireChange) -> ChangeOutcome {
+        if !self.node().raft.is_leader() {
+            return ChangeOutcome::NotLeader;
+        }
+        match change {
+            WireChange::Add(new) => self.add_as_leader(new.clone()).await,
+            WireChange::MayRemove(replica) => self.may_remove_as_leader(*replica).await,
+            WireChange::Remove(replica) => self.remove_as_leader(*replica).await,
+            WireChange::Lead(replica) => self.transfer_as_leader(*replica).await,
+        }
+    }
+
+    async fn add_as_leader(&self, new: pb::NewMember) -> ChangeOutcome {
+        let pb::NewMember { replica, node } = new;
+        let Some(node) = node else {
+            return ChangeOutcome::Refused("the new member has no address".to_owned());
+        };
+        let node = Member::from(node);
+        let known = self.node().nodes();
+        match known.get(&replica) {
+            Some((previous, _)) if *previous == node => return ChangeOutcome::Done,
+            Some(_) => {
+                return ChangeOutcome::Refused(format!(
+                    "replica {replica:012x} is already a member with different addresses"
+                ));
+            }
+            None => {}
+        }
+        let is_taken = |(other, (previous, _)): (&u64, &(Member, bool))| {
+            let same = if previous.peer_address == node.peer_address {
+                &previous.peer_address
+            } else if previous.client_address == node.client_address {
+                &previous.client_address
+            } else {
+                return None;
+            };
+            Some(format!("address {same} is used by replica {other:012x}; remove it first"))
+        };
+        if let Some(reason) = known.iter().find_map(is_taken) {
+            return ChangeOutcome::Refused(reason);
+        }
+        if let Err(reason) = failpoint!("consensus::members::add") {
+            return ChangeOutcome::Unknown(reason.to_string());
+        }
+        self.write(ChangeMembers::AddNodes(BTreeMap::from([(replica, node)]))).await
+    }
+
+    /// Checks that `replica` can be removed without losing the quorum. If it is this leader, leadership is
+    /// transferred first.
+    async fn may_remove_as_leader(&self, replica: u64) -> ChangeOutcome {
+        if let Some(refusal) = self.check_removable(replica) {
+            return refusal;
+        }
+        if replica == self.node().id.get() {
+            self.node().hand_over().await;
+            return ChangeOutcome::NotLeader;
+        }
+        ChangeOutcome::Done
+    }
+
+    /// Returns the reason why `replica` cannot be removed, if any.
+    fn check_removable(&self, replica: u64) -> Option<ChangeOutcome> {
+        let nodes = self.node().nodes();
+        let Some((_, is_voter)) = nodes.get(&replica) else {
+            let id = WorkerId::new(replica)?;
+            let was_removed = self.node().applied.read().state.is_removed(id);
+            return if was_removed { None } else { Some(ChangeOutcome::NoSuchMember) };
+        };
+        if !is_voter {
+            return None;
+        }
+        let left: Vec<u64> = nodes
+            .iter()
+            .filter(|(id, (_, is_voter))| *is_voter && **id != replica)
+            .map(|(id, _)| *id)
+            .collect();
+        if left.is_empty() {
+            let reason = format!("replica {replica:012x} is the last voter");
+            return Some(ChangeOutcome::Refused(reason));
+        }
+        let unresponsive: Vec<_> = left.iter().filter(|id| !self.is_responsive(**id)).collect();
+        if 2 * (left.len() - unresponsive.len()) > left.len() {
+            return None;
+        }
+        let unresponsive: Vec<_> = unresponsive.iter().map(|id| format!("{id:012x}")).collect();
+        Some(ChangeOutcome::Refused(format!(
+            "removing replica {replica:012x} would lose the quorum: it leaves {} voters, of which {} \
+             cannot be reached. Remove or restart those first",
+            left.len(),
+            unresponsive.join(", ")
+        )))
+    }
+
+    async fn remove_as_leader(&self, replica: u64) -> ChangeOutcome {
+        let nodes = self.node().nodes();
+        let Some((_, is_voter)) = nodes.get(&replica) else { return ChangeOutcome::Done };
+        if let Some(refusal) = self.check_removable(replica) {
+            return refusal;
+        }
+        if replica == self.node().id.get() {
+            self.node().hand_over().await;
+            return ChangeOutcome::NotLeader;
+        }
+        if let Err(reason) = failpoint!("consensus::members::remove") {
+            return ChangeOutcome::Unknown(reason.to_string());
+        }
+        // The removed replica has the key of a managed peer authority, and could go on signing with it.
+        if let Err(reason) =
+            authority::rotate(&self.requests, stint_tls::Rotation::Without(replica)).await
+        {
+            return ChangeOutcome::Unknown(reason);
+        }
+        let ids = BTreeSet::from([replica]);
+        let change = if *is_voter {
+            ChangeMembers::RemoveVoters(ids)
+        } else {
+            ChangeMembers::RemoveNodes(ids)
+        };
+        self.write(change).await
+    }
+
+    async fn transfer_as_leader(&self, replica: u64) -> ChangeOutcome {
+        if replica == self.node().id.get() {
+            return ChangeOutcome::Done;
+        }
+        let nodes = self.node().nodes();
+        let Some((_, is_voter)) = nodes.get(&replica) else { return ChangeOutcome::NoSuchMember };
+        if !is_voter {
+            let reason =
+                format!("replica {replica:012x} is not a voter yet; wait until it has caught up");
+            return ChangeOutcome::Refused(reason);
+        }
+        if !self.is_responsive(replica) {
+            return ChangeOutcome::Refused(format!("replica {replica:012x} cannot be reached"));
+        }
+        if self.node().hand_over_to(replica).await == Some(replica) {
+            return ChangeOutcome::Done;
+        }
+        // A different replica may have won the election. The caller retries with the new leader.
+        ChangeOutcome::Unknown(format!("replica {replica:012x} did not take over"))
+    }
+
+    /// Commits a Raft membership change. Other entries may be interleaved between its two entries.
+    async fn write(&self, change: ChangeMembers<u64, Member>) -> ChangeOutcome {
+        match self.node().raft.change_membership(change, false).await {
+            Ok(_) => ChangeOutcome::Done,
+            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
+                ChangeOutcome::NotLeader
+            }
+            Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(error))) => {
+                let is_transient = matches!(
+                    error,
+                    ChangeMembershipError::InProgress(_)
+                        | ChangeMembershipError::UncommittedLeaderLog(_)
+                );
+                if is_transient {
+                    return ChangeOutcome::Unknown("another change is in progress".to_owned());
+                }
+                ChangeOutcome::Refused(error.to_string())
+            }
+            Err(other) => ChangeOutcome::Unknown(other.to_string()),
+        }
+    }
+
+    /// Returns whether `replica` has recently acknowledged a heartbeat from this leader.
+    fn is_responsive(&self, replica: u64) -> bool {
+        if replica == self.node().id.get() {
+            return true;
+        }
+        let metrics = self.node().metrics();
+        let last_ack = metrics.heartbeat.as_ref().and_then(|known| known.get(&replica));
+        last_ack.is_some_and(|at| {
+            at.as_ref().is_some_and(|at| at.elapsed() < 2 * self.node().timing.election_max)
+        })
+    }
+
+    /// Returns a learner that has caught up, according to this leader.
+    fn next_to_promote(&self) -> Option<u64> {
+        let metrics = self.node().metrics();
+        let membership = metrics.membership_config.membership();
+        let voters: BTreeSet<u64> = membership.voter_ids().collect();
+        let last = metrics.last_log_index.unwrap_or(0);
+        let view = self.node().applied.read();
+        let progress = metrics.replication.as_ref()?;
+        let mut waiting = progress.iter().filter(|(id, matched)| {
+            let is_caught_up =
+                matched.as_ref().is_some_and(|at| at.index + PROMOTION_LAG_MAX >= last);
+            let is_wanted = WorkerId::new(**id).is_some_and(|id| !view.state.is_removed(id));
+            !voters.contains(id) && is_caught_up && is_wanted
+        });
+        waiting.find(|(id, _)| membership.get_node(id).is_some()).map(|(id, _)| *id)
+    }
+
+    /// Records when this leader first saw each learner, and returns whether there are any. Followers track
+    /// none.
+    fn track_learners(&self) -> bool {
+        let is_leader = self.node().raft.is_leader();
+        let nodes = if is_leader { self.node().nodes() } else { BTreeMap::new() };
+        let mut since = self.learners.lock();
+        let is_learner = |id: &u64| nodes.get(id).is_some_and(|(_, is_voter)| !is_voter);
+        since.retain(|id, _| is_learner(id));
+        for id in nodes.keys().filter(|id| is_learner(id)) {
+            since.entry(*id).or_insert_with(Instant::now);
+        }
+        !since.is_empty()
+    }
+
+    /// Returns whether the membership is a joint configuration, which needs a majority of both the old and
+    /// the new voters. Raft stays in it if the leader fails between the two entries of a change.
+    fn is_joint(&self) -> bool {
+        self.node().metrics().membership_config.membership().get_joint_config().len() > 1
+    }
+
+    /// Returns a member that the state has removed but that is still in the Raft membership.
+    fn next_to_remove(&self) -> Option<u64> {
+        let members = self.node().nodes();
+        let view = self.node().applied.read();
+        let is_removed = |id: &u64| WorkerId::new(*id).is_some_and(|id| view.state.is_removed(id));
+        members.into_keys().find(is_removed)
+    }
+}
+
+/// Promotes learners and completes removals while this replica is the leader. Runs until shutdown.
+///
+/// The task wakes when an entry is applied or the membership changes. It polls while a removal or a promotion
+/// is pending, because a promotion depends on the learner's lag.
+pub(crate) async fn run(group: Arc<Group>) {
+    let node = group.node();
+    let mut progress = node.applied.progress();
+    let mut server = node.raft.server_metrics();
+    let mut is_busy = true;
+    loop {
+        tokio::time::sleep(MEMBERSHIP_CHECK_INTERVAL).await;
+        let is_open = tokio::select! {
+            () = std::future::ready(()), if is_busy => true,
+            changed = progress.changed() => changed.is_ok(),
+            changed = server.changed() => changed.is_ok(),
+        };
+        if !is_open {
+            return;
+        }
+        if node.is_removed(node.id) {
+            stop_as_removed(&group).await;
+        }
+        is_busy = group.track_learners();
+        if !node.raft.is_leader() {
+            continue;
+        }
+        if let Some(replica) = group.next_to_promote()
+            && group.is_responsive(replica)
+            && failpoint!("consensus::members::promote").is_ok()
+        {
+            let change = ChangeMembers::AddVoterIds(BTreeSet::from([replica]));
+            let outcome = group.write(change).await;
+            tracing::info!(
+                replica = format!("{replica:012x}"),
+                ?outcome,
+                "promoting a learner to voter"
+            );
+            warn_if_even(&group);
+        }
+        if let Some(replica) = group.next_to_remove() {
+            is_busy = true;
+            let outcome = group.remove_as_leader(replica).await;
+            tracing::info!(replica = format!("{replica:012x}"), ?outcome, "removing a member");
+            warn_if_even(&group);
+        } else if group.is_joint() {
+            is_busy = true;
+            // Any change, even an empty one, makes openraft leave the joint configuration.
+            let outcome = group.write(ChangeMembers::AddVoterIds(BTreeSet::new())).await;
+            tracing::info!(?outcome, "finishing an interrupted membership change");
+            warn_if_even(&group);
+        }
+    }
+}
+
+fn warn_if_even(group: &Group) {
+    if let Some(warning) =
+        even_voters_warning(group.node().nodes().values().filter(|(_, is_voter)| *is_voter).count())
+    {
+        tracing::warn!("{warning}");
+    }
+}
+
+/// Returns a warning if the number of voters is even.
+pub fn even_voters_warning(voters: usize) -> Option<String> {
+    (voters.is_multiple_of(2) && voters > 0).then(|| {
+        format!(
+            "{voters} replicas vote: losing {} stops the cluster, just as with {} voters; add or \
+             remove one",
+            voters / 2,
+            voters - 1
+        )
+    })
+}
+
+/// Processes the membership information in a peer's status.
+pub(crate) fn handle_status(group: &Arc<Group>, answer: &PeerStatus) {
+    if answer.is_removed {
+        let group = Arc::clone(group);
+        // This leads to a shutdown that stops the calling task, so it must not be awaited here.
+        drop(tokio::spawn(async move { stop_as_removed(&group).await }));
+    }
+    let (build, condition) = (answer.build.clone(), answer.condition.clone());
+    let report = Report { build, condition, at: Instant::now() };
+    group.node().peer_table.record(answer.peer, report, answer.membership_index, &answer.members);
+}
+
+/// Stops this replica because it was removed from the cluster.
+async fn stop_as_removed(group: &Group) {
+    tokio::time::sleep(REMOVED_GRACE).await;
+    group.node().failure.record(Error::Removed(group.node().id));
+}
+
+pub(crate) fn to_wire(outcome: ChangeOutcome) -> pb::change_members_response::Result {
+    use pb::change_members_response::Result as Wire;
+    match outcome {
+        ChangeOutcome::Done => Wire::Done(true),
+        ChangeOutcome::NotLeader => Wire::NotLeader(true),
+        ChangeOutcome::NoSuchMember => Wire::NoSuchMember(true),
+        ChangeOutcome::Refused(reason) => Wire::Refused(reason),
+        ChangeOutcome::Unknown(reason) => Wire::Unknown(reason),
+    }
+}
+
+fn of_wire(answer: pb::ChangeMembersResponse) -> ChangeOutcome {
+    use pb::change_members_response::Result as Wire;
+    match answer.result {
+        Some(Wire::Done(_)) => ChangeOutcome::Done,
+        Some(Wire::NotLeader(_)) => ChangeOutcome::NotLeader,
+        Some(Wire::NoSuchMember(_)) => ChangeOutcome::NoSuchMember,
+        Some(Wire::Refused(reason)) => ChangeOutcome::Refused(reason),
+        Some(Wire::Unknown(reason)) => ChangeOutcome::Unknown(reason),
+        None => ChangeOutcome::Unknown("the leader's answer is empty".to_owned()),
+    }
+}

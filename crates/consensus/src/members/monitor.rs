@@ -1,0 +1,67 @@
+//! The tasks that refresh the status of the peers, and this replica's own condition.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+
+use crate::blocking::blocking;
+use crate::limits::{
+    HEALTH_CHECK_INTERVAL, PEER_POLL_INTERVAL, PEER_POLL_INTERVAL_STARTUP, WARNINGS_MAX,
+};
+use crate::members::changes;
+use crate::members::group::Group;
+use crate::members::poll::{other_voters, poll_peer};
+use crate::members::rollback;
+use crate::members::status::own_warnings;
+use crate::peers::condition::Condition;
+
+/// Polls the other voters until shutdown.
+pub(crate) async fn poll_peers(group: Arc<Group>) {
+    let node = group.node();
+    loop {
+        let others = other_voters(&group);
+        let members: Option<Vec<_>> =
+            others.as_ref().map(|others| others.iter().map(|(id, _)| *id).collect());
+        node.peer_table.retain(&node.members().0);
+        let polls =
+            join_all(others.iter().flatten().map(|(id, address)| poll_peer(&group, *id, address)));
+        let answers: Vec<_> = polls.await.into_iter().flatten().collect();
+        for answer in &answers {
+            changes::handle_status(&group, answer);
+            rollback::handle_status(&group, answer, false).await;
+        }
+        group.rollback.confirmed.save(&node.metrics().clone());
+        // A process that the leader can reach is listening at the registered address, so it is not a
+        // duplicate.
+        if node.leader_contact.elapsed().is_none_or(|ago| ago > node.timing.election_max) {
+            rollback::check_for_duplicate(&group).await;
+        }
+        let offsets: Vec<_> = answers.iter().map(|answer| (answer.peer, answer.offset)).collect();
+        if let Some(members) = members {
+            let floor = node.applied.read().state.now();
+            node.clock.update(&members, &offsets, floor);
+        }
+        let pause = if node.clock.now().is_some() {
+            PEER_POLL_INTERVAL
+        } else {
+            PEER_POLL_INTERVAL_STARTUP
+        };
+        tokio::time::sleep(pause).await;
+    }
+}
+
+/// Refreshes the cached local condition until shutdown, so that status responses never wait for a hung disk.
+pub(crate) async fn refresh_condition(group: Arc<Group>) {
+    loop {
+        let shared = Arc::clone(&group);
+        let check = blocking(move || {
+            let disk = shared.node().applied.store().usage().ok();
+            let mut warnings = own_warnings(&shared, disk);
+            warnings.truncate(WARNINGS_MAX);
+            let own = Condition::new(0, disk, shared.requests.memory.usage(), warnings);
+            *shared.condition.lock() = own;
+        });
+        drop(check.await);
+        tokio::time::sleep(HEALTH_CHECK_INTERVAL).await;
+    }
+}

@@ -1,0 +1,160 @@
+//! Reads jobs and their output.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use stint_codec::decode_lines;
+use stint_core::{Job, JobId, Line, ListKey, Scan, Status};
+
+use crate::error::Error;
+use crate::limits::{GAPS_PER_READ_MAX, LINES_BYTES_MAX, LIST_LIVE_MAX};
+use crate::replica::Replica;
+use crate::requests::page::{JobPage, List, PageStart};
+use crate::requests::read::decoded;
+
+impl Replica {
+    /// Reads an unfinished or finished job linearizably. A deleted job has the status `Deleted`.
+    pub async fn job(&self, id: JobId) -> Result<Option<Arc<Job>>, Error> {
+        let requests = self.requests();
+        self.barrier().await?;
+        {
+            let view = requests.node.applied.read();
+            if let Some(job) = view.state.job(id).or_else(|| view.leaving.get(&id)) {
+                return Ok(Some(Arc::clone(job)));
+            }
+        }
+        let state = requests.node.applied.store().state.clone();
+        let found = requests.node.blocking(move || state.get(&id.to_bytes())).await?;
+        found.map(|body| decoded(&body)).transpose()
+    }
+
+    /// Returns the first `limit` IDs of unfinished or finished jobs in a range. The read is linearizable.
+    pub async fn job_ids(
+        &self,
+        within: RangeInclusive<JobId>,
+        limit: usize,
+    ) -> Result<BTreeSet<JobId>, Error> {
+        let requests = self.requests();
+        self.barrier().await?;
+        let mut found: BTreeSet<JobId> = {
+            let view = requests.node.applied.read();
+            let live = view.state.job_ids(within.clone()).take(limit);
+            live.chain(view.leaving.range(within.clone()).map(|(id, _)| *id).take(limit)).collect()
+        };
+        let state = requests.node.applied.store().state.clone();
+        let finished = within.start().to_bytes()..=within.end().to_bytes();
+        let finished = requests.node.blocking(move || state.ids(finished, limit)).await?;
+        found.extend(finished.into_iter().map(JobId::from_bytes));
+        Ok(found.into_iter().take(limit).collect())
+    }
+
+    /// Returns a page of matching unfinished and finished jobs. The selection is linearizable, and the
+    /// records are loaded lazily.
+    pub async fn page_jobs(&self, list: &List) -> Result<JobPage, Error> {
+        let requests = self.requests();
+        self.barrier().await?;
+        let List { filter, order, from, limit } = list;
+        let mut live = {
+            let view = requests.node.applied.read();
+            let enough = from.skip.saturating_add(*limit);
+            let mut live = if filter.matches_only_finished() {
+                Scan::default()
+            } else {
+                let scan_max = if filter.is_plain() { usize::MAX } else { LIST_LIVE_MAX };
+                view.state.scan(filter, *order, from.after, enough, scan_max)
+            };
+            let leaving = view.leaving.values().filter(|job| job.status != Status::Deleted);
+            let leaving = leaving.filter(|job| filter.matches(job));
+            let is_after_cursor = |job: &&Arc<Job>| {
+                from.after.is_none_or(|at| order.compare(&ListKey::of(job), &at).is_gt())
+            };
+            live.jobs.extend(leaving.filter(is_after_cursor).map(Arc::clone));
+            live
+        };
+        live.jobs.sort_by(|a, b| order.compare(&ListKey::of(a), &ListKey::of(b)));
+        let state = requests.node.applied.store().state.clone();
+        let (history, list) = (state.clone(), list.clone());
+        let (found, rest) = requests
+            .node
+            .blocking(move || Ok(crate::requests::page::read(&history, &list, live)))
+            .await??;
+        Ok(JobPage::new(state, found, rest))
+    }
+
+    /// Loads a whole page at once, and returns it with the next cursor. Use this only for small pages.
+    pub async fn list_jobs(
+        &self,
+        list: &List,
+    ) -> Result<(Vec<Arc<Job>>, Option<PageStart>), Error> {
+        let mut page = self.page_jobs(list).await?;
+        let mut all = Vec::new();
+        while !page.is_at_end() {
+            all.extend(page.next().await?);
+        }
+        Ok((all, page.rest()))
+    }
+
+    /// Returns numbered output lines of a job, starting at `first`: at least one if any exist, at most
+    /// `lines_max`, and limited in bytes. Lines that are missing locally are fetched from a peer, and lines
+    /// that no reachable replica has are skipped. This is not a linearizable read itself; `job` determines
+    /// the last line.
+    pub async fn lines(
+        &self,
+        job: &Job,
+        first: u64,
+        lines_max: usize,
+    ) -> Result<Vec<(u64, Line)>, Error> {
+        let requests = self.requests();
+        let (period, id) = (job.created_at.day(), job.id.to_bytes());
+        let mut first = first;
+        for _ in 0..GAPS_PER_READ_MAX {
+            if first >= job.line_count || lines_max == 0 {
+                break;
+            }
+            let output = requests.node.applied.store().output.clone();
+            let read = move || {
+                let local = output.read(period, &id, first, LINES_BYTES_MAX)?;
+                Ok((local, output.next_line(period, &id, first)?))
+            };
+            let (local, next_local) = requests.node.blocking(read).await?;
+            let local = local.into_iter().map(|batch| (batch.first_line, batch.bytes)).collect();
+            let lines = decode_batches(local, first, lines_max)?;
+            if !lines.is_empty() {
+                return Ok(lines);
+            }
+            let remote = requests.fetch_output(period, id, first).await;
+            let lines = decode_batches(remote.batches, first, lines_max)?;
+            if !lines.is_empty() {
+                return Ok(lines);
+            }
+            let next = [next_local, remote.next].into_iter().flatten().min();
+            let Some(next) = next.filter(|next| *next > first) else { break };
+            first = next;
+        }
+        Ok(Vec::new())
+    }
+}
+
+/// Decodes consecutive lines from `first` up to the first gap.
+fn decode_batches(
+    batches: Vec<(u64, Vec<u8>)>,
+    first: u64,
+    lines_max: usize,
+) -> Result<Vec<(u64, Line)>, Error> {
+    let mut next = first;
+    let mut found = Vec::new();
+    for (number, bytes) in batches {
+        let lines = decode_lines(&bytes).map_err(|error| Error::Failed(error.to_string()))?;
+        if number > next {
+            break;
+        }
+        for (number, line) in (number..).zip(lines) {
+            if number == next && found.len() < lines_max {
+                found.push((number, line));
+                next += 1;
+            }
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,96 @@
+//! The handle through which a replica proposes and reads. The other files of this module add its methods.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+use stint_core::{Level, Refusal, Reply};
+use stint_storage::{Counter, LatencyHistogram};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::error::Error;
+use crate::limits::FORWARD_QUEUE_MAX;
+use crate::memory::{Gauge, Memory};
+use crate::raft::node::Node;
+
+/// A replica's Raft node, with the queues and limits of its requests.
+pub(crate) struct Requests {
+    pub(crate) node: Arc<Node>,
+    /// Proposals that are batched and sent to the leader.
+    pub(crate) forwards: mpsc::Sender<Forward>,
+    /// Reads that share one request for a read index.
+    pub(crate) barriers: mpsc::Sender<Waiting>,
+    /// Whether this process bootstraps the cluster and is still waiting for its first feature level.
+    pub(crate) awaits_level: AtomicBool,
+    /// The memory usage of this process.
+    pub(crate) memory: Gauge,
+    /// The latency of proposals that got a reply or a refusal.
+    pub(crate) proposals: LatencyHistogram,
+    /// The number of proposals that ended in an error.
+    pub(crate) proposals_failed: Counter,
+}
+
+/// The outcome of one proposal attempt.
+#[derive(Debug, Clone)]
+pub(crate) enum Proposed {
+    /// The entry is committed at this index, and the leader has applied it.
+    Answered(u64, Result<Reply, Refusal>),
+    /// The entry is not in the log, because this replica is not the leader.
+    NotLeader,
+    /// The entry is not in the log, because of this error.
+    Refused(Error),
+    /// The entry may be in the log.
+    Unknown(String),
+}
+
+/// A queued proposal.
+pub(crate) struct Forward {
+    pub(super) command: Bytes,
+    pub(super) answer: oneshot::Sender<Proposed>,
+}
+
+/// A caller that waits for a read index.
+pub(crate) type Waiting = oneshot::Sender<Result<u64, Error>>;
+
+impl Requests {
+    /// Creates the handle, and the receivers that `forward` and `answer_barriers` serve.
+    pub(crate) fn new(
+        node: Arc<Node>,
+        memory: Memory,
+        bootstraps: bool,
+    ) -> (Self, mpsc::Receiver<Forward>, mpsc::Receiver<Waiting>) {
+        let (forwards, forward_queue) = mpsc::channel(FORWARD_QUEUE_MAX);
+        let (barriers, barrier_queue) = mpsc::channel(FORWARD_QUEUE_MAX);
+        let requests = Self {
+            node,
+            forwards,
+            barriers,
+            awaits_level: bootstraps.into(),
+            memory: Gauge::new(memory),
+            proposals: LatencyHistogram::default(),
+            proposals_failed: Counter::default(),
+        };
+        (requests, forward_queue, barrier_queue)
+    }
+
+    /// Returns whether this replica is bootstrapping the cluster, and requests must wait for its first level.
+    pub(crate) fn is_bootstrapping(&self) -> bool {
+        self.awaits_level.load(Ordering::Relaxed) && self.level() == Level::FIRST
+    }
+
+    /// Explains what a request waits for while [`Self::is_bootstrapping`] holds.
+    pub(crate) fn bootstrap_status(&self) -> String {
+        match self.node.leader() {
+            Some(_) => {
+                "the initial members of this new cluster have not agreed on a feature level yet"
+            }
+            None => "none is known",
+        }
+        .to_owned()
+    }
+
+    /// Returns the locally applied feature level.
+    pub(crate) fn level(&self) -> Level {
+        self.node.applied.read().state.level()
+    }
+}
