@@ -71,7 +71,7 @@ const CRATES: &[Crate] = &[
     },
     Crate { dir: "web", internal: &[], exclusive: &["askama"] },
     Crate { dir: "client", internal: &["proto", "text"], exclusive: &[] },
-    Crate { dir: "top", internal: &["client"], exclusive: &["ratatui", "crossterm"] },
+    Crate { dir: "top", internal: &["client", "text"], exclusive: &["ratatui", "crossterm"] },
     Crate {
         dir: "stint",
         internal: &[

@@ -6,7 +6,7 @@ use prost_types::Timestamp as ProtoTimestamp;
 use stint_core::limits::{CRON_NAME_BYTES_MAX, NAME_BYTES_MAX, TIMEOUT_BYTES_MAX};
 use stint_core::{
     CapacityMap, CronKey, CronPolicy, JobId, JobOptions, Missed, Order, Overlap, Parameters,
-    ParseTimeoutError, Priority, Role, ScheduleName, Selector, Span, Timeout, Timestamp, TokenId,
+    ParseTimeoutError, Priority, Role, ScheduleName, Selector, Timeout, Timestamp, TokenId,
     WorkerId, WorkerStatus,
 };
 use stint_proto::v0;
@@ -59,12 +59,6 @@ pub(crate) fn timeout(field: &str, text: &str) -> Result<Option<Timeout>, ApiErr
         };
         ApiError::field(field, expected, quoted(text))
     })
-}
-
-/// Formats a duration in Go's syntax.
-pub(crate) fn duration(span: Span) -> String {
-    let ms = span.as_ms();
-    if ms.is_multiple_of(1_000) { format!("{}s", ms / 1_000) } else { format!("{ms}ms") }
 }
 
 /// Returns the range of job ids that start with `text`, ignoring case and hyphens. A full id gives a range of

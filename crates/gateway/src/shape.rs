@@ -251,7 +251,7 @@ fn attempt(attempt: &Attempt) -> v0::Attempt {
         disconnect_timeout: attempt
             .traits
             .disconnect_timeout
-            .map(crate::parse::duration)
+            .map(stint_core::Span::in_seconds)
             .unwrap_or_default(),
         started_at: Some(timestamp(attempt.started_at)),
         ended_at: attempt.end.as_ref().map(|(at, _)| timestamp(*at)),

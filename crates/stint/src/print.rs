@@ -1,7 +1,6 @@
 //! The only place that writes to standard output and standard error.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::io::{self, BufRead as _, IsTerminal, Read as _, Write};
 use std::time::SystemTime;
 
@@ -22,7 +21,7 @@ mod workers;
 pub(crate) use attention::shell_word;
 pub(crate) use cluster::{ClusterView, describe_backup, hex, rfc3339};
 pub(crate) use load::{Better, Compared, Row, Unit};
-pub(crate) use table::plain;
+pub(crate) use stint_text::{counted, plain};
 
 /// A failure to write to standard output.
 #[derive(Debug, Error)]
@@ -127,12 +126,6 @@ fn medium() -> table::Medium {
 pub(crate) fn note(text: &str) {
     // There is nowhere to report a failure to write to standard error.
     drop(write(io::stderr().lock(), format!("{text}\n").as_bytes()));
-}
-
-/// Formats a count with its noun: 1 job, 2 jobs.
-pub(crate) fn counted<N: Copy + Display + PartialEq + From<u8>>(count: N, what: &str) -> String {
-    let end = if count == N::from(1) { "" } else { "s" };
-    format!("{count} {what}{end}")
 }
 
 /// Summarizes a bulk operation.

@@ -3,8 +3,11 @@
 //! Editors, browsers and terminals add characters that the user never typed: byte-order marks, foreign line
 //! endings and no-break spaces. All user text passes through this crate first. It does not interpret the
 //! content, and it rejects ambiguous input with a line number. Start with [`read`] and [`decode`].
+//!
+//! The crate also formats durations, counts and untrusted text for display.
 
 mod decode;
+mod display;
 mod error;
 mod limits;
 mod pem;
@@ -16,6 +19,7 @@ use std::io::Read;
 use std::path::Path;
 
 pub use decode::decode;
+pub use display::{counted, in_one_unit, in_two_units, plain};
 pub use error::Error;
 pub use pem::pem;
 pub use secret::secret;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use rustls::pki_types::{CertificateDer, UnixTime};
+use stint_text::in_one_unit;
 use webpki::{EndEntityCert, Error, KeyUsage};
 
 use crate::files::Pem;
@@ -56,10 +57,10 @@ impl Expiry {
             left if left < EXPIRES_SOON => Urgency::Soon,
             _ => return None,
         };
-        let (file, left) = (self.file.display(), length(left));
+        let (file, left) = (self.file.display(), in_one_unit(left));
         let text = match urgency {
             Urgency::Expired => {
-                let ago = length(now.saturating_sub(self.not_after));
+                let ago = in_one_unit(now.saturating_sub(self.not_after));
                 format!("{file}: a certificate expired {ago} ago; replace it")
             }
             Urgency::VerySoon | Urgency::Soon => {
@@ -68,12 +69,6 @@ impl Expiry {
         };
         Some(Notice { urgency, file: self.file.clone(), text })
     }
-}
-
-/// Formats a duration as whole days, or as hours below two days.
-fn length(time: Duration) -> String {
-    let (days, hours) = (time.as_secs() / 86_400, time.as_secs() / 3_600);
-    if days >= 2 { format!("{days} days") } else { format!("{hours} hours") }
 }
 
 /// Returns a certificate's expiry since the Unix epoch, taken from the error of verifying it in the far
@@ -105,8 +100,8 @@ mod tests {
             (70 * DAY + 1, Urgency::Soon, "expires in 29 days"),
             (93 * DAY, Urgency::Soon, "expires in 7 days"),
             (93 * DAY + 1, Urgency::VerySoon, "expires in 6 days"),
-            (99 * DAY, Urgency::VerySoon, "expires in 24 hours"),
-            (100 * DAY, Urgency::Expired, "expired 0 hours ago"),
+            (99 * DAY, Urgency::VerySoon, "expires in 24 h"),
+            (100 * DAY, Urgency::Expired, "expired 0 ms ago"),
             (103 * DAY, Urgency::Expired, "expired 3 days ago"),
         ] {
             let (found, text) = message(seconds).unwrap();

@@ -1,15 +1,10 @@
 //! Compact formatting of values.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use stint_client::Timestamp;
-
-/// Replaces control characters, so that untrusted text stays on one line and cannot control the terminal.
-pub(crate) fn plain(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
-}
+pub(crate) use stint_text::{counted, in_two_units, plain};
 
 /// Formats an output line for display: strips escape sequences, expands tabs and truncates it.
 pub(crate) fn output(text: &str, chars_max: usize) -> String {
@@ -53,37 +48,26 @@ fn skip_sequence(chars: &mut std::iter::Peekable<std::str::Chars<'_>>) {
     }
 }
 
-/// Formats a duration with at most two units.
-pub(crate) fn length(length: Duration) -> String {
-    let s = length.as_secs();
-    match s {
-        0..60 => format!("{s}s"),
-        60..3_600 => format!("{}m{:02}s", s / 60, s % 60),
-        3_600..86_400 => format!("{}h{:02}m", s / 3_600, s / 60 % 60),
-        _ => format!("{}d{:02}h", s / 86_400, s / 3_600 % 24),
-    }
-}
-
 /// Formats the time since `at`, or until it if it is in the future.
 pub(crate) fn age(at: Option<&Timestamp>, now: SystemTime) -> String {
     let Some(at) = at.and_then(instant) else { return "-".to_owned() };
     match now.duration_since(at) {
-        Ok(ago) => length(ago),
-        Err(ahead) => format!("in {}", length(ahead.duration())),
+        Ok(ago) => in_two_units(ago),
+        Err(ahead) => format!("in {}", in_two_units(ahead.duration())),
     }
 }
 
 /// Formats the time remaining until `at`.
 pub(crate) fn left(at: Option<&Timestamp>, now: SystemTime) -> String {
     let Some(at) = at.and_then(instant) else { return "-".to_owned() };
-    at.duration_since(now).map_or_else(|_| "expired".to_owned(), length)
+    at.duration_since(now).map_or_else(|_| "expired".to_owned(), in_two_units)
 }
 
 /// Formats the time between two instants.
 pub(crate) fn between(from: Option<&Timestamp>, to: Option<&Timestamp>) -> String {
     let lengths = from.and_then(instant).zip(to.and_then(instant));
     let between = lengths.and_then(|(from, to)| to.duration_since(from).ok());
-    between.map_or_else(|| "-".to_owned(), length)
+    between.map_or_else(|| "-".to_owned(), in_two_units)
 }
 
 /// Returns a sort key: milliseconds since the Unix epoch.
@@ -95,12 +79,6 @@ pub(crate) fn order(at: Option<&Timestamp>) -> i64 {
 
 fn instant(at: &Timestamp) -> Option<SystemTime> {
     SystemTime::try_from(*at).ok()
-}
-
-/// Formats a count with its noun: 1 job, 2 jobs.
-pub(crate) fn counted<N: Copy + Display + PartialEq + From<u8>>(count: N, what: &str) -> String {
-    let end = if count == N::from(1) { "" } else { "s" };
-    format!("{count} {what}{end}")
 }
 
 /// Formats amounts as `name=amount` pairs.
@@ -151,15 +129,6 @@ mod tests {
             assert_eq!(output(line, 100), shown, "{line:?}");
         }
         assert_eq!(output("abcdef", 3), "abc…");
-    }
-
-    #[test]
-    fn durations_have_at_most_two_units() {
-        for (s, shown) in
-            [(0, "0s"), (59, "59s"), (61, "1m01s"), (3_661, "1h01m"), (90_000, "1d01h")]
-        {
-            assert_eq!(length(Duration::from_secs(s)), shown);
-        }
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use stint_core::{Attempt, Exit, ExitCause, Job, JobResult, Line, Stream, Timeout};
+use stint_core::{Attempt, Exit, ExitCause, Job, JobResult, Line, Stream};
 use stint_declare::Action;
 use stint_guardian::wire::{End, Ended};
 use tokio::sync::watch;
@@ -233,20 +233,20 @@ impl Lines {
 /// Returns the time until the job gets SIGTERM. A zero deadline means none, and overrides the action's
 /// default.
 pub(crate) fn deadline(job: &Job) -> Option<Duration> {
-    job.spec.deadline.as_ref().map(span).filter(|deadline| !deadline.is_zero())
+    job.spec
+        .deadline
+        .as_ref()
+        .map(|deadline| deadline.span().into())
+        .filter(|time: &Duration| !time.is_zero())
 }
 
 /// Returns how long this run may outlive its worker's lease. Only the committed attempt decides that.
 pub(crate) fn disconnect_timeout(attempt: &Attempt) -> Duration {
-    Duration::from_millis(attempt.traits.disconnect_timeout.unwrap_or_default().as_ms())
+    Duration::from(attempt.traits.disconnect_timeout.unwrap_or_default())
 }
 
 pub(crate) fn stop_timeout(job: &Job) -> Duration {
-    job.spec.stop_timeout.as_ref().map_or(STOP_TIMEOUT_DEFAULT, span)
-}
-
-fn span(timeout: &Timeout) -> Duration {
-    Duration::from_millis(timeout.span().as_ms())
+    job.spec.stop_timeout.as_ref().map_or(STOP_TIMEOUT_DEFAULT, |timeout| timeout.span().into())
 }
 
 pub(crate) fn could_not_start(reason: String) -> Exit {

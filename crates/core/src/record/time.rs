@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use thiserror::Error;
 
@@ -54,9 +55,28 @@ impl Span {
     pub const fn as_ms(self) -> u64 {
         self.0
     }
+
+    /// Formats in whole seconds, such as `90s`, or in milliseconds if that would lose precision.
+    pub fn in_seconds(self) -> String {
+        let ms = self.0;
+        if ms.is_multiple_of(1_000) { format!("{}s", ms / 1_000) } else { format!("{ms}ms") }
+    }
 }
 
-/// Formats as a duration string, such as `1h30m`.
+/// Rounds down to milliseconds, and saturates.
+impl From<Duration> for Span {
+    fn from(duration: Duration) -> Self {
+        Self(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
+    }
+}
+
+impl From<Span> for Duration {
+    fn from(span: Span) -> Self {
+        Self::from_millis(span.0)
+    }
+}
+
+/// Formats as a duration string, such as `1h30m`, with only the units that Go supports.
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rest = self.0;
@@ -130,7 +150,11 @@ impl Timeout {
         let ms = u64::try_from(total_ns.div_ceil(1_000_000)).unwrap_or(u64::MAX);
         let span = Span::from_ms(ms);
         let is_new_unit = text.contains(['d', 'w']);
-        Ok(Some(if is_new_unit { Self::new(&in_hours(ms), span) } else { Self::new(text, span) }))
+        Ok(Some(if is_new_unit {
+            Self::new(&span.to_string(), span)
+        } else {
+            Self::new(text, span)
+        }))
     }
 
     fn new(text: &str, span: Span) -> Self {
@@ -158,14 +182,6 @@ const NS_MAX: u128 = 9_223_372_036_854_775_807;
 
 /// More digits than this always overflow a 64-bit count of nanoseconds.
 const DIGITS_MAX: usize = 20;
-
-/// Formats a duration using only units that Go supports.
-fn in_hours(ms: u64) -> String {
-    let parts = [(ms / 3_600_000, "h"), (ms / 60_000 % 60, "m"), (ms / 1_000 % 60, "s")];
-    let parts = parts.into_iter().chain([(ms % 1_000, "ms")]).filter(|(count, _)| *count > 0);
-    let text = parts.map(|(count, unit)| format!("{count}{unit}")).collect::<Vec<_>>().concat();
-    if text.is_empty() { "0s".to_owned() } else { text }
-}
 
 /// Parses one number and unit at the start of `text`. Returns the nanoseconds and the remaining text.
 fn term_ns(text: &str) -> Option<(u128, &str)> {

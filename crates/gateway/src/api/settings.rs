@@ -114,7 +114,7 @@ fn parse_max_age(text: &str) -> Result<Option<Timeout>, ApiError> {
 fn parse_forget_after(text: &str) -> Result<Option<Timeout>, ApiError> {
     let absence = parse::timeout("forgetWorkersAfter", text)?;
     if absence.as_ref().is_some_and(|absence| absence.span() < FORGET_WORKERS_MIN) {
-        let expected = format!("a duration of at least {}", parse::duration(FORGET_WORKERS_MIN));
+        let expected = format!("a duration of at least {}", FORGET_WORKERS_MIN.in_seconds());
         return Err(ApiError::field("forgetWorkersAfter", expected, parse::quoted(text)));
     }
     Ok(absence.filter(|absence| absence.span() != FORGET_WORKERS_DEFAULT))

@@ -9,6 +9,7 @@ use std::time::Duration;
 use stint_consensus::{ClusterStatus, MemberStatus};
 use stint_core::limits::CALENDAR_DAYS_MAX;
 use stint_core::{QueuePause, Selector, State};
+use stint_text::in_one_unit;
 
 use crate::api::health;
 use crate::limits::{
@@ -100,7 +101,7 @@ pub(super) fn silence(status: &ClusterStatus, member: &MemberStatus) -> Option<S
     let is_silent = member.id != status.id && member.is_reachable == Some(false);
     is_silent.then(|| match member.response_age {
         Some(ago) => {
-            format!("replica {} has been unreachable for {}", member.id, format_duration(ago))
+            format!("replica {} has been unreachable for {}", member.id, in_one_unit(ago))
         }
         None => {
             format!(
@@ -118,7 +119,7 @@ fn slowness(member: &MemberStatus) -> Option<String> {
             "replica {} has been a learner for {} and has not caught up: {}. It may be receiving \
              a large snapshot; otherwise check its log",
             member.id,
-            format_duration(since),
+            in_one_unit(since),
             lag.map_or_else(|| "it has not responded yet".to_owned(), behind)
         )),
         (Some(lag), None) if lag > LAG_WARNING_THRESHOLD && member.is_reachable != Some(false) => {
@@ -159,7 +160,7 @@ fn list_if_different(
 
 fn clock(member: &MemberStatus) -> Option<String> {
     let ahead = member.clock_ahead_ms?;
-    let off = format_duration(Duration::from_millis(ahead.unsigned_abs()));
+    let off = in_one_unit(Duration::from_millis(ahead.unsigned_abs()));
     let direction = if ahead > 0 { "ahead of" } else { "behind" };
     Some(format!(
         "the clock of replica {} is {off} {direction} cluster time; check its NTP setup",
@@ -172,7 +173,7 @@ fn standstill(ahead: Duration) -> String {
     format!(
         "the clocks of most replicas were set back: crons and scheduled jobs stand still for {}, until \
          the clocks catch up; check their NTP setup",
-        format_duration(ahead)
+        in_one_unit(ahead)
     )
 }
 
@@ -230,16 +231,6 @@ fn unoffered(state: &State, action: &str) -> String {
         "no live worker offers the action \"{action}\", so the jobs of its cron cannot start. {advice}, \
          or delete the cron"
     )
-}
-
-/// Formats a duration in one rounded unit.
-fn format_duration(duration: Duration) -> String {
-    match duration.as_secs() {
-        0 => format!("{} ms", duration.as_millis()),
-        seconds @ 1..120 => format!("{seconds} s"),
-        seconds @ 120..7_200 => format!("{} min", seconds / 60),
-        seconds => format!("{} h", seconds / 3_600),
-    }
 }
 
 #[cfg(test)]

@@ -93,7 +93,7 @@ mod tests {
     fn samples_record_the_oldest_due_age() {
         let mut samples = Samples::default();
         let queue = |action: &str, due, oldest_due| QueueStatus {
-            action: action.to_owned(),
+            action: action.into(),
             pause: None,
             due,
             scheduled: 1,

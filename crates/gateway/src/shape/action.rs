@@ -5,7 +5,6 @@ use stint_proto::v0;
 
 use super::{amounts, placement};
 use crate::api::ActionView;
-use crate::parse::duration;
 
 pub(crate) fn action(view: ActionView) -> v0::Action {
     let (is_built_in, backoff_max) = (view.is_built_in(), view.backoff_max());
@@ -19,11 +18,15 @@ pub(crate) fn action(view: ActionView) -> v0::Action {
         is_built_in,
         workers: workers.iter().map(ToString::to_string).collect(),
         on_worker_loss: on_worker_loss(offer.traits.on_worker_loss).to_owned(),
-        disconnect_timeout: offer.traits.disconnect_timeout.map(duration).unwrap_or_default(),
+        disconnect_timeout: offer
+            .traits
+            .disconnect_timeout
+            .map(stint_core::Span::in_seconds)
+            .unwrap_or_default(),
         backoff: Some(v0::Backoff {
-            first: duration(backoff.first),
+            first: backoff.first.in_seconds(),
             factor_percent: backoff.factor_percent,
-            max: duration(backoff_max),
+            max: backoff_max.in_seconds(),
             jitter_percent: backoff.jitter_percent,
         }),
         deadline: text(offer.defaults.deadline),

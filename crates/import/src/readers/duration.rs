@@ -1,19 +1,8 @@
 //! Parses the durations of other tools and formats them for stint.
 
-/// The units that stint writes, in seconds, largest first.
-const UNITS: [(u64, &str); 3] = [(3_600, "h"), (60, "m"), (1, "s")];
-
 /// Formats a duration like `1h30m`.
 pub(crate) fn format(seconds: u64) -> String {
-    let mut rest = seconds;
-    let mut text = String::new();
-    for (unit, name) in UNITS {
-        if rest >= unit {
-            text.extend([&(rest / unit).to_string(), name]);
-            rest %= unit;
-        }
-    }
-    if text.is_empty() { "0s".to_owned() } else { text }
+    stint_core::Span::from_ms(seconds.saturating_mul(1_000)).to_string()
 }
 
 /// Parses a duration of `timeout` or `sleep`: a number with an optional suffix `s`, `m`, `h` or `d`.

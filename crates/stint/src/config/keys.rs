@@ -141,10 +141,5 @@ fn size(bytes: u64) -> Value {
 
 /// Formats a duration as a configuration value.
 fn length(length: Duration) -> Value {
-    let ms = length.as_millis();
-    Value::from(if ms.is_multiple_of(1_000) {
-        format!("{}s", ms / 1_000)
-    } else {
-        format!("{ms}ms")
-    })
+    Value::from(stint_core::Span::from(length).in_seconds())
 }

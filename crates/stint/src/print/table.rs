@@ -1,24 +1,25 @@
 //! Formats results as human-readable tables.
 
+use std::collections::BTreeMap;
+
+use comfy_table::{ContentArrangement, Table, presets};
+use stint_client::{Timestamp, v0};
+
+use super::plain;
+use crate::limits::{RESULT_LINE_CHARS_SHOWN, RESULT_LINES_SHOWN};
+use crate::local;
+
 mod action;
 mod cluster;
 mod configuration;
 mod cron;
 mod jobs;
 
-use std::collections::BTreeMap;
-
-use comfy_table::{ContentArrangement, Table, presets};
-use stint_client::{Timestamp, v0};
-
 pub(super) use action::{action, actions};
 pub(super) use cluster::{cluster, statistics};
 pub(super) use configuration::{action_config, action_configs, settings};
 pub(super) use cron::{cron, crons, preview, ticks};
 pub(super) use jobs::{Medium, jobs};
-
-use crate::limits::{RESULT_LINE_CHARS_SHOWN, RESULT_LINES_SHOWN};
-use crate::local;
 
 /// Creates a table without borders, so that its columns are easy to select and cut.
 pub(super) fn new(head: &[&str]) -> Table {
@@ -289,9 +290,4 @@ fn at(time_of: Option<&Timestamp>) -> String {
 
 fn or_dash(text: &str) -> String {
     if text.is_empty() { "-".to_owned() } else { plain(text) }
-}
-
-/// Replaces control characters, so that untrusted text stays on one line and cannot control the terminal.
-pub(crate) fn plain(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
 }

@@ -4,10 +4,6 @@
 //! cluster cannot commit, `outage` sends alerts directly. If all replicas are down, the `heartbeat` calls
 //! stop, which an external monitor can detect.
 
-mod conditions;
-mod heartbeat;
-mod outage;
-
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -15,11 +11,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use stint_consensus::Replica;
-use stint_core::{ClusterAlerts, Command, Span};
+use stint_core::{ClusterAlerts, Command};
 use stint_worker::DirectSender;
 use tokio::time::{Instant, sleep};
 
 use crate::limits::{ALERTS_POLL, ALERTS_REPORT_AGAIN};
+
+mod conditions;
+mod heartbeat;
+mod outage;
 
 /// Why the leader's last report could not be committed.
 type CommitError = RefCell<Option<String>>;
@@ -69,7 +69,8 @@ async fn report_conditions(replica: &Replica, commit_error: &CommitError) -> Inf
             .symmetric_difference(&open)
             .map(|title| (title.clone(), changing.get(title).copied().unwrap_or(now)))
             .collect();
-        let due = changing.iter().filter(|(_, since)| now - **since >= duration(alerts.grace));
+        let due =
+            changing.iter().filter(|(_, since)| now - **since >= Duration::from(alerts.grace));
         let due: BTreeSet<_> = due.map(|(title, _)| title.clone()).collect();
         let is_probe_due = commit_error.borrow().is_some()
             || !open.is_empty() && now - reported_at >= ALERTS_REPORT_AGAIN;
@@ -90,8 +91,4 @@ async fn report_conditions(replica: &Replica, commit_error: &CommitError) -> Inf
 
 fn declared(replica: &Replica) -> Option<ClusterAlerts> {
     replica.with_state(|state| state.cluster_alerts().cloned())
-}
-
-fn duration(span: Span) -> Duration {
-    Duration::from_millis(span.as_ms())
 }

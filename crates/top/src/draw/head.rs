@@ -35,8 +35,10 @@ pub(crate) fn state(app: &App) -> (String, Tone) {
     if let Some(stale_for) = app.stale_for() {
         let why =
             app.data.errors.values().next().map_or_else(String::new, |why| format!(": {why}"));
-        let text =
-            format!("NO UPDATES FOR {}; the data shown is stale{why}", text::length(stale_for));
+        let text = format!(
+            "NO UPDATES FOR {}; the data shown is stale{why}",
+            text::in_two_units(stale_for)
+        );
         return (text::plain(&text), Tone::Bad);
     }
     if let Some(why) = app.data.errors.values().next() {

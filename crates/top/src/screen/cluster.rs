@@ -138,5 +138,5 @@ fn recent_activity(data: &ClusterData) -> String {
         format!("ended: {}", ended.join(", "))
     };
     let submitted = text::counted(submitted, "job");
-    format!("last {}: {submitted} submitted, {ended}", text::length(length))
+    format!("last {}: {submitted} submitted, {ended}", text::in_two_units(length))
 }

@@ -148,7 +148,6 @@ impl Agent {
                 return;
             }
         };
-        let ttl_ms = u64::try_from(self.config.ttl.as_millis()).unwrap_or(u64::MAX);
         self.renewal.at = now + self.renewal_pause();
         self.in_flight.is_epoch_change = true;
         let registration = Registration {
@@ -157,7 +156,7 @@ impl Agent {
             capacity: self.config.capacity.clone(),
             actions: self.config.offers(),
             profile: Some(self.profile()),
-            ttl: Span::from_ms(ttl_ms),
+            ttl: Span::from(self.config.ttl),
             previous: self.previous(),
         };
         let injected = failpoint!("worker::life::register");

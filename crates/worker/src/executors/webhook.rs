@@ -82,8 +82,7 @@ impl Outcome {
         first: u64,
         orders: &mut watch::Receiver<Orders>,
     ) -> Option<Exit> {
-        let wait_ms = self.wait.map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
-        let cause = wait_ms.map_or(ExitCause::Own, |ms| ExitCause::AskedToWait(Span::from_ms(ms)));
+        let cause = self.wait.map(Span::from).map_or(ExitCause::Own, ExitCause::AskedToWait);
         // The request was sent, so record it even if the job is canceled.
         orders::unless_lease_lost(append_lines(sink, first, self.lines), orders)
             .await

@@ -149,12 +149,10 @@ fn took(job: &v0::Job, now: SystemTime) -> String {
 /// Formats a duration in its two largest units, or in tenths of a second if it is short.
 fn length(length: Duration) -> String {
     let s = length.as_secs();
-    match s {
-        0..10 => format!("{s}.{}s", length.subsec_millis() / 100),
-        10..60 => format!("{s}s"),
-        60..3_600 => format!("{}m{:02}s", s / 60, s % 60),
-        3_600..86_400 => format!("{}h{:02}m", s / 3_600, s / 60 % 60),
-        _ => format!("{}d{:02}h", s / 86_400, s / 3_600 % 24),
+    if s < 10 {
+        format!("{s}.{}s", length.subsec_millis() / 100)
+    } else {
+        stint_text::in_two_units(length)
     }
 }
 

@@ -5,6 +5,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use stint_consensus::Replica;
 use stint_core::{Command, JobId, Notification, Occasion, Subject};
@@ -12,7 +13,7 @@ use stint_declare::Sender;
 use stint_worker::DirectSender;
 use tokio::time::{Instant, sleep};
 
-use super::{declared, duration};
+use super::declared;
 use crate::limits::ALERTS_POLL;
 
 /// The topic of the replica's warning about a failed call.
@@ -30,7 +31,7 @@ pub(super) async fn run(replica: &Replica, direct: &DirectSender) -> Infallible 
             }
             continue;
         };
-        if called_at.is_some_and(|at| at.elapsed() < duration(every)) {
+        if called_at.is_some_and(|at| at.elapsed() < Duration::from(every)) {
             continue;
         }
         let now = Instant::now();

@@ -19,7 +19,7 @@ use stint_declare::Sender;
 use stint_worker::DirectSender;
 use tokio::time::{Instant, sleep};
 
-use super::{CommitError, declared, duration};
+use super::{CommitError, declared};
 use crate::limits::{ALERTS_PENDING_MAX, ALERTS_POLL, ALERTS_RETRY_MAX};
 
 const TITLE: &str = "the cluster has no working majority";
@@ -64,7 +64,7 @@ pub(super) async fn run(
             (is_down, since) = (why.is_some(), Instant::now());
         }
         if reported != Some(is_down)
-            && since.elapsed() >= duration(alerts.grace)
+            && since.elapsed() >= Duration::from(alerts.grace)
             && (is_down || replica.propose(Command::Tick).await.is_ok())
         {
             reported = Some(is_down);

@@ -47,7 +47,7 @@ impl DirectSender {
         let page_url = sender.page_url.as_deref().or(policy.page_url.as_deref());
         let cluster = Some(format!("{:032x}", u128::from_be_bytes(cluster)));
         let message = Message { cluster, ..Message::new(id, what, "", page_url) };
-        let deadline = Duration::from_millis(sender.deadline().as_ms());
+        let deadline = Duration::from(sender.deadline());
         let ids = RequestIds { job: id, first: id, attempt };
         let sending = Box::pin(deliver(policy, sender, &message, ids, false));
         let late = |_| Err(format!("the server did not respond within {deadline:?}"));

@@ -161,7 +161,7 @@ fn timeout(text: Option<&str>) -> Result<Duration, String> {
     let Some(text) = text else { return Ok(WEBHOOK_TIMEOUT_DEFAULT) };
     let parsed = stint_core::Timeout::parse(text).map_err(|error| error.to_string());
     let parsed = parsed.map_err(|why| format!("the parameter \"timeout\": {why}"))?;
-    let timeout = parsed.map_or(Duration::ZERO, |time| Duration::from_millis(time.span().as_ms()));
+    let timeout = parsed.map_or(Duration::ZERO, |time| Duration::from(time.span()));
     if timeout.is_zero() || timeout > WEBHOOK_TIMEOUT_MAX {
         let most = WEBHOOK_TIMEOUT_MAX.as_secs();
         return Err(format!(
