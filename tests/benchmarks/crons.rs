@@ -90,7 +90,7 @@ fn tick_latency_in_a_healthy_cluster() {
     });
     let is_measured = |event: &TickEvent| (from_ms..to_ms).contains(&first_ms(event));
     let ticks: Vec<_> = recorder.events().into_iter().filter(is_measured).collect();
-    recorder.end();
+    recorder.stop();
     let late = lateness(&ticks);
     print(&format!(
         "{count} crons firing every second, {} ticks: delay p50 {} ms, p99 {} ms, max {} ms",
@@ -121,7 +121,7 @@ fn throughput_of_crons_due_in_the_same_second() {
         let ticks = recorder.events();
         if ticks.len() == count { Ok(ticks) } else { Err(ticks.len()) }
     });
-    recorder.end();
+    recorder.stop();
     let late = lateness(&ticks);
     let in_time = late.iter().filter(|ms| **ms < 1_000).count();
     print(&format!(

@@ -27,8 +27,8 @@ fn settle(cluster: &Cluster, i: usize) {
 /// measured.
 fn clients(cluster: &Cluster) -> Load {
     let addresses = cluster.endpoints();
-    let pace = Duration::from_millis(2);
-    Load::start(addresses, Clients { count: 4, pace, ..Clients::default() })
+    let interval = Duration::from_millis(2);
+    Load::start(addresses, Clients { count: 4, interval, ..Clients::default() })
 }
 
 /// Waits until jobs are accepted again, then returns the longest gap between accepted jobs after `since`.
@@ -77,7 +77,7 @@ fn downtime_when_the_leader_is_killed() {
         settle(&cluster, leader);
     }
     let (p50, p99) = report_gaps("kill -9 of the leader", gaps);
-    assert_all_done(&cluster, &clients.end());
+    assert_all_done(&cluster, &clients.stop());
     if enforces_targets() {
         assert!(p50 < KILLED_P50 && p99 < KILLED_P99, "p50 {p50:?}, p99 {p99:?}");
     }
@@ -105,7 +105,7 @@ fn downtime_during_a_leadership_transfer() {
     }
     let (_, transferred) = report_gaps("transfer-leader", transferred);
     let (_, stopped) = report_gaps("SIGTERM of the leader", stopped);
-    assert_all_done(&cluster, &clients.end());
+    assert_all_done(&cluster, &clients.stop());
     if enforces_targets() {
         assert!(
             transferred < PLANNED && stopped < PLANNED,

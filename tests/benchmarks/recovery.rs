@@ -80,7 +80,7 @@ fn queue_jobs(cluster: &Cluster, count: usize) -> usize {
 fn time_until_ready(cluster: &mut Cluster, i: usize) -> Duration {
     let began = Instant::now();
     cluster.spawn(i);
-    while cluster.is_ready(i).is_err() {
+    while cluster.check_ready(i).is_err() {
         assert!(began.elapsed() < TIMEOUT, "the replica is not ready: {}", cluster.log_tail(i));
         thread::sleep(Duration::from_millis(5));
     }

@@ -37,7 +37,7 @@ fn check(time: Duration, with_all_faults: bool) {
     let mut cluster = Cluster::start(&Options {
         actions: Box::leak(plan::actions(&crons, out.path()).into_boxed_str()),
         lease_ttl: "5s",
-        has_hosts: with_all_faults,
+        simulate_hosts: with_all_faults,
         ..Options::default()
     });
     let recorder = recorder::TickRecorder::watch(&cluster.addresses());
@@ -55,7 +55,7 @@ fn check(time: Duration, with_all_faults: bool) {
         Load::start(addresses, Clients { tolerate_errors: true, ..Clients::default() }),
     );
     faults::inject(&mut cluster, time, with_all_faults);
-    let longest = longest_gap(began, load.end().iter().map(|job| job.at));
+    let longest = longest_gap(began, load.stop().iter().map(|job| job.at));
     let verdict = verdict::verify(&cluster, &put, recorder, out.path(), 0);
     if !with_all_faults {
         let late = Duration::from_millis(verdict.late_ms.last().copied().unwrap_or(0));

@@ -12,7 +12,7 @@ use crate::support::{Cluster, Options};
 
 /// Starts a cluster whose replicas run no jobs.
 fn cluster(replicas: usize) -> Cluster {
-    Cluster::for_remote_workers(Options { replicas, ..Options::default() }).started()
+    Cluster::for_remote_workers(Options { replicas, ..Options::default() }).start_replicas()
 }
 
 /// Starts a remote worker with this label, a short lease, and the action `beat` with these extra keys.
@@ -23,7 +23,7 @@ fn beating(cluster: &Cluster, beats: &Beats, label: &str, keys: &str) -> RemoteW
 }
 
 fn submit(cluster: &Cluster, job: &Value) -> String {
-    cluster.submit(cluster.any(), &job.to_string())
+    cluster.submit(cluster.running_replica(), &job.to_string())
 }
 
 /// Submits a `beat` job for the workers that match, and waits until it runs.

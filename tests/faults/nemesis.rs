@@ -90,7 +90,7 @@ fn run_cells(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, resu
         results.lock().expect("lock poisoned").push((cell, result));
     }
     if let Some(runner) = runner {
-        runner.end();
+        runner.stop();
     }
 }
 

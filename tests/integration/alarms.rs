@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::support::program::Run;
+use crate::support::program::CommandOutput;
 use crate::support::{Cluster, Options, wait_for};
 
 /// Sends each notification as a `noop` job, whose parameters hold its content.
@@ -55,7 +55,7 @@ fn declare(cluster: &Cluster, text: &str) {
     });
 }
 
-fn run(cluster: &Cluster, args: &[&str]) -> Run {
+fn run(cluster: &Cluster, args: &[&str]) -> CommandOutput {
     cluster.stint(&[&["--timeout", "2m"], args].concat())
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde_json::json;
 
-use crate::support::records::time;
+use crate::support::records::parse_time;
 use crate::support::{Cluster, Options};
 
 /// Starts a cluster in which one worker has one `scan` and one `scanCheck`. Each job runs until the test
@@ -105,6 +105,6 @@ fn scheduled_job_does_not_start_early() {
     let then = then.to_rfc3339_opts(SecondsFormat::Millis, true);
     let id = cluster.submit(0, &json!({"action": "noop", "scheduledAt": then}).to_string());
     let job = cluster.wait_for_status(0, &id, "done");
-    let started = time(&job["attempts"][0]["startedAt"]);
-    assert!(started >= time(&then.into()), "{job}");
+    let started = parse_time(&job["attempts"][0]["startedAt"]);
+    assert!(started >= parse_time(&then.into()), "{job}");
 }

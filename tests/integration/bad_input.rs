@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::support::document::Document;
 use crate::support::memory::resident_kib;
-use crate::support::reflection::Methods;
+use crate::support::reflection::GrpcMethods;
 use crate::support::{Cluster, Options};
 use requests::Case;
 
@@ -32,8 +32,8 @@ const CASES_MIN: usize = 300;
 fn bad_requests_get_the_documented_error() {
     let cluster = Cluster::start(&Options::one_replica());
     let address = &cluster.replicas[0].address;
-    let cases = requests::all(&Document::of(address));
-    let methods: Vec<_> = Methods::of(address, None).paths().collect();
+    let cases = requests::all(&Document::fetch(address));
+    let methods: Vec<_> = GrpcMethods::fetch(address, None).paths().collect();
     let mut errors: Vec<String> =
         cases.iter().filter_map(|case| check_case(address, case)).collect();
     let calls = calls::all(&methods);
@@ -58,8 +58,8 @@ fn bad_credentials_allow_no_operation() {
     let options = Options { requires_token: true, ..Options::one_replica() };
     let cluster = Cluster::start(&options);
     let address = &cluster.replicas[0].address;
-    let operations = Document::of(address).operations;
-    let paths = Methods::of(address, cluster.admin.as_deref()).paths_by_name();
+    let operations = Document::fetch(address).operations;
+    let paths = GrpcMethods::fetch(address, cluster.admin.as_deref()).paths_by_name();
     let callers = credentials::all(&cluster);
     let errors = credentials::check(address, &operations, &paths, &callers);
     assert!(errors.is_empty(), "{} failures:\n{}", errors.len(), errors.join("\n"));

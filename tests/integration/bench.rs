@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::program::{Run, stint};
+use crate::support::program::{CommandOutput, stint};
 use crate::support::{Cluster, Options, wait_for};
 
 /// A `lines` job runs for longer than the measurement.
@@ -17,7 +17,7 @@ fn cluster() -> Cluster {
     Cluster::start(&Options { actions: ACTIONS, ..Options::default() })
 }
 
-fn bench(cluster: &Cluster, args: &[&str]) -> Run {
+fn bench(cluster: &Cluster, args: &[&str]) -> CommandOutput {
     cluster.stint(&[&["bench"], args].concat())
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::support::cluster::path;
 use crate::support::program::stint;
-use crate::support::records::lines;
+use crate::support::records::output_lines;
 use crate::support::{Cluster, Options, wait_for};
 
 mod calendars;
@@ -48,7 +48,7 @@ fn wait_for_greeting(cluster: &Cluster, words: &str) -> Value {
         let jobs = cluster.list(0, "action=greet&status=done")?;
         let found = jobs.iter().find(|job| {
             let id = job["id"].as_str().expect("no ID");
-            lines(cluster, 0, id) == [words]
+            output_lines(cluster, 0, id) == [words]
         });
         found.cloned().ok_or_else(|| format!("{jobs:?}"))
     })
@@ -83,7 +83,7 @@ fn a_file_is_applied_runs_is_changed_and_pruned() {
     for i in 0..8 {
         let job = cluster.submit(i % 3, r#"{"action":"greet"}"#);
         cluster.wait_for_status(0, &job, "done");
-        assert_eq!(lines(&cluster, 0, &job), ["good day you"]);
+        assert_eq!(output_lines(&cluster, 0, &job), ["good day you"]);
     }
     wait_for_greeting(&cluster, "good day ann");
 

@@ -13,7 +13,7 @@ mod token;
 use serde_json::Value;
 
 use crate::support::Cluster;
-use crate::support::records::lines;
+use crate::support::records::output_lines;
 
 /// Fetches a worker from replica `i`.
 fn worker(cluster: &Cluster, i: usize, id: &str) -> Value {

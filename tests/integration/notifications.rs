@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::support::records::lines;
+use crate::support::records::output_lines;
 use crate::support::{Cluster, Options, text, wait_for};
 
 mod checks;
@@ -56,5 +56,5 @@ fn notifier_jobs(cluster: &Cluster, notifier: &str, status: &str, count: usize) 
 }
 
 fn output(cluster: &Cluster, job: &Value) -> String {
-    lines(cluster, 0, text(&job["id"])).join("\n")
+    output_lines(cluster, 0, text(&job["id"])).join("\n")
 }

@@ -79,7 +79,7 @@ fn a_burst_of_cpu_bound_jobs_is_held_back() {
 
 #[test]
 fn a_remote_worker_holds_a_burst_back() {
-    let cluster = Cluster::for_remote_workers(Options::one_replica()).started();
+    let cluster = Cluster::for_remote_workers(Options::one_replica()).start_replicas();
     let _remote = RemoteWorker::new(&cluster, ACTIONS).start(&cluster);
     assert_survives_burst(&cluster);
 }
@@ -113,7 +113,8 @@ fn wrapped(script: &str) -> Cluster {
 fn without_cgroups_runs_beyond_32_are_niced() {
     let hide = r#"exec unshare --mount sh -c 'umount -R /sys/fs/cgroup && exec "$@"' -"#;
     let mut cluster = wrapped(hide);
-    let niceness = || cluster.cli_ok(&["job", "submit", "niceness", "--follow"]).trim().to_owned();
+    let niceness =
+        || cluster.stint_with_retry(&["job", "submit", "niceness", "--follow"]).trim().to_owned();
     assert_ne!(niceness(), "19");
     cluster.submit_many(40, &json!({"action": "doze"}));
     wait_for("all to run", || {

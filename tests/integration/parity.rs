@@ -13,12 +13,12 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::support::document::Document;
-use crate::support::reflection::Methods;
+use crate::support::reflection::GrpcMethods;
 use crate::support::{Cluster, Options};
 use protocols::Outcome;
 
 /// Starts a cluster that requires tokens, so that the token operations are covered too.
-fn setup() -> (Cluster, Document, Methods) {
+fn setup() -> (Cluster, Document, GrpcMethods) {
     let options = Options {
         requires_token: true,
         capacity: "{ scan = 2 }",
@@ -28,8 +28,8 @@ fn setup() -> (Cluster, Document, Methods) {
     let cluster = Cluster::start(&options);
     crate::integration::placement::wait_for_labels(&cluster);
     let address = &cluster.replicas[0].address;
-    let document = Document::of(address);
-    let methods = Methods::of(address, cluster.admin.as_deref());
+    let document = Document::fetch(address);
+    let methods = GrpcMethods::fetch(address, cluster.admin.as_deref());
     (cluster, document, methods)
 }
 

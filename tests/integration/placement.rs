@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 use serde_json::{Value, json};
 
 use crate::support::cluster::path;
-use crate::support::program::{Run, STINT};
+use crate::support::program::{CommandOutput, STINT};
 use crate::support::{Cluster, Options, wait_for};
 
 const ACTIONS: &str = r#"
@@ -34,7 +34,7 @@ fn labeled(labels: &[&str]) -> Cluster {
     cluster
 }
 
-fn run(cluster: &Cluster, args: &[&str]) -> Run {
+fn run(cluster: &Cluster, args: &[&str]) -> CommandOutput {
     cluster.stint_ok(&[&["--timeout=3m"], args].concat())
 }
 

@@ -10,7 +10,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::support::Cluster;
-use crate::support::records::lines;
+use crate::support::records::output_lines;
 use crate::support::requests::wait_for_response;
 
 const PATH: &str = "/api/v0/meta/settings";
@@ -29,7 +29,7 @@ fn settings(cluster: &Cluster, body: &str) {
 fn compact(cluster: &Cluster) -> (Value, Vec<String>) {
     let id = cluster.submit(0, r#"{"action":"onlinegc_joblogs"}"#);
     let job = cluster.wait_for_status(0, &id, "done");
-    (job, lines(cluster, 0, &id))
+    (job, output_lines(cluster, 0, &id))
 }
 
 /// Fetches the raw first page of the job list.

@@ -83,7 +83,7 @@ impl Terminal {
     }
 
     /// Waits for the program to exit, and checks that it restored the terminal.
-    fn end(mut self) {
+    fn stop(mut self) {
         let code =
             wait_for("the program to exit", || match self.child.try_wait().expect("wait failed") {
                 Some(status) => Ok(status.code()),
@@ -189,7 +189,7 @@ fn keys_cancel_a_job_and_the_view_survives_failover() {
     terminal.press("5");
     terminal.wait_for_text("see below");
     terminal.press("q");
-    terminal.end();
+    terminal.stop();
 }
 
 #[test]
@@ -223,7 +223,7 @@ fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
     );
     drop(seen);
     signal(terminal.child.id(), Signal::TERM);
-    terminal.end();
+    terminal.stop();
 
     let anonymous = stint(&["--address", &address, "top", "--once"]).assert_code(1);
     assert!(anonymous.err.contains("STINT_TOKEN"), "{anonymous:?}");

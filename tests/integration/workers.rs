@@ -14,13 +14,13 @@ use crate::support::{Cluster, Options, wait_for};
 
 /// Starts a cluster of one replica, for tests that need no more.
 fn small_cluster() -> Cluster {
-    Cluster::for_remote_workers(Options::one_replica()).started()
+    Cluster::for_remote_workers(Options::one_replica()).start_replicas()
 }
 
 /// Submits a job and returns it once it has this status.
 fn submit_and_wait(cluster: &Cluster, status: &str, job: &Value) -> Value {
-    let id = cluster.submit(cluster.any(), &job.to_string());
-    cluster.wait_for_status(cluster.any(), &id, status)
+    let id = cluster.submit(cluster.running_replica(), &job.to_string());
+    cluster.wait_for_status(cluster.running_replica(), &id, status)
 }
 
 /// Waits until the output of `stint worker list` contains `words`.

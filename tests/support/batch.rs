@@ -10,12 +10,12 @@ const BATCH_JOBS: usize = 256;
 impl Cluster {
     /// Submits `job` `count` times. Idempotency keys make it safe to resend a batch until it is accepted.
     pub(crate) fn submit_many(&self, count: usize, job: &Value) {
-        let keyed = |n| {
+        let with_key = |n| {
             let mut job = job.clone();
             job["idempotencyKey"] = format!("many-{n}").into();
             job
         };
-        let jobs: Vec<_> = (0..count).map(keyed).collect();
+        let jobs: Vec<_> = (0..count).map(with_key).collect();
         for batch in jobs.chunks(BATCH_JOBS) {
             let body = json!({ "jobs": batch }).to_string();
             wait_for("a batch to be accepted", || {

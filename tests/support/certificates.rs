@@ -1,9 +1,9 @@
 //! A certificate authority for a single test.
 
 use std::fs;
+use std::lifetime::{Duration, SystemTime};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::time::{Duration, SystemTime};
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 
@@ -38,11 +38,11 @@ impl Authority {
         self.sign_for(name, stem, Duration::from_hours(365 * 24));
     }
 
-    /// Like `sign`, but the certificate expires after `time`.
-    pub(crate) fn sign_for(&self, name: &str, stem: &Path, time: Duration) {
+    /// Like `sign`, but the certificate expires after `lifetime`.
+    pub(crate) fn sign_for(&self, name: &str, stem: &Path, lifetime: Duration) {
         let key = KeyPair::generate().expect("invalid key");
         let mut params = CertificateParams::new(vec![name.to_owned()]).expect("invalid name");
-        params.not_after = (SystemTime::now() + time).into();
+        params.not_after = (SystemTime::now() + lifetime).into();
         let signed = params.signed_by(&key, &self.issuer).expect("no certificate");
         // Write the key first, so that a new certificate is never on disk without its key.
         write_key(&stem.with_extension("key"), &key);

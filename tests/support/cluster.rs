@@ -35,7 +35,7 @@ pub(crate) struct Options {
     /// A backup to restore the replicas from, under a different cluster ID.
     pub(crate) backup: Option<PathBuf>,
     /// Whether each replica runs on its own simulated host, with a separate network and clock. Needs root.
-    pub(crate) has_hosts: bool,
+    pub(crate) simulate_hosts: bool,
     /// Number of extra hosts for replicas that join later.
     pub(crate) spare_hosts: usize,
     /// Each replica's data directory, for example on a separate disk. The default is next to its
@@ -60,7 +60,7 @@ impl Default for Options {
             tls: false,
             requires_token: false,
             backup: None,
-            has_hosts: false,
+            simulate_hosts: false,
             spare_hosts: 0,
             data_dirs: Vec::new(),
         }
@@ -117,14 +117,14 @@ impl Cluster {
     pub(crate) fn prepare(options: &Options) -> Self {
         let dir = TempDir::new().expect("no temp dir");
         let (net, number) = loopback::next_net();
-        let hosts = options.has_hosts.then(|| {
+        let hosts = options.simulate_hosts.then(|| {
             let net = (std::process::id() * 8 + u32::from(number)) % 512;
             Hosts::new(net, options.replicas + options.spare_hosts, dir.path())
         });
         let replicas: Vec<_> = (1..=options.replicas)
             .map(|i| {
-                let own = || format!("127.{net}.{number}.{i}");
-                let host = hosts.as_ref().map_or_else(own, |hosts| hosts.host(i - 1));
+                let loopback_host = || format!("127.{net}.{number}.{i}");
+                let host = hosts.as_ref().map_or_else(loopback_host, |hosts| hosts.host(i - 1));
                 let base = dir.path().join(i.to_string());
                 Replica {
                     id: format!("{i:012x}"),
@@ -193,8 +193,8 @@ impl Cluster {
         let json = response.json();
         let workers = json.get("workers").and_then(Value::as_array).cloned().unwrap_or_default();
         let workers = workers.iter().filter(|worker| worker["kind"] != "machine");
-        let live = workers.filter(|worker| worker["status"] == "running").count();
-        if live == count { Ok(()) } else { Err(format!("{response:?}\n{}", self.log_tail(i))) }
+        let running = workers.filter(|worker| worker["status"] == "running").count();
+        if running == count { Ok(()) } else { Err(format!("{response:?}\n{}", self.log_tail(i))) }
     }
 
     /// Sends a GET request to replica `i`.
@@ -289,7 +289,7 @@ impl Cluster {
     /// Waits for a replica that reports itself as the leader, and returns its index.
     pub(crate) fn leader(&self) -> usize {
         wait_for("a leader", || {
-            let mut seen = Vec::new();
+            let mut responses = Vec::new();
             for (i, replica) in self.replicas.iter().enumerate() {
                 if replica.child.is_none() {
                     continue;
@@ -301,9 +301,9 @@ impl Cluster {
                 {
                     return Ok(i);
                 }
-                seen.push(response);
+                responses.push(response);
             }
-            Err(seen)
+            Err(responses)
         })
     }
 
@@ -317,7 +317,7 @@ impl Cluster {
         self.authority().map(|authority| authority.certificate.as_path())
     }
 
-    /// Returns the simulated hosts. Panics unless `has_hosts` was set.
+    /// Returns the simulated hosts. Panics unless `simulate_hosts` was set.
     pub(crate) fn hosts(&self) -> &Hosts {
         self.hosts.as_ref().expect("has_hosts is not set")
     }
@@ -411,8 +411,8 @@ impl Drop for Cluster {
     }
 }
 
-/// Renders a configuration. A replica that is not in `all`, the initial members, is configured to join.
-pub(super) fn config(replica: &Replica, all: &[Replica], options: &Options) -> String {
+/// Renders a configuration. A replica that is not in `members`, the initial members, is configured to join.
+pub(super) fn config(replica: &Replica, members: &[Replica], options: &Options) -> String {
     let host =
         |replica: &Replica| replica.address.strip_suffix(":7400").expect("no port").to_owned();
     let mut text = format!(
@@ -423,10 +423,10 @@ pub(super) fn config(replica: &Replica, all: &[Replica], options: &Options) -> S
         replica.address,
         host(replica),
         !options.requires_token,
-        options.has_hosts && !options.tls,
+        options.simulate_hosts && !options.tls,
         if options.backup.is_none() { CLUSTER_ID } else { RESTORED_CLUSTER_ID },
     );
-    if !all.iter().any(|initial| initial.id == replica.id) {
+    if !members.iter().any(|initial| initial.id == replica.id) {
         let advertised = format!(
             "[replica]\nadvertise_client = \"{}\"\nadvertise_peer = \"{}:7500\"\n",
             replica.address,
@@ -437,7 +437,7 @@ pub(super) fn config(replica: &Replica, all: &[Replica], options: &Options) -> S
     if options.tls {
         text.push_str(&tls_table(replica));
     }
-    for member in all {
+    for member in members {
         let (id, client, peer) = (&member.id, &member.address, host(member));
         writeln!(
             text,

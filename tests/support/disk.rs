@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use super::wait_for;
 
 /// Larger than the free space that a replica requires, but quick to fill.
-const BYTES: u64 = 256 << 20;
+const DEFAULT_BYTES: u64 = 256 << 20;
 
 /// A mounted ext4 file system.
 #[derive(Debug)]
@@ -26,11 +26,11 @@ pub(crate) struct Disk {
 
 impl Disk {
     pub(crate) fn new() -> Self {
-        Self::of(BYTES)
+        Self::with_size(DEFAULT_BYTES)
     }
 
     /// Creates a disk of the given size.
-    pub(crate) fn of(bytes: u64) -> Self {
+    pub(crate) fn with_size(bytes: u64) -> Self {
         let dir = TempDir::new().expect("no temp dir");
         let (image, mount) = (dir.path().join("image"), dir.path().join("mount"));
         File::create(&image).and_then(|file| file.set_len(bytes)).expect("I/O error");
@@ -68,8 +68,9 @@ impl Disk {
 
     /// Triggers a file system error, which makes ext4 turn read-only while files are open for writing.
     pub(crate) fn trigger_fs_error(&self) {
-        let found = Command::new("findmnt").args(["-n", "-o", "SOURCE"]).arg(&self.mount).output();
-        let device = String::from_utf8(found.expect("findmnt").stdout).expect("no device");
+        let findmnt =
+            Command::new("findmnt").args(["-n", "-o", "SOURCE"]).arg(&self.mount).output();
+        let device = String::from_utf8(findmnt.expect("findmnt").stdout).expect("no device");
         let device = device.trim().rsplit('/').next().expect("invalid name").to_owned();
         let trigger = format!("/sys/fs/ext4/{device}/trigger_fs_error");
         fs::write(&trigger, "triggered by a test")
@@ -111,15 +112,16 @@ impl Disk {
         }
     }
 
-    /// Fills the disk until at most `left` bytes are free.
-    pub(crate) fn fill(&self, left: u64) {
-        let path = self.ballast();
+    /// Fills the disk until at most `free_bytes` bytes are free.
+    pub(crate) fn fill(&self, free_bytes: u64) {
+        let path = self.filler_file();
         let file = File::options().create(true).append(true).open(&path);
         let mut file = file.expect("I/O error");
         // Allocate most of the space at once, then write the rest.
-        let (flags, most) = (rustix::fs::FallocateFlags::empty(), self.free().saturating_sub(left));
-        rustix::fs::fallocate(&file, flags, 0, most.max(1)).ok();
-        while self.free() > left {
+        let (flags, bulk) =
+            (rustix::fs::FallocateFlags::empty(), self.free().saturating_sub(free_bytes));
+        rustix::fs::fallocate(&file, flags, 0, bulk.max(1)).ok();
+        while self.free() > free_bytes {
             // The last write may be short or fail, which means that the disk is full.
             if file.write(&vec![7; 1 << 18]).and_then(|_| file.sync_all()).is_err() {
                 return;
@@ -128,8 +130,8 @@ impl Disk {
     }
 
     /// Frees the space that `fill` used.
-    pub(crate) fn clear(&self) {
-        fs::remove_file(self.ballast()).expect("I/O error");
+    pub(crate) fn unfill(&self) {
+        fs::remove_file(self.filler_file()).expect("I/O error");
     }
 
     fn free(&self) -> u64 {
@@ -137,7 +139,7 @@ impl Disk {
         stat.f_bavail * stat.f_frsize
     }
 
-    fn ballast(&self) -> PathBuf {
+    fn filler_file(&self) -> PathBuf {
         self.mount.join("ballast")
     }
 }
@@ -163,7 +165,7 @@ pub(crate) fn cut_power(disks: &[Disk]) -> Duration {
     let output = perl.output().expect("needs chrt (util-linux) and perl");
     assert!(output.status.success(), "{output:?}");
     let times = String::from_utf8_lossy(&output.stdout);
-    let times: Vec<u64> = times.lines().map(|at| at.parse().expect("invalid number")).collect();
+    let times: Vec<u64> = times.lines().map(|line| line.parse().expect("invalid number")).collect();
     assert_eq!(times.len(), disks.len(), "{output:?}");
     let (first, last) = (times.iter().min(), times.iter().max());
     Duration::from_micros(last.zip(first).map_or(0, |(last, first)| last - first))
@@ -178,16 +180,16 @@ pub(crate) fn garble(path: &Path) {
     file.sync_all().expect("I/O error");
 }
 
-/// Flips a bit in every occurrence of `mark` in a file or directory, and returns the number of occurrences.
-pub(crate) fn corrupt_occurrences(path: &Path, mark: &str) -> usize {
+/// Flips a bit in every occurrence of `marker` in a file or directory, and returns the number of occurrences.
+pub(crate) fn corrupt_occurrences(path: &Path, marker: &str) -> usize {
     if let Ok(files) = fs::read_dir(path) {
-        return files.flatten().map(|file| corrupt_occurrences(&file.path(), mark)).sum();
+        return files.flatten().map(|file| corrupt_occurrences(&file.path(), marker)).sum();
     }
     let mut bytes = fs::read(path).expect("I/O error");
     let offsets: Vec<_> =
-        (0..bytes.len()).filter(|at| bytes[*at..].starts_with(mark.as_bytes())).collect();
-    for at in &offsets {
-        bytes[*at] ^= 1;
+        (0..bytes.len()).filter(|offset| bytes[*offset..].starts_with(marker.as_bytes())).collect();
+    for offset in &offsets {
+        bytes[*offset] ^= 1;
     }
     fs::write(path, bytes).expect("I/O error");
     File::open(path).and_then(|file| file.sync_all()).expect("I/O error");
@@ -206,8 +208,8 @@ impl Drop for Disk {
 
 fn run(command: &mut Command) {
     let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{command:?}: {errors}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{command:?}: {stderr}");
 }
 
 /// Copies a directory, replacing the destination.

@@ -22,11 +22,14 @@ pub(crate) fn remove_leftovers(data_dir: &Path) {
     let roots = mounts.lines().filter(|line| line.contains(" cgroup"));
     let roots = roots.filter_map(|line| line.split(' ').nth(1));
     // They are nested under this process's cgroups, whose paths differ between hierarchies.
-    let own = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let own: BTreeSet<_> = own.lines().filter_map(|line| Some(line.split_once(":/")?.1)).collect();
-    for dir in roots.flat_map(|root| own.iter().map(|own| Path::new(root).join(own).join(&key))) {
-        for inner in fs::read_dir(&dir).into_iter().flatten().flatten() {
-            fs::remove_dir(inner.path()).ok();
+    let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let cgroups: BTreeSet<_> =
+        cgroups.lines().filter_map(|line| Some(line.split_once(":/")?.1)).collect();
+    for dir in
+        roots.flat_map(|root| cgroups.iter().map(|cgroup| Path::new(root).join(cgroup).join(&key)))
+    {
+        for child in fs::read_dir(&dir).into_iter().flatten().flatten() {
+            fs::remove_dir(child.path()).ok();
         }
         fs::remove_dir(&dir).ok();
     }
@@ -41,9 +44,9 @@ pub(crate) fn freezers() -> Vec<(PathBuf, bool)> {
         let is_v1 = kind == "cgroup" && options.split(',').any(|option| option == "freezer");
         (is_v1 || kind == "cgroup2").then(|| (PathBuf::from(dir), !is_v1))
     };
-    let found: Vec<_> = mounts.lines().filter_map(freezer).collect();
-    assert!(!found.is_empty(), "no mounted cgroup can freeze a process: {mounts}");
-    found
+    let hierarchies: Vec<_> = mounts.lines().filter_map(freezer).collect();
+    assert!(!hierarchies.is_empty(), "no mounted cgroup can freeze a process: {mounts}");
+    hierarchies
 }
 
 impl Frozen {

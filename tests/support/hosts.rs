@@ -64,7 +64,7 @@ impl Hosts {
 
     /// Returns a command that runs the program under test on host `i`.
     pub(crate) fn command(&self, i: usize) -> Command {
-        let mut command = self.inside(i);
+        let mut command = self.enter(i);
         if self.clocks[i].exists() {
             command
                 .arg("env")
@@ -77,14 +77,14 @@ impl Hosts {
     }
 
     /// Returns a command prefix for host `i`. The caller appends the program.
-    pub(crate) fn inside(&self, i: usize) -> Command {
+    pub(crate) fn enter(&self, i: usize) -> Command {
         let mut command = Command::new("nsenter");
         command.arg(format!("--net=/run/netns/{}", self.namespace(i)));
         command
     }
 
     /// Takes the network link of host `i` down.
-    pub(crate) fn cut(&self, i: usize) {
+    pub(crate) fn disconnect(&self, i: usize) {
         ip(&["link", "set", &self.veth(i), "down"]);
     }
 
@@ -94,8 +94,8 @@ impl Hosts {
     }
 
     /// Drops packets that host `i` receives from host `to`.
-    pub(crate) fn drop_incoming(&self, i: usize, to: usize) {
-        self.filter(i, &["-A", "INPUT", "-s", &self.host(to), "-j", "DROP"]);
+    pub(crate) fn drop_incoming(&self, i: usize, from: usize) {
+        self.filter(i, &["-A", "INPUT", "-s", &self.host(from), "-j", "DROP"]);
     }
 
     /// Drops packets that host `i` sends to host `to`.
@@ -123,9 +123,9 @@ impl Hosts {
     }
 
     /// Sets the wall clock of host `i` to this offset from the real time.
-    pub(crate) fn set_clock(&self, i: usize, off_seconds: i64) {
+    pub(crate) fn set_clock(&self, i: usize, offset_seconds: i64) {
         let new = self.clocks[i].with_extension("new");
-        fs::write(&new, format!("{off_seconds:+}\n")).expect("I/O error");
+        fs::write(&new, format!("{offset_seconds:+}\n")).expect("I/O error");
         fs::rename(&new, &self.clocks[i]).expect("I/O error");
     }
 
@@ -165,19 +165,19 @@ fn try_claim(net: u32) -> bool {
     let args = ["link", "add", &bridge(net), "type", "bridge"];
     match try_ip(&args) {
         Ok(()) => true,
-        Err(stderr_text) if stderr_text.contains("File exists") => false,
-        Err(stderr_text) => panic!("ip {}: {stderr_text}", args.join(" ")),
+        Err(stderr) if stderr.contains("File exists") => false,
+        Err(stderr) => panic!("ip {}: {stderr}", args.join(" ")),
     }
 }
 
 fn ip(args: &[&str]) {
-    if let Err(stderr_text) = try_ip(args) {
-        panic!("ip {}: {stderr_text}", args.join(" "));
+    if let Err(stderr) = try_ip(args) {
+        panic!("ip {}: {stderr}", args.join(" "));
     }
 }
 
 fn try_ip(args: &[&str]) -> Result<(), String> {
     let output = Command::new("ip").args(args).output().expect("needs ip (iproute2)");
-    let stderr_text = String::from_utf8_lossy(&output.stderr).into_owned();
-    if output.status.success() { Ok(()) } else { Err(stderr_text) }
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    if output.status.success() { Ok(()) } else { Err(stderr) }
 }

@@ -27,7 +27,7 @@ impl Response {
         let headers: Vec<_> = lines.filter_map(header).collect();
         let response = Self { status, headers, body: body.to_owned() };
         match response.header("transfer-encoding") {
-            Some(_) => Some(Self { body: unchunked(body)?, ..response }),
+            Some(_) => Some(Self { body: decode_chunked(body)?, ..response }),
             None => Some(response),
         }
     }
@@ -50,13 +50,13 @@ impl Response {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers
             .iter()
-            .find(|(known, _)| known.eq_ignore_ascii_case(name))
+            .find(|(key, _)| key.eq_ignore_ascii_case(name))
             .map(|(_, value)| value.as_str())
     }
 }
 
 /// Decodes a chunked body.
-fn unchunked(mut rest: &str) -> Option<String> {
+fn decode_chunked(mut rest: &str) -> Option<String> {
     let mut body = String::new();
     loop {
         let (length, after) = rest.split_once("\r\n")?;
@@ -142,10 +142,10 @@ pub(crate) fn request_lines(
 ) -> Result<(u16, Vec<String>), String> {
     let mut response = send(address, method, path, authorization, body)?;
     let status = response.status().as_u16();
-    let kind = response.headers().get("content-type").cloned();
+    let content_type = response.headers().get("content-type").cloned();
     let reader = BufReader::new(response.body_mut().as_reader().take(64 * 1024 * 1024));
-    let lines_max = match kind {
-        Some(kind) if kind == "application/x-ndjson" => lines_max,
+    let lines_max = match content_type {
+        Some(content_type) if content_type == "application/x-ndjson" => lines_max,
         Some(_) => 1,
         None => 0,
     };
@@ -196,16 +196,18 @@ pub(crate) fn post(address: &str, path: &str, body: &str) -> Result<Response, St
 }
 
 /// Downloads a file and returns its content type and bytes.
-pub(crate) fn file(
+pub(crate) fn download(
     address: &str,
     path: &str,
     authorization: &str,
 ) -> Result<(String, Vec<u8>), String> {
     let mut response = send(address, "GET", path, Some(authorization), None)?;
-    let kind = response.headers().get("content-type").cloned();
-    let kind = kind.and_then(|kind| kind.to_str().map(str::to_owned).ok()).unwrap_or_default();
+    let content_type = response.headers().get("content-type").cloned();
+    let content_type = content_type
+        .and_then(|content_type| content_type.to_str().map(str::to_owned).ok())
+        .unwrap_or_default();
     let mut bytes = Vec::new();
     let reader = response.body_mut().as_reader();
     reader.take(64 * 1024 * 1024).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
-    Ok((kind, bytes))
+    Ok((content_type, bytes))
 }

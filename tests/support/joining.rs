@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use super::cluster::{Cluster, Options, Replica, config, issue_certificates, path};
-use super::program::{Run, run_program, under_test};
+use super::program::{CommandOutput, run_program, under_test};
 use super::requests::wait_for_response;
 use super::wait_for;
 
@@ -30,7 +30,7 @@ impl Cluster {
     pub(crate) fn detached_replica(
         &self,
         number: usize,
-        place: &Layout,
+        layout: &Layout,
         options: &Options,
     ) -> Replica {
         let address = &self.replicas[0].address;
@@ -38,10 +38,10 @@ impl Cluster {
         let base = self.dir.path().join(number.to_string());
         let replica = Replica {
             id: format!("{number:012x}"),
-            address: format!("{net}.{}:7400", place.host.unwrap_or(number)),
+            address: format!("{net}.{}:7400", layout.host.unwrap_or(number)),
             config: base.with_extension("toml"),
             log: base.with_extension("log"),
-            data_dir: place.data_dir.clone().unwrap_or(base),
+            data_dir: layout.data_dir.clone().unwrap_or(base),
             program: under_test(),
             child: None,
         };
@@ -65,7 +65,7 @@ impl Cluster {
     }
 
     /// Runs `stint cluster join` for replica `i`.
-    pub(crate) fn join(&self, i: usize, invitation: &str) -> Run {
+    pub(crate) fn join(&self, i: usize, invitation: &str) -> CommandOutput {
         let config = path(&self.replicas[i].config);
         run_program(
             &self.replicas[i].program,
@@ -73,33 +73,37 @@ impl Cluster {
         )
     }
 
-    /// Creates a replica, joins it through replica `by`, starts it and waits until it is a voter.
-    pub(crate) fn add_replica(&mut self, by: usize, number: usize, options: &Options) -> usize {
+    /// Creates a replica, joins it through replica `via`, starts it and waits until it is a voter.
+    pub(crate) fn add_replica(&mut self, via: usize, number: usize, options: &Options) -> usize {
         let i = self.new_replica(number, options);
-        self.admit(by, i);
+        self.admit(via, i);
         i
     }
 
-    /// Joins replica `i` through replica `by`, starts it and waits until it is a voter.
-    pub(crate) fn admit(&mut self, by: usize, i: usize) {
-        let invitation = self.invite(by, "10m");
+    /// Joins replica `i` through replica `via`, starts it and waits until it is a voter.
+    pub(crate) fn admit(&mut self, via: usize, i: usize) {
+        let invitation = self.invite(via, "10m");
         // Joining is safe to retry after an election or a timeout.
         wait_for("a replica to join", || {
             let joined = self.join(i, &invitation);
             if joined.code == Some(0) { Ok(()) } else { Err(joined) }
         });
-        self.start_as_voter(by, i);
+        self.start_as_voter(via, i);
     }
 
     /// Starts replica `i`, which has already joined, and waits until it is a voter.
-    pub(crate) fn start_as_voter(&mut self, by: usize, i: usize) {
+    pub(crate) fn start_as_voter(&mut self, via: usize, i: usize) {
         self.spawn(i);
         let id = self.replicas[i].id.clone();
-        for request in [by, i] {
-            wait_for(&format!("replica {request} to list replica {id} as a voter"), || {
-                let members = self.members(request)?;
-                let is_one = |member: &&Value| member["id"] == id.as_str();
-                if members.iter().find(is_one).is_some_and(|member| member["isVoter"] == true) {
+        for observer in [via, i] {
+            wait_for(&format!("replica {observer} to list replica {id} as a voter"), || {
+                let members = self.members(observer)?;
+                let is_new_member = |member: &&Value| member["id"] == id.as_str();
+                if members
+                    .iter()
+                    .find(is_new_member)
+                    .is_some_and(|member| member["isVoter"] == true)
+                {
                     return Ok(());
                 }
                 Err(format!("{members:?}\n{}", self.log_tail(i)))
@@ -107,16 +111,16 @@ impl Cluster {
         }
     }
 
-    /// Asks replica `by` to remove replica `i`.
-    pub(crate) fn remove(&self, by: usize, i: usize) -> super::http::Response {
+    /// Asks replica `via` to remove replica `i`.
+    pub(crate) fn remove(&self, via: usize, i: usize) -> super::http::Response {
         let path = format!("/api/v0/meta/members/{}", self.replicas[i].id);
-        self.delete(by, &path).expect("request failed")
+        self.delete(via, &path).expect("request failed")
     }
 
     /// Like `remove`, but retries until the removal succeeds.
-    pub(crate) fn remove_with_retry(&self, by: usize, i: usize) {
+    pub(crate) fn remove_with_retry(&self, via: usize, i: usize) {
         let path = format!("/api/v0/meta/members/{}", self.replicas[i].id);
-        wait_for_response(&path, 204, || self.delete(by, &path));
+        wait_for_response(&path, 204, || self.delete(via, &path));
     }
 
     /// Returns the members according to replica `i`.

@@ -15,8 +15,8 @@ impl Cluster {
         Some(status)
     }
 
-    /// Returns whether the replica has exited by itself.
-    pub(crate) fn has_ended(&mut self, i: usize) -> bool {
+    /// Returns whether the replica has exited by itself, and if so marks it as not running.
+    pub(crate) fn reap_if_exited(&mut self, i: usize) -> bool {
         self.try_wait(i).is_some()
     }
 
@@ -42,9 +42,9 @@ impl Cluster {
     }
 
     /// Appends text to the configuration file of replica `i`.
-    pub(crate) fn append_config(&self, i: usize, more: &str) {
+    pub(crate) fn append_config(&self, i: usize, extra: &str) {
         let file = &self.replicas[i].config;
-        fs::write(file, fs::read_to_string(file).expect("I/O error") + more).expect("I/O error");
+        fs::write(file, fs::read_to_string(file).expect("I/O error") + extra).expect("I/O error");
     }
 
     /// Writes a configuration for restoring a backup of this cluster to `data_dir`, and returns its path.
@@ -65,14 +65,14 @@ impl Cluster {
     }
 
     /// Checks that replica `i` is ready. The error contains its response.
-    pub(crate) fn is_ready(&self, i: usize) -> Result<(), String> {
+    pub(crate) fn check_ready(&self, i: usize) -> Result<(), String> {
         let response = self.get(i, "/readyz")?;
         if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
     }
 
     pub(crate) fn wait_until_ready(&self, i: usize) {
         wait_for(&format!("replica {i} to be ready"), || {
-            self.is_ready(i).map_err(|why| format!("{why}\n{}", self.log_tail(i)))
+            self.check_ready(i).map_err(|error| format!("{error}\n{}", self.log_tail(i)))
         });
     }
 
@@ -80,8 +80,8 @@ impl Cluster {
     pub(crate) fn wait_for_exit(&mut self, i: usize) -> Option<i32> {
         let mut child = self.replicas[i].child.take().expect("not running");
         let status = wait_for(&format!("replica {i} to exit"), || {
-            let ended = child.try_wait().expect("wait failed");
-            ended.ok_or_else(|| self.log_tail(i))
+            let status = child.try_wait().expect("wait failed");
+            status.ok_or_else(|| self.log_tail(i))
         });
         status.code()
     }

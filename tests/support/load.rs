@@ -12,11 +12,11 @@ use super::{TIMEOUT, http, lock};
 pub(crate) struct Clients {
     pub(crate) count: usize,
     /// Delay between the requests of one client.
-    pub(crate) pace: Duration,
+    pub(crate) interval: Duration,
     /// Whether to tolerate server errors and `NO_SUCH_ACTION`.
     pub(crate) tolerate_errors: bool,
     /// Whether to read each accepted job back from another replica.
-    pub(crate) reads: bool,
+    pub(crate) read_back: bool,
     /// Builds the job for an idempotency key and sequence number. It must be deterministic.
     pub(crate) body: fn(&str, u64) -> String,
 }
@@ -25,9 +25,9 @@ impl Default for Clients {
     fn default() -> Self {
         Self {
             count: 1,
-            pace: Duration::from_millis(100),
+            interval: Duration::from_millis(100),
             tolerate_errors: false,
-            reads: false,
+            read_back: false,
             body: |_, _| r#"{"action":"noop"}"#.to_owned(),
         }
     }
@@ -41,7 +41,7 @@ pub(crate) struct Accepted {
     pub(crate) body: String,
     pub(crate) at: Instant,
     /// Time until the job was accepted, including retries.
-    pub(crate) took: Duration,
+    pub(crate) latency: Duration,
 }
 
 /// The running clients and their shared state.
@@ -82,7 +82,7 @@ impl Load {
     }
 
     /// Stops the clients and returns all accepted jobs.
-    pub(crate) fn end(&mut self) -> Vec<Accepted> {
+    pub(crate) fn stop(&mut self) -> Vec<Accepted> {
         self.shared.should_stop.store(true, Ordering::Relaxed);
         for client in self.clients.drain(..) {
             client.join().expect("thread panicked");
@@ -105,43 +105,50 @@ pub(crate) fn longest_gap(since: Instant, accepted: impl Iterator<Item = Instant
     times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
 }
 
-fn submit(client: usize, how: Clients, shared: &Shared) {
-    let mut at = client;
-    for turn in 0_u64.. {
-        let (key, began) = (format!("client-{client}-{turn}"), Instant::now());
-        let body = (how.body)(&key, turn);
+fn submit(client: usize, settings: Clients, shared: &Shared) {
+    let mut target = client;
+    for sequence in 0_u64.. {
+        let (key, started) = (format!("client-{client}-{sequence}"), Instant::now());
+        let body = (settings.body)(&key, sequence);
         loop {
             if shared.should_stop.load(Ordering::Relaxed) {
                 return;
             }
-            let known = lock(&shared.addresses).clone();
-            let seen = match http::submit_with_key(&known[at % known.len()], &key, &body) {
-                Ok(response) if response.status == 202 => {
-                    let id = response.json()["id"].as_str().expect("no ID").to_owned();
-                    let (when, took) = (Instant::now(), began.elapsed());
-                    if how.reads {
-                        let path = format!("/api/v0/jobs/{id}");
-                        drop(http::get(&known[(at + 1) % known.len()], &path));
+            let addresses = lock(&shared.addresses).clone();
+            let last_error =
+                match http::submit_with_key(&addresses[target % addresses.len()], &key, &body) {
+                    Ok(response) if response.status == 202 => {
+                        let id = response.json()["id"].as_str().expect("no ID").to_owned();
+                        let (accepted_at, latency) = (Instant::now(), started.elapsed());
+                        if settings.read_back {
+                            let path = format!("/api/v0/jobs/{id}");
+                            drop(http::get(&addresses[(target + 1) % addresses.len()], &path));
+                        }
+                        lock(&shared.accepted).push(Accepted {
+                            id,
+                            key,
+                            body,
+                            at: accepted_at,
+                            latency,
+                        });
+                        break;
                     }
-                    lock(&shared.accepted).push(Accepted { id, key, body, at: when, took });
-                    break;
-                }
-                Ok(response) => {
-                    // Right after the first start no worker has registered yet, so no action is known.
-                    let is_failure =
-                        response.status >= 500 || response.body.contains("NO_SUCH_ACTION");
-                    assert!(
-                        response.status == 503 || how.tolerate_errors && is_failure,
-                        "{response:?}"
-                    );
-                    format!("{response:?}")
-                }
-                Err(error) => error,
-            };
-            assert!(began.elapsed() < TIMEOUT, "{key} was not accepted: {seen}");
-            at += 1;
-            thread::sleep(how.pace);
+                    Ok(response) => {
+                        // Right after the first start no worker has registered yet, so no action is known.
+                        let is_failure =
+                            response.status >= 500 || response.body.contains("NO_SUCH_ACTION");
+                        assert!(
+                            response.status == 503 || settings.tolerate_errors && is_failure,
+                            "{response:?}"
+                        );
+                        format!("{response:?}")
+                    }
+                    Err(error) => error,
+                };
+            assert!(started.elapsed() < TIMEOUT, "{key} was not accepted: {last_error}");
+            target += 1;
+            thread::sleep(settings.interval);
         }
-        thread::sleep(how.pace);
+        thread::sleep(settings.interval);
     }
 }

@@ -15,15 +15,16 @@ pub(super) fn next_net() -> (u8, u8) {
 /// Claims a second byte for as long as the returned listener lives. Values from 64 up are reserved for tests
 /// in other languages.
 fn claim() -> (u8, TcpListener) {
-    let take = |net| Some((net, TcpListener::bind((Ipv4Addr::new(127, net, 0, 254), 7399)).ok()?));
+    let try_bind =
+        |net| Some((net, TcpListener::bind((Ipv4Addr::new(127, net, 0, 254), 7399)).ok()?));
     // Vary the starting point, because the replicas of a killed test take a while to exit.
     let first = u8::try_from(16 + std::process::id() % 48).expect("out of range");
     let mut nets = (first..64).chain(16..first);
-    nets.find_map(take).expect("no free subnet")
+    nets.find_map(try_bind).expect("no free subnet")
 }
 
 #[test]
-fn no_two_claims_get_the_same_net() {
-    let (one, other) = (claim(), claim());
-    assert_ne!(one.0, other.0);
+fn claims_get_different_subnets() {
+    let (first_claim, second_claim) = (claim(), claim());
+    assert_ne!(first_claim.0, second_claim.0);
 }

@@ -16,13 +16,13 @@ pub(crate) fn under_test() -> PathBuf {
 
 /// The exit code and output of a finished command.
 #[derive(Debug, Clone)]
-pub(crate) struct Run {
+pub(crate) struct CommandOutput {
     pub(crate) code: Option<i32>,
     pub(crate) out: String,
     pub(crate) err: String,
 }
 
-impl Run {
+impl CommandOutput {
     /// Asserts that the command exited with this code.
     #[track_caller]
     pub(crate) fn assert_code(self, code: i32) -> Self {
@@ -45,7 +45,7 @@ pub(crate) fn signal(pid: u32, signal: Signal) {
 }
 
 /// Runs `stint ARGS...` to completion with the given stdin.
-pub(crate) fn stint_with_stdin(args: &[&str], input: &str) -> Run {
+pub(crate) fn stint_with_stdin(args: &[&str], input: &str) -> CommandOutput {
     use std::io::Write as _;
     let mut child = Command::new(STINT)
         .args(args)
@@ -56,16 +56,16 @@ pub(crate) fn stint_with_stdin(args: &[&str], input: &str) -> Run {
         .expect("spawn failed");
     // The program may exit without reading its input.
     drop(child.stdin.take().expect("no pipe").write_all(input.as_bytes()));
-    run(&child.wait_with_output().expect("wait failed"))
+    command_output(&child.wait_with_output().expect("wait failed"))
 }
 
 /// Runs `stint ARGS...` to completion.
-pub(crate) fn stint(args: &[&str]) -> Run {
+pub(crate) fn stint(args: &[&str]) -> CommandOutput {
     run_program(&under_test(), args)
 }
 
 /// Like `stint`, but runs the given executable.
-pub(crate) fn run_program(program: &Path, args: &[&str]) -> Run {
+pub(crate) fn run_program(program: &Path, args: &[&str]) -> CommandOutput {
     let output = Command::new(program)
         .args(args)
         .env_remove("STINT_ADDRESS")
@@ -74,10 +74,14 @@ pub(crate) fn run_program(program: &Path, args: &[&str]) -> Run {
         .stdin(Stdio::null())
         .output()
         .expect("spawn failed");
-    run(&output)
+    command_output(&output)
 }
 
-fn run(output: &Output) -> Run {
+fn command_output(output: &Output) -> CommandOutput {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    Run { code: output.status.code(), out: text(&output.stdout), err: text(&output.stderr) }
+    CommandOutput {
+        code: output.status.code(),
+        out: text(&output.stdout),
+        err: text(&output.stderr),
+    }
 }

@@ -9,8 +9,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use chrono::{DateTime, Utc};
 use serde_json::Value;
 use stint_checkers::{
-    Answer, Ask, Call, Entry, FinalJob, HeldLease, History, JobResponse, KEPT, KEY, WorkerSnapshot,
-    judge,
+    Call, CallKind, CallResult, DURABILITY, Entry, FinalJob, HeldLease, History, JobResponse, KEY,
+    WorkerSnapshot, check_history,
 };
 use stint_client::{Timestamp as ApiTimestamp, v0};
 use stint_core::{
@@ -22,17 +22,17 @@ use stint_core::{
 use super::{Cluster, watcher};
 
 /// Parses an ID.
-pub(crate) fn id<T: FromStr<Err: Debug>>(text: &str) -> T {
+pub(crate) fn parse_id<T: FromStr<Err: Debug>>(text: &str) -> T {
     text.parse().unwrap_or_else(|error| panic!("invalid ID {text}: {error:?}"))
 }
 
 /// Returns the ID of a job in a response.
-pub(crate) fn id_of(job: &Value) -> JobId {
-    id(job["id"].as_str().unwrap_or_else(|| panic!("the job has no ID: {job}")))
+pub(crate) fn job_id_of(job: &Value) -> JobId {
+    parse_id(job["id"].as_str().unwrap_or_else(|| panic!("the job has no ID: {job}")))
 }
 
 /// Converts an API timestamp to Unix milliseconds.
-pub(crate) fn ms_of(text: &str) -> u64 {
+pub(crate) fn unix_ms(text: &str) -> u64 {
     let at: DateTime<Utc> = text.parse().expect("invalid time");
     u64::try_from(at.timestamp_millis()).expect("time out of range")
 }
@@ -44,31 +44,31 @@ pub(crate) fn now_ms() -> u64 {
 }
 
 /// Parses an optional timestamp field.
-pub(crate) fn time(value: &Value) -> Option<Timestamp> {
-    value.as_str().map(|text| Timestamp::from_ms(ms_of(text)))
+pub(crate) fn parse_time(value: &Value) -> Option<Timestamp> {
+    value.as_str().map(|text| Timestamp::from_ms(unix_ms(text)))
 }
 
 /// Parses the job in a response, if there is one.
-pub(crate) fn shown(job: &Value) -> Option<JobResponse> {
+pub(crate) fn job_response(job: &Value) -> Option<JobResponse> {
     Some(JobResponse {
         status: job["status"].as_str()?.to_owned(),
-        updated: time(&job["lastUpdated"])?,
+        updated: parse_time(&job["lastUpdated"])?,
         attempt: u32::try_from(job["attempt"].as_u64()?).ok()?,
     })
 }
 
 /// Returns the record of an accepted submission, without timing.
-pub(crate) fn accepted(key: &str, job: &str) -> Call {
+pub(crate) fn accepted_call(key: &str, job: &str) -> Call {
     let (began, ended) = (Duration::ZERO, Duration::ZERO);
-    let (by, ask) = (String::new(), Ask::Submit(key.to_owned()));
-    Call { by, began, ended, job: Some(id(job)), ask, answer: Answer::Done(None) }
+    let (via, kind) = (String::new(), CallKind::Submit(key.to_owned()));
+    Call { via, began, ended, job: Some(parse_id(job)), kind, result: CallResult::Success(None) }
 }
 
 /// Returns the record of a job's final state according to `host`.
-pub(crate) fn end(host: &str, job: &Value) -> FinalJob {
+pub(crate) fn final_job(host: &str, job: &Value) -> FinalJob {
     FinalJob {
         host: host.to_owned(),
-        job: id_of(job),
+        job: job_id_of(job),
         status: job["status"].as_str().map(str::to_owned),
         key: job["parameters"][KEY].as_str().map(str::to_owned),
         record: Some(job.to_string()),
@@ -82,42 +82,43 @@ pub(crate) fn is_finished(job: &Value) -> bool {
 }
 
 /// Fetches a job's output lines from replica `i`.
-pub(crate) fn lines(cluster: &Cluster, i: usize, id: &str) -> Vec<String> {
+pub(crate) fn output_lines(cluster: &Cluster, i: usize, id: &str) -> Vec<String> {
     let response = cluster.get_json(i, &format!("/api/v0/jobs/{id}/logs"));
     let lines = response.as_array().expect("no lines").iter();
     lines.map(|line| line["data"].as_str().expect("not a string").to_owned()).collect()
 }
 
 /// Asserts that every accepted job exists and has finished, and that no other job exists.
-pub(crate) fn assert_jobs_kept(calls: Vec<Call>, finals: Vec<FinalJob>, may_fail: bool) {
-    let members = finals.iter().map(|end| end.host.clone()).collect();
+pub(crate) fn assert_jobs_kept(calls: Vec<Call>, final_jobs: Vec<FinalJob>, may_fail: bool) {
+    let members = final_jobs.iter().map(|job| job.host.clone()).collect();
     let healed_at_index = Some(0);
-    let seen = History { calls, finals, members, may_fail, healed_at_index, ..History::default() };
-    let errors = judge(&seen, &[KEPT]);
-    assert!(errors.is_empty(), "{}", errors.join("\n"));
+    let history =
+        History { calls, final_jobs, members, may_fail, healed_at_index, ..History::default() };
+    let violations = check_history(&history, &[DURABILITY]);
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
-fn at(time: Option<&ApiTimestamp>) -> Timestamp {
+fn timestamp(time: Option<&ApiTimestamp>) -> Timestamp {
     let ms = time.map_or(0, |at| at.seconds * 1_000 + i64::from(at.nanos) / 1_000_000);
     Timestamp::from_ms(u64::try_from(ms).expect("time out of range"))
 }
 
 /// Converts a cron tick from the API.
-pub(crate) fn tick(received: &v0::CronTick) -> TickRecord {
-    let job = (!received.job_id.is_empty()).then(|| id(&received.job_id));
+pub(crate) fn tick_record(received: &v0::CronTick) -> TickRecord {
+    let job = (!received.job_id.is_empty()).then(|| parse_id(&received.job_id));
     let reason = SkipReason::ALL.into_iter().find(|reason| reason.name() == received.skip_reason);
     let fate = match (reason, job) {
         (Some(reason), job) => TickOutcome::Skipped(Skip { reason, job }),
         (None, Some(job)) if received.skip_reason.is_empty() => TickOutcome::Fired(job),
         (None, _) => panic!("the tick has no outcome: {received:?}"),
     };
-    let (first, last) = (at(received.first.as_ref()), at(received.last.as_ref()));
-    let worker = (!received.worker_id.is_empty()).then(|| id(&received.worker_id));
+    let (first, last) = (timestamp(received.first.as_ref()), timestamp(received.last.as_ref()));
+    let worker = (!received.worker_id.is_empty()).then(|| parse_id(&received.worker_id));
     TickRecord {
         first,
         last,
         count: received.count,
-        at: at(received.decided_at.as_ref()),
+        at: timestamp(received.decided_at.as_ref()),
         fate,
         worker,
     }
@@ -129,27 +130,28 @@ fn job(received: &v0::Job) -> Arc<Job> {
     let status = status.unwrap_or_else(|| panic!("unknown status: {received:?}"));
     let attempt = |attempt: &v0::Attempt| Attempt {
         number: attempt.number,
-        worker: id(&attempt.worker_id),
+        worker: parse_id(&attempt.worker_id),
         epoch: Epoch::default(),
         lease: LeaseId(attempt.lease),
         traits: stint_core::ActionTraits::default(),
-        started_at: at(attempt.started_at.as_ref()),
+        started_at: timestamp(attempt.started_at.as_ref()),
         // No checker reads the reason.
         end: (!attempt.end.is_empty())
-            .then(|| (at(attempt.ended_at.as_ref()), AttemptEnd::WorkerShutdown)),
+            .then(|| (timestamp(attempt.ended_at.as_ref()), AttemptEnd::WorkerShutdown)),
     };
     let capacity = received.capacity_map.iter().flat_map(|map| &map.entries);
-    let capacity = capacity.map(|(name, has)| (name.clone(), u64::try_from(*has).unwrap_or(0)));
+    let capacity =
+        capacity.map(|(name, amount)| (name.clone(), u64::try_from(*amount).unwrap_or(0)));
     let parameters = received.parameters.clone().map(|map| map.entries.into_iter().collect());
-    let more = JobExtra {
+    let extra = JobExtra {
         delete_requested: status == Status::Deleted,
         attempt_count: received.attempt,
         attempts: received.attempts.iter().map(attempt).collect(),
         ..JobExtra::default()
     };
     Arc::new(Job {
-        id: id(&received.id),
-        retry_from: id(&received.retry_from_id),
+        id: parse_id(&received.id),
+        retry_from: parse_id(&received.retry_from_id),
         spec: JobSpec {
             action: received.action.as_str().into(),
             parameters,
@@ -161,13 +163,13 @@ fn job(received: &v0::Job) -> Arc<Job> {
         status,
         sequence: 0,
         created_at: Timestamp::default(),
-        scheduled_at: at(received.scheduled_at.as_ref()),
-        last_updated: at(received.last_updated.as_ref()),
+        scheduled_at: timestamp(received.scheduled_at.as_ref()),
+        last_updated: timestamp(received.last_updated.as_ref()),
         retries_left: received.retries_left,
         retries_total: received.retries_total,
         from_config: Names::default(),
         defaulted: DefaultedFields::default(),
-        more: more.into(),
+        more: extra.into(),
     })
 }
 
@@ -185,7 +187,7 @@ fn event(received: &v0::WatchResponse) -> Option<Event> {
         "job_worker_returned" => Event::WorkerReturned(job()),
         "job_resurrected" => Event::Resurrected(job()),
         "job_awaits_children" => Event::AwaitsChildren(job()),
-        "job_deleted" if received.job.is_none() => Event::Deleted(id(&received.name)),
+        "job_deleted" if received.job.is_none() => Event::Deleted(parse_id(&received.name)),
         "job_ended" | "job_expired" | "job_deleted" => Event::Ended(job()),
         kind => {
             assert!(!kind.starts_with("job_"), "unknown job event: {received:?}");
@@ -201,33 +203,34 @@ pub(crate) fn entries(
     capacity: &CapacityMap,
 ) -> BTreeMap<u64, Entry> {
     let mut entries: BTreeMap<u64, Entry> = BTreeMap::new();
-    let mut held: BTreeMap<JobId, Arc<Job>> = BTreeMap::new();
+    let mut running: BTreeMap<JobId, Arc<Job>> = BTreeMap::new();
     let mut follows_gap = false;
     for (received_at, message) in received {
         let Some(message) = message else {
             follows_gap = true;
-            held.clear();
+            running.clear();
             continue;
         };
         let Some(event) = event(message) else { continue };
         if let Some(job) = event.job() {
-            held.insert(job.id, Arc::clone(job));
-            held.retain(|_, job| job.status.is_running());
+            running.insert(job.id, Arc::clone(job));
+            running.retain(|_, job| job.status.is_running());
         }
         let entry = entries.entry(message.index).or_insert_with(|| Entry {
             at: *received_at,
             follows_gap: std::mem::take(&mut follows_gap),
-            time: at(message.at.as_ref()),
+            time: timestamp(message.at.as_ref()),
             ..Entry::default()
         });
         entry.events = entry.events.iter().cloned().chain([event]).collect();
-        entry.holds = HeldLease::all_of(held.values());
-        entry.workers = entry.holds.iter().map(|hold| having(hold.worker, capacity)).collect();
+        entry.leases = HeldLease::collect_from(running.values());
+        entry.workers =
+            entry.leases.iter().map(|lease| running_worker(lease.worker, capacity)).collect();
     }
     entries
 }
 
-fn having(worker: WorkerId, capacity: &CapacityMap) -> WorkerSnapshot {
+fn running_worker(worker: WorkerId, capacity: &CapacityMap) -> WorkerSnapshot {
     let (status, epoch) = (WorkerStatus::Running, Epoch::default());
-    WorkerSnapshot { worker, status, epoch, renewal: 0, capacity: capacity.clone(), counted: None }
+    WorkerSnapshot { worker, status, epoch, renewal: 0, capacity: capacity.clone(), usage: None }
 }

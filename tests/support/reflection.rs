@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 type AuthorizedChannel = InterceptedService<Channel, Bearer>;
 
 /// A dynamic client for all API methods of one server.
-pub(crate) struct Methods {
+pub(crate) struct GrpcMethods {
     runtime: tokio::runtime::Runtime,
     connection: AuthorizedChannel,
     /// The methods by name. Names are unique across services.
@@ -45,9 +45,9 @@ impl Interceptor for Bearer {
     }
 }
 
-impl Methods {
+impl GrpcMethods {
     /// Fetches the method descriptors from the server at `address`.
-    pub(crate) fn of(address: &str, token: Option<&str>) -> Self {
+    pub(crate) fn fetch(address: &str, token: Option<&str>) -> Self {
         let runtime = super::runtime();
         let value = token.map(|token| format!("Bearer {token}").parse().expect("invalid header"));
         let endpoint = Endpoint::new(format!("http://{address}")).expect("invalid endpoint");
@@ -57,7 +57,7 @@ impl Methods {
         let mut pool = DescriptorPool::new();
         pool.add_file_descriptor_protos(files).expect("invalid descriptors");
         let services: Vec<_> = pool.services().collect();
-        let methods = services.iter().filter(|one| one.full_name().starts_with("stint."));
+        let methods = services.iter().filter(|service| service.full_name().starts_with("stint."));
         let methods = methods.flat_map(|service| service.methods().collect::<Vec<_>>());
         let mut by_name = BTreeMap::new();
         for method in methods {
@@ -77,7 +77,7 @@ impl Methods {
         self.by_name.iter().map(|(name, method)| (name.clone(), path(method))).collect()
     }
 
-    /// Calls a method and returns up to `answers_max` responses.
+    /// Calls a method and returns up to `responses_max` responses.
     pub(crate) fn call(
         &self,
         method: &MethodDescriptor,
@@ -86,7 +86,7 @@ impl Methods {
     ) -> Result<Vec<DynamicMessage>, Status> {
         let path = PathAndQuery::try_from(path(method)).expect("invalid path");
         let mut client = tonic::client::Grpc::new(self.connection.clone());
-        let calling = async {
+        let call = async {
             client.ready().await.expect("connection failed");
             // A unary response can be read as a stream of one message.
             let codec = DynamicCodec(method.output());
@@ -101,8 +101,7 @@ impl Methods {
             }
             Ok(responses)
         };
-        let responses =
-            self.runtime.block_on(async { tokio::time::timeout(TIMEOUT, calling).await });
+        let responses = self.runtime.block_on(async { tokio::time::timeout(TIMEOUT, call).await });
         responses.unwrap_or_else(|_| panic!("{}: no response", method.full_name()))
     }
 }
@@ -119,22 +118,23 @@ async fn files(connection: AuthorizedChannel) -> Vec<FileDescriptorProto> {
     let MessageResponse::ListServicesResponse(services) = response else {
         panic!("expected a service list: {response:?}");
     };
-    let ours = services.service.into_iter().filter(|one| one.name.starts_with("stint."));
-    let mut wanted: Vec<_> =
-        ours.map(|one| MessageRequest::FileContainingSymbol(one.name)).collect();
-    let mut found: BTreeMap<String, FileDescriptorProto> = BTreeMap::new();
-    while let Some(query) = wanted.pop() {
+    let stint_services =
+        services.service.into_iter().filter(|service| service.name.starts_with("stint."));
+    let mut pending: Vec<_> =
+        stint_services.map(|service| MessageRequest::FileContainingSymbol(service.name)).collect();
+    let mut descriptors: BTreeMap<String, FileDescriptorProto> = BTreeMap::new();
+    while let Some(query) = pending.pop() {
         let MessageResponse::FileDescriptorResponse(files) = send(&mut client, query).await else {
             panic!("expected a file descriptor");
         };
         for file in files.file_descriptor_proto {
             let file = FileDescriptorProto::decode(file.as_slice()).expect("invalid descriptors");
-            let missing = file.dependency.iter().filter(|name| !found.contains_key(*name));
-            wanted.extend(missing.cloned().map(MessageRequest::FileByFilename));
-            found.insert(file.name().to_owned(), file);
+            let missing = file.dependency.iter().filter(|name| !descriptors.contains_key(*name));
+            pending.extend(missing.cloned().map(MessageRequest::FileByFilename));
+            descriptors.insert(file.name().to_owned(), file);
         }
     }
-    found.into_values().collect()
+    descriptors.into_values().collect()
 }
 
 async fn send(

@@ -16,7 +16,7 @@ use super::{Cluster, Options, guardians, wait_for};
 pub(crate) struct RemoteWorker {
     /// The arguments of `stint worker run`. Paths are relative to the worker's directory.
     pub(crate) args: Vec<String>,
-    pub(crate) variables: Vec<(&'static str, String)>,
+    pub(crate) env_vars: Vec<(&'static str, String)>,
     /// The executable to run, unless the worker is on a simulated host.
     pub(crate) program: PathBuf,
     /// The index of the simulated host that it runs on.
@@ -30,7 +30,7 @@ impl RemoteWorker {
     pub(crate) fn with_args(args: &[impl ToString]) -> Self {
         let (args, dir) = (args.iter().map(ToString::to_string).collect(), TempDir::new());
         let dir = dir.expect("no temp dir");
-        Self { args, variables: Vec::new(), program: under_test(), host: None, child: None, dir }
+        Self { args, env_vars: Vec::new(), program: under_test(), host: None, child: None, dir }
     }
 
     /// Prepares a worker with `config` as its `worker.toml` and a new invitation.
@@ -41,7 +41,7 @@ impl RemoteWorker {
         remote
     }
 
-    pub(crate) fn on(mut self, host: usize) -> Self {
+    pub(crate) fn on_host(mut self, host: usize) -> Self {
         self.host = Some(host);
         self
     }
@@ -49,7 +49,7 @@ impl RemoteWorker {
     /// Starts the worker and waits until the cluster lists it as running.
     pub(crate) fn start(mut self, cluster: &Cluster) -> Self {
         self.spawn(cluster);
-        self.wait_until(cluster, "running");
+        self.wait_for_status(cluster, "running");
         self
     }
 
@@ -63,27 +63,30 @@ impl RemoteWorker {
             .args(&self.args)
             .current_dir(self.dir.path())
             .env("STATE_DIRECTORY", self.file("data"))
-            .envs(self.variables.clone())
+            .envs(self.env_vars.clone())
             .stdin(Stdio::piped())
             .stderr(log.expect("I/O error"))
             .spawn();
         self.child = Some(child.expect("spawn failed"));
     }
 
-    /// Starts the worker and asserts that it exits with code 2 and an error containing `words`.
-    pub(crate) fn assert_rejected(&mut self, cluster: &Cluster, words: &str) {
+    /// Starts the worker and asserts that it exits with code 2 and an error containing `expected`.
+    pub(crate) fn assert_rejected(&mut self, cluster: &Cluster, expected: &str) {
         self.write("log", "");
         self.spawn(cluster);
         assert_eq!(self.wait_for_exit(), Some(2));
         let log = self.read("log");
-        assert!(log.lines().last().is_some_and(|last| last.contains(words)), "{words}: {log}");
+        assert!(
+            log.lines().last().is_some_and(|last| last.contains(expected)),
+            "{expected}: {log}"
+        );
     }
 
     pub(crate) fn id(&self) -> String {
-        let saved: Value = wait_for("an identity", || {
+        let identity: Value = wait_for("an identity", || {
             serde_json::from_str(&self.read("data/identity.json")).map_err(|_| self.read("log"))
         });
-        saved["id"].as_str().expect("no ID").to_owned()
+        identity["id"].as_str().expect("no ID").to_owned()
     }
 
     /// Waits until the worker's entry in the worker list satisfies the predicate, and returns it. The entry
@@ -95,8 +98,8 @@ impl RemoteWorker {
         predicate: impl Fn(&Value) -> bool,
     ) -> Value {
         wait_for(what, || {
-            let response =
-                cluster.get(cluster.any(), &format!("/api/v0/workers?id={}", self.id()))?;
+            let response = cluster
+                .get(cluster.running_replica(), &format!("/api/v0/workers?id={}", self.id()))?;
             let worker = response.json()["workers"][0].clone();
             if response.status == 200 && predicate(&worker) {
                 Ok(worker)
@@ -107,15 +110,15 @@ impl RemoteWorker {
     }
 
     /// Waits until the worker has this status.
-    pub(crate) fn wait_until(&self, cluster: &Cluster, status: &str) -> Value {
+    pub(crate) fn wait_for_status(&self, cluster: &Cluster, status: &str) -> Value {
         self.wait_for(cluster, status, |worker| worker["status"] == status)
     }
 
-    /// Waits until one of the worker's files, such as `log`, contains `words`.
-    pub(crate) fn wait_for_text(&self, name: &str, words: &str) {
-        wait_for(words, || {
+    /// Waits until one of the worker's files, such as `log`, contains `expected`.
+    pub(crate) fn wait_for_text(&self, name: &str, expected: &str) {
+        wait_for(expected, || {
             let text = self.read(name);
-            if text.contains(words) { Ok(()) } else { Err(text) }
+            if text.contains(expected) { Ok(()) } else { Err(text) }
         });
     }
 
@@ -193,7 +196,7 @@ impl Cluster {
     }
 
     /// Starts all replicas and waits until remote workers can join.
-    pub(crate) fn started(mut self) -> Self {
+    pub(crate) fn start_replicas(mut self) -> Self {
         (0..self.replicas.len()).for_each(|i| self.spawn(i));
         (0..self.replicas.len()).for_each(|i| self.wait_until_ready(i));
         self.invite_workers(&[]);
@@ -201,14 +204,14 @@ impl Cluster {
     }
 
     /// Returns the index of any running replica.
-    pub(crate) fn any(&self) -> usize {
+    pub(crate) fn running_replica(&self) -> usize {
         self.replicas.iter().position(|replica| replica.child.is_some()).expect("no replica")
     }
 
     /// Runs `stint worker invite ARGS...` and returns the arguments of the command that it prints.
     pub(crate) fn invite_workers(&self, args: &[&str]) -> Vec<String> {
-        let printed = self.cli_ok(&[&["worker", "invite"], args].concat());
-        let rest = printed.strip_prefix("stint worker run ").expect("no command");
+        let command = self.stint_with_retry(&[&["worker", "invite"], args].concat());
+        let rest = command.strip_prefix("stint worker run ").expect("no command");
         rest.split_whitespace().map(|word| word.trim_matches('\'').to_owned()).collect()
     }
 }

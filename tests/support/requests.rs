@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::cluster::path;
 use super::http::Response;
-use super::program::{Run, stint};
+use super::program::{CommandOutput, stint};
 use super::records::is_finished;
 use super::{Cluster, text, wait_for};
 
@@ -92,7 +92,7 @@ impl Cluster {
     }
 
     /// Runs `stint ARGS...` against this cluster, with the admin token.
-    pub(crate) fn stint(&self, args: &[&str]) -> Run {
+    pub(crate) fn stint(&self, args: &[&str]) -> CommandOutput {
         let addresses = self.addresses();
         let mut all = vec!["--address", &addresses];
         all.extend(self.ca().into_iter().flat_map(|ca| ["--ca", path(ca)]));
@@ -103,7 +103,7 @@ impl Cluster {
 
     /// Runs `stint ARGS...` once and asserts that it succeeds.
     #[track_caller]
-    pub(crate) fn stint_ok(&self, args: &[&str]) -> Run {
+    pub(crate) fn stint_ok(&self, args: &[&str]) -> CommandOutput {
         let run = self.stint(args);
         assert_eq!(run.code, Some(0), "{args:?}: {run:?}");
         run
@@ -117,7 +117,7 @@ impl Cluster {
     }
 
     /// Retries `stint ARGS...` until it succeeds, and returns its stdout.
-    pub(crate) fn cli_ok(&self, args: &[&str]) -> String {
+    pub(crate) fn stint_with_retry(&self, args: &[&str]) -> String {
         wait_for(&args.join(" "), || {
             let run = self.stint(args);
             assert_ne!(run.code, Some(2), "{args:?}: {run:?}");
@@ -129,11 +129,11 @@ impl Cluster {
     pub(crate) fn apply(&self, text: &str) {
         let file = self.dir().join("jobs.toml");
         fs::write(&file, text).expect("I/O error");
-        self.cli_ok(&["apply", "--yes", path(&file)]);
+        self.stint_with_retry(&["apply", "--yes", path(&file)]);
     }
 
     /// Runs `stint apply OPTIONS...` once on this text.
-    pub(crate) fn try_apply(&self, text: &str, options: &[&str]) -> Run {
+    pub(crate) fn try_apply(&self, text: &str, options: &[&str]) -> CommandOutput {
         let file = self.dir().join("jobs.toml");
         fs::write(&file, text).expect("I/O error");
         self.stint(&[&["apply", path(&file)], options].concat())

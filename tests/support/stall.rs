@@ -12,9 +12,9 @@ use super::disk::Disk;
 #[derive(Debug, Clone, Copy)]
 enum Version {
     /// `blkio`
-    One,
+    V1,
     /// `io`
-    Two,
+    V2,
 }
 
 /// The cgroup of the affected processes.
@@ -33,23 +33,24 @@ fn root() -> (PathBuf, Version) {
         let controllers = fs::read_to_string(dir.join("cgroup.controllers")).unwrap_or_default();
         controllers.split_whitespace().any(|controller| controller == "io")
     };
-    let found = mounts.lines().find_map(|line| {
+    let hierarchy = mounts.lines().find_map(|line| {
         let mut fields = line.split(' ').skip(1);
         let (dir, kind, options) = (PathBuf::from(fields.next()?), fields.next()?, fields.next()?);
         match kind {
             "cgroup" if options.split(',').any(|option| option == "blkio") => {
-                Some((dir, Version::One))
+                Some((dir, Version::V1))
             }
-            "cgroup2" if has_io(&dir) => Some((dir, Version::Two)),
+            "cgroup2" if has_io(&dir) => Some((dir, Version::V2)),
             _ => None,
         }
     });
-    let found = found.unwrap_or_else(|| panic!("no mounted cgroup can throttle I/O: {mounts}"));
-    if let (dir, Version::Two) = &found {
+    let hierarchy =
+        hierarchy.unwrap_or_else(|| panic!("no mounted cgroup can throttle I/O: {mounts}"));
+    if let (dir, Version::V2) = &hierarchy {
         fs::write(dir.join("cgroup.subtree_control"), "+io")
             .expect("needs root outside a container");
     }
-    found
+    hierarchy
 }
 
 /// The disk hangs until this is dropped.
@@ -57,7 +58,7 @@ fn root() -> (PathBuf, Version) {
 pub(crate) struct Stalled<'a>(&'a Stall);
 
 impl Stall {
-    pub(crate) fn of(disk: &Disk) -> Self {
+    pub(crate) fn new(disk: &Disk) -> Self {
         let (root, version) = root();
         let device = fs::metadata(&disk.mount).expect("I/O error").dev();
         let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
@@ -67,15 +68,15 @@ impl Stall {
     }
 
     /// Writes a wrapper script to `at` that starts `program` inside this cgroup.
-    pub(crate) fn wrap(&self, program: &Path, at: &Path) {
+    pub(crate) fn wrap(&self, program: &Path, wrapper: &Path) {
         let (procs, program) = (self.dir.join("cgroup.procs"), program.display());
         let script = format!("#!/bin/sh\necho $$ > {}\nexec {program} \"$@\"\n", procs.display());
-        fs::write(at, script).expect("I/O error");
-        fs::set_permissions(at, fs::Permissions::from_mode(0o755)).expect("I/O error");
+        fs::write(wrapper, script).expect("I/O error");
+        fs::set_permissions(wrapper, fs::Permissions::from_mode(0o755)).expect("I/O error");
     }
 
     /// Makes the disk hang, and drops the page cache so that reads hang too.
-    pub(crate) fn begin(&self) -> Stalled<'_> {
+    pub(crate) fn start(&self) -> Stalled<'_> {
         let synced = Command::new("sync").status().expect("sync");
         assert!(synced.success());
         self.limit(1);
@@ -92,13 +93,13 @@ impl Stall {
         };
         let device = &self.device;
         match self.version {
-            Version::One => {
+            Version::V1 => {
                 for direction in ["read", "write"] {
                     let file = format!("blkio.throttle.{direction}_bps_device");
                     write(&file, format!("{device} {bytes}"));
                 }
             }
-            Version::Two => {
+            Version::V2 => {
                 let bytes = if bytes == 0 { "max".to_owned() } else { bytes.to_string() };
                 write("io.max", format!("{device} rbps={bytes} wbps={bytes}"));
             }
@@ -114,9 +115,9 @@ impl Drop for Stalled<'_> {
 
 /// Moves all processes of a cgroup and its descendants to the root, and removes the cgroups.
 fn remove(dir: &Path, root: &Path) {
-    for below in fs::read_dir(dir).into_iter().flatten().flatten() {
-        if below.file_type().is_ok_and(|kind| kind.is_dir()) {
-            remove(&below.path(), root);
+    for child in fs::read_dir(dir).into_iter().flatten().flatten() {
+        if child.file_type().is_ok_and(|kind| kind.is_dir()) {
+            remove(&child.path(), root);
         }
     }
     let procs = fs::read_to_string(dir.join("cgroup.procs")).unwrap_or_default();

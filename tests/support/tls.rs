@@ -19,18 +19,18 @@ pub(crate) type Client = StreamOwned<ClientConnection, TcpStream>;
 /// Read timeout.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Connects to a server and verifies its `name` against `ca`. If `own` is set, presents the client
+/// Connects to a server and verifies its `name` against `ca`. If `client_cert` is set, presents the client
 /// certificate `own.pem` with the key `own.key`.
 pub(crate) fn connect(
     address: &str,
     name: &str,
     ca: &Path,
-    own: Option<&Path>,
+    client_cert: Option<&Path>,
 ) -> Result<Client, String> {
     let stream = TcpStream::connect(address).map_err(|error| error.to_string())?;
     stream.set_read_timeout(Some(TIMEOUT)).expect("setsockopt failed");
     stream.set_nodelay(true).expect("setsockopt failed");
-    handshake(stream, name, ca, own)
+    handshake(stream, name, ca, client_cert)
 }
 
 /// Performs the handshake on an existing connection.
@@ -38,7 +38,7 @@ fn handshake(
     mut stream: TcpStream,
     name: &str,
     ca: &Path,
-    own: Option<&Path>,
+    client_cert: Option<&Path>,
 ) -> Result<Client, String> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates(ca) {
@@ -48,7 +48,7 @@ fn handshake(
         .with_safe_default_protocol_versions()
         .expect("no TLS versions")
         .with_root_certificates(roots);
-    let config = match own {
+    let config = match client_cert {
         Some(stem) => {
             let key =
                 PrivateKeyDer::from_pem_file(stem.with_extension("key")).expect("invalid key");
@@ -73,10 +73,13 @@ pub(crate) fn certificates(file: &Path) -> Vec<CertificateDer<'static>> {
 }
 
 /// Returns the certificate that the server at `address` presents.
-pub(crate) fn shown(address: &str, ca: &Path) -> Result<CertificateDer<'static>, String> {
+pub(crate) fn server_certificate(
+    address: &str,
+    ca: &Path,
+) -> Result<CertificateDer<'static>, String> {
     let client = connect(address, host(address), ca, None)?;
-    let shown = client.conn.peer_certificates().and_then(<[_]>::first);
-    shown.cloned().ok_or_else(|| "no certificate".to_owned())
+    let presented = client.conn.peer_certificates().and_then(<[_]>::first);
+    presented.cloned().ok_or_else(|| "no certificate".to_owned())
 }
 
 /// Sends an HTTPS request with an optional `Authorization` header.

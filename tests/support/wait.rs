@@ -13,17 +13,17 @@ const PAUSE_MAX: Duration = Duration::from_millis(150);
 
 /// Polls until the closure returns `Ok`, and returns the value. On timeout, panics with the last error.
 pub(crate) fn wait_for<T, E: Debug>(what: &str, mut poll: impl FnMut() -> Result<T, E>) -> T {
-    let began = Instant::now();
+    let started = Instant::now();
     loop {
         match poll() {
             Ok(value) => return value,
-            Err(seen) => {
+            Err(last_error) => {
                 assert!(
-                    began.elapsed() < TIMEOUT,
-                    "waited {TIMEOUT:?} for {what}, but saw {seen:?}"
+                    started.elapsed() < TIMEOUT,
+                    "waited {TIMEOUT:?} for {what}, but saw {last_error:?}"
                 );
             }
         }
-        std::thread::sleep((began.elapsed() / 4).clamp(PAUSE_MIN, PAUSE_MAX));
+        std::thread::sleep((started.elapsed() / 4).clamp(PAUSE_MIN, PAUSE_MAX));
     }
 }

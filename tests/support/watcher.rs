@@ -21,8 +21,8 @@ pub(crate) struct Watcher {
 
 /// Returns the time on the monotonic clock that all records share.
 pub(crate) fn now() -> Duration {
-    static BEGAN: LazyLock<Instant> = LazyLock::new(Instant::now);
-    BEGAN.elapsed()
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    START.elapsed()
 }
 
 impl Watcher {
@@ -45,7 +45,7 @@ impl Watcher {
         lock(&self.events)
     }
 
-    pub(crate) fn end(self) {
+    pub(crate) fn stop(self) {
         self.stop.send_replace(true);
         self.thread.join().expect("thread panicked");
     }

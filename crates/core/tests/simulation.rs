@@ -39,7 +39,7 @@ use simulation::coverage::Coverage;
 use simulation::play::{Start, play};
 use simulation::script::history;
 use simulation::shrink::shrink;
-use stint_checkers::table;
+use stint_checkers::transitions;
 use stint_core::Status;
 
 /// Enough seeds to cover every path in a few seconds.
@@ -53,7 +53,7 @@ const STEPS: u64 = 200;
 fn status_transitions_match_the_design() {
     for from in Status::ALL {
         for to in Status::ALL {
-            let (code, design) = (from.may_become(to), table::has_row(from, to));
+            let (code, design) = (from.may_become(to), transitions::is_allowed(from, to));
             assert_eq!(code, design, "{from} to {to}");
         }
     }

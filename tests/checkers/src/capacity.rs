@@ -22,27 +22,30 @@ impl Capacities {
         let before = std::mem::take(&mut self.0);
         for worker_state in &entry.workers {
             let worker = worker_state.worker;
-            let mut taken: BTreeMap<String, u64> = BTreeMap::new();
-            for hold in entry.holds.iter().filter(|hold| hold.worker == worker) {
-                for (name, amount) in hold.need.iter() {
-                    *taken.entry(name.to_owned()).or_default() += amount;
+            let mut used: BTreeMap<String, u64> = BTreeMap::new();
+            for held_lease in entry.leases.iter().filter(|held_lease| held_lease.worker == worker) {
+                for (name, amount) in held_lease.need.iter() {
+                    *used.entry(name.to_owned()).or_default() += amount;
                 }
             }
-            for (name, amount) in &taken {
-                let has = worker_state.capacity.amount(name);
-                let counted = worker_state.counted.as_ref().map(|(in_use, _)| in_use.amount(name));
-                let took = before.get(&worker).map_or(0, |before| before.amount(name));
-                if *amount > has.max(took) || counted.is_some_and(|counted| counted != *amount) {
+            for (name, amount) in &used {
+                let total = worker_state.capacity.amount(name);
+                let usage = worker_state.usage.as_ref().map(|(in_use, _)| in_use.amount(name));
+                let used_before = before.get(&worker).map_or(0, |before| before.amount(name));
+                if *amount > total.max(used_before) || usage.is_some_and(|usage| usage != *amount) {
                     report(format!(
-                        "worker {worker} uses {amount} of {name} (total {has}, counter {counted:?})"
+                        "worker {worker} uses {amount} of {name} (total {total}, counter {usage:?})"
                     ));
                 }
             }
-            self.0.insert(worker, taken.into_iter().collect());
+            self.0.insert(worker, used.into_iter().collect());
         }
-        let is_at = |worker| entry.workers.iter().any(|worker_state| worker_state.worker == worker);
-        if let Some(hold) = entry.holds.iter().find(|hold| !is_at(hold.worker)) {
-            report(format!("{hold:?} belongs to an unknown worker"));
+        let is_known =
+            |worker| entry.workers.iter().any(|worker_state| worker_state.worker == worker);
+        if let Some(held_lease) =
+            entry.leases.iter().find(|held_lease| !is_known(held_lease.worker))
+        {
+            report(format!("{held_lease:?} belongs to an unknown worker"));
         }
     }
 }

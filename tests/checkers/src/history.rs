@@ -22,7 +22,7 @@ pub struct History {
     pub entries: BTreeMap<u64, Entry>,
     pub calls: Vec<Call>,
     pub runs: Vec<Run>,
-    pub finals: Vec<FinalJob>,
+    pub final_jobs: Vec<FinalJob>,
     /// The index of the last entry at the time all faults were healed.
     pub healed_at_index: Option<u64>,
     /// When the final check of every job on every member finished.
@@ -44,10 +44,9 @@ impl History {
     /// Returns the jobs that got a 202 response, with the time of the first such response.
     pub fn accepted(&self) -> BTreeMap<JobId, Duration> {
         let mut all = BTreeMap::new();
-        let submits = self
-            .calls
-            .iter()
-            .filter(|call| matches!((&call.ask, &call.answer), (Ask::Submit(_), Answer::Done(_))));
+        let submits = self.calls.iter().filter(|call| {
+            matches!((&call.kind, &call.result), (CallKind::Submit(_), CallResult::Success(_)))
+        });
         for call in submits {
             let Some(job) = call.job else { continue };
             let ended = all.entry(job).or_insert(call.ended);
@@ -92,18 +91,18 @@ pub fn status_of(event: &Event) -> Option<(JobId, Status)> {
 #[derive(Debug, Clone)]
 pub struct Call {
     /// The replica that received the request.
-    pub by: String,
+    pub via: String,
     pub began: Duration,
     pub ended: Duration,
     /// The affected job, or `None` for a submission whose job ID is unknown.
     pub job: Option<JobId>,
-    pub ask: Ask,
-    pub answer: Answer,
+    pub kind: CallKind,
+    pub result: CallResult,
 }
 
 /// The operation that a client requested.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Ask {
+pub enum CallKind {
     /// Submits a job with this key.
     Submit(String),
     Read,
@@ -117,15 +116,15 @@ pub enum Ask {
 
 /// The response that a client received.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum CallResult {
     /// The request succeeded or was accepted. Contains the job if the response did.
-    Done(Option<JobResponse>),
+    Success(Option<JobResponse>),
     /// The number of jobs in the returned page.
     Listed(usize),
     /// There is no such job.
     NotFound,
     /// The request was rejected with this HTTP status and changed nothing.
-    Refused(u16),
+    Rejected(u16),
     /// There was no response, or the response left the outcome unknown.
     Unknown,
 }
@@ -168,7 +167,7 @@ pub struct Entry {
     /// A hash of the whole state after this entry.
     pub state: u64,
     /// All active leases after this entry.
-    pub holds: Vec<HeldLease>,
+    pub leases: Vec<HeldLease>,
     /// Each worker's status, capacity and usage.
     pub workers: Vec<WorkerSnapshot>,
     /// The live jobs that this entry changed. May also include unchanged jobs.
@@ -185,7 +184,7 @@ impl Entry {
         Self {
             time: state.now(),
             events: events.into(),
-            holds: HeldLease::all_of(state.jobs()),
+            leases: HeldLease::collect_from(state.jobs()),
             workers: state.workers().map(|worker| WorkerSnapshot::of(worker)).collect(),
             rules: state.rules().cloned().collect(),
             storms: state.storms().cloned().collect(),
@@ -238,7 +237,7 @@ pub struct HeldLease {
 
 impl HeldLease {
     /// Returns the lease of every unfinished attempt.
-    pub fn all_of<'a>(jobs: impl Iterator<Item = &'a Arc<Job>>) -> Vec<Self> {
+    pub fn collect_from<'a>(jobs: impl Iterator<Item = &'a Arc<Job>>) -> Vec<Self> {
         let open = jobs.flat_map(|job| {
             let open = job.attempts.iter().filter(|attempt| attempt.end.is_none());
             open.map(|attempt| Self {
@@ -263,7 +262,7 @@ pub struct WorkerSnapshot {
     pub renewal: u64,
     pub capacity: CapacityMap,
     /// The state's usage counters and leases for this worker, if the state was observed.
-    pub counted: Option<(CapacityMap, BTreeMap<JobId, LeaseId>)>,
+    pub usage: Option<(CapacityMap, BTreeMap<JobId, LeaseId>)>,
 }
 
 impl WorkerSnapshot {
@@ -274,7 +273,7 @@ impl WorkerSnapshot {
             epoch: worker.epoch,
             renewal: worker.renewal,
             capacity: worker.capacity().clone(),
-            counted: Some((worker.capacity_in_use.clone(), worker.runs.clone())),
+            usage: Some((worker.capacity_in_use.clone(), worker.runs.clone())),
         }
     }
 }
@@ -287,7 +286,7 @@ pub struct Sizes {
     pub recently_ended: usize,
     pub tick_records: usize,
     /// The length of the state's debug output, excluding recently ended jobs, which have their own limit.
-    pub text: usize,
+    pub debug_bytes: usize,
 }
 
 /// A job as one replica reports it at the end of a test.

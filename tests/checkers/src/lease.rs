@@ -12,7 +12,7 @@ use crate::{Entry, History, Reporter, WorkerSnapshot, entries};
 #[derive(Debug, Default)]
 pub struct Leases {
     last: LeaseId,
-    given: BTreeMap<LeaseId, (JobId, WorkerId)>,
+    granted: BTreeMap<LeaseId, (JobId, WorkerId)>,
     has_gap: bool,
 }
 
@@ -23,10 +23,10 @@ pub(crate) fn check(history: &History) -> Vec<String> {
         let mut before = BTreeMap::new();
         violations
             .extend(entries(history, |entry, report| check_lines(&mut before, entry, report)));
-        let mut renewed = BTreeMap::new();
-        let least = history.lease;
+        let mut renewals = BTreeMap::new();
+        let ttl = history.lease;
         violations.extend(entries(history, |entry, report| {
-            check_length(&mut renewed, least, entry, report);
+            check_duration(&mut renewals, ttl, entry, report);
         }));
     }
     violations
@@ -58,20 +58,21 @@ impl Leases {
                 report(format!("lease {} was granted after {}", run.lease, self.last));
             }
             self.last = self.last.max(run.lease);
-            self.given.insert(run.lease, (job.id, run.worker));
+            self.granted.insert(run.lease, (job.id, run.worker));
         }
         let (mut jobs, mut leases) = (BTreeSet::new(), BTreeSet::new());
-        for hold in &entry.holds {
-            if !jobs.insert(hold.job) {
-                report(format!("job {} has two leases", hold.job));
+        for held_lease in &entry.leases {
+            if !jobs.insert(held_lease.job) {
+                report(format!("job {} has two leases", held_lease.job));
             }
-            if !leases.insert(hold.lease) {
-                report(format!("lease {} is held twice", hold.lease));
+            if !leases.insert(held_lease.lease) {
+                report(format!("lease {} is held twice", held_lease.lease));
             }
-            let to = (hold.job, hold.worker);
-            let given = self.given.get(&hold.lease).copied().or(self.has_gap.then_some(to));
-            if given != Some(to) {
-                report(format!("{hold:?} was never granted"));
+            let owner = (held_lease.job, held_lease.worker);
+            let granted =
+                self.granted.get(&held_lease.lease).copied().or(self.has_gap.then_some(owner));
+            if granted != Some(owner) {
+                report(format!("{held_lease:?} was never granted"));
             }
         }
         for worker_state in &entry.workers {
@@ -83,13 +84,13 @@ impl Leases {
 /// Checks that a worker's runs match its jobs' attempts, and that a worker which is not alive keeps only runs
 /// with a `disconnect_timeout`.
 fn check_runs(entry: &Entry, worker_state: &WorkerSnapshot, report: Reporter<'_>) {
-    let Some((_, runs)) = &worker_state.counted else { return };
-    let own = entry.holds.iter().filter(|hold| hold.worker == worker_state.worker);
-    let needs_lease = own.clone().any(|hold| !hold.outlives_lease);
-    let own: BTreeMap<_, _> = own.map(|hold| (hold.job, hold.lease)).collect();
-    if *runs != own || worker_state.status != WorkerStatus::Running && needs_lease {
+    let Some((_, runs)) = &worker_state.usage else { return };
+    let held = entry.leases.iter().filter(|held_lease| held_lease.worker == worker_state.worker);
+    let needs_lease = held.clone().any(|held_lease| !held_lease.outlives_lease);
+    let held: BTreeMap<_, _> = held.map(|held_lease| (held_lease.job, held_lease.lease)).collect();
+    if *runs != held || worker_state.status != WorkerStatus::Running && needs_lease {
         let (worker, status) = (worker_state.worker, worker_state.status);
-        report(format!("worker {worker} ({status:?}) runs {runs:?}, but its jobs hold {own:?}"));
+        report(format!("worker {worker} ({status:?}) runs {runs:?}, but its jobs hold {held:?}"));
     }
 }
 
@@ -99,29 +100,29 @@ fn check_lines(before: &mut BTreeMap<JobId, LeaseId>, entry: &Entry, report: Rep
         let Event::LinesAppended { job, lines, .. } = event else { continue };
         let holder = before.get(&job.id).copied();
         for line in lines {
-            let of = line.text.split_once(' ').and_then(|(lease, _)| lease.parse().ok());
-            if of.map(LeaseId) != holder {
+            let line_lease = line.text.split_once(' ').and_then(|(lease, _)| lease.parse().ok());
+            if line_lease.map(LeaseId) != holder {
                 let id = job.id;
                 report(format!("job {id} accepted {:?}, but its lease is {holder:?}", line.text));
             }
         }
     }
-    *before = entry.holds.iter().map(|hold| (hold.job, hold.lease)).collect();
+    *before = entry.leases.iter().map(|held_lease| (held_lease.job, held_lease.lease)).collect();
 }
 
 /// The last renewal of each worker epoch: its number, when it was logged, and the worker's latest status.
-type Renewed = BTreeMap<(WorkerId, Epoch), (u64, Duration, WorkerStatus)>;
+type Renewals = BTreeMap<(WorkerId, Epoch), (u64, Duration, WorkerStatus)>;
 
 /// Checks that a renewed lease lasts for its full TTL plus the margin, measured on a monotonic clock from
 /// when the renewal was in the log.
-fn check_length(renewed: &mut Renewed, least: Duration, entry: &Entry, report: Reporter<'_>) {
+fn check_duration(renewals: &mut Renewals, ttl: Duration, entry: &Entry, report: Reporter<'_>) {
     for worker_state in &entry.workers {
         let new = (worker_state.renewal, entry.at, worker_state.status);
         let (renewal, at, status) =
-            renewed.entry((worker_state.worker, worker_state.epoch)).or_insert(new);
+            renewals.entry((worker_state.worker, worker_state.epoch)).or_insert(new);
         let has_expired =
             (*status, worker_state.status) == (WorkerStatus::Running, WorkerStatus::Dead);
-        if has_expired && (*renewal != worker_state.renewal || entry.at < *at + least) {
+        if has_expired && (*renewal != worker_state.renewal || entry.at < *at + ttl) {
             let (worker, lasted) = (worker_state.worker, entry.at.saturating_sub(*at));
             report(format!("the lease of worker {worker} expired after {lasted:?}"));
         }

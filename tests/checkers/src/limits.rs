@@ -36,13 +36,17 @@ impl Limits {
         });
         let previous = std::mem::replace(&mut self.rules, rules.collect());
         let rate = |limits: &ActionLimits| limits.own.rate;
-        self.starts.retain(|of, _| previous.get(of).map(rate) == self.rules.get(of).map(rate));
-        self.running.retain(|job| entry.holds.iter().any(|hold| Some(hold.lease) == job.lease()));
+        self.starts.retain(|rule_key, _| {
+            previous.get(rule_key).map(rate) == self.rules.get(rule_key).map(rate)
+        });
+        self.running.retain(|job| {
+            entry.leases.iter().any(|held_lease| Some(held_lease.lease) == job.lease())
+        });
         self.now_ms = entry.time.as_ms();
         for event in entry.events.iter() {
             let Event::Claimed(job) = event else { continue };
-            if let Some(what) = self.exceeded_limit(job) {
-                report(format!("claiming job {} exceeds {what}", job.id));
+            if let Some(limit) = self.exceeded_limit(job) {
+                report(format!("claiming job {} exceeds {limit}", job.id));
             }
             self.start(job);
         }
@@ -50,25 +54,26 @@ impl Limits {
 
     /// Returns the limit that this job would exceed if it started now.
     pub fn exceeded_limit(&self, job: &Job) -> Option<String> {
-        let is_full = |most: u32, is_like: &dyn Fn(&Job) -> bool| {
-            let running = self.running.iter().filter(|other| is_like(other)).count();
-            u32::try_from(running).unwrap_or(u32::MAX) >= most
+        let is_full = |max: u32, counts_toward: &dyn Fn(&Job) -> bool| {
+            let running = self.running.iter().filter(|other| counts_toward(other)).count();
+            u32::try_from(running).unwrap_or(u32::MAX) >= max
         };
-        for of in self.of(job) {
+        for rule_key in self.rules_for(job) {
             let ActionLimits { own: Limit { max_running, rate }, per_key, .. } =
-                self.rules.get(&of)?;
-            let counts = |other: &Job| self.of(other).contains(&of);
-            if max_running.is_some_and(|most| is_full(most.get(), &counts)) {
-                return Some(format!("max_running of {of}"));
+                self.rules.get(&rule_key)?;
+            let shares_rule = |other: &Job| self.rules_for(other).contains(&rule_key);
+            if max_running.is_some_and(|max| is_full(max.get(), &shares_rule)) {
+                return Some(format!("max_running of {rule_key}"));
             }
-            if rate.is_some_and(|rate| self.is_too_soon(&of, rate)) {
-                return Some(format!("the rate of {of}"));
+            if rate.is_some_and(|rate| self.exceeds_rate(&rule_key, rate)) {
+                return Some(format!("the rate of {rule_key}"));
             }
             let Some(per_key) = per_key else { continue };
             let key = |job: &Job| per_key.pieces(job.spec.parameters.as_ref()).collect::<String>();
-            if is_full(per_key.max_running.get(), &|other| counts(other) && key(other) == key(job))
-            {
-                return Some(format!("max_running_per_key of {of}"));
+            if is_full(per_key.max_running.get(), &|other| {
+                shares_rule(other) && key(other) == key(job)
+            }) {
+                return Some(format!("max_running_per_key of {rule_key}"));
             }
         }
         None
@@ -76,23 +81,26 @@ impl Limits {
 
     fn start(&mut self, job: &Arc<Job>) {
         self.running.push(Arc::clone(job));
-        for of in self.of(job) {
-            self.starts.entry(of).or_default().push(self.now_ms);
+        for rule_key in self.rules_for(job) {
+            self.starts.entry(rule_key).or_default().push(self.now_ms);
         }
     }
 
     /// Returns the rules that apply to a job.
-    fn of(&self, job: &Job) -> Vec<RuleKey> {
-        let own = RuleKey::Limits(job.spec.action.clone());
-        let Some(limits) = self.rules.get(&own) else { return Vec::new() };
-        limits.uses.iter().cloned().map(RuleKey::Pool).chain([own]).collect()
+    fn rules_for(&self, job: &Job) -> Vec<RuleKey> {
+        let action_rule = RuleKey::Limits(job.spec.action.clone());
+        let Some(limits) = self.rules.get(&action_rule) else { return Vec::new() };
+        limits.uses.iter().cloned().map(RuleKey::Pool).chain([action_rule]).collect()
     }
 
     /// Returns whether another start would exceed the rate, measured from any earlier start.
-    fn is_too_soon(&self, of: &RuleKey, rate: Rate) -> bool {
-        self.starts.get(of).into_iter().flatten().rev().zip(2_u64..).any(|(since_ms, starts)| {
-            let earned = (self.now_ms - since_ms) * u64::from(rate.count.get()) / rate.per.as_ms();
-            starts > rate.burst() + earned
-        })
+    fn exceeds_rate(&self, rule_key: &RuleKey, rate: Rate) -> bool {
+        self.starts.get(rule_key).into_iter().flatten().rev().zip(2_u64..).any(
+            |(since_ms, starts)| {
+                let earned =
+                    (self.now_ms - since_ms) * u64::from(rate.count.get()) / rate.per.as_ms();
+                starts > rate.burst() + earned
+            },
+        )
     }
 }

@@ -23,7 +23,7 @@ pub struct ObservedCron<'a> {
 #[derive(Debug, Clone)]
 pub struct TickJob {
     /// Whether this cron created the job (false for a retry).
-    pub is_own: bool,
+    pub is_from_cron: bool,
     pub tick: Option<Timestamp>,
     /// When the job finished, or `None` if it is unfinished.
     pub ended: Option<Timestamp>,
@@ -36,14 +36,14 @@ impl ObservedCron<'_> {
     /// clock.
     pub fn check(&mut self, until: Timestamp, ahead_ms: u64, report: Reporter<'_>) {
         for record in &self.records {
-            self.sequence.take(record, record.at, report);
+            self.sequence.check_record(record, record.at, report);
         }
-        self.sequence.check_end(until, report);
-        let mut of_ticks = BTreeSet::new();
+        self.sequence.check_complete(until, report);
+        let mut fired_jobs = BTreeSet::new();
         for record in &self.records {
             match record.fate {
                 TickOutcome::Fired(job) => {
-                    of_ticks.insert(job);
+                    fired_jobs.insert(job);
                     self.check_fired(record, job, until, ahead_ms, report);
                 }
                 TickOutcome::Skipped(skip) if self.is_valid_skip(record, skip) => {}
@@ -59,7 +59,7 @@ impl ObservedCron<'_> {
         for (id, job) in &self.jobs {
             // Later ticks keep creating jobs while the test collects its observations.
             let is_late = job.tick.is_some_and(|tick| self.due_ms(tick) > until.as_ms());
-            if !is_late && (!job.is_own || !of_ticks.contains(id)) {
+            if !is_late && (!job.is_from_cron || !fired_jobs.contains(id)) {
                 report(format!("{}: job {id} belongs to no tick: {job:?}", self.sequence.action));
             }
         }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use stint_core::{Event, JobId, Status};
 
-use crate::{Answer, Ask, Call, History, JobResponse, JobSnapshot};
+use crate::{Call, CallKind, CallResult, History, JobResponse, JobSnapshot};
 
 /// The state of a job from one entry onwards.
 #[derive(Debug, Clone, Copy)]
@@ -28,33 +28,34 @@ pub(crate) fn check(history: &History) -> Vec<String> {
     let versions = versions(history);
     let mut calls: BTreeMap<JobId, Vec<&Call>> = BTreeMap::new();
     for call in &history.calls {
-        if let Some(job) = call.job.filter(|_| is_conclusive(&call.answer)) {
+        if let Some(job) = call.job.filter(|_| is_conclusive(&call.result)) {
             calls.entry(job).or_default().push(call);
         }
     }
     let has_gap = history.has_gap();
     for (job, mut calls) in calls {
-        let all = versions.get(&job).map(Vec::as_slice).unwrap_or_default();
+        let job_versions = versions.get(&job).map(Vec::as_slice).unwrap_or_default();
         calls.sort_by_key(|call| call.ended);
         // The end time of each processed call and the index of its assigned version.
-        let mut placed: Vec<(Duration, usize)> = Vec::new();
+        let mut assigned: Vec<(Duration, usize)> = Vec::new();
         for call in calls {
-            let shown = placed.iter().filter(|(ended, _)| *ended < call.began);
-            let committed = all.iter().take_while(|version| version.at < call.began).count();
-            let floor = shown.map(|(_, place)| *place).max().unwrap_or(0);
-            let floor = floor.max(committed.saturating_sub(1));
-            let mut later = all.iter().enumerate().skip(floor);
+            let earlier_calls = assigned.iter().filter(|(ended, _)| *ended < call.began);
+            let committed =
+                job_versions.iter().take_while(|version| version.at < call.began).count();
+            let oldest_allowed = earlier_calls.map(|(_, index)| *index).max().unwrap_or(0);
+            let oldest_allowed = oldest_allowed.max(committed.saturating_sub(1));
+            let mut later = job_versions.iter().enumerate().skip(oldest_allowed);
             let is_committed =
                 |version: &Version| history.is_from_watch || version.at <= call.ended;
-            let fits = |version: &Version| fits(history, call, &version.snapshot);
-            match later.find(|(_, version)| is_committed(version) && fits(version)) {
-                Some((place, _)) => placed.push((call.ended, place)),
-                None if all.is_empty() && call.answer == Answer::NotFound => {}
+            let matches_call = |version: &Version| matches_call(history, call, &version.snapshot);
+            match later.find(|(_, version)| is_committed(version) && matches_call(version)) {
+                Some((index, _)) => assigned.push((call.ended, index)),
+                None if job_versions.is_empty() && call.result == CallResult::NotFound => {}
                 // The matching version may be in a gap of the observed log.
-                None if has_gap && !all.iter().any(fits) => {}
+                None if has_gap && !job_versions.iter().any(matches_call) => {}
                 None => {
-                    let left = all.get(floor..).unwrap_or_default();
-                    violations.push(format!("{call:?} matches no version in {left:?}"));
+                    let candidates = job_versions.get(oldest_allowed..).unwrap_or_default();
+                    violations.push(format!("{call:?} matches no version in {candidates:?}"));
                 }
             }
         }
@@ -63,13 +64,13 @@ pub(crate) fn check(history: &History) -> Vec<String> {
     violations
 }
 
-fn is_conclusive(answer: &Answer) -> bool {
-    matches!(answer, Answer::Done(_) | Answer::NotFound)
+fn is_conclusive(result: &CallResult) -> bool {
+    matches!(result, CallResult::Success(_) | CallResult::NotFound)
 }
 
 /// Returns each job's versions. Intermediate states within an entry are not visible to clients.
 fn versions(history: &History) -> BTreeMap<JobId, Vec<Version>> {
-    let mut all: BTreeMap<JobId, Vec<Version>> = BTreeMap::new();
+    let mut job_versions: BTreeMap<JobId, Vec<Version>> = BTreeMap::new();
     for entry in history.entries.values() {
         // Jobs that left the state are known from their events. For live jobs, the state takes precedence.
         let from_events = entry.events.iter().filter_map(|event| match event {
@@ -81,43 +82,43 @@ fn versions(history: &History) -> BTreeMap<JobId, Vec<Version>> {
             .map(|snapshot| (snapshot.job, snapshot))
             .collect();
         for (job, snapshot) in snapshots {
-            let versions = all.entry(job).or_default();
+            let versions = job_versions.entry(job).or_default();
             if versions.last().is_none_or(|last| last.snapshot != snapshot) {
                 versions.push(Version { at: entry.at, snapshot });
             }
         }
     }
-    all
+    job_versions
 }
 
 /// Returns whether a call could have taken effect at this version.
-fn fits(history: &History, call: &Call, snapshot: &JobSnapshot) -> bool {
+fn matches_call(history: &History, call: &Call, snapshot: &JobSnapshot) -> bool {
     // A watch shows a pending cancellation or deletion only through the job's status.
-    let has_begun = !matches!(snapshot.status, Status::Waiting | Status::Running);
-    match (&call.ask, &call.answer) {
-        (Ask::Read, Answer::NotFound) => {
+    let has_effect = !matches!(snapshot.status, Status::Waiting | Status::Running);
+    match (&call.kind, &call.result) {
+        (CallKind::Read, CallResult::NotFound) => {
             snapshot.status == Status::Deleted && history.may_drop_tombstones
         }
-        (_, Answer::NotFound) => snapshot.status == Status::Deleted,
-        (ask, Answer::Done(shown)) => {
-            shown.as_ref().is_none_or(|shown| matches_response(shown, snapshot))
-                && match ask {
-                    Ask::Submit(_) | Ask::Read => true,
-                    Ask::Cancel | Ask::Delete if history.is_from_watch => has_begun,
-                    Ask::Cancel => is_canceled(snapshot),
-                    Ask::Delete => snapshot.is_deleting,
-                    Ask::Oversized | Ask::Page(_) => false,
+        (_, CallResult::NotFound) => snapshot.status == Status::Deleted,
+        (kind, CallResult::Success(response)) => {
+            response.as_ref().is_none_or(|response| matches_response(response, snapshot))
+                && match kind {
+                    CallKind::Submit(_) | CallKind::Read => true,
+                    CallKind::Cancel | CallKind::Delete if history.is_from_watch => has_effect,
+                    CallKind::Cancel => is_canceled(snapshot),
+                    CallKind::Delete => snapshot.is_deleting,
+                    CallKind::Oversized | CallKind::Page(_) => false,
                 }
         }
         _ => false,
     }
 }
 
-fn matches_response(shown: &JobResponse, snapshot: &JobSnapshot) -> bool {
+fn matches_response(response: &JobResponse, snapshot: &JobSnapshot) -> bool {
     // The timestamp of a tombstone is not part of the guarantee.
     let is_same_version = snapshot.status == Status::Deleted
-        || (snapshot.updated == Some(shown.updated) && snapshot.attempt == shown.attempt);
-    snapshot.status.name() == shown.status && is_same_version
+        || (snapshot.updated == Some(response.updated) && snapshot.attempt == response.attempt);
+    snapshot.status.name() == response.status && is_same_version
 }
 
 /// Returns whether a job is canceled or about to be. A job whose dead worker has returned keeps its status
@@ -132,18 +133,19 @@ fn check_causes(
     versions: &BTreeMap<JobId, Vec<Version>>,
     violations: &mut Vec<String>,
 ) {
-    for (job, all) in versions {
-        for version in all {
+    for (job, job_versions) in versions {
+        for version in job_versions {
             let is_requested = |call: &Call| {
-                let is_cause = match call.ask {
-                    Ask::Delete => true,
-                    Ask::Cancel => !version.snapshot.is_deleting,
+                let is_cause = match call.kind {
+                    CallKind::Delete => true,
+                    CallKind::Cancel => !version.snapshot.is_deleting,
                     _ => false,
                 };
                 is_cause && call.job == Some(*job) && call.began <= version.at
             };
-            let is_ended = version.snapshot.is_deleting || is_canceled(&version.snapshot);
-            if is_ended && !history.calls.iter().any(is_requested) {
+            let is_canceled_or_deleted =
+                version.snapshot.is_deleting || is_canceled(&version.snapshot);
+            if is_canceled_or_deleted && !history.calls.iter().any(is_requested) {
                 violations.push(format!("no client asked for job {job} to become {version:?}"));
             }
         }

@@ -19,10 +19,12 @@ pub(crate) fn check(history: &History) -> Vec<String> {
                 continue;
             }
             let run = runs.get(&attempt.lease).copied();
-            if let Some(what) = contradiction(entry, attempt, end, run) {
+            if let Some(violation) = contradiction(entry, attempt, end, run) {
                 let id = job.id;
-                violations
-                    .push(format!("entry {index}: job {id} under lease {}: {what}", attempt.lease));
+                violations.push(format!(
+                    "entry {index}: job {id} under lease {}: {violation}",
+                    attempt.lease
+                ));
             }
         }
     }

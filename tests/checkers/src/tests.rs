@@ -24,12 +24,12 @@ fn valid_history_passes() {
 
 #[test]
 fn each_corruption_is_detected() {
-    for (what, (_, check), corrupt, expected) in CORRUPTIONS {
+    for (description, (_, check), corrupt, expected) in CORRUPTIONS {
         let mut history = valid_history();
         corrupt(&mut history);
         let violations = check(&history);
         let is_reported = violations.iter().any(|violations| violations.contains(expected));
-        assert!(is_reported, "{what}: {expected:?} is not among {violations:?}");
+        assert!(is_reported, "{description}: {expected:?} is not among {violations:?}");
     }
 }
 
@@ -43,18 +43,18 @@ fn cancel_flag_counts_for_resurrected_job() {
 #[test]
 fn job_submitted_after_audit_is_ignored() {
     let mut history = valid_history();
-    history.finals.retain(|end| end.job != valid::id(2));
-    assert_ne!(kept::check(&history), Vec::<String>::new());
+    history.final_jobs.retain(|final_job| final_job.job != valid::id(2));
+    assert_ne!(durability::check(&history), Vec::<String>::new());
     let submitted = |entry: &&Entry| entry.jobs.iter().any(|snapshot| snapshot.job == valid::id(2));
     history.audited_at = history.entries.values().find(submitted).map(|entry| entry.at);
-    assert_eq!(kept::check(&history), Vec::<String>::new());
+    assert_eq!(durability::check(&history), Vec::<String>::new());
 }
 
 #[test]
 fn every_checker_has_a_corruption() {
     for (name, _) in ALL {
-        let is_broken = CORRUPTIONS.iter().any(|(_, of, ..)| of.0 == name);
-        assert!(is_broken, "no corruption exercises the checker {name:?}");
+        let is_covered = CORRUPTIONS.iter().any(|(_, guarantee, ..)| guarantee.0 == name);
+        assert!(is_covered, "no corruption exercises the checker {name:?}");
     }
 }
 
@@ -63,7 +63,7 @@ fn diverging_entries_are_detected() {
     let history = valid_history();
     let entry = history.entries.values().next_back().expect("an entry");
     assert_eq!(difference(entry, entry), None);
-    let others: [(Change, &str); 4] = [
+    let changes: [(Change, &str); 4] = [
         (|entry| entry.command = Some(0), "one log"),
         (|entry| entry.term += 1, "one log"),
         (|entry| entry.events = Arc::default(), "equal states"),
@@ -74,10 +74,10 @@ fn diverging_entries_are_detected() {
         .values()
         .find(|entry| !entry.events.is_empty())
         .expect("an entry with events");
-    for (change, expected) in others {
+    for (change, expected) in changes {
         let mut other = entry.clone();
         change(&mut other);
-        let found = difference(entry, &other).unwrap_or_default();
-        assert!(found.contains(expected), "{expected}: {found}");
+        let message = difference(entry, &other).unwrap_or_default();
+        assert!(message.contains(expected), "{expected}: {message}");
     }
 }

@@ -26,8 +26,8 @@ pub(crate) fn check(history: &History) -> Vec<String> {
     let mut sequences = TickSequences::default();
     let mut violations = entries(history, |entry, report| sequences.check_entry(entry, report));
     if history.healed_at_index.is_some() {
-        let left = sequences.0.values();
-        violations.extend(left.map(|sequence| {
+        let remaining = sequences.0.values();
+        violations.extend(remaining.map(|sequence| {
             format!("the cron of {} was not deleted by the end of the test", sequence.action)
         }));
     }
@@ -71,15 +71,16 @@ impl TickSequences {
             if let Event::CronTicked(ticked) = event
                 && let Some(worker) = ticked.record.worker
             {
-                let of_tick = workers.entry((ticked.generation, ticked.record.first)).or_default();
-                if of_tick.insert(worker) && of_tick.len() > 1 {
+                let tick_workers =
+                    workers.entry((ticked.generation, ticked.record.first)).or_default();
+                if tick_workers.insert(worker) && tick_workers.len() > 1 {
                     continue;
                 }
             }
             match event {
                 Event::CronChanged(cron) => self.change(cron, report),
                 Event::CronTicked(ticked) => match self.0.get_mut(&ticked.generation) {
-                    Some(sequence) => sequence.take(&ticked.record, entry.time, report),
+                    Some(sequence) => sequence.check_record(&ticked.record, entry.time, report),
                     None => {
                         report(format!("tick of unknown cron {}", display_name(&ticked.cron)));
                     }
@@ -119,7 +120,7 @@ impl TickSequences {
         // A new generation replaces the previous one, including its due ticks.
         let action = display_name(&cron.key());
         self.0.retain(|_, sequence| sequence.action != action);
-        let Some(period_ms) = period_of(&cron.schedule) else {
+        let Some(period_ms) = period_ms_of(&cron.schedule) else {
             return report(format!("the checker does not support the schedule {}", cron.schedule));
         };
         let after = Box::new(move |tick: Timestamp| Timestamp::from_ms(tick.as_ms() + period_ms));
@@ -134,7 +135,7 @@ fn display_name(cron: &CronKey) -> String {
 }
 
 /// Returns the interval of a schedule. Supports only the schedules that the tests use.
-fn period_of(schedule: &str) -> Option<u64> {
+fn period_ms_of(schedule: &str) -> Option<u64> {
     match schedule {
         "*/2 * * * * *" => Some(2_000),
         "@every 5s" => Some(5_000),
@@ -145,19 +146,21 @@ fn period_of(schedule: &str) -> Option<u64> {
 
 impl TickSequence<'_> {
     /// Checks the next tick record, which was decided at `now`, and advances past it.
-    pub fn take(&mut self, record: &TickRecord, now: Timestamp, report: Reporter<'_>) {
+    pub fn check_record(&mut self, record: &TickRecord, now: Timestamp, report: Reporter<'_>) {
         let (action, TickRecord { first, last, count, .. }) = (&self.action, record);
         if *first != self.next {
             report(format!("{action} ticks at {first:?}, and {:?} was next", self.next));
         }
         let all = std::iter::successors(Some(*first), |tick| Some((self.after)(*tick)));
-        let one_more = usize::try_from(*count).unwrap_or(usize::MAX).saturating_add(1);
-        let (mut found, mut end) = (0, None);
-        for tick in all.take(one_more).take_while(|tick| tick <= last) {
-            (found, end) = (found + 1, Some(tick));
+        let limit = usize::try_from(*count).unwrap_or(usize::MAX).saturating_add(1);
+        let (mut counted_ticks, mut end) = (0, None);
+        for tick in all.take(limit).take_while(|tick| tick <= last) {
+            (counted_ticks, end) = (counted_ticks + 1, Some(tick));
         }
-        if found != *count || end != Some(*last) {
-            report(format!("{action}: {count} ticks from {first:?} to {last:?}, expected {found}"));
+        if counted_ticks != *count || end != Some(*last) {
+            report(format!(
+                "{action}: {count} ticks from {first:?} to {last:?}, expected {counted_ticks}"
+            ));
         }
         if last.as_ms() + self.delay_ms > now.as_ms() {
             report(format!("{action} ticked too early: {last:?} at {now:?}"));
@@ -166,7 +169,7 @@ impl TickSequence<'_> {
     }
 
     /// Checks that a replica's `next_run` is the tick after the last decided one. Call this before
-    /// [`Self::take`].
+    /// [`Self::check_record`].
     pub fn check_next(
         &self,
         last: Option<Timestamp>,
@@ -184,7 +187,7 @@ impl TickSequence<'_> {
     }
 
     /// Checks that every tick due by `until` has a record.
-    pub fn check_end(&self, until: Timestamp, report: Reporter<'_>) {
+    pub fn check_complete(&self, until: Timestamp, report: Reporter<'_>) {
         if self.next.as_ms() + self.delay_ms <= until.as_ms() {
             report(format!("{}: tick {:?} has no record", self.action, self.next));
         }
@@ -199,9 +202,11 @@ pub fn check_count(
     jobs: impl Iterator<Item = Timestamp>,
 ) -> Result<(), String> {
     let decided = jobs.filter(|tick| *tick <= last).count();
-    let due = (last.as_ms() - first.as_ms()) / 1_000 + 1;
-    if u64::try_from(decided) == Ok(fired) && fired + skipped == due {
+    let due_ticks = (last.as_ms() - first.as_ms()) / 1_000 + 1;
+    if u64::try_from(decided) == Ok(fired) && fired + skipped == due_ticks {
         return Ok(());
     }
-    Err(format!("{due} ticks were due: {fired} fired and {skipped} skipped, with {decided} jobs"))
+    Err(format!(
+        "{due_ticks} ticks were due: {fired} fired and {skipped} skipped, with {decided} jobs"
+    ))
 }

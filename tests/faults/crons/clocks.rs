@@ -7,7 +7,7 @@ use super::counted::{check_counters, ticks_of};
 use super::plan;
 use super::recorder::TickRecorder;
 use super::{faults, verdict};
-use crate::support::records::{ms_of, now_ms};
+use crate::support::records::{now_ms, unix_ms};
 use crate::support::{Cluster, Options, wait_for};
 
 /// Size of the jump in seconds, chosen so that cluster time can be seen to stand still and then resume.
@@ -38,7 +38,7 @@ fn each_tick_is_accounted_for_when_most_clocks_jump() {
     let mut cluster = Cluster::start(&Options {
         actions: Box::leak(plan::actions(&crons, out.path()).into_boxed_str()),
         lease_ttl: "5s",
-        has_hosts: true,
+        simulate_hosts: true,
         ..Options::default()
     });
     let recorder = TickRecorder::watch(&cluster.addresses());
@@ -84,7 +84,7 @@ fn ticks_lost_to_a_clock_jump_follow_the_missed_policy() {
     let action = |name| format!("[actions.{name}]\ncommand = [\"true\"]\n");
     let cluster = Cluster::start(&Options {
         actions: Box::leak(names.map(action).concat().into_boxed_str()),
-        has_hosts: true,
+        simulate_hosts: true,
         lease_ttl: "2s",
         ..Options::default()
     });
@@ -105,7 +105,7 @@ fn ticks_lost_to_a_clock_jump_follow_the_missed_policy() {
     for name in names {
         wait_for(&format!("{name}: ticks after the leap"), || {
             let cron = cron(&cluster, name);
-            let last = cron["lastTick"].as_str().map(ms_of);
+            let last = cron["lastTick"].as_str().map(unix_ms);
             if last >= Some(after_ms) { Ok(()) } else { Err(cron) }
         });
         cluster.post_until(0, &format!("/api/v0/crons/{name}/pause"), "", 202);

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use stint_checkers::check_count;
 use stint_core::Timestamp;
 
-use crate::support::records::time;
+use crate::support::records::parse_time;
 use crate::support::{Cluster, wait_for};
 
 /// Creates a cron that ticks every second, and returns the response.
@@ -33,7 +33,7 @@ pub(crate) fn assert_each_tick_once(cluster: &Cluster, first: &Value) {
 /// Returns the first tick of an every-second cron.
 fn first_tick(cron: &Value) -> Timestamp {
     Timestamp::from_ms(
-        time(&cron["nextRun"]).expect("invalid time").as_ms() - 1_000 * decided(cron),
+        parse_time(&cron["nextRun"]).expect("invalid time").as_ms() - 1_000 * decided(cron),
     )
 }
 
@@ -56,7 +56,7 @@ pub(super) fn check_counters(
     first: Timestamp,
     jobs: &BTreeSet<Timestamp>,
 ) -> Result<(), String> {
-    let last = time(&cron["lastTick"]).ok_or("the cron has not ticked")?;
+    let last = parse_time(&cron["lastTick"]).ok_or("the cron has not ticked")?;
     check_count((first, last), counts(cron), jobs.iter().copied())
 }
 
@@ -67,7 +67,7 @@ pub(super) fn ticks_of(cluster: &Cluster, cron: &Value) -> Result<BTreeSet<Times
     for job in cluster.list(0, &format!("cron={cron}"))? {
         // A retry has the same tick as the original job.
         if job["retryFromID"] == job["id"] {
-            let tick = time(&job["cronTick"]).expect("no cron tick");
+            let tick = parse_time(&job["cronTick"]).expect("no cron tick");
             assert!(ticks.insert(tick), "two jobs for one tick, one of them is {job}");
         }
     }

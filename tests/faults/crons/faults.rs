@@ -25,7 +25,7 @@ pub(crate) fn inject(cluster: &mut Cluster, time: Duration, with_all_faults: boo
             let other = (leader + round) % count;
             match round % 4 {
                 0 => {
-                    cluster.hosts().cut(other);
+                    cluster.hosts().disconnect(other);
                     sleep_seconds(4);
                     cluster.hosts().reconnect(other);
                 }

@@ -13,7 +13,7 @@ use stint_schedule::Zone;
 
 use super::counted::{decided, put};
 use crate::support::cluster::Cluster;
-use crate::support::records::ms_of;
+use crate::support::records::unix_ms;
 
 /// The definition of a cron under test.
 pub(crate) struct Cron {
@@ -99,7 +99,7 @@ impl Cron {
         });
         let response = put(cluster, &body);
         let next_run = response["nextRun"].as_str().expect("no next run");
-        let next_ms = ms_of(next_run);
+        let next_ms = unix_ms(next_run);
         let (ticks, tick_ms) = self.ticks(next_ms);
         let delay_ms = next_ms - tick_ms;
         let first_ms = (0..decided(&response)).fold(tick_ms, |tick_ms, _| ticks.before(tick_ms));

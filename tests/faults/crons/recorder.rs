@@ -5,7 +5,7 @@ use std::time::Duration;
 use stint_client::Client;
 use stint_core::TickRecord;
 
-use crate::support::records::tick;
+use crate::support::records::tick_record;
 use crate::support::watcher::Watcher;
 
 /// The outcome of a tick, or of several consecutive ticks.
@@ -29,12 +29,12 @@ impl TickRecorder {
     pub(crate) fn events(&self) -> Vec<TickEvent> {
         let all = self.0.events();
         let events = all.iter().map(|(_, event)| event.as_ref().expect("the watch has a gap"));
-        let ticks =
-            events.filter_map(|event| Some((event.name.clone(), tick(event.tick.as_ref()?))));
+        let ticks = events
+            .filter_map(|event| Some((event.name.clone(), tick_record(event.tick.as_ref()?))));
         ticks.map(|(action, record)| TickEvent { action, record }).collect()
     }
 
-    pub(crate) fn end(self) {
-        self.0.end();
+    pub(crate) fn stop(self) {
+        self.0.stop();
     }
 }

@@ -11,7 +11,7 @@ use stint_core::{JobId, TickOutcome, TickRecord, Timestamp};
 use super::plan::CreatedCron;
 use super::recorder::{TickEvent, TickRecorder};
 use crate::support::cluster::Cluster;
-use crate::support::records::{id, id_of, now_ms, time};
+use crate::support::records::{job_id_of, now_ms, parse_id, parse_time};
 use crate::support::{percentile, print, wait_for};
 
 /// The statuses of unfinished jobs.
@@ -46,11 +46,11 @@ pub(crate) fn verify(
     wait_for("the jobs of these ticks to finish", || {
         let jobs = cluster.list(0, &format!("status={LIVE}"))?;
         let until = Some(Timestamp::from_ms(end_ms));
-        let left = jobs.iter().filter(|job| time(&job["cronTick"]) <= until).count();
+        let left = jobs.iter().filter(|job| parse_time(&job["cronTick"]) <= until).count();
         if left == 0 { Ok(()) } else { Err(format!("{left} are unfinished")) }
     });
     let ticks = recorder.events();
-    recorder.end();
+    recorder.stop();
     let mut errors = Vec::new();
     let report = &mut |what| errors.push(what);
     let (mut decided, mut started) = (Vec::new(), Vec::new());
@@ -82,7 +82,11 @@ pub(crate) fn verify(
         found.check(Timestamp::from_ms(end_ms), ahead_ms, report);
         for i in 0..cluster.replicas.len() {
             let cron = cluster.get_with_retry(i, &format!("/api/v0/crons/{}", put.action));
-            put.sequence().check_next(time(&cron["lastTick"]), time(&cron["nextRun"]), report);
+            put.sequence().check_next(
+                parse_time(&cron["lastTick"]),
+                parse_time(&cron["nextRun"]),
+                report,
+            );
         }
     }
     let (fired, late) = (decided.len(), quantiles(&mut decided));
@@ -110,20 +114,20 @@ fn jobs_of(
 ) -> BTreeMap<JobId, TickJob> {
     let jobs = wait_for("the jobs of all runs", || {
         let jobs = cluster.list(0, &format!("action={}", put.action))?;
-        match runs.keys().find(|run| jobs.iter().all(|job| id_of(job) != **run)) {
+        match runs.keys().find(|run| jobs.iter().all(|job| job_id_of(job) != **run)) {
             Some(run) => Err(format!("job {run} ran but does not exist")),
             None => Ok(jobs),
         }
     });
     let of = |job: &Value| TickJob {
-        is_own: job["retryFromID"] == job["id"] && job["cronID"] == put.id.as_str(),
-        tick: time(&job["cronTick"]),
-        ended: time(&job["lastUpdated"])
+        is_from_cron: job["retryFromID"] == job["id"] && job["cronID"] == put.id.as_str(),
+        tick: parse_time(&job["cronTick"]),
+        ended: parse_time(&job["lastUpdated"])
             .filter(|_| !LIVE.split(',').any(|live| job["status"] == live)),
         is_done: job["status"] == "done",
         attempts: usize::try_from(job["attempt"].as_u64().unwrap_or(0)).unwrap_or(0),
     };
-    jobs.iter().map(|job| (id_of(job), of(job))).collect()
+    jobs.iter().map(|job| (job_id_of(job), of(job))).collect()
 }
 
 /// Reads the start time of every run of this action from the trace files.
@@ -135,7 +139,7 @@ fn runs_of(out: &Path, action: &str) -> BTreeMap<JobId, Vec<Timestamp>> {
         let job = name.strip_prefix(action)?.strip_prefix('.')?;
         let text = fs::read_to_string(file.path()).expect("I/O error");
         let times = text.lines().map(|line| line.parse().expect("invalid number"));
-        Some((id(job), times.map(Timestamp::from_ms).collect()))
+        Some((parse_id(job), times.map(Timestamp::from_ms).collect()))
     });
     own.collect()
 }

@@ -196,7 +196,7 @@ fn only_admins_can_back_up_over_either_protocol() {
     let address = &cluster.replicas[0].address;
     let (by_http, by_grpc) = (cluster.dir().join("http"), cluster.dir().join("grpc"));
     let bearer = format!("Bearer {}", cluster.admin.as_deref().expect("no token"));
-    let (kind, bytes) = http::file(address, "/api/v0/meta/backup", &bearer).expect("I/O error");
+    let (kind, bytes) = http::download(address, "/api/v0/meta/backup", &bearer).expect("I/O error");
     assert_eq!(kind, "application/octet-stream");
     std::fs::write(&by_http, bytes).expect("I/O error");
     back_up(&cluster, &by_grpc);

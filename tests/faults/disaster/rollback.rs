@@ -42,7 +42,11 @@ fn jobs_survive_a_disk_rollback_and_a_leader_loss() {
     cluster.wait_until_ready(victim);
     let log = cluster.log(victim);
     assert!(log.contains("the disk of this replica was rolled back"), "{log}");
-    assert!(!cluster.has_ended(leader), "the leader should keep running: {}", cluster.log(leader));
+    assert!(
+        !cluster.reap_if_exited(leader),
+        "the leader should keep running: {}",
+        cluster.log(leader)
+    );
 
     cluster.kill(leader);
     cluster.spawn(away);
@@ -96,5 +100,5 @@ fn run_copy(options: &Options) {
     assert!(!ended.status.success(), "{output}");
     assert!(output.contains(&format!("replica {id} runs twice")), "{output}");
     cluster.run_job(original, r#"{"action":"say"}"#);
-    assert!(!cluster.has_ended(original), "{}", cluster.log(original));
+    assert!(!cluster.reap_if_exited(original), "{}", cluster.log(original));
 }

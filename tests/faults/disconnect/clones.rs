@@ -43,7 +43,7 @@ fn two_connected_copies_do_not_evict_each_other() {
     original.wait_for(&cluster, "a refusal or a third epoch", |worker| {
         worker["epoch"].as_u64() > Some(2) || original.read("log").contains("in use")
     });
-    assert_eq!(original.wait_until(&cluster, "running")["epoch"], 2);
+    assert_eq!(original.wait_for_status(&cluster, "running")["epoch"], 2);
 }
 
 #[test]

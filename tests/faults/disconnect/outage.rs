@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{assert_first_attempt, beating, cluster, start_beat, submit};
 use crate::faults::fencing::beats::Beats;
-use crate::support::records::lines;
+use crate::support::records::output_lines;
 use crate::support::remote::RemoteWorker;
 use crate::support::{Cluster, Options, wait_for};
 
@@ -67,7 +67,7 @@ fn runs_with_a_timeout_survive_the_loss_of_all_replicas() {
     assert_first_attempt(&job, "error");
     assert_eq!(job["attempts"][0]["exitCode"], 3, "{job}");
     let expected: Vec<_> = (1..=5000).map(|number| format!("{number:0100}")).collect();
-    let output = cluster.cli_ok(&["job", "logs", &backup]);
+    let output = cluster.stint_with_retry(&["job", "logs", &backup]);
     assert!(output.lines().eq(expected.iter()), "{} lines", output.lines().count());
     assert_first_attempt(&cluster.wait_for_status(0, &flood, "done"), "done");
     let output = cluster.stint(&["job", "logs", &flood]);
@@ -81,7 +81,7 @@ fn runs_with_a_timeout_survive_the_loss_of_all_replicas() {
         assert_eq!(job["attempts"][0]["disconnectTimeout"], "3600s", "{job}");
     }
     assert!(!beats.alive(&pinned).is_empty());
-    assert_eq!(remote.wait_until(&cluster, "running")["epoch"], before["epoch"]);
+    assert_eq!(remote.wait_for_status(&cluster, "running")["epoch"], before["epoch"]);
 }
 
 #[test]
@@ -99,9 +99,9 @@ fn a_replica_keeps_its_warm_run_without_a_quorum() {
     cluster.apply(&format!(
         "[actions.warm]\nreuse = 9\ndisconnect_timeout = '7d'\nshell = '{script}'"
     ));
-    assert!(cluster.cli_ok(&["action", "show", "warm"]).contains("604800s"));
+    assert!(cluster.stint_with_retry(&["action", "show", "warm"]).contains("604800s"));
     let id = submit(&cluster, &json!({"action": "warm"}));
-    wait_for("its output", || lines(&cluster, 0, &id).pop().ok_or("none"));
+    wait_for("its output", || output_lines(&cluster, 0, &id).pop().ok_or("none"));
     let own = cluster.replica_running(&cluster.job(0, &id));
     let others = || (0..3).filter(|i| *i != own);
 

@@ -22,7 +22,7 @@ fn a_dead_worker_keeps_its_runs_and_their_limits() {
     assert!(refused.err.contains("still has its lease"), "{refused:?}");
 
     remote.signal(Signal::STOP);
-    assert_eq!(remote.wait_until(&cluster, "dead")["running"], 2);
+    assert_eq!(remote.wait_for_status(&cluster, "dead")["running"], 2);
     let third = submit(&cluster, &json!({"action": "beat", "where": "b"}));
     assert_eq!(cluster.job(0, &third)["waitDetail"]["kind"], "limit");
     let status = cluster.stint(&["status"]).out;
@@ -33,7 +33,7 @@ fn a_dead_worker_keeps_its_runs_and_their_limits() {
     remote.signal(Signal::CONT);
     assert_first_attempt(&cluster.wait_for_status(0, &canceled, "cancel"), "cancel");
     beats.wait_for(&third);
-    assert_eq!(remote.wait_until(&cluster, "running")["epoch"], 1);
+    assert_eq!(remote.wait_for_status(&cluster, "running")["epoch"], 1);
     assert_first_attempt(&cluster.job(0, &kept), "running");
     assert!(!beats.alive(&kept).is_empty());
 }
@@ -52,13 +52,13 @@ fn a_run_is_gone_and_reported_when_its_timeout_passes() {
     let guardians = guardians(remote.pid());
     remote.signal(Signal::STOP);
     signal(&guardians, Signal::STOP);
-    remote.wait_until(&cluster, "dead");
+    remote.wait_for_status(&cluster, "dead");
     assert!(!beats.alive(&id).is_empty(), "the run was killed when the lease expired");
     cluster.kill(cluster.leader());
 
-    beats.assert_fenced(&cluster.wait_for_status(cluster.any(), &id, "done"));
+    beats.assert_fenced(&cluster.wait_for_status(cluster.running_replica(), &id, "done"));
     let notification = wait_for("a notification", || {
-        cluster.list(cluster.any(), "action=page")?.pop().ok_or_else(String::new)
+        cluster.list(cluster.running_replica(), "action=page")?.pop().ok_or_else(String::new)
     });
     assert!(notification["parameters"].to_string().contains("worker_lost"), "{notification}");
 }
@@ -70,7 +70,7 @@ fn a_restarted_worker_ends_the_wait_for_its_runs() {
     let mut remote = beating(&cluster, &beats, "a", HOUR);
     let id = start_beat(&cluster, &beats, "a");
     remote.kill();
-    remote.wait_until(&cluster, "dead");
+    remote.wait_for_status(&cluster, "dead");
     assert_first_attempt(&cluster.job(0, &id), "running");
     remote.spawn(&cluster);
     beats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
@@ -84,15 +84,15 @@ fn a_revoked_worker_keeps_its_runs_until_its_host_is_off() {
     let id = start_beat(&cluster, &beats, "a || b");
     let _spare = beating(&cluster, &beats, "b", HOUR);
     remote.signal(Signal::STOP);
-    cluster.cli_ok(&["worker", "revoke", &remote.id()]);
-    remote.wait_until(&cluster, "dead");
+    cluster.stint_with_retry(&["worker", "revoke", &remote.id()]);
+    remote.wait_for_status(&cluster, "dead");
     assert_first_attempt(&cluster.job(0, &id), "running");
 
     remote.kill();
     wait_for("its run to end", || beats.alive(&id).is_empty().then_some(()).ok_or("still running"));
-    cluster.cli_ok(&["worker", "confirm-off", &remote.id()]);
+    cluster.stint_with_retry(&["worker", "confirm-off", &remote.id()]);
     beats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
     remote.wait_for(&cluster, "the worker's record to be removed", serde_json::Value::is_null);
-    let audit = cluster.cli_ok(&["audit"]);
+    let audit = cluster.stint_with_retry(&["audit"]);
     assert!(audit.contains("ConfirmWorkerOff"), "{audit}");
 }

@@ -226,7 +226,7 @@ fn damaged_history_is_hidden_and_repaired_from_peers() {
     });
     // The replica either refuses to start or reports the damage in its response.
     let (output, has_ended) = wait_for("the replica to report the damage", || {
-        if setup.cluster.has_ended(0) {
+        if setup.cluster.reap_if_exited(0) {
             return Ok((setup.cluster.log_tail(0), true));
         }
         let response = setup.cluster.get(0, &format!("/api/v0/jobs/{id}"))?;

@@ -50,7 +50,7 @@ fn leader_with_a_full_disk_steps_down() {
         setup.cluster.post(0, "/api/v0/jobs", r#"{"action":"say"}"#).expect("request failed");
     assert_eq!((refused.status, refused.error_code().as_str()), (507, "INSUFFICIENT_STORAGE"));
 
-    setup.disks[0].clear();
+    setup.disks[0].unfill();
     setup.assert_runs_job(0);
     let status = setup.status(0).expect("no status");
     assert!(!status["warnings"].to_string().contains("full"), "{status}");
@@ -88,7 +88,7 @@ fn full_disks_keep_runs_and_allow_compaction() {
     assert!(count.is_some_and(|count| count <= 8), "{count:?} jobs are left");
 
     for disk in &setup.disks {
-        disk.clear();
+        disk.unfill();
     }
     setup.assert_runs_job(2);
 }
@@ -115,7 +115,7 @@ fn replicas_survive_completely_full_disks() {
     // Each renewal writes a log entry to every disk.
     wait_for_renewals(&setup.cluster);
     for i in 0..3 {
-        assert!(!setup.cluster.has_ended(i), "{}", setup.cluster.log_tail(i));
+        assert!(!setup.cluster.reap_if_exited(i), "{}", setup.cluster.log_tail(i));
         assert_eq!(setup.cluster.job(i, &long)["status"], "running");
     }
     // A restarted replica starts on its reserve.
@@ -125,7 +125,7 @@ fn replicas_survive_completely_full_disks() {
     assert_eq!(setup.cluster.job(2, &long)["id"], long.as_str());
 
     for disk in &setup.disks {
-        disk.clear();
+        disk.unfill();
     }
     setup.assert_runs_job(2);
     wait_for("the reserve to be allocated again", reserves_allocated);
@@ -139,7 +139,7 @@ fn a_failed_job_is_reported_while_the_disk_is_full() {
         data_dirs: vec![disk.mount.join("data")],
         ..Options::one_replica()
     })
-    .started();
+    .start_replicas();
     let _remote = RemoteWorker::new(&cluster, "[worker]\ndeclared_actions = true").start(&cluster);
     cluster.wait_for_newest_level();
     let go = cluster.dir().join("go");

@@ -43,12 +43,12 @@ fn replica_fails_fast_while_the_majority_is_paused() {
 #[test]
 #[ignore = "needs root, iproute2, nsenter, libfaketime and curl"]
 fn partitioned_replica_fails_fast() {
-    let cluster = Cluster::start(&Options { has_hosts: true, ..Options::default() });
+    let cluster = Cluster::start(&Options { simulate_hosts: true, ..Options::default() });
     for follows in [true, false] {
         let leader = cluster.leader();
         let isolated = if follows { (leader + 1) % 3 } else { leader };
         let job = cluster.submit(isolated, r#"{"action":"noop"}"#);
-        cluster.hosts().cut(isolated);
+        cluster.hosts().disconnect(isolated);
         assert_fails_fast(&cluster, isolated, follows, &job, &|request| {
             curl(&cluster, isolated, request)
         });
@@ -59,7 +59,7 @@ fn partitioned_replica_fails_fast() {
 
 /// Sends a request from the replica's own host, because it is unreachable from outside.
 fn curl(cluster: &Cluster, i: usize, request: &[&str]) -> Result<(u16, String), String> {
-    let mut curl = cluster.hosts().inside(i);
+    let mut curl = cluster.hosts().enter(i);
     curl.args(["curl", "--silent", "--max-time", "20", "--write-out", "\n%{http_code}"]);
     if let Some(body) = request.get(1) {
         curl.args(["--header", "content-type: application/json", "--data", body]);

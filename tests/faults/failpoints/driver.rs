@@ -120,7 +120,7 @@ impl Driver {
                 if self.cluster.try_wait(i).is_some() {
                     self.cluster.spawn(i);
                 }
-                self.cluster.is_ready(i)
+                self.cluster.check_ready(i)
             });
         }
         for i in 0..3 {
@@ -293,7 +293,7 @@ impl Driver {
                 self.compact((target + 1) % 3);
             }
             Trigger::HangUp => self.cluster.send_sighup(target),
-            Trigger::Stop if !self.is_stopping && self.cluster.is_ready(target).is_ok() => {
+            Trigger::Stop if !self.is_stopping && self.cluster.check_ready(target).is_ok() => {
                 self.is_stopping = true;
                 self.cluster.send_sigterm(target);
             }

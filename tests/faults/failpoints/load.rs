@@ -14,8 +14,11 @@ pub(super) fn start(cluster: &Cluster) -> Load {
     let cron = r#"{"action":"tick","schedule":"@every 1s"}"#;
     cluster.post_until(0, "/api/v0/crons", cron, 202);
     let addresses = cluster.endpoints();
-    let pace = Duration::from_millis(150);
-    Load::start(addresses, Clients { count: 2, pace, tolerate_errors: true, reads: true, body })
+    let interval = Duration::from_millis(150);
+    Load::start(
+        addresses,
+        Clients { count: 2, interval, tolerate_errors: true, read_back: true, body },
+    )
 }
 
 /// One job in four runs a process, and one is scheduled slightly in the future.
@@ -31,12 +34,12 @@ fn body(_: &str, turn: u64) -> String {
 
 /// Stops the load, and asserts that every accepted job exists and has finished.
 pub(super) fn end(mut load: Load, cluster: &Cluster) {
-    let accepted = load.end();
+    let accepted = load.stop();
     assert!(accepted.len() > 8, "only {} jobs were accepted", accepted.len());
     let jobs = accepted.iter().enumerate().map(|(n, job)| cluster.wait_for_finish(n % 3, &job.id));
-    let ends: Vec<_> = jobs.map(|job| records::end("some replica", &job)).collect();
+    let ends: Vec<_> = jobs.map(|job| records::final_job("some replica", &job)).collect();
     let failed = ends.iter().filter(|end| end.status.as_deref() == Some("error")).count();
-    let calls = accepted.iter().map(|job| records::accepted(&job.key, &job.id)).collect();
+    let calls = accepted.iter().map(|job| records::accepted_call(&job.key, &job.id)).collect();
     records::assert_jobs_kept(calls, ends, true);
     // A job that could not start is retried as a new job.
     assert!(failed <= START_FAILURES_MAX, "{failed} jobs have failed");

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use stint_checkers::check_beats;
+use stint_checkers::check_heartbeats;
 use stint_core::LeaseId;
 
 use crate::support::{Cluster, wait_for};
@@ -77,7 +77,7 @@ impl Beats {
 
     /// Asserts that no attempt wrote after a later one, or found a process of an earlier one.
     pub(crate) fn assert_no_overlap(&self, id: &str) {
-        assert_eq!(check_beats(&self.leases(id)), Vec::<String>::new(), "{id}");
+        assert_eq!(check_heartbeats(&self.leases(id)), Vec::<String>::new(), "{id}");
         assert_eq!(self.read(id, ".faults"), "", "{id}");
     }
 

@@ -61,7 +61,7 @@ pub(crate) fn check_fault(cluster: &mut Cluster, beats: &Beats, fault: Fault) {
             let freezer = &freezers[which % freezers.len()];
             frozen = Some(Frozen::new(freezer, cluster.pid(victim)));
         }
-        Fault::Cut => cluster.hosts().cut(victim),
+        Fault::Cut => cluster.hosts().disconnect(victim),
         Fault::ClockJump => {
             cluster.hosts().set_clock(victim, 3_600);
             cluster.pause(victim);

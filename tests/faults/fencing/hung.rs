@@ -46,8 +46,8 @@ fn worker_with_a_hung_disk_is_fenced() {
     let dir = tempfile::tempdir().expect("no temp dir");
     let beats = Beats::new(dir.path());
     let actions = Box::leak(beats.action().into_boxed_str());
-    let disk = Disk::of(BYTES);
-    let stall = Stall::of(&disk);
+    let disk = Disk::with_size(BYTES);
+    let stall = Stall::new(&disk);
     let cluster = cluster(&disk, &stall, dir.path(), actions);
     for _ in 0..2 {
         allow(&cluster, 0, 1);
@@ -55,7 +55,7 @@ fn worker_with_a_hung_disk_is_fenced() {
         let (id, victim) = beats.start(&cluster, r#"{"action":"beat","capacityMap":{"only":1}}"#);
         assert_eq!(victim, 0);
         allow(&cluster, 1, 1);
-        let stalled = stall.begin();
+        let stalled = stall.start();
         let job = cluster.wait_for_status(1, &id, "done");
         beats.assert_fenced(&job);
         assert_eq!(job["attempts"][0]["end"], "worker_dead", "{job}");

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::records::{ms_of, now_ms};
+use crate::support::records::{now_ms, unix_ms};
 use crate::support::remote::RemoteWorker;
 use crate::support::worker_fault::WorkerFault::{
     ClockJump, CutFromAll, CutFromOne, Frozen, Killed, KilledWithGuardians, Restarted, Stopped,
@@ -22,9 +22,9 @@ struct Setup {
 }
 
 impl Setup {
-    fn new(count: usize, has_hosts: bool, lease_ttl: &str) -> Self {
-        let options = Options { has_hosts, spare_hosts: count, ..Options::default() };
-        let cluster = Cluster::for_remote_workers(options).started();
+    fn new(count: usize, simulate_hosts: bool, lease_ttl: &str) -> Self {
+        let options = Options { simulate_hosts, spare_hosts: count, ..Options::default() };
+        let cluster = Cluster::for_remote_workers(options).start_replicas();
         let beats = Beats::new(cluster.dir());
         let remote = |label: &str| {
             let worker = format!("[worker]\nlease_ttl = '{lease_ttl}'\nlabels.{label} = ''\n");
@@ -32,7 +32,8 @@ impl Setup {
         };
         let victim = |i| {
             let remote = remote(&format!("case{i}"));
-            let remote = if has_hosts { remote.on(3 + i) } else { remote }.start(&cluster);
+            let remote =
+                if simulate_hosts { remote.on_host(3 + i) } else { remote }.start(&cluster);
             let job = json!({"action": "beat", "where": format!("case{i} || spare")});
             (remote, cluster.submit(0, &job.to_string()))
         };
@@ -44,8 +45,8 @@ impl Setup {
     }
 }
 
-fn assert_fenced(cases: &[&[WorkerFault]], has_hosts: bool) {
-    let Setup { victims, beats, cluster, .. } = &mut Setup::new(cases.len(), has_hosts, "4s");
+fn assert_fenced(cases: &[&[WorkerFault]], simulate_hosts: bool) {
+    let Setup { victims, beats, cluster, .. } = &mut Setup::new(cases.len(), simulate_hosts, "4s");
     let mut active_fault = Vec::new();
     for (i, case) in cases.iter().enumerate() {
         active_fault.extend(
@@ -61,7 +62,7 @@ fn assert_fenced(cases: &[&[WorkerFault]], has_hosts: bool) {
     }
     // The returning worker must not write or report anything under its lost lease.
     for ((remote, id), case) in victims.iter().zip(cases) {
-        remote.wait_until(cluster, "running");
+        remote.wait_for_status(cluster, "running");
         let job = cluster.job(0, id);
         beats.assert_fenced(&job);
         assert_eq!(job["status"], "done", "{case:?}: {job}");
@@ -103,7 +104,7 @@ fn partial_partition_or_clock_jump_keeps_the_job() {
     let beyond = now_ms() + 2 * 12_000;
     for ((remote, id), case) in victims.iter().zip(&cases) {
         remote.wait_for(cluster, "a later lease", |worker| {
-            worker["heartbeatExpiration"].as_str().map(ms_of) > Some(beyond)
+            worker["heartbeatExpiration"].as_str().map(unix_ms) > Some(beyond)
         });
         let job = cluster.job(0, id);
         assert!(job["status"] == "running" && job["attempt"] == 1, "{case:?}: {job}");

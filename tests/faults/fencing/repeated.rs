@@ -64,7 +64,8 @@ fn no_runs_overlap_across_a_hundred_lost_workers() {
         let dir = tempfile::tempdir().expect("no temp dir");
         let beats = Beats::new(dir.path());
         let actions = Box::leak(beats.action().into_boxed_str());
-        let options = Options { actions, has_hosts: true, lease_ttl: "2s", ..Options::default() };
+        let options =
+            Options { actions, simulate_hosts: true, lease_ttl: "2s", ..Options::default() };
         let mut cluster = Cluster::start(&options);
         for round in 0..ROUNDS {
             check_fault(&mut cluster, &beats, FAULTS[(number + round) % FAULTS.len()]);

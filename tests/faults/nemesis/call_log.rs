@@ -5,10 +5,10 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use serde_json::Value;
-use stint_checkers::{Answer, Ask, Call};
+use stint_checkers::{Call, CallKind, CallResult};
 use stint_core::JobId;
 
-use crate::support::records::shown;
+use crate::support::records::job_response;
 use crate::support::{http, lock};
 
 /// The outcome of a request.
@@ -34,7 +34,9 @@ pub(super) struct CallLog {
 
 impl CallLog {
     pub(super) fn add(&self, call: Call) {
-        if let (Ask::Submit(_), Answer::Done(_), Some(job)) = (&call.ask, &call.answer, call.job) {
+        if let (CallKind::Submit(_), CallResult::Success(_), Some(job)) =
+            (&call.kind, &call.result, call.job)
+        {
             lock(&self.known).push(job);
         }
         lock(&self.calls).push(call);
@@ -80,25 +82,25 @@ impl Outcome {
     }
 
     /// Converts the outcome for the checkers.
-    pub(super) fn to_answer(&self) -> Answer {
+    pub(super) fn to_answer(&self) -> CallResult {
         match self {
-            Self::Done(job) => Answer::Done(shown(job)),
-            Self::Refused(404, _) => Answer::NotFound,
-            Self::Refused(status, _) => Answer::Refused(*status),
-            Self::Unknown(_) => Answer::Unknown,
+            Self::Done(job) => CallResult::Success(job_response(job)),
+            Self::Refused(404, _) => CallResult::NotFound,
+            Self::Refused(status, _) => CallResult::Rejected(*status),
+            Self::Unknown(_) => CallResult::Unknown,
         }
     }
 }
 
 /// Summarizes the outcomes and the slowest response time.
 pub(super) fn summary(calls: &[Call]) -> String {
-    let count = |is: fn(&Answer) -> bool| calls.iter().filter(|call| is(&call.answer)).count();
+    let count = |is: fn(&CallResult) -> bool| calls.iter().filter(|call| is(&call.result)).count();
     let longest = calls.iter().map(|call| call.ended.saturating_sub(call.began)).max();
     format!(
         "{} ok, {} refused, {} unknown, slowest {:.1} s",
-        count(|response| matches!(response, Answer::Done(_))),
-        count(|response| matches!(response, Answer::Refused(_) | Answer::NotFound)),
-        count(|response| *response == Answer::Unknown),
+        count(|response| matches!(response, CallResult::Success(_))),
+        count(|response| matches!(response, CallResult::Rejected(_) | CallResult::NotFound)),
+        count(|response| *response == CallResult::Unknown),
         longest.unwrap_or(Duration::ZERO).as_secs_f32()
     )
 }

@@ -6,13 +6,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use stint_checkers::{Answer, Ask, Call};
+use stint_checkers::{Call, CallKind, CallResult};
 use stint_test_rng::Rng;
 
 use crate::faults::crons::counted::{assert_each_tick_once, put_every_second};
 use crate::faults::fencing::beats::Beats;
 use crate::support::program::STINT;
-use crate::support::records::{id, is_finished};
+use crate::support::records::{is_finished, parse_id};
 use crate::support::wait_for;
 use crate::support::watcher::{Watcher, now};
 
@@ -89,9 +89,9 @@ impl CellRunner {
         self.settle_members(&caller, &change);
         self.deployment.cluster.wait_until_healthy();
         for remote in &self.deployment.remotes {
-            remote.wait_until(&self.deployment.cluster, "running");
+            remote.wait_for_status(&self.deployment.cluster, "running");
         }
-        load.end();
+        load.stop();
         self.end_beats(&beating, &load.call_log);
         self.wait_until_idle(&caller, &name);
         let recorded = self.commits.events().clone();
@@ -130,8 +130,8 @@ impl CellRunner {
         )
     }
 
-    pub(super) fn end(self) {
-        self.commits.end();
+    pub(super) fn stop(self) {
+        self.commits.stop();
     }
 
     /// Tries to add a fourth replica during the fault, or to remove it if there is one.
@@ -192,8 +192,15 @@ impl CellRunner {
     /// Cancels the heartbeat jobs and waits until they have finished.
     fn end_beats(&self, beating: &[String], call_log: &CallLog) {
         for job in beating {
-            let (by, ask, answer) = (String::new(), Ask::Cancel, Answer::Unknown);
-            call_log.add(Call { by, began: now(), ended: now(), job: Some(id(job)), ask, answer });
+            let (via, kind, result) = (String::new(), CallKind::Cancel, CallResult::Unknown);
+            call_log.add(Call {
+                via,
+                began: now(),
+                ended: now(),
+                job: Some(parse_id(job)),
+                kind,
+                result,
+            });
             wait_for("a heartbeat job to finish", || {
                 let now = self.deployment.cluster.job(0, job);
                 if is_finished(&now) {

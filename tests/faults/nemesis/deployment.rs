@@ -38,7 +38,7 @@ impl Deployment {
             capacity: Box::leak(capacity.into_boxed_str()),
             tls: true,
             requires_token: true,
-            has_hosts: true,
+            simulate_hosts: true,
             spare_hosts: 3,
             data_dirs: disks.iter().map(|disk| disk.mount.join("data")).collect(),
             lease_ttl: "2s",
@@ -49,8 +49,9 @@ impl Deployment {
             "[worker]\nlease_ttl = \"2s\"\nlabels.machine = \"\"\ncapacity = {}\n{}",
             options.capacity, options.actions
         );
-        let remotes =
-            [4, 5].map(|host| RemoteWorker::new(&cluster, &file).on(host).start(&cluster)).into();
+        let remotes = [4, 5]
+            .map(|host| RemoteWorker::new(&cluster, &file).on_host(host).start(&cluster))
+            .into();
         Self { remotes, cluster, options, newest: 3, disks }
     }
 

@@ -236,7 +236,7 @@ impl InjectedFault {
                         .for_each(|i| deployment.cluster.hosts().clear_filters(i));
                 }
                 Fault::Clock => deployment.cluster.hosts().set_clock(i, 0),
-                Fault::Full => deployment.disks[i].clear(),
+                Fault::Full => deployment.disks[i].unfill(),
                 Fault::Hang => deployment.disks[i].thaw(),
                 Fault::Eio => {
                     // The replica has already exited, unless it wrote nothing since the failure.

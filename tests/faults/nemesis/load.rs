@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use stint_checkers::{Ask, Call, KEY};
+use stint_checkers::{Call, CallKind, KEY};
 use stint_client::{Client, LogRange};
 use stint_core::JobId;
 use stint_test_rng::Rng;
 
 use crate::support::http::Response;
-use crate::support::records::id_of;
+use crate::support::records::job_id_of;
 use crate::support::watcher::now;
 use crate::support::{TIMEOUT, number, runtime, tls, wait_for};
 
@@ -137,7 +137,7 @@ impl Load {
         Self { call_log, should_stop, clients }
     }
 
-    pub(super) fn end(&mut self) {
+    pub(super) fn stop(&mut self) {
         self.should_stop.store(true, Ordering::Relaxed);
         for client in self.clients.drain(..) {
             client.join().expect("client failed");
@@ -175,9 +175,9 @@ impl LoadClient {
             match (self.rng.below(20), some) {
                 (0..=4, _) | (_, None) => self.submit_job(turn, false),
                 (5..=7, _) => self.submit_job(turn, true),
-                (8, Some(job)) => drop(self.one(Ask::Cancel, Some(job), false)),
-                (9, Some(job)) => drop(self.one(Ask::Delete, Some(job), false)),
-                (_, Some(job)) => drop(self.one(Ask::Read, Some(job), false)),
+                (8, Some(job)) => drop(self.one(CallKind::Cancel, Some(job), false)),
+                (9, Some(job)) => drop(self.one(CallKind::Delete, Some(job), false)),
+                (_, Some(job)) => drop(self.one(CallKind::Read, Some(job), false)),
             }
             thread::sleep(pause());
         }
@@ -187,7 +187,7 @@ impl LoadClient {
     fn submit_job(&mut self, turn: u64, has_key: bool) {
         let number = format!("{}.{}.{turn}", self.cell, self.number);
         loop {
-            let outcome = self.one(Ask::Submit(number.clone()), None, has_key);
+            let outcome = self.one(CallKind::Submit(number.clone()), None, has_key);
             if !has_key || matches!(outcome, Outcome::Done(_)) || self.should_stop() {
                 return;
             }
@@ -196,25 +196,28 @@ impl LoadClient {
     }
 
     /// Sends one request to a random replica and records the outcome.
-    fn one(&mut self, ask: Ask, job: Option<JobId>, has_key: bool) -> Outcome {
-        let by = self.caller.addresses[self.rng.index(self.caller.addresses.len())].clone();
+    fn one(&mut self, kind: CallKind, job: Option<JobId>, has_key: bool) -> Outcome {
+        let via = self.caller.addresses[self.rng.index(self.caller.addresses.len())].clone();
         let path = job.map_or_else(String::new, |job| format!("/{job}"));
-        let (method, path, key, body) = match &ask {
-            Ask::Submit(number) => {
+        let (method, path, key, body) = match &kind {
+            CallKind::Submit(number) => {
                 ("POST", path, has_key.then_some(number.as_str()), self.submission(number))
             }
-            Ask::Cancel => ("POST", format!("{path}/cancel"), None, String::new()),
-            Ask::Delete => ("DELETE", path, None, String::new()),
-            Ask::Read | Ask::Oversized | Ask::Page(_) => ("GET", path, None, String::new()),
+            CallKind::Cancel => ("POST", format!("{path}/cancel"), None, String::new()),
+            CallKind::Delete => ("DELETE", path, None, String::new()),
+            CallKind::Read | CallKind::Oversized | CallKind::Page(_) => {
+                ("GET", path, None, String::new())
+            }
         };
         let began = now();
-        let response = self.caller.request(&by, method, &format!("/api/v0/jobs{path}"), key, &body);
+        let response =
+            self.caller.request(&via, method, &format!("/api/v0/jobs{path}"), key, &body);
         let (ended, outcome) = (now(), Outcome::of(response));
         let job = match &outcome {
-            Outcome::Done(new) if job.is_none() => Some(id_of(new)),
+            Outcome::Done(new) if job.is_none() => Some(job_id_of(new)),
             Outcome::Done(_) | Outcome::Refused(..) | Outcome::Unknown(_) => job,
         };
-        self.call_log.add(Call { by, began, ended, job, ask, answer: outcome.to_answer() });
+        self.call_log.add(Call { via, began, ended, job, kind, result: outcome.to_answer() });
         outcome
     }
 
@@ -236,10 +239,10 @@ impl LoadClient {
         while !self.should_stop() {
             let number = format!("{}.follower.{}", self.cell, 3 * turn);
             turn += 1;
-            if let Outcome::Done(job) = self.one(Ask::Submit(number), None, false) {
-                let lines = runtime.block_on(lines(&client, &id_of(&job).to_string()));
+            if let Outcome::Done(job) = self.one(CallKind::Submit(number), None, false) {
+                let lines = runtime.block_on(lines(&client, &job_id_of(&job).to_string()));
                 if let Some(lines) = lines {
-                    self.call_log.followed(id_of(&job), lines);
+                    self.call_log.followed(job_id_of(&job), lines);
                 }
             }
             thread::sleep(pause());

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use stint_checkers::{
-    CAPACITY, Entry, FinalJob, History, KEPT, LEASE, LINES, READS, TABLE, check_order, judge,
+    CAPACITY, DURABILITY, Entry, FinalJob, History, LEASE, OUTPUT, READS, TRANSITIONS,
+    check_history, check_order,
 };
 use stint_core::{Event, JobId};
 
-use crate::support::records::{end, entries, id_of};
+use crate::support::records::{entries, final_job, job_id_of};
 use crate::support::watcher::WatchRecord;
 use crate::support::{Cluster, wait_for};
 
@@ -42,17 +43,17 @@ impl Observations<'_> {
             is_from_watch: true,
             ..History::default()
         };
-        errors.extend(judge(&log, &[LEASE, TABLE, CAPACITY]));
+        errors.extend(check_history(&log, &[LEASE, TRANSITIONS, CAPACITY]));
         let seen = History {
             entries: cell_entries(&log.entries, self.name),
             calls: self.call_log.calls(),
-            finals: self.finals(),
+            final_jobs: self.final_jobs(),
             members: self.hosts().collect(),
             healed_at_index: Some(0),
             may_fail: self.may_fail,
             ..log
         };
-        errors.extend(judge(&seen, &[KEPT, READS, LINES]));
+        errors.extend(check_history(&seen, &[DURABILITY, READS, OUTPUT]));
         errors
     }
 
@@ -61,32 +62,33 @@ impl Observations<'_> {
     }
 
     /// Fetches the final state of this cell's jobs from every replica, with the output of some.
-    fn finals(&self) -> Vec<FinalJob> {
+    fn final_jobs(&self) -> Vec<FinalJob> {
         // Replicas apply entries at different times, but must converge.
         let listed = wait_for("all replicas to converge", || {
             let of = |i| self.cluster.list(i, &format!("text={}", self.name));
             let all: Vec<_> = (0..self.cluster.replicas.len()).map(of).collect::<Result<_, _>>()?;
             if all.iter().all(|one| one == &all[0]) { Ok(all) } else { Err(differences(&all)) }
         });
-        let in_list: BTreeSet<_> = listed[0].iter().map(id_of).collect();
+        let in_list: BTreeSet<_> = listed[0].iter().map(job_id_of).collect();
         let followed = self.call_log.lines();
-        let say = listed[0].iter().filter(|job| job["action"] == "say").map(id_of);
+        let say = listed[0].iter().filter(|job| job["action"] == "say").map(job_id_of);
         let with_output: BTreeSet<_> = say.take(OUTPUTS).chain(followed.keys().copied()).collect();
-        let mut finals = Vec::new();
+        let mut final_jobs = Vec::new();
         for (i, host) in self.hosts().enumerate() {
             for job in &listed[i] {
-                let lines = with_output.contains(&id_of(job)).then(|| self.lines(i, id_of(job)));
-                finals.push(FinalJob { lines, ..end(&host, job) });
+                let lines =
+                    with_output.contains(&job_id_of(job)).then(|| self.lines(i, job_id_of(job)));
+                final_jobs.push(FinalJob { lines, ..final_job(&host, job) });
             }
             let unlisted = self.call_log.known().into_iter().filter(|id| !in_list.contains(id));
-            finals.extend(unlisted.map(|id| end(&host, &self.fetch_job(i, id))));
+            final_jobs.extend(unlisted.map(|id| final_job(&host, &self.fetch_job(i, id))));
         }
         let followed = followed.into_iter().filter(|(id, _)| in_list.contains(id));
-        finals.extend(followed.map(|(job, lines)| {
-            let nothing = end("a follower", &json!({"id": job.to_string()}));
+        final_jobs.extend(followed.map(|(job, lines)| {
+            let nothing = final_job("a follower", &json!({"id": job.to_string()}));
             FinalJob { lines: Some(lines), record: None, ..nothing }
         }));
-        finals
+        final_jobs
     }
 
     /// Fetches a job from replica `i`. A missing job is returned as just its ID.
@@ -116,7 +118,7 @@ impl Observations<'_> {
 fn cell_entries(entries: &BTreeMap<u64, Entry>, name: &str) -> BTreeMap<u64, Entry> {
     let (mut own, mut found) = (BTreeSet::new(), BTreeMap::new());
     for (index, entry) in entries {
-        let is_own = |event: &&Event| {
+        let is_of_cell = |event: &&Event| {
             let job = event.job().filter(|job| {
                 let parameters = job.spec.parameters.as_ref();
                 parameters.and_then(|all| all.get("CELL")) == Some(name)
@@ -124,7 +126,7 @@ fn cell_entries(entries: &BTreeMap<u64, Entry>, name: &str) -> BTreeMap<u64, Ent
             own.extend(job.map(|job| job.id));
             job.is_some() || matches!(event, Event::Deleted(job) if own.contains(job))
         };
-        let events: Vec<_> = entry.events.iter().filter(is_own).cloned().collect();
+        let events: Vec<_> = entry.events.iter().filter(is_of_cell).cloned().collect();
         if !events.is_empty() || entry.follows_gap && !found.is_empty() {
             found.insert(*index, Entry { events: events.into(), ..entry.clone() });
         }

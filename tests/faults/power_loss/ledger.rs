@@ -1,12 +1,12 @@
 //! The invariants after a power cut: accepted jobs exist, and finished jobs are unchanged.
 
 use serde_json::Value;
-use stint_checkers::{Call, FinalJob, History, KEPT, judge};
+use stint_checkers::{Call, DURABILITY, FinalJob, History, check_history};
 use stint_test_rng::Rng;
 
 use crate::faults::crons::counted::{assert_each_tick_once, put_every_second};
 use crate::support::load::{Accepted, Load};
-use crate::support::records::{accepted, end};
+use crate::support::records::{accepted_call, final_job};
 use crate::support::{Cluster, http, wait_for};
 
 /// Number of jobs from earlier rounds that are checked again after a cut.
@@ -64,20 +64,20 @@ impl Ledger {
         let older: Vec<_> = (0..older).map(|_| &all[rng.index(old)]).collect();
         for accepted in all[old..].iter().chain(older) {
             let job = cluster.job(rng.index(3), &accepted.id);
-            self.shown.push(end("some replica", &job));
+            self.shown.push(final_job("some replica", &job));
         }
         for _ in 0..RESUBMISSIONS {
             let one = &all[rng.index(all.len())];
-            self.again.push(accepted(&one.key, &submit_again(cluster, one, rng.index(3))));
+            self.again.push(accepted_call(&one.key, &submit_again(cluster, one, rng.index(3))));
         }
         self.seen = all.len();
-        let calls = all.iter().map(|one| accepted(&one.key, &one.id));
+        let calls = all.iter().map(|one| accepted_call(&one.key, &one.id));
         let seen = History {
             calls: calls.chain(self.again.iter().cloned()).collect(),
-            finals: self.shown.clone(),
+            final_jobs: self.shown.clone(),
             ..History::default()
         };
-        let errors = judge(&seen, &[KEPT]);
+        let errors = check_history(&seen, &[DURABILITY]);
         assert!(errors.is_empty(), "{}", errors.join("\n"));
     }
 
@@ -89,8 +89,8 @@ impl Ledger {
 }
 
 /// Resubmits a job with its idempotency key, and returns the job ID.
-fn submit_again(cluster: &Cluster, accepted: &Accepted, by: usize) -> String {
-    let address = &cluster.replicas[by].address;
+fn submit_again(cluster: &Cluster, accepted: &Accepted, via: usize) -> String {
+    let address = &cluster.replicas[via].address;
     let response = wait_for("a definite response", || {
         let response = http::submit_with_key(address, &accepted.key, &accepted.body)?;
         if response.status == 503 { Err(format!("{response:?}")) } else { Ok(response) }

@@ -69,8 +69,8 @@ impl PowerCluster {
     pub(super) fn prepare() -> Self {
         let disks: Vec<_> = (0..3).map(|_| Disk::new()).collect();
         let cluster = Cluster::prepare(&options(&disks));
-        let pace = Duration::from_millis(25);
-        let clients = Clients { count: 2, pace, tolerate_errors: true, reads: false, body };
+        let interval = Duration::from_millis(25);
+        let clients = Clients { count: 2, interval, tolerate_errors: true, read_back: false, body };
         let load = Load::start(cluster.endpoints(), clients);
         Self {
             cluster,
@@ -142,8 +142,8 @@ impl PowerCluster {
         if words != "there is no data of replica" {
             assert!(output.contains(&format!("stint cluster remove {id}")), "{output}");
         }
-        let by = (i + 1) % 3;
-        self.cluster.remove_with_retry(by, i);
+        let via = (i + 1) % 3;
+        self.cluster.remove_with_retry(via, i);
         let place = data_dir(&self.disks[i]);
         if place.exists() {
             fs::remove_dir_all(&place).expect("I/O error");
@@ -152,7 +152,7 @@ impl PowerCluster {
         let options = options(&self.disks);
         let place = Layout { data_dir: Some(place), host: None };
         self.cluster.replicas[i] = self.cluster.detached_replica(self.newest, &place, &options);
-        self.cluster.admit(by, i);
+        self.cluster.admit(via, i);
         self.load.set_addresses(self.cluster.endpoints());
         self.disk_fault = DiskFault::None;
     }
@@ -163,7 +163,7 @@ impl PowerCluster {
         self.ledger.wait_for_writes(&self.cluster, &self.load);
         self.ledger.put_crons(&self.cluster);
         if is_last {
-            self.load.end();
+            self.load.stop();
         }
         self.ledger.assert_jobs_survived(&self.cluster, &self.load, rng, is_last);
         self.ledger.assert_each_tick_once(&self.cluster);

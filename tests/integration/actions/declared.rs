@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::support::program::stint;
-use crate::support::records::lines;
+use crate::support::records::output_lines;
 use crate::support::{Cluster, Options};
 
 const ACTIONS: &str = r#"
@@ -58,7 +58,7 @@ fn jobs_inherit_their_actions_defaults() {
     let id = own["id"].as_str().expect("no ID");
     // A zero deadline means no deadline, so the job is not killed at once.
     cluster.wait_for_status(0, id, "done");
-    assert_eq!(lines(&cluster, 0, id)[..2], ["a", "--depth=9"]);
+    assert_eq!(output_lines(&cluster, 0, id)[..2], ["a", "--depth=9"]);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn parameters_cannot_inject_options_or_variables() {
     let parameters = json!({"image": "a", "PATH": value, "LD_PRELOAD": value, "a=b": value});
     let body = json!({"action": "plain", "parameters": parameters}).to_string();
     let id = cluster.run_job(0, &body);
-    let lines = lines(&cluster, 0, &id);
+    let lines = output_lines(&cluster, 0, &id);
     let names = lines.iter().filter_map(|line| line.split_once('=')).map(|(name, _)| name);
     let known = ["PATH", "HOME", "USER", "LOGNAME", "SHELL", "PWD", "SHLVL", "_"];
     let foreign: Vec<_> =

@@ -90,7 +90,7 @@ fn data_directories_and_backups_are_private() {
     assert_eq!(mode(&data_dir), "700");
     // Earlier releases created it like this under the usual umask.
     set_mode(&data_dir, 0o755);
-    cluster = cluster.started();
+    cluster = cluster.start_replicas();
     assert_eq!(mode(&data_dir), "700");
 
     let remote = RemoteWorker::new(&cluster, "").start(&cluster);
@@ -99,11 +99,11 @@ fn data_directories_and_backups_are_private() {
     let (backup, leftover) = (cluster.dir().join("backup"), cluster.dir().join("backup.partial"));
     fs::write(&leftover, "").unwrap();
     set_mode(&leftover, 0o644);
-    cluster.cli_ok(&["backup", path(&backup)]);
+    cluster.stint_with_retry(&["backup", path(&backup)]);
     assert_eq!(mode(&backup), "600");
 
     cluster.stop(0);
     set_mode(&data_dir, 0o750);
-    let _cluster = cluster.started();
+    let _cluster = cluster.start_replicas();
     assert_eq!(mode(&data_dir), "750", "access for the group is the operator's choice");
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::support::records::lines;
+use crate::support::records::output_lines;
 use crate::support::{Cluster, Options, wait_for};
 
 const BEFORE: &str = r#"
@@ -68,13 +68,13 @@ fn reload_applies_changes_and_keeps_running_jobs() {
     let new = cluster.submit(0, r#"{"action":"new","capacityMap":{"io":1}}"#);
     assert_eq!(cluster.wait_for_status(0, &new, "done")["retriesTotal"], 4);
     let same = cluster.run_job(0, r#"{"action":"same"}"#);
-    assert_eq!(lines(&cluster, 0, &same), ["second"]);
+    assert_eq!(output_lines(&cluster, 0, &same), ["second"]);
 
     // The job that ran throughout finishes with its original command, in the same worker epoch.
     fs::write(&gate, "").expect("I/O error");
     let job = cluster.wait_for_status(0, &running, "done");
     assert_eq!(job["attempts"].as_array().map(Vec::len), Some(1), "{job}");
-    assert_eq!(lines(&cluster, 0, &running), ["before", "after"]);
+    assert_eq!(output_lines(&cluster, 0, &running), ["before", "after"]);
     let now: Vec<_> = workers(&cluster).iter().map(|worker| worker["epoch"].clone()).collect();
     assert_eq!(now, epochs, "no worker registered again");
 }

@@ -14,7 +14,7 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 
 use crate::support::certificates::Authority;
-use crate::support::records::ms_of;
+use crate::support::records::unix_ms;
 use crate::support::{Cluster, Options, TIMEOUT, text};
 
 /// Starts one replica that allows webhooks to 127.0.0.1, with `more` added to `[webhook]`.
@@ -168,7 +168,7 @@ fn retry_after_is_respected() {
         );
         let retry = failed["retriedByID"].as_str().unwrap_or_else(|| panic!("{failed}"));
         let retry = cluster.job(0, retry);
-        let wait = ms_of(text(&retry["scheduledAt"])) - ms_of(text(&failed["lastUpdated"]));
+        let wait = unix_ms(text(&retry["scheduledAt"])) - unix_ms(text(&failed["lastUpdated"]));
         assert_eq!(wait, seconds * 1_000, "{retry}");
         assert!(requests.try_recv().is_err(), "the request was retried too early");
     }

@@ -159,7 +159,7 @@ pub(crate) fn check(
 }
 
 fn by_http(address: &str, operation: &ApiOperation, who: &Caller) -> Result<Admission, String> {
-    let (method, path) = (&operation.method, operation.path_of("x"));
+    let (method, path) = (&operation.method, operation.path_for("x"));
     let mut bytes = format!("{method} {path} HTTP/1.1\r\nHost: x\r\n").into_bytes();
     for value in &who.values {
         bytes.extend([b"Authorization: ", value.as_bytes(), b"\r\n"].concat());

@@ -74,7 +74,7 @@ fn json(method: &str, path: &str, body: &[u8]) -> Vec<u8> {
 }
 
 fn wrong_methods(doc: &Document, path: &str, cases: &mut Vec<Case>) {
-    let supported = doc.methods_of(path);
+    let supported = doc.methods_for(path);
     for method in ["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "PROPFIND", "get"] {
         if supported.contains(&method) {
             continue;
@@ -91,7 +91,7 @@ fn wrong_accept(operation: &ApiOperation, cases: &mut Vec<Case>) {
     let ApiOperation { method, path, .. } = operation;
     cases.push(Case {
         name: format!("{method} {path} for text/html only"),
-        bytes: request(method, &operation.path_of("x"), "Accept: text/html\r\n", b""),
+        bytes: request(method, &operation.path_for("x"), "Accept: text/html\r\n", b""),
         allowed: vec![(406, Some("NOT_ACCEPTABLE"))],
     });
 }
@@ -106,13 +106,13 @@ fn hostile_ids(operation: &ApiOperation, cases: &mut Vec<Case>) {
         let shown: String = id.chars().take(40).collect();
         cases.push(Case {
             name: format!("{method} {path} of {shown}"),
-            bytes: json(method, &operation.path_of(id), b"{}"),
+            bytes: json(method, &operation.path_for(id), b"{}"),
             allowed: vec![(404, None)],
         });
     }
     cases.push(Case {
         name: format!("{method} {path} of 1 MB"),
-        bytes: json(method, &operation.path_of(&"a".repeat(1 << 20)), b"{}"),
+        bytes: json(method, &operation.path_for(&"a".repeat(1 << 20)), b"{}"),
         allowed: vec![(431, None), (414, None), (400, None)],
     });
 }
@@ -130,7 +130,7 @@ fn wrong_queries(operation: &ApiOperation, cases: &mut Vec<Case>) {
                 name: format!("{method} {path}?{query}={value}"),
                 bytes: request(
                     method,
-                    &format!("{}?{query}={value}", operation.path_of("x")),
+                    &format!("{}?{query}={value}", operation.path_for("x")),
                     "",
                     b"",
                 ),
@@ -171,7 +171,7 @@ fn wrong_bodies(operation: &ApiOperation, cases: &mut Vec<Case>) {
         ("deep objects", deep("{\"a\":", "}"), NOT_JSON),
         ("an oversized body", large, (413, Some("TOO_LARGE"))),
     ];
-    let url = operation.path_of("000000000001");
+    let url = operation.path_for("000000000001");
     for (what, body, expected) in bodies {
         cases.push(Case {
             name: format!("{method} {path} with {what}"),
@@ -207,7 +207,7 @@ fn wrong_fields(operation: &ApiOperation, fields: &BTreeMap<String, Value>, case
             let allowed = if *value == "1e400" { vec![INVALID, NOT_JSON] } else { vec![INVALID] };
             cases.push(Case {
                 name: format!("{method} {path} {body}"),
-                bytes: json(method, &operation.path_of("000000000001"), body.as_bytes()),
+                bytes: json(method, &operation.path_for("000000000001"), body.as_bytes()),
                 allowed,
             });
         }

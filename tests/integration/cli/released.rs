@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use crate::support::program::under_test;
-use crate::support::records::ms_of;
+use crate::support::records::unix_ms;
 use crate::support::{Cluster, Options};
 
 #[test]
@@ -14,7 +14,7 @@ fn commands_that_changed_keep_working_or_say_so() {
     let run = |args: &[&str]| cluster.stint_ok(args);
     let next = run(&["cron", "next", "0 9 * * *", "-n", "3", "--tz", "Asia/Tokyo"]).out;
     assert!(next.lines().all(|line| line.ends_with("T00:00:00Z")), "{next}");
-    assert_eq!(next.lines().map(ms_of).count(), 3, "{next}");
+    assert_eq!(next.lines().map(unix_ms).count(), 3, "{next}");
 
     let shown = run(&["worker", "capacity", &cluster.replicas[0].id]);
     assert!(shown.err.contains("nothing was changed"), "{shown:?}");

@@ -115,7 +115,7 @@ fn certificates_reload_unless_they_are_invalid() {
     let address = &cluster.replicas[0].address;
     let host = address.replace(":7400", "");
     let (pem, stem) = (cluster.dir().join("1-client.pem"), cluster.dir().join("1-client"));
-    let shown = || tls::shown(address, ca(&cluster));
+    let shown = || tls::server_certificate(address, ca(&cluster));
     let first = shown().expect("no certificate");
 
     fs::write(&pem, "-----BEGIN CERTIFICATE-----\nbroken").expect("I/O error");

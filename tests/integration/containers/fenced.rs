@@ -39,7 +39,7 @@ fn container_ends_with_its_lease_under_any_fault() {
 #[ignore = "needs root and a container engine"]
 fn containers_of_a_killed_unprivileged_worker_are_removed() {
     let engine = Engine::shared("stint-test-untraced");
-    let cluster = Cluster::for_remote_workers(Options::one_replica()).started();
+    let cluster = Cluster::for_remote_workers(Options::one_replica()).start_replicas();
     let group = std::fs::metadata(&engine.socket).unwrap().gid();
     let config = format!(
         "[worker.containers]\nsocket = '{}'\n\

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::Engine;
-use crate::support::records::lines;
+use crate::support::records::output_lines;
 use crate::support::{Options, wait_for};
 
 const ACTIONS: &str = r"
@@ -20,7 +20,7 @@ fn a_container_finishes_while_the_quorum_is_lost() {
     let options = Options { actions: ACTIONS, lease_ttl: "5s", ..Options::default() };
     let cluster = engine.cluster(dir.path(), &options);
     let id = cluster.submit(0, r#"{"action":"backup"}"#);
-    wait_for("its output", || lines(&cluster, 0, &id).pop().ok_or("none"));
+    wait_for("its output", || output_lines(&cluster, 0, &id).pop().ok_or("none"));
     let own = cluster.replica_running(&cluster.job(0, &id));
     let others = || (0..3).filter(|i| *i != own);
 
@@ -32,6 +32,6 @@ fn a_container_finishes_while_the_quorum_is_lost() {
 
     let job = cluster.wait_for_status(own, &id, "done");
     assert_eq!(job["attempt"], 1, "{job}");
-    assert_eq!(lines(&cluster, own, &id), ["started", "ended"]);
+    assert_eq!(output_lines(&cluster, own, &id), ["started", "ended"]);
     engine.wait_until_empty();
 }

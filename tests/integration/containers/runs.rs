@@ -165,7 +165,7 @@ fn containers_keep_running_through_an_upgrade() {
         let run = upgrade(cluster.pid(0));
         assert!(run.code == Some(0) && run.out.contains("kept 2 runs"), "{run:?}");
     }
-    cluster.cli_ok(&["job", "cancel", &canceled]);
+    cluster.stint_with_retry(&["job", "cancel", &canceled]);
     assert_eq!(wait_for_finish(&cluster, &canceled).out, ["a", "bye"]);
     std::fs::write(dir.path().join("end"), "").unwrap();
     let FinishedJob { job, out, .. } = wait_for_finish(&cluster, &counter);

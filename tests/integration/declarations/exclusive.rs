@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::support::program::Run;
+use crate::support::program::CommandOutput;
 use crate::support::{Cluster, Options};
 
 fn cluster() -> Cluster {
@@ -16,7 +16,7 @@ fn backup(set: &str, keys: &str) -> String {
     format!("set = '{set}'\n{keys}\n[actions.backup]\nshell = 'backup {set}'\n")
 }
 
-fn applied(cluster: &Cluster, text: &str, options: &[&str]) -> Run {
+fn applied(cluster: &Cluster, text: &str, options: &[&str]) -> CommandOutput {
     let run = cluster.try_apply(text, options);
     assert_eq!(run.code, Some(0), "{text}{run:?}");
     run

@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use super::{ends, lines, worker};
+use super::{ends, output_lines, worker};
 use crate::support::program::STINT;
-use crate::support::records::ms_of;
+use crate::support::records::unix_ms;
 use crate::support::{Cluster, Options, wait_for};
 
 /// Returns the actions. `scan_check` uses the CLI and its run's environment to submit one job per layer, then
@@ -42,7 +42,7 @@ fn wait_until_parent_waits(cluster: &Cluster, i: usize, parent: &str, count: usi
         let waits = job["status"] == "running" && ends(&job) == ["exited"];
         if waits && job["childrenLeft"] != 0 { Ok(()) } else { Err(job) }
     });
-    let children = lines(cluster, i, parent);
+    let children = output_lines(cluster, i, parent);
     assert_eq!(children.len(), count, "{children:?}");
     children
 }
@@ -70,7 +70,10 @@ fn parent_waits_for_children_without_holding_capacity() {
         assert_eq!(child["parentID"], id.as_str(), "{child}");
         assert_eq!(child["status"], "done", "{child}");
         let start = child["attempts"][0]["startedAt"].as_str().expect("invalid time").to_owned();
-        assert!(ms_of(&start) >= ms_of(&ended), "two jobs overlapped: {start} is before {ended}");
+        assert!(
+            unix_ms(&start) >= unix_ms(&ended),
+            "two jobs overlapped: {start} is before {ended}"
+        );
         ended = child["attempts"][0]["endedAt"].as_str().expect("invalid time").to_owned();
     }
 }
@@ -91,7 +94,7 @@ fn failure_propagates_between_parent_and_children() {
     let id = cluster.submit(0, &scan_with("a b", "600", "3"));
     let job = cluster.wait_for_status(0, &id, "error");
     assert_eq!(job["attempts"][0]["exitCode"], 3, "{job}");
-    for child in children(&cluster, 0, &lines(&cluster, 0, &id)) {
+    for child in children(&cluster, 0, &output_lines(&cluster, 0, &id)) {
         assert_eq!(child["status"], "cancel", "{child}");
     }
 }
@@ -139,14 +142,14 @@ fn next_attempt_reuses_the_existing_children() {
     let id = cluster.submit(0, &scan("a b", "1"));
     wait_for("both children", || {
         let job = cluster.job(0, &id);
-        if lines(&cluster, 0, &id).len() == 2 { Ok(()) } else { Err(job) }
+        if output_lines(&cluster, 0, &id).len() == 2 { Ok(()) } else { Err(job) }
     });
     let dead = cluster.replica_running(&cluster.job(0, &id));
     cluster.kill(dead);
     let other = (dead + 1) % 3;
     let job = cluster.wait_for_status(other, &id, "done");
     assert_eq!(ends(&job), ["worker_dead", "exited"], "{job}");
-    let mut ids = lines(&cluster, other, &id);
+    let mut ids = output_lines(&cluster, other, &id);
     assert_eq!(ids.len(), 4, "each attempt should submit both children: {ids:?}");
     ids.sort();
     ids.dedup();

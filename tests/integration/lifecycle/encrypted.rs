@@ -1,7 +1,7 @@
 //! Child jobs on a cluster with TLS and tokens. The CLI inside a job needs only the environment that the
 //! worker provides.
 
-use super::{ends, lines};
+use super::{ends, output_lines};
 use crate::support::program::STINT;
 use crate::support::{Cluster, Options};
 
@@ -33,12 +33,12 @@ fn child_jobs_need_no_setup_with_tls_and_tokens() {
 
     let job = cluster.wait_for_status(1, &good, "done");
     assert_eq!((&job["childrenLeft"], &job["childrenFailed"]), (&0.into(), &0.into()), "{job}");
-    let children = lines(&cluster, 2, &good);
+    let children = output_lines(&cluster, 2, &good);
     assert_eq!(children.len(), 1, "{children:?}");
     let child = cluster.job(2, &children[0]);
     assert_eq!((&child["status"], &child["parentID"]), (&"done".into(), &good.as_str().into()));
     assert_eq!(
-        lines(&cluster, 0, &children[0]),
+        output_lines(&cluster, 0, &children[0]),
         [""],
         "a job without `children` gets no credentials"
     );

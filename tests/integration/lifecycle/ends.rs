@@ -75,7 +75,7 @@ fn cancel_is_idempotent_in_every_job_state() {
     // Deleting a running job cancels it first, and removes its output.
     let id = submit(&cluster, "echo here; exec sleep 600", "");
     wait_for("the job's output", || {
-        let lines = super::lines(&cluster, 0, &id);
+        let lines = super::output_lines(&cluster, 0, &id);
         if lines.len() == 1 { Ok(()) } else { Err(lines) }
     });
     for i in 0..2 {
@@ -86,7 +86,7 @@ fn cancel_is_idempotent_in_every_job_state() {
     }
     let job = cluster.wait_for_status(2, &id, "deleted");
     assert_eq!(super::ends(&job), ["canceled"], "{job}");
-    assert_eq!(super::lines(&cluster, 2, &id), Vec::<String>::new());
+    assert_eq!(super::output_lines(&cluster, 2, &id), Vec::<String>::new());
 }
 
 #[test]

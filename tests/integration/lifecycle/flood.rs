@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::support::records::{is_finished, ms_of};
+use crate::support::records::{is_finished, unix_ms};
 use crate::support::{Cluster, Options, text, wait_for};
 
 const LINES: usize = 400_000;
@@ -120,6 +120,6 @@ fn output_flood_has_no_gaps_and_submissions_stay_fast() {
 
 /// Returns the duration of the job's only attempt, which ends when all its lines are in the log.
 fn seconds(job: &Value) -> f64 {
-    let time = |name: &str| ms_of(text(&job["attempts"][0][name]));
+    let time = |name: &str| unix_ms(text(&job["attempts"][0][name]));
     Duration::from_millis(time("endedAt") - time("startedAt")).as_secs_f64()
 }

@@ -1,6 +1,6 @@
 //! The guardian process of a real replica's runs.
 
-use super::lines;
+use super::output_lines;
 use crate::support::program::under_test;
 use crate::support::{Cluster, Options};
 
@@ -20,7 +20,7 @@ fn guardian_uses_under_half_a_mebibyte_of_private_memory() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     for _ in 0..5 {
         let id = cluster.run_job(0, r#"{"action":"look"}"#);
-        let output = lines(&cluster, 0, &id);
+        let output = output_lines(&cluster, 0, &id);
         assert_eq!(output[0], format!("{}-guardian", under_test().display()));
         for (line, name, limit) in
             [(&output[1], "VmHWM:", PEAK_KIB_MAX), (&output[2], "RssAnon:", ANONYMOUS_KIB_MAX)]

@@ -74,7 +74,7 @@ fn run_token_is_limited_to_its_descendants() {
             assert_eq!(response.status, expected, "{method} {path}: {response:?}");
         }
         let mute = cluster.run_job(0, r#"{"action":"mute"}"#);
-        assert_eq!(super::lines(&cluster, 0, &mute), ["", ""], "other actions get no token");
+        assert_eq!(super::output_lines(&cluster, 0, &mute), ["", ""], "other actions get no token");
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use stint_test_rng::Rng;
 
-use crate::support::records::ms_of;
+use crate::support::records::unix_ms;
 use crate::support::{Cluster, Options, wait_for};
 
 const SEED: u64 = 20_261_126;
@@ -73,8 +73,8 @@ fn matches(job: &Value, (name, value): &(&'static str, String)) -> bool {
         "status" => value.split(',').any(|one| one == status),
         "worker" => text("workerID") == value,
         "running" => (status == "running" || status == "cancel_request") == (value == "true"),
-        "since" => ms_of(text("scheduledAt")) >= ms_of(value),
-        "until" => ms_of(text("scheduledAt")) <= ms_of(value),
+        "since" => unix_ms(text("scheduledAt")) >= unix_ms(value),
+        "until" => unix_ms(text("scheduledAt")) <= unix_ms(value),
         "text" => job["parameters"].as_object().is_some_and(|all| {
             all.iter().any(|(name, of)| {
                 name.contains(value.as_str()) || of.as_str().is_some_and(|of| of.contains(value))
@@ -82,8 +82,8 @@ fn matches(job: &Value, (name, value): &(&'static str, String)) -> bool {
         }),
         "priority" => job["priority"].as_u64() == value.parse().ok(),
         "failed" => status == "error" && job["retriedByID"].is_null(),
-        "startedSince" => started(job).is_some_and(|at| ms_of(&at) >= ms_of(value)),
-        "endedUntil" => is_finished && ms_of(text("lastUpdated")) <= ms_of(value),
+        "startedSince" => started(job).is_some_and(|at| unix_ms(&at) >= unix_ms(value)),
+        "endedUntil" => is_finished && unix_ms(text("lastUpdated")) <= unix_ms(value),
         "cron" => text("cronID") == value,
         other => panic!("unknown filter {other}"),
     }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::records::time;
+use crate::support::records::parse_time;
 use crate::support::{Cluster, Options, wait_for};
 
 #[test]
@@ -42,10 +42,10 @@ fn expired(cluster: &Cluster) -> String {
     // The request is rejected if the invitation expires before it is committed.
     let response =
         cluster.post_until(0, "/api/v0/meta/invitations", r#"{"expiresIn":"300ms"}"#, 201).json();
-    let expires_at = time(&response["expiresAt"]).expect("invalid time");
+    let expires_at = parse_time(&response["expiresAt"]).expect("invalid time");
     wait_for("the invitation to expire", || {
         let id = cluster.submit(0, r#"{"action":"noop"}"#);
-        let now = time(&cluster.job(0, &id)["scheduledAt"]).expect("invalid time");
+        let now = parse_time(&cluster.job(0, &id)["scheduledAt"]).expect("invalid time");
         if now > expires_at { Ok(()) } else { Err(now) }
     });
     response["invitation"].as_str().expect("no invitation").to_owned()

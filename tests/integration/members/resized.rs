@@ -16,7 +16,7 @@ const DEBUG_DOWNTIME_MAX: Duration = Duration::from_secs(15);
 fn growing_and_shrinking_under_load_loses_nothing() {
     let options = Options::one_replica();
     let mut cluster = Cluster::start(&options);
-    let clients = Clients { count: 3, pace: Duration::from_millis(50), ..Clients::default() };
+    let clients = Clients { count: 3, interval: Duration::from_millis(50), ..Clients::default() };
     let mut load = Load::start(addresses(&cluster, 0..1), clients);
     for number in 2..=5 {
         cluster.add_replica(0, number, &options);
@@ -52,8 +52,8 @@ fn growing_and_shrinking_under_load_loses_nothing() {
         let log = cluster.log(leader);
         assert!(log.contains("was removed from the cluster"), "{log}");
     }
-    let accepted = load.end();
-    let longest = accepted.iter().map(|job| job.took).max().unwrap_or_default();
+    let accepted = load.stop();
+    let longest = accepted.iter().map(|job| job.latency).max().unwrap_or_default();
     let last = left[0];
     assert_eq!(cluster.members(last).expect("request failed").len(), 1);
     eprintln!("{} jobs, longest write interruption {longest:?}", accepted.len());

@@ -77,7 +77,7 @@ fn a_dead_worker_and_an_expiring_certificate_are_reported() {
     remote.kill();
     let dead = format!("worker {} (web1) is dead", remote.id());
     ops.wait_for_title(&["Cluster alert", &dead]);
-    cluster.cli_ok(&["worker", "revoke", &remote.id()]);
+    cluster.stint_with_retry(&["worker", "revoke", &remote.id()]);
     ops.wait_for_title(&["Resolved", &dead]);
 
     let id = &cluster.replicas[0].id;

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::records::ms_of;
+use crate::support::records::unix_ms;
 use crate::support::text;
 
 pub(super) const ACTIONS: [(&str, &str); 5] = [
@@ -49,7 +49,7 @@ pub(super) fn assert_held(jobs: &[Value], file: &Path) -> [BTreeMap<String, usiz
     let mut recorded = BTreeMap::new();
     for job in jobs {
         for attempt in job["attempts"].as_array().expect("no attempts") {
-            let [from, to] = ["startedAt", "endedAt"].map(|key| ms_of(text(&attempt[key])));
+            let [from, to] = ["startedAt", "endedAt"].map(|key| unix_ms(text(&attempt[key])));
             let run = Run { job, from, to, admitted_ms: (from, from) };
             recorded.insert(attempt["lease"].to_string(), run);
         }
@@ -59,7 +59,7 @@ pub(super) fn assert_held(jobs: &[Value], file: &Path) -> [BTreeMap<String, usiz
         let (lease, at) = line.split_once(' ').expect("malformed line");
         let record = recorded.get(lease).expect("process without a record");
         // A busy machine starts processes late and in bunches, but none before its job is due.
-        let (job, due) = (record.job, ms_of(text(&record.job["scheduledAt"])).min(record.from));
+        let (job, due) = (record.job, unix_ms(text(&record.job["scheduledAt"])).min(record.from));
         let admitted_ms = (due, at.parse().unwrap_or(u64::MAX));
         written.entry(lease.to_owned()).or_insert(Run { job, from, to: from, admitted_ms }).to =
             from + 1;

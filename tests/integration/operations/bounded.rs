@@ -46,7 +46,7 @@ impl Drop for Frozen<'_> {
 fn a_hung_follower_does_not_block_log_purging() {
     // A leader keeps up to 256 MiB since its last checkpoint, and purges in steps of about as much.
     const LOG_BYTES_MAX: u64 = 800 << 20;
-    let mut disk = Disk::of(2 << 30);
+    let mut disk = Disk::with_size(2 << 30);
     let options = Options { data_dirs: vec![disk.mount.join("data")], ..Options::default() };
     let cluster = Cluster::start(&options);
     cluster.make_leader(1, 1);

@@ -113,7 +113,7 @@ fn check_detects_what_would_fail_at_startup() {
 
 #[test]
 fn a_job_of_an_own_action_waits_until_the_worker_can_run_it() {
-    let cluster = Cluster::for_remote_workers(Options::one_replica()).started();
+    let cluster = Cluster::for_remote_workers(Options::one_replica()).start_replicas();
     let config = "[worker]\nsecrets_dir = '.'\n\
                   [actions.dump]\ncommand = ['true']\nenvironment.A = '{secret:db}'\n\
                   [actions.stranger]\ncommand = ['true']\nuser = 'no-such'\n\
@@ -128,7 +128,7 @@ fn a_job_of_an_own_action_waits_until_the_worker_can_run_it() {
         (&stranger, "user not found: \"no-such\""),
     ] {
         assert_eq!(cluster.job(0, id)["status"], "waiting");
-        let shown = cluster.cli_ok(&["job", "get", id]);
+        let shown = cluster.stint_with_retry(&["job", "get", id]);
         assert!(shown.contains(reason), "{shown}");
     }
     let status = cluster.stint(&["status"]);

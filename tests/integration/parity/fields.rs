@@ -40,7 +40,7 @@ pub(super) fn response_differences(
 ) -> Vec<String> {
     let mut errors = Vec::new();
     let empty = Value::Null;
-    let schema = document.resolved(operation.response.as_ref().unwrap_or(&empty));
+    let schema = document.resolve(operation.response.as_ref().unwrap_or(&empty));
     // A file is a raw body in HTTP and a stream of chunks in gRPC.
     if schema["type"] == "file" {
         return errors;
@@ -63,7 +63,7 @@ fn compare(
     errors: &mut Vec<String>,
 ) {
     let none = serde_json::Map::new();
-    let schema = document.resolved(schema);
+    let schema = document.resolve(schema);
     let properties = schema["properties"].as_object().unwrap_or(&none);
     let http_fields = properties.keys().map(String::as_str).filter(|name| *name != JSON_ONLY_FIELD);
     let http_fields: BTreeSet<_> = http_fields.collect();
@@ -75,7 +75,7 @@ fn compare(
     }
     for field in &fields {
         let field_path = format!("{field_path}.{}", field.json_name());
-        let property = document.resolved(&properties[field.json_name()]);
+        let property = document.resolve(&properties[field.json_name()]);
         let Kind::Message(inner) = field.kind() else { continue };
         if field.is_map() || shape::is_text_or_map(&inner) {
             continue;

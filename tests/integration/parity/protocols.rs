@@ -10,7 +10,7 @@ use super::shape;
 use crate::support::Cluster;
 use crate::support::document::ApiOperation;
 use crate::support::http;
-use crate::support::reflection::Methods;
+use crate::support::reflection::GrpcMethods;
 
 /// A response in a protocol-independent form.
 #[derive(Debug, PartialEq)]
@@ -44,7 +44,7 @@ const STATUSES: &[(Code, &[u16])] = &[
 pub(super) fn by_http(cluster: &Cluster, operation: &ApiOperation, example: &Example) -> Outcome {
     let ExampleRequest { id, query, body } = &example.by_http;
     let query: Vec<_> = query.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    let path = operation.path_of(id.as_deref().unwrap_or_default());
+    let path = operation.path_for(id.as_deref().unwrap_or_default());
     let path = if query.is_empty() { path } else { format!("{path}?{}", query.join("&")) };
     let bearer = cluster.admin.as_ref().map(|token| format!("Bearer {token}"));
     let address = &cluster.replicas[0].address;
@@ -81,7 +81,11 @@ pub(super) fn by_http(cluster: &Cluster, operation: &ApiOperation, example: &Exa
     }
 }
 
-pub(super) fn by_grpc(methods: &Methods, method: &MethodDescriptor, example: &Example) -> Outcome {
+pub(super) fn by_grpc(
+    methods: &GrpcMethods,
+    method: &MethodDescriptor,
+    example: &Example,
+) -> Outcome {
     let ExampleRequest { id, query, body } = &example.by_grpc;
     let input = method.input();
     let mut fields = body.as_ref().and_then(Value::as_object).cloned().unwrap_or_default();

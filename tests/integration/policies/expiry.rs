@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde_json::Value;
 
-use crate::support::records::ms_of;
+use crate::support::records::unix_ms;
 use crate::support::{Cluster, Options, http, wait_for};
 
 fn after(time: Duration) -> (SystemTime, String) {
@@ -86,11 +86,11 @@ fn job_that_expires_during_an_outage_never_runs_again() {
     cluster.spawn(other);
     cluster.wait_until_healthy();
 
-    let id_of =
+    let job_id_of =
         |response: &http::Response| response.json()["id"].as_str().expect("no ID").to_owned();
     // On a slow machine, the submission may have been rejected as expired.
     let mut expiring = vec![lost.clone()];
-    expiring.extend((expires_soon.status == 202).then(|| id_of(&expires_soon)));
+    expiring.extend((expires_soon.status == 202).then(|| job_id_of(&expires_soon)));
     for (i, id) in (0..3).flat_map(|i| expiring.iter().map(move |id| (i, id))) {
         let job = wait_for("the job to finish", || {
             let job = cluster.job(i, id);
@@ -98,14 +98,14 @@ fn job_that_expires_during_an_outage_never_runs_again() {
         });
         // On a slow machine, the job may have run before the kill.
         assert!(is_expired(&job) || (job["status"] == "done" && *id != lost), "{job}");
-        let expires_ms = job["expiresAt"].as_str().map(ms_of).expect("invalid time");
+        let expires_ms = job["expiresAt"].as_str().map(unix_ms).expect("invalid time");
         for attempt in job["attempts"].as_array().expect("no attempts") {
-            let began_ms = attempt["startedAt"].as_str().map(ms_of).expect("invalid time");
+            let began_ms = attempt["startedAt"].as_str().map(unix_ms).expect("invalid time");
             assert!(began_ms < expires_ms, "an attempt began too late: {job}");
         }
     }
     // If an expired job were going to run, it would have run before this one.
-    let expires_late = id_of(&expires_late);
+    let expires_late = job_id_of(&expires_late);
     cluster.wait_for_status(third, &expires_late, "done");
     for id in expiring.iter().chain([&expires_late]) {
         let job = cluster.job(third, id);

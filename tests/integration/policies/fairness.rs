@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::support::records::ms_of;
+use crate::support::records::unix_ms;
 use crate::support::{Cluster, Options, wait_for};
 
 /// The head start that one level of priority gives.
@@ -27,7 +27,7 @@ fn submit(cluster: &Cluster, priority: u32) -> String {
 
 /// Returns the start time of a job's first attempt, if any.
 fn started_ms(job: &Value) -> Option<u64> {
-    job.pointer("/attempts/0/startedAt").and_then(Value::as_str).map(ms_of)
+    job.pointer("/attempts/0/startedAt").and_then(Value::as_str).map(unix_ms)
 }
 
 /// Keeps more urgent jobs queued than can run, and returns their IDs.
@@ -77,12 +77,12 @@ fn urgent_jobs_overtake_only_within_their_head_start() {
         (job, flooding.join().expect("thread panicked"))
     });
     assert_eq!(low["status"], "done", "the job starved: {low}");
-    let scheduled_ms = low["scheduledAt"].as_str().map(ms_of).expect("invalid time");
+    let scheduled_ms = low["scheduledAt"].as_str().map(unix_ms).expect("invalid time");
     let began_ms = started_ms(&low).expect("the job did not run");
     let mut passed = 0;
     for id in &urgent {
         let job = cluster.job(0, id);
-        let job_scheduled_ms = job["scheduledAt"].as_str().map(ms_of).expect("invalid time");
+        let job_scheduled_ms = job["scheduledAt"].as_str().map(unix_ms).expect("invalid time");
         let is_before = started_ms(&job).is_some_and(|at| at < began_ms);
         let is_after = started_ms(&job).is_none_or(|at| at > began_ms);
         assert!(

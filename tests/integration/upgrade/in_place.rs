@@ -92,7 +92,7 @@ fn assert_keeps_jobs(cluster: &Cluster, installation: &Installation, pid: u32) {
     assert_eq!(ending.job["attempts"][0]["exitCode"], 3);
     assert_eq!(ending.out, ["before", "during"]);
     for id in [&canceled, &sleep] {
-        cluster.cli_ok(&["job", "cancel", id]);
+        cluster.stint_with_retry(&["job", "cancel", id]);
     }
     assert_eq!(assert_ends_as(cluster, &canceled, "cancel").out, ["a", "bye"]);
     assert_ends_as(cluster, &sleep, "cancel");
@@ -106,10 +106,10 @@ fn assert_keeps_jobs(cluster: &Cluster, installation: &Installation, pid: u32) {
         .expect("no result")
         .parse()
         .expect("invalid number");
-    let lines = cluster.cli_ok(&["job", "logs", &counter]);
+    let lines = cluster.stint_with_retry(&["job", "logs", &counter]);
     assert!(lines.lines().eq((1..=count).map(|n| n.to_string())), "not 1 to {count}: {lines}");
     assert_eq!(assert_ends_as(cluster, &early, "done").job["result"], "kept");
-    assert_eq!(cluster.cli_ok(&["job", "logs", &early]), "a\nbü\n");
+    assert_eq!(cluster.stint_with_retry(&["job", "logs", &early]), "a\nbü\n");
     assert_eq!(assert_ends_as(cluster, &warm, "done").out, ["a", "b"]);
     let background = assert_ends_as(cluster, &background, "error");
     assert_eq!(background.job["attempts"][0]["exitCode"], 4);
@@ -133,7 +133,7 @@ fn a_replica_keeps_its_jobs() {
 #[test]
 fn a_worker_keeps_its_jobs() {
     let installation = Installation::new();
-    let cluster = Cluster::for_remote_workers(Options::one_replica()).started();
+    let cluster = Cluster::for_remote_workers(Options::one_replica()).start_replicas();
     cluster.wait_for_newest_level();
     cluster.apply(ACTIONS);
     let mut remote = RemoteWorker::with_args(&cluster.invite_workers(&[]));
@@ -146,7 +146,7 @@ fn a_worker_keeps_its_jobs() {
 
 #[test]
 fn an_adopted_run_keeps_its_disconnect_timeout() {
-    let mut cluster = Cluster::for_remote_workers(Options::one_replica()).started();
+    let mut cluster = Cluster::for_remote_workers(Options::one_replica()).start_replicas();
     let config = format!("worker.lease_ttl = '5s'\nworker.labels.host = 'a'\n{ACTIONS}");
     let remote = RemoteWorker::new(&cluster, &config).start(&cluster);
     let gate = Installation::new();

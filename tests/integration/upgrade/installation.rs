@@ -7,7 +7,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::support::program::{Run, stint, under_test};
+use crate::support::program::{CommandOutput, stint, under_test};
 use crate::support::wait_for;
 
 /// A directory whose `stint` starts out as a link to the program under test.
@@ -67,7 +67,7 @@ impl Installation {
     }
 
     /// Upgrades a process to the paused version, and calls `meanwhile` when neither version runs.
-    pub(crate) fn upgrade_paused(&self, pid: u32, meanwhile: impl FnOnce()) -> Run {
+    pub(crate) fn upgrade_paused(&self, pid: u32, meanwhile: impl FnOnce()) -> CommandOutput {
         self.install_paused();
         let upgrading = std::thread::spawn(move || upgrade(pid));
         wait_for("the switch", || {
@@ -83,6 +83,6 @@ impl Installation {
 }
 
 /// Runs `stint upgrade` for a process.
-pub(crate) fn upgrade(pid: u32) -> Run {
+pub(crate) fn upgrade(pid: u32) -> CommandOutput {
     stint(&["upgrade", "--pid", &pid.to_string()])
 }

@@ -89,7 +89,7 @@ impl Load {
 
     /// Stops the load, and asserts that every accepted job is done exactly once and that no client saw an
     /// error.
-    pub(super) fn end(self) -> Figures {
+    pub(super) fn stop(self) -> Figures {
         let Self { runtime, seen, should_stop, clients, client, began } = self;
         should_stop.store(true, Ordering::Relaxed);
         runtime.block_on(async {
@@ -122,7 +122,7 @@ async fn put_cron(client: &Client) {
 async fn assert_all_done(client: &Client, seen: &Observations) {
     let (mut accepted, mut found) = (Vec::new(), Vec::new());
     for id in seen.noops.iter().chain(&seen.others) {
-        accepted.push(records::accepted(id, id));
+        accepted.push(records::accepted_call(id, id));
         found
             .push(client.wait_job(id, Some(Duration::from_mins(1))).await.expect("request failed"));
     }
@@ -133,8 +133,9 @@ async fn assert_all_done(client: &Client, seen: &Observations) {
     };
     found.extend(client.list_jobs(list).await.expect("no list"));
     let shown = |job: &v0::Job| json!({"id": job.id, "status": job.status});
-    let finals = found.iter().map(|job| records::end("the cluster", &shown(job))).collect();
-    records::assert_jobs_kept(accepted, finals, false);
+    let final_jobs =
+        found.iter().map(|job| records::final_job("the cluster", &shown(job))).collect();
+    records::assert_jobs_kept(accepted, final_jobs, false);
     client.pause_cron("tick").await.expect("request failed");
     let ticks = client.cron_history("tick").await.expect("no history");
     let is_bad = |tick: &&v0::CronTick| !tick.skip_reason.is_empty();

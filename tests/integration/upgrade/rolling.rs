@@ -26,7 +26,7 @@ fn rolling_restarts_are_invisible_to_clients() {
             load.wait_for_more(20);
         }
     }
-    let figures = load.end();
+    let figures = load.stop();
     assert!(figures.longest_gap < GAP_MAX, "{figures:?}");
     print(&format!("two rolling restarts, leader last: {figures:?}"));
     for i in 0..3 {
@@ -70,7 +70,7 @@ fn released_versions_upgrade_under_load() {
             levels.iter().all(|level| *level == Level::NEWEST.get()).then_some(()).ok_or(levels)
         });
         load.wait_for_more(100);
-        let figures = load.end();
+        let figures = load.stop();
         assert!(figures.longest_gap < GAP_MAX, "{figures:?}");
         print(&format!("upgrade from {}: {figures:?}", released.display()));
     }

@@ -130,7 +130,7 @@ fn feature_level_rises_once_all_replicas_support_it() {
             if output.contains("version") { Err(output) } else { Ok(()) }
         });
     }
-    let figures = load.end();
+    let figures = load.stop();
     print(&format!("upgrade by one level: {figures:?}"));
     assert_downgrade_rejected(&mut cluster, leader, &old, &new);
     assert_old_replica_cannot_join(&mut cluster, first, &options, &old, &new);

@@ -73,7 +73,7 @@ fn a_job_waits_until_its_worker_has_the_secret() {
     assert!(warnings.contains(&reason), "{warnings}");
 
     let id = submit_blocked(&cluster, "dump", &reason);
-    assert!(cluster.cli_ok(&["job", "get", &id]).contains(&reason));
+    assert!(cluster.stint_with_retry(&["job", "get", &id]).contains(&reason));
     let status = cluster.stint(&["status"]);
     assert!(status.out.contains("the secret \"db\""), "{status:?}");
     let lists = |names: Value| move |worker: &Value| worker["declaredActions"] == names;
@@ -134,7 +134,7 @@ fn an_action_without_a_user_runs_as_the_default_user() {
     let cluster = small_cluster();
     let config = format!("{ACCEPTS_ALL}[actions.own]\ncommand = ['id', '-un']");
     let mut remote = RemoteWorker::new(&cluster, &config);
-    remote.variables.push(("STINT_DEFAULT_USER", "nobody".to_owned()));
+    remote.env_vars.push(("STINT_DEFAULT_USER", "nobody".to_owned()));
     let remote = remote.start(&cluster);
     cluster.apply(
         "[actions]\nplain.command = ['id', '-un']\nnamed = { command = ['id', '-un'], user = 'root' }",
@@ -168,7 +168,7 @@ fn a_memory_kill_is_reported_as_one() {
         let job = submit_and_wait(&cluster, "error", &json!({"action": action}));
         let id = text(&job["id"]);
         let (shown, notes) =
-            (cluster.cli_ok(&["job", "get", id]), wait_for_finish(&cluster, id).rest);
+            (cluster.stint_with_retry(&["job", "get", id]), wait_for_finish(&cluster, id).rest);
         assert_eq!(shown.contains("out of memory"), is_memory_kill, "{shown}");
         assert_eq!(notes.contains("out of memory"), is_memory_kill, "{notes}");
     }

@@ -54,7 +54,7 @@ fn reload_fixes_a_missing_program_in_the_same_epoch() {
         )
     };
     let remote = RemoteWorker::new(&cluster, &file("/not/there", "eu")).start(&cluster);
-    let epoch = remote.wait_until(&cluster, "running")["epoch"].clone();
+    let epoch = remote.wait_for_status(&cluster, "running")["epoch"].clone();
     remote.wait_for_text("log", "/not/there");
     wait_for_list_text(&cluster, "/not/there");
 
@@ -75,7 +75,7 @@ fn systemd_gets_ready_watchdog_and_stopping() {
     let mut remote = RemoteWorker::with_args(&["--set=log.format=json"]);
     let socket = UnixDatagram::bind(remote.file("notify")).unwrap();
     socket.set_read_timeout(Some(TIMEOUT)).unwrap();
-    remote.variables = vec![
+    remote.env_vars = vec![
         ("STINT_INVITATION", cluster.invite_workers(&[]).remove(1)),
         ("NOTIFY_SOCKET", path(&remote.file("notify")).to_owned()),
         ("WATCHDOG_USEC", "3000000".to_owned()),

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::submit_and_wait;
-use crate::support::records::lines;
+use crate::support::records::output_lines;
 use crate::support::remote::RemoteWorker;
 use crate::support::{Cluster, Options, text, wait_for};
 
@@ -17,7 +17,7 @@ shell = 'i=0; until [ -e enough ]; do i=$((i + 1)); echo $i; sleep 0.1; done; ec
 #[test]
 fn worker_switches_replicas_without_losing_jobs_or_output() {
     let mut cluster =
-        Cluster::for_remote_workers(Options { tls: true, ..Options::default() }).started();
+        Cluster::for_remote_workers(Options { tls: true, ..Options::default() }).start_replicas();
     let mut remote = RemoteWorker::new(&cluster, COUNTER);
     // The worker knows only the first replica, which is down.
     let first = remote.args[1].find(',').expect("no address");
@@ -26,7 +26,7 @@ fn worker_switches_replicas_without_losing_jobs_or_output() {
     remote.spawn(&cluster);
     remote.wait_for_text("log", "cannot connect");
     cluster.spawn(0);
-    let epoch = remote.wait_until(&cluster, "running")["epoch"].clone();
+    let epoch = remote.wait_for_status(&cluster, "running")["epoch"].clone();
     let job = submit_and_wait(&cluster, "running", &json!({"action": "count"}));
 
     for how in ["kill", "pause", "stop"] {
@@ -49,9 +49,9 @@ fn worker_switches_replicas_without_losing_jobs_or_output() {
     remote.write("enough", "");
     let job = cluster.wait_for_status(0, text(&job["id"]), "done");
     assert_eq!(job["attempt"], 1, "{job}");
-    assert_eq!(remote.wait_until(&cluster, "running")["epoch"], epoch);
+    assert_eq!(remote.wait_for_status(&cluster, "running")["epoch"], epoch);
     let number = |text: &String| text.trim().parse::<u32>().unwrap();
-    let counted: Vec<_> = lines(&cluster, 0, text(&job["id"])).iter().map(number).collect();
+    let counted: Vec<_> = output_lines(&cluster, 0, text(&job["id"])).iter().map(number).collect();
     assert_eq!(counted, (1..=number(&remote.read("last"))).collect::<Vec<_>>());
 
     remote.wait_for_text("data/identity.json", &cluster.replicas[2].address);

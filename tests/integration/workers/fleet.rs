@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use stint_client::Client;
 use stint_test_rng::Rng;
 
-use crate::support::records::{is_finished, ms_of, now_ms};
+use crate::support::records::{is_finished, now_ms, unix_ms};
 use crate::support::remote::RemoteWorker;
 use crate::support::watcher::Watcher;
 use crate::support::worker_fault::{ActiveFault, Direction, WorkerFault};
@@ -93,10 +93,10 @@ fn forty_workers_run_each_tick_once_under_faults() {
     let seed = number("STINT_FLEET_SEED", u64::from(std::process::id()));
     print(&format!("{length:?}, STINT_FLEET_SEED={seed}"));
     let options =
-        Options { tls: true, has_hosts: true, spare_hosts: WORKERS, ..Options::default() };
+        Options { tls: true, simulate_hosts: true, spare_hosts: WORKERS, ..Options::default() };
     let cluster = Cluster::for_remote_workers(options);
     cluster.hosts().use_real_clocks();
-    let mut cluster = cluster.started();
+    let mut cluster = cluster.start_replicas();
     let client = Client::builder().endpoints(cluster.endpoints()).deadline(2 * TIMEOUT);
     let client = client.token(cluster.admin.clone().unwrap()).ca_certificate(cluster.ca().unwrap());
     let watcher = Watcher::start(client.build().unwrap(), &["jobs", "crons"]);
@@ -110,7 +110,7 @@ fn forty_workers_run_each_tick_once_under_faults() {
 
     (0..3).for_each(|i| cluster.wait_until_ready(i));
     for remote in &remotes {
-        remote.wait_until(&cluster, "running");
+        remote.wait_for_status(&cluster, "running");
     }
     for planned in &PLAN {
         pause_after(&cluster, planned, until);
@@ -131,7 +131,7 @@ fn forty_workers_run_each_tick_once_under_faults() {
         events.any(|event| event.name == marker).then_some(()).ok_or(recorded.len())
     });
     let errors = verdict::judge(cluster.dir(), &jobs, &watcher.events(), from + 1..until);
-    watcher.end();
+    watcher.stop();
     let shown = errors[..errors.len().min(30)].join("\n");
     assert!(errors.is_empty(), "{} violations:\n{shown}", errors.len());
 }
@@ -155,7 +155,7 @@ fn file(dir: &Path, has_schedules: bool) -> String {
 fn start_workers(cluster: &Cluster) -> Vec<RemoteWorker> {
     let invited = cluster.invite_workers(&["--uses", &WORKERS.to_string()]);
     let mut remotes: Vec<_> =
-        (0..WORKERS).map(|i| RemoteWorker::with_args(&invited).on(3 + i)).collect();
+        (0..WORKERS).map(|i| RemoteWorker::with_args(&invited).on_host(3 + i)).collect();
     for (i, remote) in remotes.iter_mut().enumerate() {
         remote.args.push(format!("--set=worker.labels.zone={}", i % 4));
         remote.spawn(cluster);
@@ -183,7 +183,7 @@ fn inject_faults(
         {
             active_fault.heal(&mut remotes[i], cluster);
         }
-        assert!((0..3).all(|i| !cluster.has_ended(i)), "a replica exited unexpectedly");
+        assert!((0..3).all(|i| !cluster.reap_if_exited(i)), "a replica exited unexpectedly");
         if is_finished {
             let rounds = step.div_ceil(REPLICA_STEPS);
             return print(&format!("{step} worker faults, {rounds} replica faults"));
@@ -198,7 +198,7 @@ fn inject_faults(
         match (step % REPLICA_STEPS, step / REPLICA_STEPS % 2) {
             (0, 0) => cluster.kill(replica),
             (3, 0) => cluster.spawn(replica),
-            (0, _) => cluster.hosts().cut(replica),
+            (0, _) => cluster.hosts().disconnect(replica),
             (3, _) => cluster.hosts().reconnect(replica),
             (4, _) => replica = rng.index(3),
             _ => {}
@@ -222,7 +222,7 @@ fn pause_after(cluster: &Cluster, planned: &Planned, until: u64) {
     let path = format!("/api/v0/crons/{}", planned.action);
     wait_for("the last tick", || {
         let cron = cluster.get(0, &path)?.json();
-        (cron["nextRun"].as_str().map(ms_of) >= Some(until)).then_some(()).ok_or(cron.to_string())
+        (cron["nextRun"].as_str().map(unix_ms) >= Some(until)).then_some(()).ok_or(cron.to_string())
     });
-    cluster.cli_ok(&["cron", "pause", planned.action]);
+    cluster.stint_with_retry(&["cron", "pause", planned.action]);
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{small_cluster, submit_and_wait, wait_for_list_text};
 use crate::support::certificates::Authority;
 use crate::support::cluster::path;
-use crate::support::records::{lines, now_ms};
+use crate::support::records::{now_ms, output_lines};
 use crate::support::remote::RemoteWorker;
 use crate::support::{Cluster, Options, http, text, wait_for};
 
@@ -19,14 +19,14 @@ fn invited_worker_keeps_its_id_and_has_no_api_access() {
     let mut remote = RemoteWorker::with_args(&cluster.invite_workers(&["--labels", "zone=eu"]));
     remote.args.extend(["zone=us", "rack=7"].map(|label| format!("--set=worker.labels.{label}")));
     remote.spawn(&cluster);
-    let (worker, id) = (remote.wait_until(&cluster, "running"), remote.id());
+    let (worker, id) = (remote.wait_for_status(&cluster, "running"), remote.id());
     assert_eq!(worker["kind"], "machine");
     assert_eq!(
         ["zone", "rack", "os"].map(|name| text(&worker["labels"][name])),
         ["eu", "7", "linux"]
     );
     let job = submit_and_wait(&cluster, "done", &json!({"action": "hello"}));
-    assert!(lines(&cluster, 0, text(&job["id"]))[0].contains(&format!("hello from {id}")));
+    assert!(output_lines(&cluster, 0, text(&job["id"]))[0].contains(&format!("hello from {id}")));
 
     let file = "data/identity.json";
     assert_eq!(fs::metadata(remote.file(file)).unwrap().mode() & 0o777, 0o600);
@@ -40,7 +40,7 @@ fn invited_worker_keeps_its_id_and_has_no_api_access() {
     remote.stop();
     remote.write(file, &remote.read(file).replace("joined", "joining"));
     for _ in 0..2 {
-        remote.wait_until(&cluster, "shutdown");
+        remote.wait_for_status(&cluster, "shutdown");
         remote.spawn(&cluster);
         assert_eq!(submit_and_wait(&cluster, "done", &json!({"action": "hello"}))["workerID"], id);
         remote.stop();
@@ -94,14 +94,14 @@ fn join_errors_appear_on_the_worker_and_in_the_list() {
 fn copied_identity_cannot_displace_a_running_worker() {
     let cluster = small_cluster();
     let first = RemoteWorker::new(&cluster, "worker.lease_ttl = '1m'").start(&cluster);
-    let epoch = first.wait_until(&cluster, "running")["epoch"].clone();
+    let epoch = first.wait_for_status(&cluster, "running")["epoch"].clone();
     let mut copy = RemoteWorker::with_args(&["--data-dir=."]);
     copy.write("identity.json", &first.read("data/identity.json"));
     copy.spawn(&cluster);
     copy.wait_for_text("log", "in use");
     wait_for_list_text(&cluster, "in use");
     submit_and_wait(&cluster, "done", &json!({"action": "noop"}));
-    assert_eq!(first.wait_until(&cluster, "running")["epoch"], epoch);
+    assert_eq!(first.wait_for_status(&cluster, "running")["epoch"], epoch);
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn workers_ca_requires_a_client_certificate() {
     let (ours, other) = (Authority::new(cluster.dir()), Authority::new(cluster.dir()));
     let table = format!("[tls]\nworkers_ca = '{}'\n", ours.certificate.display());
     cluster.edit_config(0, "[tls]\n", &table);
-    let cluster = cluster.started();
+    let cluster = cluster.start_replicas();
 
     let mut remote = RemoteWorker::new(&cluster, "");
     remote.assert_rejected(&cluster, "certificate");
@@ -122,6 +122,6 @@ fn workers_ca_requires_a_client_certificate() {
     remote.wait_for(&cluster, "no such worker", Value::is_null);
 
     ours.sign("worker", &remote.file("own"));
-    remote.wait_until(&cluster, "running");
+    remote.wait_for_status(&cluster, "running");
     submit_and_wait(&cluster, "done", &json!({"action": "noop"}));
 }

@@ -15,15 +15,17 @@ fn jobs_of_a_departing_worker_move_without_overlap() {
     let invited = cluster.invite_workers(&["--uses", "9"]);
     let [mut one, other] = [(); 2].map(|()| RemoteWorker::with_args(&invited).start(&cluster));
     for how in ["drain", "stop", "revoke"] {
-        cluster.cli_ok(&["worker", "drain", &other.id()]);
-        cluster.cli_ok(&["worker", "resume", &one.id()]);
+        cluster.stint_with_retry(&["worker", "drain", &other.id()]);
+        cluster.stint_with_retry(&["worker", "resume", &one.id()]);
         let id = cluster.submit(0, r#"{"action":"beat"}"#);
         beats.wait_for(&id);
-        cluster.cli_ok(&["worker", "resume", &other.id()]);
+        cluster.stint_with_retry(&["worker", "resume", &other.id()]);
         match how {
-            "drain" => drop(cluster.cli_ok(&["worker", "drain", &one.id(), "--limit", "1s"])),
+            "drain" => {
+                drop(cluster.stint_with_retry(&["worker", "drain", &one.id(), "--limit", "1s"]));
+            }
             "stop" => one.stop(),
-            _ => drop(cluster.cli_ok(&["worker", "revoke", &one.id()])),
+            _ => drop(cluster.stint_with_retry(&["worker", "revoke", &one.id()])),
         }
         let job = cluster.wait_for_status(0, &id, "done");
         beats.assert_fenced(&job);
@@ -47,7 +49,7 @@ fn worker_revoked_while_offline_needs_a_new_invitation() {
     for failed_starts in [2, 0] {
         let id = remote.id();
         remote.stop();
-        cluster.cli_ok(&["worker", "revoke", &id]);
+        cluster.stint_with_retry(&["worker", "revoke", &id]);
         for _ in 0..failed_starts {
             remote.assert_rejected(&cluster, "was revoked");
         }
@@ -60,8 +62,9 @@ fn worker_revoked_while_offline_needs_a_new_invitation() {
 #[test]
 fn forgotten_worker_rejoins_only_with_an_invitation() {
     let cluster = small_cluster();
-    let forget_after = |time| cluster.cli_ok(&["settings", "set", "--forget-workers-after", time]);
-    let printed = cluster.cli_ok(&["worker", "invite", "--uses", "9"]);
+    let forget_after =
+        |time| cluster.stint_with_retry(&["settings", "set", "--forget-workers-after", time]);
+    let printed = cluster.stint_with_retry(&["worker", "invite", "--uses", "9"]);
     let [with, mut without] = [(); 2].map(|()| {
         let remote =
             RemoteWorker::with_args(&["--invitation-file=invited", "--set=worker.lease_ttl=2s"]);
@@ -79,6 +82,6 @@ fn forgotten_worker_rejoins_only_with_an_invitation() {
 
     without.assert_rejected(&cluster, "forgotten");
     with.signal(Signal::CONT);
-    with.wait_until(&cluster, "running");
+    with.wait_for_status(&cluster, "running");
     assert_eq!(submit_and_wait(&cluster, "done", &json!({"action": "noop"}))["workerID"], id);
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use super::{small_cluster, submit_and_wait, wait_until_offered};
-use crate::support::records::ms_of;
+use crate::support::records::unix_ms;
 use crate::support::remote::RemoteWorker;
 use crate::support::{Cluster, text, wait_for};
 
@@ -31,7 +31,7 @@ fn job_runs_only_where_both_selectors_match() {
     assert_eq!(cluster.job(0, &id)["status"], "waiting");
     let near = labeled(&cluster, "gpu=h100,zone=eu");
     assert_eq!(cluster.wait_for_status(0, &id, "done")["workerID"], near.id());
-    let listed = cluster.cli_ok(&["worker", "list", "--where", "zone == us"]);
+    let listed = cluster.stint_with_retry(&["worker", "list", "--where", "zone == us"]);
     assert!(listed.contains(&far.id()) && !listed.contains(&near.id()), "{listed}");
 }
 
@@ -45,8 +45,8 @@ fn prefer_spreads_packs_or_reuses_workers() {
         let workers: BTreeSet<_> = jobs.iter().map(|job| text(&job["workerID"])).collect();
         // A preference applies for only two seconds, and a busy machine may stall for that long.
         let is_late = jobs.iter().any(|job| {
-            ms_of(text(&job["attempts"][0]["startedAt"]))
-                >= ms_of(text(&job["scheduledAt"])) + 2_000
+            unix_ms(text(&job["attempts"][0]["startedAt"]))
+                >= unix_ms(text(&job["scheduledAt"])) + 2_000
         });
         assert!(workers.len() == expected || is_late, "{prefer}: {workers:?}");
     }
@@ -60,7 +60,7 @@ fn everywhere_gives_each_worker_a_job_or_a_skip_reason() {
     let mut web = [(); 4].map(|()| labeled(&cluster, "role=web"));
     let _other = labeled(&cluster, "role=db");
     wait_until_offered(&cluster, "rotate", web.len());
-    cluster.cli_ok(&["worker", "drain", &web[2].id()]);
+    cluster.stint_with_retry(&["worker", "drain", &web[2].id()]);
     web[3].stop();
     let schedule = "[[actions.rotate.schedules]]\nschedule = '*/2 * * * * *'\neverywhere = true\n";
     cluster.apply(&format!("{action}{schedule}"));

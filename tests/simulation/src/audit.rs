@@ -9,20 +9,21 @@ use serde_json::Value;
 use stint_checkers::{FinalJob, KEY};
 use stint_core::JobId;
 
-use crate::client::{ask, instant};
-use crate::replica::{CRONS, Outcome};
+use crate::client::{parse_time, send};
+use crate::replica::{CRONS, HostResult};
 use crate::trace::{Trace, now};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long the last replica to join may take to catch up.
-const VOTE_WAIT_MAX: Duration = Duration::from_secs(10);
+const VOTER_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) async fn audit(trace: Trace) -> Outcome {
-    while trace.seen().healed_at_index.is_none() || trace.seen().is_changing {
+pub(crate) async fn audit(trace: Trace) -> HostResult {
+    while trace.observations().healed_at_index.is_none() || trace.observations().is_changing {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let hosts = |trace: &Trace| -> Vec<String> { trace.seen().members.iter().cloned().collect() };
+    let hosts =
+        |trace: &Trace| -> Vec<String> { trace.observations().members.iter().cloned().collect() };
     // A delayed request may still create a cron, so repeat until a pass finds none.
     loop {
         let mut found_cron = false;
@@ -30,10 +31,11 @@ pub(crate) async fn audit(trace: Trace) -> Outcome {
             found_cron |= delete_cron(&trace, &hosts(&trace), action).await;
         }
         {
-            let mut seen = trace.seen();
-            seen.healed_at_index = seen.entries.last_key_value().map(|(index, _)| *index);
+            let mut observations = trace.observations();
+            observations.healed_at_index =
+                observations.entries.last_key_value().map(|(index, _)| *index);
         }
-        while !trace.seen().is_idle() {
+        while !trace.observations().is_idle() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         if !found_cron {
@@ -43,37 +45,37 @@ pub(crate) async fn audit(trace: Trace) -> Outcome {
     trace.log(now(), "auditor", "the cluster is idle");
     let mut checked = BTreeSet::new();
     loop {
-        let all: BTreeSet<JobId> = trace.seen().statuses().into_keys().collect();
-        let Some(job) = all.difference(&checked).next().copied() else { break };
+        let jobs: BTreeSet<JobId> = trace.observations().statuses().into_keys().collect();
+        let Some(job) = jobs.difference(&checked).next().copied() else { break };
         // A submission whose client gave up long ago may have arrived late.
-        while !trace.seen().is_idle() {
+        while !trace.observations().is_idle() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         for host in hosts(&trace) {
-            let end = read_final_job(&host, job).await;
-            trace.log(now(), "auditor", &format!("{job} is {:?} on {host}", end.status));
-            trace.seen().finals.push(end);
+            let final_job = read_final_job(&host, job).await;
+            trace.log(now(), "auditor", &format!("{job} is {:?} on {host}", final_job.status));
+            trace.observations().final_jobs.push(final_job);
         }
         checked.insert(job);
     }
     for host in hosts(&trace) {
         check_all_voters(&trace, &host).await;
     }
-    trace.seen().audited_at = Some(now());
+    trace.observations().audited_at = Some(now());
     Ok(())
 }
 
 /// Checks that no membership change was left incomplete.
 async fn check_all_voters(trace: &Trace, host: &str) {
-    let end = now() + VOTE_WAIT_MAX;
+    let deadline = now() + VOTER_TIMEOUT;
     loop {
         let (_, status) = request_with_retry(host, Method::GET, "/meta/cluster_status").await;
         let members = status.get("members").and_then(Value::as_array);
-        let votes = |member: &Value| member.get("isVoter") == Some(&Value::Bool(true));
-        if members.is_some_and(|members| members.iter().all(votes)) {
+        let is_voter = |member: &Value| member.get("isVoter") == Some(&Value::Bool(true));
+        if members.is_some_and(|members| members.iter().jobs(is_voter)) {
             return;
         }
-        if now() > end {
+        if now() > deadline {
             return trace.violation(format!("{host} reports non-voting members: {members:?}"));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -93,8 +95,8 @@ async fn delete_cron(trace: &Trace, hosts: &[String], action: &str) -> bool {
             request_with_retry(host, Method::POST, &format!("{path}/resume")).await;
             continue;
         }
-        let next = cron.get("nextRun").and_then(Value::as_str).and_then(instant);
-        let time = trace.seen().entries.last_key_value().map(|(_, entry)| entry.time);
+        let next = cron.get("nextRun").and_then(Value::as_str).and_then(parse_time);
+        let time = trace.observations().entries.last_key_value().map(|(_, entry)| entry.time);
         if next.zip(time).is_some_and(|(next, time)| next > time) {
             break;
         }
@@ -112,12 +114,12 @@ async fn read_final_job(host: &str, job: JobId) -> FinalJob {
     let mut lines = None;
     if status.as_deref().is_some_and(|status| status != "deleted") {
         let (_, body) = request_with_retry(host, Method::GET, &format!("/jobs/{job}/logs")).await;
-        let all = body.as_array().into_iter().flatten().map(|line| {
+        let numbered = body.as_array().into_iter().flatten().map(|line| {
             let number = line.get("lineNum").and_then(Value::as_u64).unwrap_or(u64::MAX);
             let data = line.get("data").and_then(Value::as_str).unwrap_or_default();
             (number, data.to_owned())
         });
-        lines = Some(all.collect());
+        lines = Some(numbered.collect());
     }
     let key = body.pointer(&format!("/parameters/{KEY}")).and_then(Value::as_str);
     let key = key.map(str::to_owned);
@@ -127,7 +129,7 @@ async fn read_final_job(host: &str, job: JobId) -> FinalJob {
 /// Retries a request until it gets a definite response. Use only after all faults are healed.
 async fn request_with_retry(host: &str, method: Method, path: &str) -> (StatusCode, Value) {
     loop {
-        match ask(host, method.clone(), path, None, None).await {
+        match send(host, method.clone(), path, None, None).await {
             Ok((status, body))
                 if !status.is_server_error() && status != StatusCode::TOO_MANY_REQUESTS =>
             {

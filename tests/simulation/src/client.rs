@@ -7,12 +7,12 @@ use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
-use stint_checkers::{Answer, Ask, Call, JobResponse, KEY};
+use stint_checkers::{Call, CallKind, CallResult, JobResponse, KEY};
 use stint_core::{JobId, Timestamp};
 use stint_test_rng::Rng;
 use turmoil::net::TcpStream;
 
-use crate::replica::{ACTION, CAPACITY, CLIENTS, CRONS};
+use crate::replica::{ACTION, CAPACITY, CLIENT_PORT, CRONS};
 use crate::trace::{Trace, now};
 
 /// How long a client waits for a response.
@@ -33,7 +33,7 @@ pub(crate) struct Client {
 
 /// The target and start time of a request.
 struct RequestStart {
-    by: String,
+    via: String,
     began: Duration,
 }
 
@@ -41,16 +41,16 @@ struct RequestStart {
 type Response = Result<(StatusCode, Value), String>;
 
 /// Sends an HTTP request to one replica.
-pub(crate) async fn ask(
+pub(crate) async fn send(
     host: &str,
     method: Method,
     path: &str,
     body: Option<Value>,
     key: Option<&str>,
 ) -> Response {
-    let asking = async {
+    let exchange = async {
         let stream =
-            TcpStream::connect((host, CLIENTS)).await.map_err(|error| error.to_string())?;
+            TcpStream::connect((host, CLIENT_PORT)).await.map_err(|error| error.to_string())?;
         let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
         let (mut sender, connection) = handshake.map_err(|error| error.to_string())?;
         let connection = tokio::spawn(connection);
@@ -64,19 +64,19 @@ pub(crate) async fn ask(
         }
         let body = body.map(|body| Bytes::from(body.to_string())).unwrap_or_default();
         let request = request.body(Full::new(body)).map_err(|error| error.to_string())?;
-        let answer = sender.send_request(request).await.map_err(|error| error.to_string())?;
-        let status = answer.status();
-        let body = answer.into_body().collect().await.map_err(|error| error.to_string())?;
+        let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
+        let status = response.status();
+        let body = response.into_body().collect().await.map_err(|error| error.to_string())?;
         connection.abort();
         let body = body.to_bytes();
         Ok((status, serde_json::from_slice(&body).unwrap_or(Value::Null)))
     };
-    tokio::time::timeout(TIMEOUT, asking).await.unwrap_or_else(|_| Err("timed out".to_owned()))
+    tokio::time::timeout(TIMEOUT, exchange).await.unwrap_or_else(|_| Err("timed out".to_owned()))
 }
 
 impl Client {
     /// Sends random requests until the given time.
-    pub(crate) async fn work(mut self, until: Duration) {
+    pub(crate) async fn run(mut self, until: Duration) {
         let mut number = 0;
         while now() < until {
             match self.rng.below(40) {
@@ -85,17 +85,17 @@ impl Client {
                     self.submit(number).await;
                 }
                 12..30 => self.read().await,
-                30..33 => self.end(Ask::Cancel).await,
-                33..36 => self.end(Ask::Delete).await,
+                30..33 => self.cancel_or_delete(CallKind::Cancel).await,
+                33..36 => self.cancel_or_delete(CallKind::Delete).await,
                 36..38 => self.change_cron().await,
-                _ => self.try_limits().await,
+                _ => self.probe_limits().await,
             }
             let pause = self.rng.ms(10, 400);
             tokio::time::sleep(pause).await;
         }
     }
 
-    async fn ask(
+    async fn send(
         &mut self,
         method: Method,
         path: &str,
@@ -104,21 +104,27 @@ impl Client {
     ) -> (RequestStart, Response) {
         let host = self.rng.one_of(&self.hosts).clone();
         let began = now();
-        let answer = ask(&host, method.clone(), path, body, key).await;
-        let brief = match &answer {
+        let result = send(&host, method.clone(), path, body, key).await;
+        let summary = match &result {
             Ok((status, body)) => {
-                let of = |name: &str| body.get(name).and_then(Value::as_str).unwrap_or("");
-                format!("{} {} {}", status.as_u16(), of("id"), of("status"))
+                let field = |name: &str| body.get(name).and_then(Value::as_str).unwrap_or("");
+                format!("{} {} {}", status.as_u16(), field("id"), field("status"))
             }
-            Err(why) => format!("unknown: {why}"),
+            Err(error) => format!("unknown: {error}"),
         };
-        self.trace.log(now(), &self.name, &format!("{host} {method} {path}: {brief}"));
-        (RequestStart { by: host, began }, answer)
+        self.trace.log(now(), &self.name, &format!("{host} {method} {path}: {summary}"));
+        (RequestStart { via: host, began }, result)
     }
 
-    fn note(&self, asked: RequestStart, job: Option<JobId>, ask: Ask, answer: Answer) {
-        let RequestStart { by, began } = asked;
-        self.trace.seen().calls.push(Call { by, began, ended: now(), job, ask, answer });
+    fn record_call(
+        &self,
+        start: RequestStart,
+        job: Option<JobId>,
+        kind: CallKind,
+        result: CallResult,
+    ) {
+        let RequestStart { via, began } = start;
+        self.trace.observations().calls.push(Call { via, began, ended: now(), job, kind, result });
     }
 
     /// Submits a job, retrying a few times with the same idempotency key until it is accepted.
@@ -134,20 +140,20 @@ impl Client {
             "action": ACTION, "parameters": parameters, "retries": self.rng.below(2),
             "capacityMap": {CAPACITY.0: 1},
         });
-        let mut is_again = false;
+        let mut is_retry = false;
         for _ in 0..8 {
-            if is_again {
+            if is_retry {
                 self.trace.count("repeated submission");
             }
-            let (asked, response) =
-                self.ask(Method::POST, "/jobs", Some(body.clone()), Some(&key)).await;
+            let (start, response) =
+                self.send(Method::POST, "/jobs", Some(body.clone()), Some(&key)).await;
             let id =
                 response.as_ref().ok().and_then(|(_, body)| body.get("id").and_then(Value::as_str));
             let id = id.and_then(|id| id.parse::<JobId>().ok());
-            let answer = brief(&response, StatusCode::ACCEPTED);
-            let is_done = matches!(answer, Answer::Done(_));
-            self.note(asked, id, Ask::Submit(key.clone()), answer);
-            if is_done {
+            let result = classify(&response, StatusCode::ACCEPTED);
+            let is_accepted = matches!(result, CallResult::Success(_));
+            self.record_call(start, id, CallKind::Submit(key.clone()), result);
+            if is_accepted {
                 let id = id.expect("a job that was accepted has an id");
                 if !self.jobs.contains(&id) {
                     self.jobs.push(id);
@@ -157,53 +163,59 @@ impl Client {
                     return;
                 }
             }
-            is_again = true;
+            is_retry = true;
             tokio::time::sleep(PAUSE).await;
         }
     }
 
     async fn read(&mut self) {
-        let Some(id) = self.some_job() else { return };
-        let (asked, response) = self.ask(Method::GET, &format!("/jobs/{id}"), None, None).await;
-        self.note(asked, Some(id), Ask::Read, brief(&response, StatusCode::OK));
+        let Some(id) = self.pick_recent_job() else { return };
+        let (start, response) = self.send(Method::GET, &format!("/jobs/{id}"), None, None).await;
+        self.record_call(start, Some(id), CallKind::Read, classify(&response, StatusCode::OK));
     }
 
-    async fn end(&mut self, ask: Ask) {
-        let Some(id) = self.some_job() else { return };
-        let (method, path) = match ask {
-            Ask::Cancel => (Method::POST, format!("/jobs/{id}/cancel")),
+    async fn cancel_or_delete(&mut self, kind: CallKind) {
+        let Some(id) = self.pick_recent_job() else { return };
+        let (method, path) = match kind {
+            CallKind::Cancel => (Method::POST, format!("/jobs/{id}/cancel")),
             _ => (Method::DELETE, format!("/jobs/{id}")),
         };
-        let (asked, response) = self.ask(method, &path, None, None).await;
-        self.note(asked, Some(id), ask, brief(&response, StatusCode::NO_CONTENT));
+        let (start, response) = self.send(method, &path, None, None).await;
+        self.record_call(start, Some(id), kind, classify(&response, StatusCode::NO_CONTENT));
     }
 
     /// Requests a page of jobs or submits an oversized job.
-    async fn try_limits(&mut self) {
+    async fn probe_limits(&mut self) {
         if self.rng.one_in(3) {
             let parameters = json!({"ms": "x".repeat(OVERSIZED_BYTES)});
             let body = json!({"action": ACTION, "parameters": parameters});
-            let (asked, response) = self.ask(Method::POST, "/jobs", Some(body), None).await;
-            self.note(asked, None, Ask::Oversized, brief(&response, StatusCode::ACCEPTED));
+            let (start, response) = self.send(Method::POST, "/jobs", Some(body), None).await;
+            self.record_call(
+                start,
+                None,
+                CallKind::Oversized,
+                classify(&response, StatusCode::ACCEPTED),
+            );
             return;
         }
         let limit = usize::try_from(self.rng.between(1, 12)).unwrap_or(1);
-        let (asked, response) =
-            self.ask(Method::GET, &format!("/jobs?limit={limit}"), None, None).await;
+        let (start, response) =
+            self.send(Method::GET, &format!("/jobs?limit={limit}"), None, None).await;
         let listed = response.as_ref().ok().and_then(|(_, body)| body.get("jobs")?.as_array());
         if let Some(count) = listed.map(Vec::len) {
-            self.note(asked, None, Ask::Page(limit), Answer::Listed(count));
+            self.record_call(start, None, CallKind::Page(limit), CallResult::Listed(count));
         }
     }
 
     /// Creates, pauses or resumes a cron.
     async fn change_cron(&mut self) {
-        let (action, more) = *self.rng.one_of(&CRONS);
+        let (action, settings) = *self.rng.one_of(&CRONS);
         let (path, body) = match self.rng.below(4) {
             0 => (format!("/crons/{action}/pause"), None),
             1 => (format!("/crons/{action}/resume"), None),
             _ => {
-                let mut body: Value = serde_json::from_str(more).expect("CRONS holds valid JSON");
+                let mut body: Value =
+                    serde_json::from_str(settings).expect("CRONS holds valid JSON");
                 let members = body.as_object_mut().expect("CRONS holds JSON objects");
                 members.insert("action".to_owned(), json!(action));
                 members.insert("parameters".to_owned(), json!({"ms": "80", "lines": "1"}));
@@ -212,10 +224,10 @@ impl Client {
             }
         };
         // The checkers get the outcome from the log.
-        let _response = self.ask(Method::POST, &path, body, None).await;
+        let _response = self.send(Method::POST, &path, body, None).await;
     }
 
-    fn some_job(&mut self) -> Option<JobId> {
+    fn pick_recent_job(&mut self) -> Option<JobId> {
         // Pick a recent job, since those change the most.
         let from = self.jobs.len().saturating_sub(6);
         let latest = self.jobs.get(from..).filter(|latest| !latest.is_empty())?;
@@ -223,28 +235,28 @@ impl Client {
     }
 }
 
-/// Classifies a response. `done` is the status code that means success.
-fn brief(response: &Response, done: StatusCode) -> Answer {
+/// Classifies a response. `success` is the status code that means success.
+fn classify(response: &Response, success: StatusCode) -> CallResult {
     match response {
-        Ok((code, body)) if *code == done => Answer::Done(shown(body)),
-        Ok((StatusCode::NOT_FOUND, _)) => Answer::NotFound,
-        Ok((code, _)) if code.is_client_error() => Answer::Refused(code.as_u16()),
-        Ok(_) | Err(_) => Answer::Unknown,
+        Ok((code, body)) if *code == success => CallResult::Success(parse_job(body)),
+        Ok((StatusCode::NOT_FOUND, _)) => CallResult::NotFound,
+        Ok((code, _)) if code.is_client_error() => CallResult::Rejected(code.as_u16()),
+        Ok(_) | Err(_) => CallResult::Unknown,
     }
 }
 
 /// Parses the job in a response body, if there is one.
-fn shown(body: &Value) -> Option<JobResponse> {
+fn parse_job(body: &Value) -> Option<JobResponse> {
     let text = |name: &str| body.get(name).and_then(Value::as_str);
     Some(JobResponse {
         status: text("status")?.to_owned(),
-        updated: instant(text("lastUpdated")?)?,
+        updated: parse_time(text("lastUpdated")?)?,
         attempt: u32::try_from(body.get("attempt")?.as_u64()?).ok()?,
     })
 }
 
 /// Parses an RFC 3339 timestamp.
-pub(crate) fn instant(text: &str) -> Option<Timestamp> {
+pub(crate) fn parse_time(text: &str) -> Option<Timestamp> {
     let at = chrono::DateTime::parse_from_rfc3339(text).ok()?;
     u64::try_from(at.timestamp_millis()).ok().map(Timestamp::from_ms)
 }

@@ -51,7 +51,7 @@ struct Inner {
 struct ShortWrites {
     bytes: u64,
     /// How many writes will be cut short. Zero disables the fault.
-    refusals: u64,
+    failures: u64,
 }
 
 /// A file and its changes since the last sync.
@@ -91,9 +91,9 @@ impl SimDisk {
 
     /// Returns the hooks with which to open a store on this disk.
     pub(crate) fn disk(&self) -> Disk {
-        let all = Arc::new(Root(self.clone()));
-        let (tap, pace) = (Arc::clone(&all), Arc::clone(&all));
-        Disk { hook: Some(tap), scheduler: Some(pace), free_space: Some(all) }
+        let hooks = Arc::new(DiskHooks(self.clone()));
+        let (hook, scheduler) = (Arc::clone(&hooks), Arc::clone(&hooks));
+        Disk { hook: Some(hook), scheduler: Some(scheduler), free_space: Some(hooks) }
     }
 
     /// Returns the replica's data directory.
@@ -111,9 +111,9 @@ impl SimDisk {
         self.0.free_bytes.store(bytes.unwrap_or(DEFAULT_FREE_BYTES), Ordering::Relaxed);
     }
 
-    /// Accepts `bytes` more bytes, cuts the next `refusals` writes short, and then works normally again.
-    pub(crate) fn cut_short(&self, bytes: u64, refusals: u64) {
-        *lock(&self.0.short) = ShortWrites { bytes, refusals };
+    /// Accepts `bytes` more bytes, cuts the next `failures` writes short, and then works normally again.
+    pub(crate) fn cut_short(&self, bytes: u64, failures: u64) {
+        *lock(&self.0.short) = ShortWrites { bytes, failures };
     }
 
     /// Returns whether a write or sync has failed since the replica last started.
@@ -124,14 +124,14 @@ impl SimDisk {
     /// Returns how many bytes of a write fit, or `None` if all of them do.
     fn short_write_len(&self, bytes: u64) -> Option<u64> {
         let mut short = lock(&self.0.short);
-        if short.refusals == 0 {
+        if short.failures == 0 {
             return None;
         }
         if bytes <= short.bytes {
             short.bytes -= bytes;
             return None;
         }
-        short.refusals -= 1;
+        short.failures -= 1;
         self.0.has_io_error.store(true, Ordering::Relaxed);
         Some(std::mem::take(&mut short.bytes))
     }
@@ -148,12 +148,12 @@ impl SimDisk {
 
     /// Discards all further writes. Call this before dropping the replica: dropping closes its files cleanly,
     /// which a killed process would not do.
-    pub(crate) fn die(&self) -> io::Result<()> {
+    pub(crate) fn kill(&self) -> io::Result<()> {
         self.0.is_dead.store(true, Ordering::Relaxed);
         for name in ["output", "periods"] {
-            let aside = self.0.dir.join(name);
-            remove(&aside)?;
-            copy(&self.dir().join(name), &aside)?;
+            let saved = self.0.dir.join(name);
+            remove(&saved)?;
+            copy(&self.dir().join(name), &saved)?;
         }
         Ok(())
     }
@@ -162,15 +162,15 @@ impl SimDisk {
     /// only the process died and they are kept.
     pub(crate) fn recover(&self, is_power_cut: bool) -> io::Result<()> {
         for name in ["output", "periods"] {
-            let (aside, place) = (self.0.dir.join(name), self.dir().join(name));
-            if aside.is_dir() {
-                remove(&place)?;
-                fs::rename(&aside, &place)?;
+            let (saved, target) = (self.0.dir.join(name), self.dir().join(name));
+            if saved.is_dir() {
+                remove(&target)?;
+                fs::rename(&saved, &target)?;
             }
         }
         for file in lock(&self.0.files).drain(..) {
             if is_power_cut {
-                file.cut(&mut lock(&self.0.rng))?;
+                file.lose_power(&mut lock(&self.0.rng))?;
             }
         }
         self.0.is_dead.store(false, Ordering::Relaxed);
@@ -182,9 +182,9 @@ impl SimDisk {
 
     /// Saves a copy of the data directory. The replica must be down.
     pub(crate) fn copy(&self) -> io::Result<()> {
-        let aside = self.0.dir.join("copy");
-        remove(&aside)?;
-        copy(&self.dir(), &aside)
+        let saved = self.0.dir.join("copy");
+        remove(&saved)?;
+        copy(&self.dir(), &saved)
     }
 
     /// Replaces the data directory with the saved copy.
@@ -202,9 +202,9 @@ impl SimDisk {
 }
 
 #[derive(Debug)]
-struct Root(SimDisk);
+struct DiskHooks(SimDisk);
 
-impl FileHook for Root {
+impl FileHook for DiskHooks {
     fn write(&self, _offset: u64, _data: &[u8]) -> io::Result<()> {
         self.0.check()
     }
@@ -222,9 +222,9 @@ impl FileHook for Root {
         let inode = file.metadata().ok()?.ino();
         let mut files = lock(&self.0.0.files);
         // Reopening a file does not sync earlier writes, so keep its recorded changes.
-        if let Some(same) = files.iter().find(|tracked| tracked.inode == inode) {
-            let same: Arc<dyn FileHook> = Arc::<TrackedFile>::clone(same);
-            return Some(same);
+        if let Some(existing) = files.iter().find(|tracked| tracked.inode == inode) {
+            let existing: Arc<dyn FileHook> = Arc::<TrackedFile>::clone(existing);
+            return Some(existing);
         }
         let tracked =
             TrackedFile { file, inode, changes: Mutex::default(), sim_disk: self.0.clone() };
@@ -234,22 +234,22 @@ impl FileHook for Root {
     }
 }
 
-impl Scheduler for Root {
-    fn queued(&self, turn: WritePermit) {
-        let slowest = self.0.0.max_delay_ms.load(Ordering::Relaxed);
-        let delay = Duration::from_micros(lock(&self.0.0.rng).below(slowest * 1_000 + 1));
+impl Scheduler for DiskHooks {
+    fn queued(&self, permit: WritePermit) {
+        let max_delay_ms = self.0.0.max_delay_ms.load(Ordering::Relaxed);
+        let delay = Duration::from_micros(lock(&self.0.0.rng).below(max_delay_ms * 1_000 + 1));
         let sim_disk = self.0.clone();
         tokio::spawn(async move {
             tokio::time::sleep(delay).await;
             while sim_disk.0.is_frozen.load(Ordering::Relaxed) {
                 tokio::time::sleep(FROZEN_POLL_INTERVAL).await;
             }
-            turn.write();
+            permit.write();
         });
     }
 }
 
-impl FreeSpace for Root {
+impl FreeSpace for DiskHooks {
     fn free_bytes(&self) -> u64 {
         self.0.0.free_bytes.load(Ordering::Relaxed)
     }
@@ -261,7 +261,7 @@ impl FileHook for TrackedFile {
         if let Some(fitting) =
             self.sim_disk.short_write_len(u64::try_from(data.len()).unwrap_or(u64::MAX))
         {
-            let part = data.get(..at(fitting)).unwrap_or(data);
+            let part = data.get(..to_index(fitting)).unwrap_or(data);
             self.record_write(offset, part)?;
             self.file.write_all_at(part, offset)?;
             return Err(io::ErrorKind::StorageFull.into());
@@ -298,15 +298,15 @@ impl TrackedFile {
     /// Records a write together with the bytes that it overwrites.
     fn record_write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let len = self.file.metadata()?.len();
-        let there = usize::try_from(len.saturating_sub(offset)).unwrap_or(usize::MAX);
-        let mut before = vec![0; data.len().min(there)];
+        let existing = usize::try_from(len.saturating_sub(offset)).unwrap_or(usize::MAX);
+        let mut before = vec![0; data.len().min(existing)];
         self.file.read_exact_at(&mut before, offset)?;
         lock(&self.changes).push(Change::Write { offset, before, after: data.to_vec() });
         Ok(())
     }
 
     /// Simulates a power cut by dropping some of the changes since the last sync.
-    fn cut(&self, rng: &mut Rng) -> io::Result<()> {
+    fn lose_power(&self, rng: &mut Rng) -> io::Result<()> {
         let changes = std::mem::take(&mut *lock(&self.changes));
         let mut image = vec![0; usize::try_from(self.file.metadata()?.len()).unwrap_or(0)];
         self.file.read_exact_at(&mut image, 0)?;
@@ -326,43 +326,44 @@ impl TrackedFile {
     }
 }
 
-fn at(offset: u64) -> usize {
+fn to_index(offset: u64) -> usize {
     usize::try_from(offset).expect("simulated files are small")
 }
 
 fn undo(image: &mut Vec<u8>, change: &Change) {
     match change {
         Change::Write { offset, before, after } => {
-            let end = (at(*offset) + after.len()).min(image.len());
+            let end = (to_index(*offset) + after.len()).min(image.len());
             // A write past the end extended the file.
             if before.len() < after.len() && end == image.len() {
-                image.truncate(at(*offset) + before.len());
+                image.truncate(to_index(*offset) + before.len());
             }
-            if let Some(place) = image.get_mut(at(*offset)..at(*offset) + before.len()) {
-                place.copy_from_slice(before);
+            if let Some(target) = image.get_mut(to_index(*offset)..to_index(*offset) + before.len())
+            {
+                target.copy_from_slice(before);
             }
         }
-        Change::SetLen { before, .. } => image.resize(at(*before), 0),
+        Change::SetLen { before, .. } => image.resize(to_index(*before), 0),
     }
 }
 
-fn redo(image: &mut Vec<u8>, change: &Change, mut keeps: impl FnMut(usize) -> bool) {
+fn redo(image: &mut Vec<u8>, change: &Change, mut survives: impl FnMut(usize) -> bool) {
     match change {
         Change::Write { offset, after, .. } => {
-            let end = at(*offset) + after.len();
+            let end = to_index(*offset) + after.len();
             image.resize(image.len().max(end), 0);
             for (number, sector) in after.chunks(SECTOR).enumerate() {
-                let start = at(*offset) + number * SECTOR;
-                if keeps(number)
-                    && let Some(place) = image.get_mut(start..start + sector.len())
+                let start = to_index(*offset) + number * SECTOR;
+                if survives(number)
+                    && let Some(target) = image.get_mut(start..start + sector.len())
                 {
-                    place.copy_from_slice(sector);
+                    target.copy_from_slice(sector);
                 }
             }
         }
         Change::SetLen { after, .. } => {
-            if keeps(0) {
-                image.resize(at(*after), 0);
+            if survives(0) {
+                image.resize(to_index(*after), 0);
             }
         }
     }

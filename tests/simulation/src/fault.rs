@@ -28,7 +28,7 @@ pub(crate) enum Fault {
     /// Raises the maximum sync time to this many milliseconds.
     SlowDisk(usize, u64),
     /// Syncs fail. The replica is restarted after a while.
-    BadSync(usize),
+    FailedSync(usize),
     /// The wall clocks of these hosts jump.
     Jump { hosts: Vec<usize>, by_ms: i64 },
     /// Skews a host's wall clock by less than a second.
@@ -45,8 +45,8 @@ pub(crate) enum Fault {
     HungDisk(usize),
     /// Leaves only this many bytes of free space.
     FullDisk(usize, u64),
-    /// The disk accepts `bytes` more bytes and then cuts `refusals` writes short.
-    ShortWrite { host: usize, bytes: u64, refusals: u64 },
+    /// The disk accepts `bytes` more bytes and then cuts `failures` writes short.
+    ShortWrite { host: usize, bytes: u64, failures: u64 },
     /// Copies the disk, and restores the stale copy when the fault ends.
     Rollback(usize),
 }
@@ -83,10 +83,10 @@ impl FaultProfile {
 
     /// Picks the index of the next fault by weight.
     fn next(&self, rng: &mut Rng) -> usize {
-        let mut left = rng.below(self.weights.iter().sum());
+        let mut remaining = rng.below(self.weights.iter().sum());
         let is_chosen = |weight: &u64| {
-            let is_chosen = left < *weight;
-            left = left.saturating_sub(*weight);
+            let is_chosen = remaining < *weight;
+            remaining = remaining.saturating_sub(*weight);
             is_chosen
         };
         self.weights.iter().position(is_chosen).expect("the number is below the total weight")
@@ -96,54 +96,54 @@ impl FaultProfile {
 impl Fault {
     pub(crate) fn generate(rng: &mut Rng, profile: &FaultProfile, hosts: u64) -> Self {
         let index = |number: u64| usize::try_from(number).unwrap_or(0);
-        let one = rng.below(hosts);
-        let other = (one + rng.between(1, hosts - 1)) % hosts;
-        let (one, other) = (index(one), index(other));
+        let first = rng.below(hosts);
+        let second = (first + rng.between(1, hosts - 1)) % hosts;
+        let (first, second) = (index(first), index(second));
         match profile.next(rng) {
             0 => {
                 let is_power_cut = !rng.one_in(3);
                 let all = (0..index(hosts)).collect();
                 let hosts = match rng.below(5) {
                     0 => all,
-                    1 => vec![one, other],
-                    _ => vec![one],
+                    1 => vec![first, second],
+                    _ => vec![first],
                 };
                 Self::Crash { hosts, is_power_cut }
             }
-            1 => Self::Cut(one, other),
-            2 => Self::CutOneWay(one, other),
-            3 => Self::Isolate(one),
-            4 => Self::Hold(one, other),
+            1 => Self::Cut(first, second),
+            2 => Self::CutOneWay(first, second),
+            3 => Self::Isolate(first),
+            4 => Self::Hold(first, second),
             5 => Self::SlowNetwork(rng.between(20, 300)),
-            6 => Self::SlowDisk(one, rng.between(50, 1_500)),
-            7 => Self::BadSync(one),
+            6 => Self::SlowDisk(first, rng.between(50, 1_500)),
+            7 => Self::FailedSync(first),
             8 => {
-                let by = i64::try_from(rng.between(5, 900)).unwrap_or(0);
-                let one = profile.wrong_clock.unwrap_or(one);
-                Self::Skew(one, if rng.one_in(2) { by } else { -by })
+                let offset_ms = i64::try_from(rng.between(5, 900)).unwrap_or(0);
+                let first = profile.wrong_clock.unwrap_or(first);
+                Self::Skew(first, if rng.one_in(2) { offset_ms } else { -offset_ms })
             }
-            9 => Self::Loss(one, other),
-            10 => Self::Freeze(one),
+            9 => Self::Loss(first, second),
+            10 => Self::Freeze(first),
             11 => match rng.between(30, 400) {
-                ms if ms % 2 == 0 => Self::Overload(one, ms),
-                ms => Self::SlowReplica(one, ms),
+                ms if ms % 2 == 0 => Self::Overload(first, ms),
+                ms => Self::SlowReplica(first, ms),
             },
             // Below 64 MiB a replica rejects new work, and below 32 MiB it rejects all writes.
-            12 => Self::FullDisk(one, rng.one_of(&[48, 20]) << 20),
+            12 => Self::FullDisk(first, rng.one_of(&[48, 20]) << 20),
             13 => {
-                let (bytes, refusals) = (rng.below(1 << 12), rng.between(1, 4));
-                Self::ShortWrite { host: one, bytes, refusals }
+                let (bytes, failures) = (rng.below(1 << 12), rng.between(1, 4));
+                Self::ShortWrite { host: first, bytes, failures }
             }
             // Only initial members: the fourth replica may not have joined when its disk is copied.
-            14 => Self::Rollback(one % INITIAL_MEMBERS),
-            15 => Self::HungDisk(one),
+            14 => Self::Rollback(first % INITIAL_MEMBERS),
+            15 => Self::HungDisk(first),
             _ => {
-                let far = i64::try_from(rng.between(200, 3_600_000)).unwrap_or(0);
-                let by_ms = if rng.one_in(2) { far } else { -far };
+                let offset_ms = i64::try_from(rng.between(200, 3_600_000)).unwrap_or(0);
+                let by_ms = if rng.one_in(2) { offset_ms } else { -offset_ms };
                 let hosts = match profile.wrong_clock {
                     Some(only) => vec![only],
                     None if rng.one_in(4) => (0..index(hosts)).collect(),
-                    None => vec![one],
+                    None => vec![first],
                 };
                 Self::Jump { hosts, by_ms }
             }
@@ -216,7 +216,7 @@ pub(crate) fn kind(fault: &Fault) -> &'static str {
         Fault::Hold(..) => "hold",
         Fault::SlowNetwork(_) => "slow network",
         Fault::SlowDisk(..) => "slow disk",
-        Fault::BadSync(_) => "bad sync",
+        Fault::FailedSync(_) => "bad sync",
         Fault::Jump { .. } => "clock jump",
         Fault::Skew(..) => "clock skew",
         Fault::Loss(..) => "loss",

@@ -18,7 +18,7 @@ pub(crate) struct FaultInjector {
     profile: FaultProfile,
     hosts: Vec<Host>,
     /// Hosts without a replica, which only network faults affect.
-    others: Vec<String>,
+    non_replicas: Vec<String>,
     trace: Trace,
     next: Duration,
     /// Active faults with their end times. Faults may overlap on one host.
@@ -33,9 +33,14 @@ const ROLLBACK_RETRY: Duration = Duration::from_millis(200);
 const LOSS: f64 = 0.03;
 
 impl FaultInjector {
-    pub(crate) fn new(mut rng: Rng, hosts: Vec<Host>, others: Vec<String>, trace: Trace) -> Self {
+    pub(crate) fn new(
+        mut rng: Rng,
+        hosts: Vec<Host>,
+        non_replicas: Vec<String>,
+        trace: Trace,
+    ) -> Self {
         let (profile, next) = (FaultProfile::generate(&mut rng), Duration::from_secs(3));
-        Self { rng, profile, hosts, others, trace, next, active: Vec::new() }
+        Self { rng, profile, hosts, non_replicas, trace, next, active: Vec::new() }
     }
 
     /// Sets the fault-free network latency and sync time.
@@ -49,15 +54,15 @@ impl FaultInjector {
         if now.is_zero() {
             self.set_baseline_delays(sim);
         }
-        let (over, active) =
+        let (expired, active) =
             std::mem::take(&mut self.active).into_iter().partition(|(end, _)| *end <= now);
         self.active = active;
-        for (_, fault) in over {
+        for (_, fault) in expired {
             self.heal(sim, now, &fault)?;
         }
         if now >= self.next {
-            let (soonest, latest) = self.profile.pause_ms;
-            self.next = now + self.rng.ms(soonest, latest);
+            let (min_ms, max_ms) = self.profile.pause_ms;
+            self.next = now + self.rng.ms(min_ms, max_ms);
             let hosts = u64::try_from(self.hosts.len()).unwrap_or(3);
             let fault = Fault::generate(&mut self.rng, &self.profile, hosts);
             self.inject(sim, now, fault)?;
@@ -85,40 +90,46 @@ impl FaultInjector {
     /// Returns how far the log time is ahead of the true time. A majority of clocks may have jumped forward
     /// together, and timers would stall until the clocks caught up.
     fn log_ahead_ms(&self, now: Duration) -> i64 {
-        let latest =
-            self.trace.seen().entries.last_key_value().map_or(0, |(_, last)| last.time.as_ms());
-        let right = EPOCH_MS + u64::try_from(now.as_millis()).unwrap_or(0);
-        i64::try_from(latest.saturating_sub(right)).unwrap_or(0)
+        let latest = self
+            .trace
+            .observations()
+            .entries
+            .last_key_value()
+            .map_or(0, |(_, last)| last.time.as_ms());
+        let true_time_ms = EPOCH_MS + u64::try_from(now.as_millis()).unwrap_or(0);
+        i64::try_from(latest.saturating_sub(true_time_ms)).unwrap_or(0)
     }
 
-    fn at(&self, host: usize) -> Option<&Host> {
+    fn host(&self, host: usize) -> Option<&Host> {
         self.hosts.get(host)
     }
 
     fn is_down(&self, host: usize) -> bool {
         self.active.iter().any(|(_, fault)| match fault {
             Fault::Crash { hosts, .. } => hosts.contains(&host),
-            Fault::BadSync(one) => *one == host,
+            Fault::FailedSync(target) => *target == host,
             _ => false,
         })
     }
 
-    fn name(&self, at: usize) -> String {
-        self.at(at).map(|host| host.name.clone()).unwrap_or_default()
+    fn name(&self, index: usize) -> String {
+        self.host(index).map(|host| host.name.clone()).unwrap_or_default()
     }
 
     fn inject(&mut self, sim: &mut Sim<'_>, now: Duration, fault: Fault) -> io::Result<()> {
         let length = fault.length(&mut self.rng);
-        let down = match &fault {
+        let is_blocked = match &fault {
             Fault::Crash { hosts, .. } => hosts.iter().any(|host| self.is_down(*host)),
-            Fault::BadSync(one) | Fault::ShortWrite { host: one, .. } => self.is_down(*one),
-            Fault::Rollback(one) => {
-                let is_one = |fault: &Fault| matches!(fault, Fault::Rollback(_));
-                self.is_down(*one) || self.active.iter().any(|(_, fault)| is_one(fault))
+            Fault::FailedSync(target) | Fault::ShortWrite { host: target, .. } => {
+                self.is_down(*target)
+            }
+            Fault::Rollback(target) => {
+                let is_rollback = |fault: &Fault| matches!(fault, Fault::Rollback(_));
+                self.is_down(*target) || self.active.iter().any(|(_, fault)| is_rollback(fault))
             }
             _ => false,
         };
-        if down {
+        if is_blocked {
             return Ok(());
         }
         // A rollback is counted when it happens, which may be never.
@@ -132,38 +143,38 @@ impl FaultInjector {
                     self.crash(sim, *host, *is_power_cut)?;
                 }
             }
-            Fault::Cut(one, other) => sim.partition(self.name(*one), self.name(*other)),
+            Fault::Cut(target, other) => sim.partition(self.name(*target), self.name(*other)),
             Fault::CutOneWay(from, to) => sim.partition_oneway(self.name(*from), self.name(*to)),
-            Fault::Isolate(one) => {
-                for other in self.all_but(*one) {
-                    sim.partition(self.name(*one), other);
+            Fault::Isolate(target) => {
+                for other in self.all_but(*target) {
+                    sim.partition(self.name(*target), other);
                 }
             }
-            Fault::Hold(one, other) => sim.hold(self.name(*one), self.name(*other)),
-            Fault::Loss(one, other) => {
-                sim.set_link_fail_rate(self.name(*one), self.name(*other), LOSS);
+            Fault::Hold(target, other) => sim.hold(self.name(*target), self.name(*other)),
+            Fault::Loss(target, other) => {
+                sim.set_link_fail_rate(self.name(*target), self.name(*other), LOSS);
             }
             Fault::SlowNetwork(ms) => sim.set_max_message_latency(Duration::from_millis(*ms)),
-            Fault::Freeze(one) => self.freeze(sim, *one, true),
-            Fault::SlowReplica(one, ms) => self.slow_down(sim, *one, *ms),
-            Fault::Overload(one, ms) => {
-                self.trace.seen().overloaded.insert(self.name(*one));
-                self.slow_down(sim, *one, *ms);
+            Fault::Freeze(target) => self.freeze(sim, *target, true),
+            Fault::SlowReplica(target, ms) => self.slow_down(sim, *target, *ms),
+            Fault::Overload(target, ms) => {
+                self.trace.observations().overloaded.insert(self.name(*target));
+                self.slow_down(sim, *target, *ms);
             }
             Fault::SlowDisk(..)
             | Fault::HungDisk(_)
             | Fault::FullDisk(..)
             | Fault::ShortWrite { .. }
-            | Fault::BadSync(_) => {
+            | Fault::FailedSync(_) => {
                 self.inject_disk_fault(&fault);
             }
-            Fault::Rollback(one) => {
-                self.crash(sim, *one, false)?;
-                self.at(*one).map_or(Ok(()), Host::copy_disk)?;
-                sim.bounce(self.name(*one));
+            Fault::Rollback(target) => {
+                self.crash(sim, *target, false)?;
+                self.host(*target).map_or(Ok(()), Host::copy_disk)?;
+                sim.bounce(self.name(*target));
             }
             Fault::Jump { hosts, by_ms } => self.set_clocks(hosts, *by_ms),
-            Fault::Skew(one, by_ms) => self.set_clocks(&[*one], *by_ms),
+            Fault::Skew(target, by_ms) => self.set_clocks(&[*target], *by_ms),
         }
         self.active.push((now + length, fault));
         Ok(())
@@ -171,29 +182,29 @@ impl FaultInjector {
 
     fn inject_disk_fault(&self, fault: &Fault) {
         match fault {
-            Fault::SlowDisk(one, ms) => {
-                self.at(*one).inspect(|host| host.sim_disk.set_max_delay(*ms));
+            Fault::SlowDisk(target, ms) => {
+                self.host(*target).inspect(|host| host.sim_disk.set_max_delay(*ms));
             }
-            Fault::HungDisk(one) => {
-                self.at(*one).inspect(|host| host.sim_disk.set_frozen(true));
+            Fault::HungDisk(target) => {
+                self.host(*target).inspect(|host| host.sim_disk.set_frozen(true));
             }
-            Fault::FullDisk(one, left) => {
-                self.at(*one).inspect(|host| host.sim_disk.set_free(Some(*left)));
+            Fault::FullDisk(target, free_bytes) => {
+                self.host(*target).inspect(|host| host.sim_disk.set_free(Some(*free_bytes)));
             }
-            Fault::ShortWrite { host, bytes, refusals } => {
-                self.at(*host).inspect(|host| host.sim_disk.cut_short(*bytes, *refusals));
+            Fault::ShortWrite { host, bytes, failures } => {
+                self.host(*host).inspect(|host| host.sim_disk.cut_short(*bytes, *failures));
             }
-            Fault::BadSync(one) => {
-                self.at(*one).inspect(|host| host.sim_disk.break_syncs());
+            Fault::FailedSync(target) => {
+                self.host(*target).inspect(|host| host.sim_disk.break_syncs());
             }
             _ => {}
         }
     }
 
-    fn freeze(&self, sim: &Sim<'_>, at: usize, is_frozen: bool) {
-        let Some(host) = self.at(at) else { return };
+    fn freeze(&self, sim: &Sim<'_>, index: usize, is_frozen: bool) {
+        let Some(host) = self.host(index) else { return };
         host.sim_disk.set_frozen(is_frozen);
-        for other in self.all_but(at) {
+        for other in self.all_but(index) {
             if is_frozen {
                 sim.hold(host.name.as_str(), other);
             } else {
@@ -202,24 +213,24 @@ impl FaultInjector {
         }
     }
 
-    fn slow_down(&self, sim: &Sim<'_>, at: usize, ms: u64) {
-        let Some(host) = self.at(at) else { return };
+    fn slow_down(&self, sim: &Sim<'_>, index: usize, ms: u64) {
+        let Some(host) = self.host(index) else { return };
         host.sim_disk.set_max_delay(ms);
-        for other in self.all_but(at) {
+        for other in self.all_but(index) {
             sim.set_link_max_message_latency(host.name.as_str(), other, Duration::from_millis(ms));
         }
     }
 
     fn set_clocks(&self, hosts: &[usize], by_ms: i64) {
-        for host in hosts.iter().filter_map(|at| self.at(*at)) {
-            self.trace.seen().skewed_hosts.insert(host.name.clone());
+        for host in hosts.iter().filter_map(|index| self.host(*index)) {
+            self.trace.observations().skewed_hosts.insert(host.name.clone());
             host.skew_ms.store(by_ms, Ordering::Relaxed);
         }
     }
 
-    fn crash(&self, sim: &mut Sim<'_>, at: usize, is_power_cut: bool) -> io::Result<()> {
-        let Some(host) = self.hosts.get(at) else { return Ok(()) };
-        host.sim_disk.die()?;
+    fn crash(&self, sim: &mut Sim<'_>, index: usize, is_power_cut: bool) -> io::Result<()> {
+        let Some(host) = self.hosts.get(index) else { return Ok(()) };
+        host.sim_disk.kill()?;
         sim.crash(host.name.as_str());
         host.sim_disk.recover(is_power_cut)
     }
@@ -232,70 +243,72 @@ impl FaultInjector {
                     sim.bounce(self.name(*host));
                 }
             }
-            Fault::Cut(one, other) => sim.repair(self.name(*one), self.name(*other)),
+            Fault::Cut(target, other) => sim.repair(self.name(*target), self.name(*other)),
             Fault::CutOneWay(from, to) => sim.repair_oneway(self.name(*from), self.name(*to)),
-            Fault::Isolate(one) => {
-                for other in self.all_but(*one) {
-                    sim.repair(self.name(*one), other);
+            Fault::Isolate(target) => {
+                for other in self.all_but(*target) {
+                    sim.repair(self.name(*target), other);
                 }
             }
-            Fault::Hold(one, other) => sim.release(self.name(*one), self.name(*other)),
-            Fault::Loss(one, other) => {
-                sim.set_link_fail_rate(self.name(*one), self.name(*other), 0.0);
-                sim.repair(self.name(*one), self.name(*other));
+            Fault::Hold(target, other) => sim.release(self.name(*target), self.name(*other)),
+            Fault::Loss(target, other) => {
+                sim.set_link_fail_rate(self.name(*target), self.name(*other), 0.0);
+                sim.repair(self.name(*target), self.name(*other));
             }
             Fault::SlowNetwork(_) => {
                 sim.set_max_message_latency(Duration::from_millis(self.profile.latency_ms));
             }
-            Fault::Freeze(one) => self.freeze(sim, *one, false),
-            Fault::SlowReplica(one, _) | Fault::Overload(one, _) => {
-                self.trace.seen().overloaded.remove(&self.name(*one));
-                self.slow_down(sim, *one, self.profile.latency_ms);
-                self.at(*one).inspect(|host| host.sim_disk.set_max_delay(self.profile.sync_ms));
+            Fault::Freeze(target) => self.freeze(sim, *target, false),
+            Fault::SlowReplica(target, _) | Fault::Overload(target, _) => {
+                self.trace.observations().overloaded.remove(&self.name(*target));
+                self.slow_down(sim, *target, self.profile.latency_ms);
+                self.host(*target)
+                    .inspect(|host| host.sim_disk.set_max_delay(self.profile.sync_ms));
             }
-            Fault::SlowDisk(one, _) => {
-                self.at(*one).inspect(|host| host.sim_disk.set_max_delay(self.profile.sync_ms));
+            Fault::SlowDisk(target, _) => {
+                self.host(*target)
+                    .inspect(|host| host.sim_disk.set_max_delay(self.profile.sync_ms));
             }
-            Fault::HungDisk(one) => {
-                self.at(*one).inspect(|host| host.sim_disk.set_frozen(false));
+            Fault::HungDisk(target) => {
+                self.host(*target).inspect(|host| host.sim_disk.set_frozen(false));
             }
-            Fault::FullDisk(one, _) => {
-                self.at(*one).inspect(|host| host.sim_disk.set_free(None));
+            Fault::FullDisk(target, _) => {
+                self.host(*target).inspect(|host| host.sim_disk.set_free(None));
             }
-            Fault::BadSync(one) => {
-                self.crash(sim, *one, true)?;
-                sim.bounce(self.name(*one));
+            Fault::FailedSync(target) => {
+                self.crash(sim, *target, true)?;
+                sim.bounce(self.name(*target));
             }
             Fault::ShortWrite { host, .. } => {
-                let has_failed = |at: usize| {
-                    self.at(at).is_some_and(|host| host.has_failed.load(Ordering::Relaxed))
+                let has_failed = |index: usize| {
+                    self.host(index).is_some_and(|host| host.has_failed.load(Ordering::Relaxed))
                 };
-                self.at(*host).inspect(|host| host.sim_disk.cut_short(0, 0));
+                self.host(*host).inspect(|host| host.sim_disk.cut_short(0, 0));
                 if has_failed(*host) && !self.is_down(*host) {
                     self.crash(sim, *host, false)?;
                     sim.bounce(self.name(*host));
                 }
             }
-            Fault::Rollback(one) => {
+            Fault::Rollback(target) => {
                 if !self.active.is_empty() {
                     self.active.push((now + ROLLBACK_RETRY, fault.clone()));
                     return Ok(());
                 }
-                self.crash(sim, *one, false)?;
-                self.at(*one).map_or(Ok(()), Host::roll_back_disk)?;
-                sim.bounce(self.name(*one));
+                self.crash(sim, *target, false)?;
+                self.host(*target).map_or(Ok(()), Host::roll_back_disk)?;
+                sim.bounce(self.name(*target));
                 self.trace.count(kind(fault));
                 self.next = self.next.max(now + ROLLBACK_GRACE);
             }
             Fault::Jump { hosts, .. } => self.set_clocks(hosts, 0),
-            Fault::Skew(one, _) => self.set_clocks(&[*one], 0),
+            Fault::Skew(target, _) => self.set_clocks(&[*target], 0),
         }
         Ok(())
     }
 
-    fn all_but(&self, at: usize) -> Vec<String> {
-        let hosts = self.hosts.iter().enumerate().filter(|(other, _)| *other != at);
+    fn all_but(&self, index: usize) -> Vec<String> {
+        let hosts = self.hosts.iter().enumerate().filter(|(other, _)| *other != index);
         let hosts = hosts.map(|(_, host)| host.name.clone());
-        hosts.chain(self.others.iter().cloned()).collect()
+        hosts.chain(self.non_replicas.iter().cloned()).collect()
     }
 }

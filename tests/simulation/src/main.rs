@@ -34,11 +34,11 @@ use nix::sys::resource::{Resource, setrlimit};
 /// loops is killed by a signal, which the parent process reports.
 const CPU_SECONDS_MAX: u64 = 200;
 /// The time between the soft limit (SIGXCPU) and the hard limit (SIGKILL).
-const CPU_SECONDS_MORE: u64 = 5;
+const CPU_GRACE_SECONDS: u64 = 5;
 
 fn main() -> ExitCode {
-    let has = |flag: &str| std::env::args().any(|argument| argument == flag);
-    if has("--kinds") {
+    let has_flag = |flag: &str| std::env::args().any(|argument| argument == flag);
+    if has_flag("--kinds") {
         for kind in fault::KINDS {
             print_line(kind);
         }
@@ -49,20 +49,24 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     };
     let seconds = number("STINT_SIM_CPU_SECONDS").unwrap_or(CPU_SECONDS_MAX);
-    if let Err(error) = setrlimit(Resource::RLIMIT_CPU, seconds, seconds + CPU_SECONDS_MORE) {
+    if let Err(error) = setrlimit(Resource::RLIMIT_CPU, seconds, seconds + CPU_GRACE_SECONDS) {
         print_line(&format!("seed {seed}: cannot limit CPU time: {error}"));
         return ExitCode::from(2);
     }
-    while has("--loop") {
+    while has_flag("--loop") {
         std::hint::spin_loop();
     }
-    while has("--wait") {
+    while has_flag("--wait") {
         std::thread::park();
     }
     if let Ok(filter) = std::env::var("STINT_SIM_LOG") {
         tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
     }
-    let plan = scenario::Plan { seed, has_faults: !has("--quiet"), prints_trace: has("--trace") };
+    let plan = scenario::Plan {
+        seed,
+        has_faults: !has_flag("--quiet"),
+        prints_trace: has_flag("--trace"),
+    };
     let trace = match scenario::run(plan) {
         Ok(trace) => trace,
         Err(error) => {
@@ -70,21 +74,21 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let all = trace.seen();
-    all.print_violations();
-    let digest = trace::fingerprint(&all.text);
+    let observations = trace.observations();
+    observations.print_violations();
+    let digest = trace::fingerprint(&observations.text);
     print_line(&format!(
         "seed {seed}: {} entries, {} states compared, {} jobs, {} accepted, {} runs, {} calls, faults {:?}, \
          trace {digest}",
-        all.entries.len(),
-        all.compared,
-        all.statuses().len(),
-        all.accepted().len(),
-        all.runs.len(),
-        all.calls.len(),
-        all.faults,
+        observations.entries.len(),
+        observations.compared,
+        observations.statuses().len(),
+        observations.accepted().len(),
+        observations.runs.len(),
+        observations.calls.len(),
+        observations.faults,
     ));
-    if all.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if observations.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn number(name: &str) -> Option<u64> {

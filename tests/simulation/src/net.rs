@@ -9,17 +9,17 @@ use std::sync::Arc;
 use stint_tls::{BoundListener, Carrier, Network};
 use turmoil::net::{TcpListener, TcpStream};
 
-type Opening<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
+type IoFuture<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 
 /// A simulated TCP listener.
-struct Net {
+struct SimulatedNetwork {
     listener: TcpListener,
     address: SocketAddr,
 }
 
-impl fmt::Debug for Net {
+impl fmt::Debug for SimulatedNetwork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Net({})", self.address)
+        write!(f, "SimulatedNetwork({})", self.address)
     }
 }
 
@@ -27,15 +27,15 @@ impl fmt::Debug for Net {
 pub(crate) async fn listener(port: u16) -> io::Result<BoundListener> {
     let listener = TcpListener::bind(("0.0.0.0", port)).await?;
     let address = listener.local_addr()?;
-    Ok(BoundListener::Simulated(Arc::new(Net { listener, address })))
+    Ok(BoundListener::Simulated(Arc::new(SimulatedNetwork { listener, address })))
 }
 
-impl Network for Net {
+impl Network for SimulatedNetwork {
     fn local_addr(&self) -> SocketAddr {
         self.address
     }
 
-    fn accept(&self) -> Opening<'_, (Box<dyn Carrier>, SocketAddr)> {
+    fn accept(&self) -> IoFuture<'_, (Box<dyn Carrier>, SocketAddr)> {
         Box::pin(async {
             let (stream, peer) = self.listener.accept().await?;
             let carrier: Box<dyn Carrier> = Box::new(stream);
@@ -43,7 +43,7 @@ impl Network for Net {
         })
     }
 
-    fn connect<'a>(&'a self, address: &'a str) -> Opening<'a, Box<dyn Carrier>> {
+    fn connect<'a>(&'a self, address: &'a str) -> IoFuture<'a, Box<dyn Carrier>> {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await?;
             let carrier: Box<dyn Carrier> = Box::new(stream);

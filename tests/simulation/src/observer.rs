@@ -10,7 +10,7 @@ use stint_consensus as consensus;
 use stint_core::{Job, JobId, State};
 
 use crate::replica::HighestApplied;
-use crate::trace::{Trace, brief, now};
+use crate::trace::{Trace, now, summarize};
 
 /// More entries per second than this indicate a livelock. A normal second has fewer than a hundred.
 const ENTRIES_PER_SECOND_MAX: usize = 5_000;
@@ -22,7 +22,7 @@ pub(crate) struct Observer {
     trace: Trace,
     /// The highest entry that the host has applied across all restarts.
     last: Arc<Mutex<HighestApplied>>,
-    life: Mutex<Incarnation>,
+    incarnation: Mutex<Incarnation>,
 }
 
 #[derive(Debug, Default)]
@@ -36,37 +36,37 @@ struct Incarnation {
 impl Observer {
     pub(crate) fn new(name: &str, trace: &Trace, last: &Arc<Mutex<HighestApplied>>) -> Self {
         let (trace, last) = (trace.clone(), Arc::clone(last));
-        Self { name: name.to_owned(), trace, last, life: Mutex::default() }
+        Self { name: name.to_owned(), trace, last, incarnation: Mutex::default() }
     }
 
     /// Checks that entries are applied consecutively and that a restart skips none.
-    fn check_order(&self, life: &mut Incarnation, index: u64, term: u64) {
-        let mut ever = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        let follows = match life.last {
+    fn check_order(&self, incarnation: &mut Incarnation, index: u64, term: u64) {
+        let mut highest = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let follows = match incarnation.last {
             Some(last) => index == last + 1,
-            None => index <= ever.index + 1,
+            None => index <= highest.index + 1,
         };
         if !follows {
-            let (life, ever) = (life.last, ever.index);
+            let (incarnation, highest) = (incarnation.last, highest.index);
             self.trace.violation(format!(
-                "one log: {} applied entry {index} after {life:?} (highest so far: {ever})",
+                "one log: {} applied entry {index} after {incarnation:?} (highest so far: {highest})",
                 self.name
             ));
         }
-        life.last = Some(index);
-        *ever = HighestApplied { index: index.max(ever.index), term: term.max(ever.term) };
+        incarnation.last = Some(index);
+        *highest = HighestApplied { index: index.max(highest.index), term: term.max(highest.term) };
     }
 
     /// Aborts if one second contains too many entries, which means a livelock has stopped simulated time.
     fn check_livelock(&self, first: &Entry) {
-        let seen = self.trace.seen();
-        let of_second = |entry: &&Entry| entry.at.as_secs() == first.at.as_secs();
-        let latest = seen.entries.values().rev().take(ENTRIES_PER_SECOND_MAX);
-        let count = latest.take_while(of_second).count();
-        drop(seen);
+        let observations = self.trace.observations();
+        let is_in_same_second = |entry: &&Entry| entry.at.as_secs() == first.at.as_secs();
+        let latest = observations.entries.values().rev().take(ENTRIES_PER_SECOND_MAX);
+        let count = latest.take_while(is_in_same_second).count();
+        drop(observations);
         if count == ENTRIES_PER_SECOND_MAX {
-            let what = format!("bounded: {count} entries in one second at {:?}", first.at);
-            self.trace.abort(what);
+            let message = format!("bounded: {count} entries in one second at {:?}", first.at);
+            self.trace.abort(message);
         }
     }
 }
@@ -74,13 +74,14 @@ impl Observer {
 impl consensus::ApplyObserver for Observer {
     fn applied(&self, entry: consensus::AppliedEntry<'_>) {
         let consensus::AppliedEntry { index, term, command, events, state } = entry;
-        let mut life = self.life.lock().unwrap_or_else(PoisonError::into_inner);
-        self.check_order(&mut life, index, term);
-        let (digest, sizes, jobs) = digest(&mut life.jobs, state);
+        let mut incarnation = self.incarnation.lock().unwrap_or_else(PoisonError::into_inner);
+        self.check_order(&mut incarnation, index, term);
+        let (digest, sizes, jobs) = digest(&mut incarnation.jobs, state);
         if let Err(violation) = stint_core::invariant::check(state) {
             self.trace.violation(format!("{} after entry {index}: {violation}", self.name));
         }
-        let text = format!("applied {index} of term {term} to {digest:016x}: {}", brief(events));
+        let text =
+            format!("applied {index} of term {term} to {digest:016x}: {}", summarize(events));
         self.trace.log(now(), &self.name, &text);
         let command = command.map(|bytes| {
             let mut hasher = DefaultHasher::new();
@@ -88,16 +89,16 @@ impl consensus::ApplyObserver for Observer {
             hasher.finish()
         });
         let after = Entry::after(state, events);
-        let seen = Entry { at: now(), term, command, state: digest, jobs, sizes, ..after };
-        let mut all = self.trace.seen();
-        all.latest.insert(self.name.clone(), (index, sizes.live));
-        let is_new = !all.entries.contains_key(&index);
-        let first = all.entries.entry(index).or_insert_with(|| seen.clone());
-        let differs = difference(first, &seen);
-        all.compared += 1;
-        drop(all);
+        let observed = Entry { at: now(), term, command, state: digest, jobs, sizes, ..after };
+        let mut observations = self.trace.observations();
+        observations.latest.insert(self.name.clone(), (index, sizes.live));
+        let is_new = !observations.entries.contains_key(&index);
+        let first = observations.entries.entry(index).or_insert_with(|| observed.clone());
+        let mismatch = difference(first, &observed);
+        observations.compared += 1;
+        drop(observations);
         if is_new {
-            self.check_livelock(&seen);
+            self.check_livelock(&observed);
             let has_disconnected = |event: &stint_core::Event| {
                 matches!(event, stint_core::Event::WorkerChanged(worker)
                     if state.disconnected_runs(worker).next().is_some())
@@ -106,27 +107,29 @@ impl consensus::ApplyObserver for Observer {
                 self.trace.count("disconnected run");
             }
         }
-        if let Some(differs) = differs {
-            self.trace.violation(format!("{} at entry {index}: {differs}", self.name));
+        if let Some(mismatch) = mismatch {
+            self.trace.violation(format!("{} at entry {index}: {mismatch}", self.name));
         }
     }
 
     fn installed(&self, index: u64, state: &State) {
-        let mut life = self.life.lock().unwrap_or_else(PoisonError::into_inner);
-        life.last = Some(index);
-        let mut ever = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        ever.index = index.max(ever.index);
-        let (digest, sizes, _) = digest(&mut life.jobs, state);
+        let mut incarnation = self.incarnation.lock().unwrap_or_else(PoisonError::into_inner);
+        incarnation.last = Some(index);
+        let mut highest = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        highest.index = index.max(highest.index);
+        let (digest, sizes, _) = digest(&mut incarnation.jobs, state);
         let text = format!("installed a snapshot at entry {index} with state {digest:016x}");
         self.trace.log(now(), &self.name, &text);
         self.trace.count("snapshot installed");
-        let mut all = self.trace.seen();
-        all.latest.insert(self.name.clone(), (index, sizes.live));
-        let is_known = all.entries.get(&index).is_none_or(|entry| entry.state == digest);
-        drop(all);
-        if !is_known {
-            let what = "the snapshot differs from the state after this entry";
-            self.trace.violation(format!("equal states: {} at entry {index}: {what}", self.name));
+        let mut observations = self.trace.observations();
+        observations.latest.insert(self.name.clone(), (index, sizes.live));
+        let matches_log =
+            observations.entries.get(&index).is_none_or(|entry| entry.state == digest);
+        drop(observations);
+        if !matches_log {
+            let message = "the snapshot differs from the state after this entry";
+            self.trace
+                .violation(format!("equal states: {} at entry {index}: {message}", self.name));
         }
     }
 }
@@ -150,9 +153,9 @@ impl HashWriter {
     }
 }
 
-/// Returns the state's hash, its sizes, and the jobs that changed. `known` caches the results for each job.
+/// Returns the state's hash, its sizes, and the jobs that changed. `cache` caches the results for each job.
 fn digest(
-    known: &mut BTreeMap<JobId, (Arc<Job>, u64, usize)>,
+    cache: &mut BTreeMap<JobId, (Arc<Job>, u64, usize)>,
     state: &State,
 ) -> (u64, Sizes, Vec<JobSnapshot>) {
     let mut parts = state.parts();
@@ -164,25 +167,25 @@ fn digest(
         parameter_bytes: jobs.iter().map(|job| parameter_bytes(job)).sum(),
         recently_ended: recently_ended.len(),
         tick_records: parts.crons.iter().map(|cron| cron.history.records.len()).max().unwrap_or(0),
-        text: 0,
+        debug_bytes: 0,
     };
-    let (mut previous, mut changed) = (std::mem::take(known), Vec::new());
+    let (mut previous, mut changed) = (std::mem::take(cache), Vec::new());
     for job in jobs {
-        let (hash, text) = match previous.remove(&job.id) {
-            Some((same, hash, text)) if Arc::ptr_eq(&same, &job) => (hash, text),
+        let (hash, debug_bytes) = match previous.remove(&job.id) {
+            Some((cached, hash, debug_bytes)) if Arc::ptr_eq(&cached, &job) => (hash, debug_bytes),
             _ => {
                 changed.push(JobSnapshot::of(&job));
                 HashWriter::of(&job)
             }
         };
         hash.hash(&mut hasher);
-        sizes.text += text;
-        known.insert(job.id, (job, hash, text));
+        sizes.debug_bytes += debug_bytes;
+        cache.insert(job.id, (job, hash, debug_bytes));
     }
     recently_ended.hash(&mut hasher);
-    let (rest, text) = HashWriter::of(&parts);
-    rest.hash(&mut hasher);
-    sizes.text += text;
+    let (rest_hash, debug_bytes) = HashWriter::of(&parts);
+    rest_hash.hash(&mut hasher);
+    sizes.debug_bytes += debug_bytes;
     (hasher.finish(), sizes, changed)
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use stint_core::WorkerId;
 use stint_test_rng::Rng;
 
-use crate::client::ask;
+use crate::client::send;
 use crate::replica::{ACTION, Invitation, NOTIFIER};
 use crate::trace::{Trace, now};
 
@@ -21,7 +21,7 @@ pub(crate) struct Changes {
     /// When the fourth replica is invited.
     pub(crate) joins_at: Option<Duration>,
     /// When to remove which replica. The removal waits for a pending join to finish.
-    pub(crate) removes: Option<(Duration, usize)>,
+    pub(crate) removal: Option<(Duration, usize)>,
     /// Whether workers are occasionally drained with a short time limit.
     pub(crate) has_drains: bool,
 }
@@ -33,8 +33,8 @@ impl Changes {
         let target = usize::try_from(rng.below(size)).unwrap_or(0);
         // Sometimes shrink a three-member cluster too.
         let is_removing = if joins_at.is_some() { rng.one_in(2) } else { rng.one_in(4) };
-        let removes = is_removing.then(|| (rng.ms(12_000, 27_000), target));
-        Self { joins_at, removes, has_drains: !rng.one_in(3) }
+        let removal = is_removing.then(|| (rng.ms(12_000, 27_000), target));
+        Self { joins_at, removal, has_drains: !rng.one_in(3) }
     }
 }
 
@@ -52,14 +52,14 @@ pub(crate) struct Operator {
 
 impl Operator {
     /// Runs until the given time and until all started operations have finished.
-    pub(crate) async fn work(mut self, until: Duration) {
+    pub(crate) async fn run(mut self, until: Duration) {
         let mut next_transfer = self.rng.ms(2_000, 6_000);
         let mut next_drain = self.rng.ms(2_000, 5_000);
         let mut next_rules = Duration::ZERO;
         loop {
             if self.changes.joins_at.is_some_and(|at| at <= now()) {
                 self.invite().await;
-            } else if self.changes.removes.is_some_and(|(at, _)| at <= now()) && !self.is_joining()
+            } else if self.changes.removal.is_some_and(|(at, _)| at <= now()) && !self.is_joining()
             {
                 self.remove().await;
             } else if now() >= next_rules && now() < until {
@@ -73,10 +73,10 @@ impl Operator {
                 next_drain = now() + self.rng.ms(600, 2_500);
                 self.drain().await;
             }
-            let is_done = self.changes.joins_at.is_none() && self.changes.removes.is_none();
+            let is_done = self.changes.joins_at.is_none() && self.changes.removal.is_none();
             let is_done = is_done && self.draining.is_empty();
             if is_done && !self.is_joining() {
-                self.trace.seen().is_changing = false;
+                self.trace.observations().is_changing = false;
                 if now() >= until {
                     return;
                 }
@@ -88,39 +88,40 @@ impl Operator {
     /// Returns whether an invited replica has yet to join.
     fn is_joining(&mut self) -> bool {
         let last = self.hosts.last().map(|(name, _)| name.clone()).unwrap_or_default();
-        self.is_waiting &= !self.trace.seen().members.contains(&last);
+        self.is_waiting &= !self.trace.observations().members.contains(&last);
         self.is_waiting
     }
 
-    async fn ask(
+    async fn send(
         &mut self,
         method: Method,
         path: &str,
         body: Option<Value>,
     ) -> Option<(StatusCode, Value)> {
         let (host, _) = self.rng.one_of(&self.hosts).clone();
-        let response = ask(&host, method.clone(), path, body, None).await;
-        let brief = match &response {
+        let response = send(&host, method.clone(), path, body, None).await;
+        let summary = match &response {
             Ok((code, body)) => {
                 let detail = body.get("message").and_then(Value::as_str).unwrap_or_default();
                 format!("{} {detail}", code.as_u16())
             }
-            Err(why) => format!("unknown: {why}"),
+            Err(error) => format!("unknown: {error}"),
         };
-        self.trace.log(now(), "operator", &format!("{host} {method} {path}: {brief}"));
+        self.trace.log(now(), "operator", &format!("{host} {method} {path}: {summary}"));
         response.ok()
     }
 
     /// Declares new random limits and returns the time until the next declaration.
     async fn declare(&mut self) -> Duration {
-        let [own, per_key, shared] = [(3, 5), (1, 2), (4, 5)].map(|(a, b)| self.rng.between(a, b));
+        let [max_running, per_key, shared] =
+            [(3, 5), (1, 2), (4, 5)].map(|(a, b)| self.rng.between(a, b));
         let text = format!(
             r#"
             notifiers.ops = {{ action = "{NOTIFIER}", storm = {{ max = 1, within = "2s" }} }}
             limits.shared.max_running = {shared}
             actions.beat.uses = ["shared"]
             [actions.{ACTION}]
-            max_running = {own}
+            max_running = {max_running}
             concurrency_key = "{{param:lines}}"
             max_running_per_key = {per_key}
             rate = "3/s"
@@ -128,7 +129,7 @@ impl Operator {
             notify.failure = ["ops"]
             "#
         );
-        match self.ask(Method::POST, "/declarations", Some(json!({"text": text}))).await {
+        match self.send(Method::POST, "/declarations", Some(json!({"text": text}))).await {
             Some((StatusCode::OK, _)) => {
                 self.trace.count("limits declared");
                 self.rng.ms(5_000, 15_000)
@@ -139,7 +140,7 @@ impl Operator {
 
     async fn transfer(&mut self) {
         let (_, to) = self.rng.one_of(&self.hosts).clone();
-        let response = self.ask(Method::POST, &format!("/meta/members/{to}/lead"), None).await;
+        let response = self.send(Method::POST, &format!("/meta/members/{to}/lead"), None).await;
         if response.is_some_and(|(code, _)| code == StatusCode::NO_CONTENT) {
             self.trace.count("leader transfer");
         }
@@ -151,7 +152,7 @@ impl Operator {
         // The drain may take effect even if the request fails.
         self.draining.push((now() + self.rng.ms(300, 3_000), target));
         let response =
-            self.ask(Method::POST, &format!("/workers/{target}/drain"), Some(body)).await;
+            self.send(Method::POST, &format!("/workers/{target}/drain"), Some(body)).await;
         if response.is_some_and(|(code, _)| code.is_success()) {
             self.trace.count("drain");
         }
@@ -160,20 +161,20 @@ impl Operator {
     /// Resumes one drained worker that is due, or any drained worker if `is_all` is set.
     async fn resume(&mut self, is_all: bool) {
         let is_due = |(at, _): &(Duration, WorkerId)| is_all || *at <= now();
-        let Some(place) = self.draining.iter().position(is_due) else { return };
-        let Some((_, target)) = self.draining.get(place).copied() else { return };
-        let response = self.ask(Method::POST, &format!("/workers/{target}/resume"), None).await;
+        let Some(index) = self.draining.iter().position(is_due) else { return };
+        let Some((_, target)) = self.draining.get(index).copied() else { return };
+        let response = self.send(Method::POST, &format!("/workers/{target}/resume"), None).await;
         // A removed replica no longer has a worker.
-        let is_over = |code: StatusCode| code.is_success() || code == StatusCode::NOT_FOUND;
-        if response.is_some_and(|(code, _)| is_over(code)) {
-            self.draining.remove(place);
+        let is_resumed = |code: StatusCode| code.is_success() || code == StatusCode::NOT_FOUND;
+        if response.is_some_and(|(code, _)| is_resumed(code)) {
+            self.draining.remove(index);
         }
     }
 
     async fn invite(&mut self) {
         let body = json!({"expiresIn": "24h"});
         let Some((StatusCode::CREATED, body)) =
-            self.ask(Method::POST, "/meta/invitations", Some(body)).await
+            self.send(Method::POST, "/meta/invitations", Some(body)).await
         else {
             return;
         };
@@ -184,15 +185,15 @@ impl Operator {
     }
 
     async fn remove(&mut self) {
-        let Some((_, target)) = self.changes.removes else { return };
+        let Some((_, target)) = self.changes.removal else { return };
         let Some((name, id)) = self.hosts.get(target).cloned() else { return };
-        let response = self.ask(Method::DELETE, &format!("/meta/members/{id}"), None).await;
+        let response = self.send(Method::DELETE, &format!("/meta/members/{id}"), None).await;
         if response.is_some_and(|(code, _)| {
             code == StatusCode::NO_CONTENT || code == StatusCode::NOT_FOUND
         }) {
-            self.trace.seen().members.remove(&name);
+            self.trace.observations().members.remove(&name);
             self.trace.count("member removed");
-            self.changes.removes = None;
+            self.changes.removal = None;
         }
     }
 }

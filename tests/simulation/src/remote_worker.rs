@@ -14,9 +14,9 @@ use stint_test_rng::Rng;
 use stint_worker::Worker;
 use turmoil::Sim;
 
-use crate::client::ask;
+use crate::client::send;
 use crate::net;
-use crate::replica::{CLIENTS, CLUSTER, Outcome, member, worker};
+use crate::replica::{CLIENT_PORT, CLUSTER, HostResult, member, worker};
 use crate::trace::{Trace, now};
 
 pub(crate) const REMOTE_WORKERS: [&str; 2] = ["mill", "forge"];
@@ -34,12 +34,12 @@ struct RemoteWorker {
 }
 
 impl RemoteWorker {
-    async fn run(self) -> Outcome {
+    async fn run(self) -> HostResult {
         self.trace.log(now(), self.name, "starts");
         let addresses = self.replicas.iter().map(|name| member(name).client_address).collect();
         let route = Route {
             addresses,
-            network: net::listener(CLIENTS).await?.network(),
+            network: net::listener(CLIENT_PORT).await?.network(),
             ..Route::default()
         };
         for replica in self.replicas.iter().cycle() {
@@ -51,13 +51,13 @@ impl RemoteWorker {
         }
         let worker =
             Worker::start(connect(route, self.identity), worker(self.name, self.dir, &self.trace))?;
-        let why = worker.failed().await;
-        self.trace.violation(format!("liveness: {} failed: {why}", self.name));
+        let error = worker.failed().await;
+        self.trace.violation(format!("liveness: {} failed: {error}", self.name));
         std::future::pending().await
     }
 
     async fn join(&self, route: &Route, replica: &str) -> Option<()> {
-        let invited = ask(replica, Method::POST, "/workers/invitations", Some(json!({})), None);
+        let invited = send(replica, Method::POST, "/workers/invitations", Some(json!({})), None);
         let (_, body) = invited.await.ok()?;
         let invitation = Invitation::parse(body.get("invitation")?.as_str()?).ok()?;
         join(route, &invitation.secret.reveal(), &self.identity).await.ok()?;
@@ -72,7 +72,7 @@ enum WorkerFault {
     Kill,
     Cut,
     /// The worker receives messages from the replicas, but its own are dropped.
-    Mute,
+    DropOutgoing,
     /// Messages are held and then delivered all at once.
     Hold,
 }
@@ -96,7 +96,7 @@ impl RemoteWorkers {
         trace: &Trace,
     ) -> Self {
         for (worker, name) in (100..).filter_map(WorkerId::new).zip(REMOTE_WORKERS) {
-            let machine = RemoteWorker {
+            let remote_worker = RemoteWorker {
                 name,
                 identity: Identity { worker, cluster: CLUSTER, token: name.to_owned() },
                 dir: dir.join(name),
@@ -104,7 +104,7 @@ impl RemoteWorkers {
                 has_joined: Arc::default(),
                 trace: trace.clone(),
             };
-            sim.host(name, move || machine.clone().run());
+            sim.host(name, move || remote_worker.clone().run());
         }
         Self { rng, replicas, trace: trace.clone(), next: Duration::from_secs(4), active: None }
     }
@@ -120,29 +120,31 @@ impl RemoteWorkers {
         let (fault, kind) = *self.rng.one_of(&[
             (WorkerFault::Kill, "remote worker killed"),
             (WorkerFault::Cut, "remote worker cut off"),
-            (WorkerFault::Mute, "remote worker half open"),
+            (WorkerFault::DropOutgoing, "remote worker half open"),
             (WorkerFault::Hold, "remote worker held"),
         ]);
-        let one = self.rng.one_of(&self.replicas).clone();
-        let from = if self.rng.one_in(2) { vec![one] } else { self.replicas.clone() };
+        let replica_name = self.rng.one_of(&self.replicas).clone();
+        let peers = if self.rng.one_in(2) { vec![replica_name] } else { self.replicas.clone() };
         self.trace.count(kind);
-        self.trace.log(now, "FAULT", &format!("{name}: {fault:?} {from:?}"));
-        let replicas = from.iter().map(String::as_str);
+        self.trace.log(now, "FAULT", &format!("{name}: {fault:?} {peers:?}"));
+        let replicas = peers.iter().map(String::as_str);
         match fault {
             WorkerFault::Kill => sim.crash(name),
             WorkerFault::Cut => replicas.for_each(|replica| sim.partition(name, replica)),
-            WorkerFault::Mute => replicas.for_each(|replica| sim.partition_oneway(name, replica)),
+            WorkerFault::DropOutgoing => {
+                replicas.for_each(|replica| sim.partition_oneway(name, replica))
+            }
             WorkerFault::Hold => replicas.for_each(|replica| sim.hold(name, replica)),
         }
-        self.active = Some((name, fault, from));
+        self.active = Some((name, fault, peers));
     }
 
     pub(crate) fn heal(&mut self, sim: &mut Sim<'_>) {
-        let Some((name, fault, from)) = self.active.take() else { return };
-        let replicas = from.iter().map(String::as_str);
+        let Some((name, fault, peers)) = self.active.take() else { return };
+        let replicas = peers.iter().map(String::as_str);
         match fault {
             WorkerFault::Kill => sim.bounce(name),
-            WorkerFault::Cut | WorkerFault::Mute => {
+            WorkerFault::Cut | WorkerFault::DropOutgoing => {
                 replicas.for_each(|replica| sim.repair(name, replica));
             }
             WorkerFault::Hold => replicas.for_each(|replica| sim.release(name, replica)),

@@ -26,8 +26,8 @@ use crate::net;
 use crate::observer::Observer;
 use crate::trace::{Trace, now};
 
-pub(crate) const PEERS: u16 = 7000;
-pub(crate) const CLIENTS: u16 = 8000;
+pub(crate) const PEER_PORT: u16 = 7000;
+pub(crate) const CLIENT_PORT: u16 = 8000;
 /// The action of the jobs that clients submit.
 pub(crate) const ACTION: &str = "work";
 /// The action that sends failure notifications.
@@ -71,7 +71,7 @@ pub(crate) struct Host {
     pub(crate) invitation: Option<Invitation>,
 }
 
-fn locked(last: &Mutex<HighestApplied>) -> MutexGuard<'_, HighestApplied> {
+fn lock(last: &Mutex<HighestApplied>) -> MutexGuard<'_, HighestApplied> {
     last.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -85,25 +85,26 @@ pub(crate) struct HighestApplied {
 /// The invitation for the joining replica, set once the operator has created it.
 pub(crate) type Invitation = Arc<Mutex<Option<String>>>;
 
-pub(crate) type Outcome = Result<(), Box<dyn std::error::Error>>;
+pub(crate) type HostResult = Result<(), Box<dyn std::error::Error>>;
 
 impl Host {
     /// Runs the replica until the host is crashed or the replica fails.
-    pub(crate) async fn run(self) -> Outcome {
+    pub(crate) async fn run(self) -> HostResult {
         self.trace.log(now(), &self.name, "starts");
         self.has_failed.store(false, Ordering::Relaxed);
-        let why = match self.clone().serve().await {
-            Ok(why) => why,
-            Err(why) => {
+        let error = match self.clone().serve().await {
+            Ok(error) => error,
+            Err(error) => {
                 if !self.sim_disk.has_io_error() {
-                    self.trace.violation(format!("liveness: {} failed to start: {why}", self.name));
+                    self.trace
+                        .violation(format!("liveness: {} failed to start: {error}", self.name));
                 }
-                why.to_string()
+                error.to_string()
             }
         };
         // The temporary path differs between runs and would make the trace nondeterministic.
-        let why = why.replace(&self.sim_disk.dir().display().to_string(), "");
-        self.trace.log(now(), &self.name, &format!("fails: {why}"));
+        let error = error.replace(&self.sim_disk.dir().display().to_string(), "");
+        self.trace.log(now(), &self.name, &format!("fails: {error}"));
         self.has_failed.store(true, Ordering::Relaxed);
         // Wait for the fault injector to restart the host, as a supervisor would.
         std::future::pending::<()>().await;
@@ -112,13 +113,13 @@ impl Host {
 
     /// Copies the disk. The replica must be down.
     pub(crate) fn copy_disk(&self) -> io::Result<()> {
-        *locked(&self.last_copied) = *locked(&self.last);
+        *lock(&self.last_copied) = *lock(&self.last);
         self.sim_disk.copy()
     }
 
     /// Rolls the disk back to the copy.
     pub(crate) fn roll_back_disk(&self) -> io::Result<()> {
-        *locked(&self.last) = *locked(&self.last_copied);
+        *lock(&self.last) = *lock(&self.last_copied);
         self.sim_disk.roll_back()
     }
 
@@ -127,7 +128,7 @@ impl Host {
         let identity = Identity { replica: self.id.get(), cluster: CLUSTER };
         let store = Store::open_on(&self.sim_disk.dir(), identity, &self.sim_disk.disk())?;
         self.check_vote(&store)?;
-        let peer_listener = net::listener(PEERS).await?;
+        let peer_listener = net::listener(PEER_PORT).await?;
         self.join(&store, &peer_listener).await?;
         let skew = Arc::clone(&self.skew_ms);
         let config = Config {
@@ -152,7 +153,7 @@ impl Host {
             ..stint_gateway::Config::default()
         };
         let _gateway =
-            Gateway::start(net::listener(CLIENTS).await?, replica.clone(), gateway, None)?;
+            Gateway::start(net::listener(CLIENT_PORT).await?, replica.clone(), gateway, None)?;
         let worker =
             Worker::start(dispatcher.link(), worker(&self.name, self.sim_disk.dir(), &self.trace))?;
         tokio::select! {
@@ -163,21 +164,23 @@ impl Host {
 
     /// Checks that the stored vote is not older than any applied entry. A replica that accepted an entry has
     /// promised not to follow a leader of an earlier term.
-    fn check_vote(&self, store: &Store) -> Outcome {
+    fn check_vote(&self, store: &Store) -> HostResult {
         let bytes = store.log.get("vote")?;
         let vote = bytes.map(|bytes| pb::Vote::decode(bytes.as_slice())).transpose()?;
         let term = vote.and_then(|vote| vote.leader).map_or(0, |leader| leader.term);
-        let last = *locked(&self.last);
+        let last = *lock(&self.last);
         if term < last.term {
-            let (name, of) = (&self.name, last.term);
-            let what = format!("{name} started in term {term}, but applied an entry of term {of}");
-            self.trace.violation(format!("one log: {what}"));
+            let (name, applied_term) = (&self.name, last.term);
+            let message = format!(
+                "{name} started in term {term}, but applied an entry of term {applied_term}"
+            );
+            self.trace.violation(format!("one log: {message}"));
         }
         Ok(())
     }
 
     /// Joins the cluster unless this is an initial member. Joining is idempotent.
-    async fn join(&self, store: &Store, listener: &BoundListener) -> Outcome {
+    async fn join(&self, store: &Store, listener: &BoundListener) -> HostResult {
         let Some(invitation) = &self.invitation else { return Ok(()) };
         let text = loop {
             let text = invitation.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -186,11 +189,11 @@ impl Host {
                 None => tokio::time::sleep(PAUSE).await,
             }
         };
-        if self.trace.seen().faults.contains_key(JOINED) {
+        if self.trace.observations().faults.contains_key(JOINED) {
             return Ok(());
         }
         let invited = stint_gateway::Invitation::parse(&text)?;
-        let joining = || JoinConfig {
+        let join_config = || JoinConfig {
             id: self.id,
             cluster: CLUSTER,
             member: member(&self.name),
@@ -198,14 +201,14 @@ impl Host {
             peers: invited.peers.clone(),
             peer_tls: None,
         };
-        while let Err(error) = join_via(listener.network(), joining(), store).await {
+        while let Err(error) = join_via(listener.network(), join_config(), store).await {
             self.trace.log(now(), &self.name, &format!("failed to join: {error}"));
             tokio::time::sleep(PAUSE).await;
         }
         self.trace.log(now(), &self.name, "has joined");
         self.trace.count(JOINED);
         // Only after the first join: a removed replica that restarts must not count as a member again.
-        self.trace.seen().members.insert(self.name.clone());
+        self.trace.observations().members.insert(self.name.clone());
         Ok(())
     }
 }
@@ -232,7 +235,8 @@ pub(crate) fn worker(name: &str, dir: PathBuf, trace: &Trace) -> stint_worker::C
 
 /// Returns a host's peer and client addresses.
 pub(crate) fn member(name: &str) -> Member {
-    let (peer_address, client_address) = (format!("{name}:{PEERS}"), format!("{name}:{CLIENTS}"));
+    let (peer_address, client_address) =
+        (format!("{name}:{PEER_PORT}"), format!("{name}:{CLIENT_PORT}"));
     Member { peer_address, client_address }
 }
 
@@ -242,8 +246,8 @@ pub(crate) fn lease() -> Duration {
 }
 
 fn skewed(by_ms: i64) -> SystemTime {
-    let by = Duration::from_millis(by_ms.unsigned_abs());
-    if by_ms < 0 { SystemTime::now() - by } else { SystemTime::now() + by }
+    let offset = Duration::from_millis(by_ms.unsigned_abs());
+    if by_ms < 0 { SystemTime::now() - offset } else { SystemTime::now() + offset }
 }
 
 /// A fake runner. Each job sleeps, prints lines and exits as its parameters specify.
@@ -255,7 +259,7 @@ struct FakeRunner {
 
 impl Runner for FakeRunner {
     fn is_overloaded(&self) -> bool {
-        self.trace.seen().overloaded.contains(&self.host)
+        self.trace.observations().overloaded.contains(&self.host)
     }
 
     fn run(
@@ -270,7 +274,7 @@ impl Runner for FakeRunner {
         };
         let (ms, lines, code) = (number("ms"), number("lines"), number("code"));
         let lease = attempt.lease;
-        let running = Running::begin(&self.trace, job, attempt);
+        let running = RunGuard::begin(&self.trace, job, attempt);
         Box::pin(async move {
             for line in 0..lines {
                 tokio::time::sleep(Duration::from_millis(ms / lines.max(1))).await;
@@ -289,36 +293,36 @@ impl Runner for FakeRunner {
 }
 
 /// A guard that records the end of a run when dropped.
-struct Running {
+struct RunGuard {
     trace: Trace,
-    at: usize,
+    index: usize,
 }
 
-impl Running {
+impl RunGuard {
     fn begin(trace: &Trace, job: &Job, attempt: &Attempt) -> Self {
         let (job, lease, worker) = (job.id, attempt.lease, attempt.worker);
         trace.log(now(), "run", &format!("begins {job} {lease}"));
-        let mut seen = trace.seen();
-        seen.runs.push(Run { job, lease, worker, began: now(), ended: None, code: None });
-        let at = seen.runs.len() - 1;
-        Self { trace: trace.clone(), at }
+        let mut observations = trace.observations();
+        observations.runs.push(Run { job, lease, worker, began: now(), ended: None, code: None });
+        let index = observations.runs.len() - 1;
+        Self { trace: trace.clone(), index }
     }
 
     /// Records that the run exited by itself.
     fn end(self, code: i32) {
-        if let Some(run) = self.trace.seen().runs.get_mut(self.at) {
+        if let Some(run) = self.trace.observations().runs.get_mut(self.index) {
             run.code = Some(code);
         }
     }
 }
 
-impl Drop for Running {
+impl Drop for RunGuard {
     fn drop(&mut self) {
-        let mut seen = self.trace.seen();
-        let Some(run) = seen.runs.get_mut(self.at) else { return };
+        let mut observations = self.trace.observations();
+        let Some(run) = observations.runs.get_mut(self.index) else { return };
         run.ended = Some(now());
         let (job, lease) = (run.job, run.lease);
-        drop(seen);
+        drop(observations);
         self.trace.log(now(), "run", &format!("ends {job} {lease}"));
     }
 }

@@ -57,10 +57,10 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
     };
     let trace = Trace::default();
     {
-        let mut seen = trace.seen();
-        (seen.seed, seen.prints_trace) = (plan.seed, plan.prints_trace);
-        (seen.epoch, seen.lease) = (Timestamp::from_ms(EPOCH_MS), lease());
-        (seen.may_fail, seen.may_drop_tombstones) = (true, true);
+        let mut observations = trace.observations();
+        (observations.seed, observations.prints_trace) = (plan.seed, plan.prints_trace);
+        (observations.epoch, observations.lease) = (Timestamp::from_ms(EPOCH_MS), lease());
+        (observations.may_fail, observations.may_drop_tombstones) = (true, true);
     }
     let mut sim = turmoil::Builder::new()
         .simulation_duration(FAULT_PHASE + RECOVERY_MAX + Duration::from_mins(1))
@@ -81,13 +81,14 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
         host.invitation = Some(Arc::clone(&invitation));
     }
     for host in &hosts {
-        let life = host.clone();
-        sim.host(host.name.as_str(), move || life.clone().run());
+        let replica = host.clone();
+        sim.host(host.name.as_str(), move || replica.clone().run());
     }
     {
-        let mut seen = trace.seen();
-        seen.members = HOSTS.iter().take(INITIAL_MEMBERS).map(|name| (*name).to_owned()).collect();
-        seen.is_changing = true;
+        let mut observations = trace.observations();
+        observations.members =
+            HOSTS.iter().take(INITIAL_MEMBERS).map(|name| (*name).to_owned()).collect();
+        observations.is_changing = true;
     }
     let size = if changes.joins_at.is_some() { HOSTS.len() } else { INITIAL_MEMBERS };
     hosts.truncate(size);
@@ -108,9 +109,9 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
     );
     step_through(plan, &mut sim, &mut injector, &mut remote_workers, &trace)?;
     drop(sim);
-    let wrong = stint_checkers::judge(&trace.seen(), &stint_checkers::ALL);
-    for what in wrong {
-        trace.violation(what);
+    let violations = stint_checkers::check_history(&trace.observations(), &stint_checkers::ALL);
+    for violation in violations {
+        trace.violation(violation);
     }
     Ok(trace)
 }
@@ -134,7 +135,7 @@ fn start_clients(
             jobs: Vec::new(),
         };
         sim.client(name, async move {
-            client.work(FAULT_PHASE).await;
+            client.run(FAULT_PHASE).await;
             Ok(())
         });
     }
@@ -148,7 +149,7 @@ fn start_clients(
         draining: Vec::new(),
     };
     sim.client("operator", async move {
-        operator.work(FAULT_PHASE).await;
+        operator.run(FAULT_PHASE).await;
         Ok(())
     });
     sim.client("auditor", audit::audit(trace.clone()));
@@ -175,13 +176,18 @@ fn step_through(
             injector.heal_all(sim, now)?;
             remote_workers.heal(sim);
             trace.log(now, "PLAN", "all faults are healed");
-            let mut seen = trace.seen();
-            seen.healed_at_index = seen.entries.last_key_value().map(|(index, _)| *index);
-        } else if now > FAULT_PHASE + RECOVERY_MAX && !trace.seen().is_idle() {
-            let seen = trace.seen();
-            let left = (seen.members.clone(), seen.latest.clone(), seen.is_changing);
-            drop(seen);
-            trace.violation(format!("the cluster did not become idle: {left:?}"));
+            let mut observations = trace.observations();
+            observations.healed_at_index =
+                observations.entries.last_key_value().map(|(index, _)| *index);
+        } else if now > FAULT_PHASE + RECOVERY_MAX && !trace.observations().is_idle() {
+            let observations = trace.observations();
+            let state = (
+                observations.members.clone(),
+                observations.latest.clone(),
+                observations.is_changing,
+            );
+            drop(observations);
+            trace.violation(format!("the cluster did not become idle: {state:?}"));
             return Ok(());
         }
         if sim.step()? {
@@ -194,8 +200,8 @@ fn hosts(plan: Plan, dir: &TempDir, trace: &Trace, retention: LogRetention) -> V
     let ids = (1..).filter_map(WorkerId::new);
     let initial_members: BTreeMap<_, _> =
         ids.clone().zip(HOSTS).take(INITIAL_MEMBERS).map(|(id, name)| (id, member(name))).collect();
-    let all = ids.zip(HOSTS).zip(0..);
-    let all = all.map(|((id, name), number)| Host {
+    let hosts = ids.zip(HOSTS).zip(0..);
+    let hosts = hosts.map(|((id, name), number)| Host {
         name: name.to_owned(),
         id,
         sim_disk: SimDisk::new(&dir.path().join(name), Rng::stream(plan.seed, 10 + number)),
@@ -208,7 +214,7 @@ fn hosts(plan: Plan, dir: &TempDir, trace: &Trace, retention: LogRetention) -> V
         has_failed: Arc::default(),
         invitation: None,
     });
-    all.collect()
+    hosts.collect()
 }
 
 /// Sets the simulated wall clock for the whole process.

@@ -69,49 +69,51 @@ impl Observations {
 
     /// Returns whether all faults are healed and no member has unfinished jobs.
     pub(crate) fn is_idle(&self) -> bool {
-        let Some(from) = self.healed_at_index.filter(|_| !self.is_changing) else { return false };
-        let is_done = |name: &String| {
-            self.latest.get(name).is_some_and(|(index, live)| *index >= from && *live == 0)
+        let Some(healed_at) = self.healed_at_index.filter(|_| !self.is_changing) else {
+            return false;
+        };
+        let has_no_jobs = |name: &String| {
+            self.latest.get(name).is_some_and(|(index, live)| *index >= healed_at && *live == 0)
         };
         // A storm may hold a notification that has yet to become a job.
         let has_no_storms =
             self.entries.values().next_back().is_none_or(|last| last.storms.is_empty());
-        has_no_storms && self.members.iter().all(is_done)
+        has_no_storms && self.members.iter().all(has_no_jobs)
     }
 }
 
 impl Trace {
-    pub(crate) fn seen(&self) -> MutexGuard<'_, Observations> {
+    pub(crate) fn observations(&self) -> MutexGuard<'_, Observations> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn log(&self, at: Duration, who: &str, what: &str) {
+    pub(crate) fn log(&self, at: Duration, source: &str, message: &str) {
         let (seconds, micros) = (at.as_secs(), at.subsec_micros());
-        let mut seen = self.seen();
-        let line = format!("{seconds:4}.{micros:06} {who:>8} {what}\n");
-        if seen.prints_trace {
+        let mut observations = self.observations();
+        let line = format!("{seconds:4}.{micros:06} {source:>8} {message}\n");
+        if observations.prints_trace {
             // Print immediately, so that a hung simulation shows where it stopped. Ignore a closed pipe.
             let _closed = stdout().write_all(line.as_bytes());
         }
-        seen.text.push_str(&line);
+        observations.text.push_str(&line);
     }
 
-    pub(crate) fn violation(&self, what: String) {
-        self.log(now(), "VIOLATED", &what);
-        self.seen().violations.push(what);
+    pub(crate) fn violation(&self, message: String) {
+        self.log(now(), "VIOLATED", &message);
+        self.observations().violations.push(message);
     }
 
     /// Reports a violation and exits. Used when the simulation would never finish.
-    pub(crate) fn abort(&self, what: String) -> ! {
-        self.violation(what);
-        self.seen().print_violations();
+    pub(crate) fn abort(&self, message: String) -> ! {
+        self.violation(message);
+        self.observations().print_violations();
         std::process::exit(1)
     }
 
     /// Counts a fault or disruptive operation.
     pub(crate) fn count(&self, kind: &'static str) {
         assert!(KINDS.contains(&kind), "{kind} is missing from KINDS");
-        *self.seen().faults.entry(kind).or_default() += 1;
+        *self.observations().faults.entry(kind).or_default() += 1;
     }
 }
 
@@ -122,12 +124,12 @@ pub(crate) fn fingerprint(text: &str) -> String {
     format!("{:016x}", u64::from_be_bytes(first))
 }
 
-pub(crate) fn brief(events: &[Event]) -> String {
-    let all: Vec<_> = events.iter().map(one).collect();
+pub(crate) fn summarize(events: &[Event]) -> String {
+    let all: Vec<_> = events.iter().map(summarize_event).collect();
     all.join(", ")
 }
 
-fn one(event: &Event) -> String {
+fn summarize_event(event: &Event) -> String {
     match event {
         Event::Submitted(job) => format!("submitted {}", job.id),
         Event::Due(job) => format!("due {}", job.id),

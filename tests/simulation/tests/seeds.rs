@@ -41,7 +41,7 @@ fn simulate_within(
     timeout: Duration,
     seed: u64,
     flags: &[&str],
-    more: &[(&str, &str)],
+    env_vars: &[(&str, &str)],
 ) -> SeedResult {
     let program = env!("CARGO_BIN_EXE_simulate");
     let mut simulation = Command::new(program);
@@ -50,18 +50,18 @@ fn simulate_within(
     let dir = if memory.is_dir() { TempDir::new_in(memory) } else { TempDir::new() };
     let dir = dir.expect("a temporary directory can be created");
     simulation.args(flags).env("STINT_SIM_SEED", seed.to_string()).env("STINT_SIM_DIR", dir.path());
-    simulation.envs(more.iter().copied());
+    simulation.envs(env_vars.iter().copied());
     simulation.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut simulation = simulation.spawn().expect("the simulation runs");
     let (mut out, mut err) = (simulation.stdout.take(), simulation.stderr.take());
-    let (mut output, mut errors) = (Vec::new(), Vec::new());
-    let ended = thread::scope(|scope| {
+    let (mut output, mut stderr) = (Vec::new(), Vec::new());
+    let exit = thread::scope(|scope| {
         scope.spawn(|| out.as_mut().map(|out| out.read_to_end(&mut output)));
-        scope.spawn(|| err.as_mut().map(|err| err.read_to_end(&mut errors)));
+        scope.spawn(|| err.as_mut().map(|err| err.read_to_end(&mut stderr)));
         wait(&mut simulation, timeout)
     });
-    output.extend(errors);
-    let why = match ended {
+    output.extend(stderr);
+    let reason = match exit {
         Some(status) if status.signal() == Some(SIGXCPU) => {
             "CPU time limit exceeded, probably because of an infinite loop in the simulation"
                 .to_owned()
@@ -70,20 +70,20 @@ fn simulate_within(
         Some(_) => String::new(),
         None => format!("timed out after {timeout:?}"),
     };
-    if !why.is_empty() {
-        output.extend(format!("seed {seed}: {why}\n").bytes());
+    if !reason.is_empty() {
+        output.extend(format!("seed {seed}: {reason}\n").bytes());
     }
-    SeedResult { passed: ended.is_some_and(|status| status.success()), output }
+    SeedResult { passed: exit.is_some_and(|status| status.success()), output }
 }
 
 /// Returns the exit status, or `None` if the process timed out and was killed.
 fn wait(simulation: &mut Child, timeout: Duration) -> Option<ExitStatus> {
-    let began = Instant::now();
+    let started = Instant::now();
     loop {
         if let Some(status) = simulation.try_wait().expect("the child process exists") {
             return Some(status);
         }
-        if began.elapsed() > timeout {
+        if started.elapsed() > timeout {
             simulation.kill().expect("the child process exists");
             simulation.wait().expect("the child process exists");
             return None;
@@ -98,14 +98,14 @@ fn number(name: &str) -> Option<u64> {
 
 #[test]
 fn stuck_seed_is_reported() {
-    let soon = [("STINT_SIM_CPU_SECONDS", "1")];
-    let loops = simulate_within(TIMEOUT, 7, &["--loop"], &soon);
+    let cpu_limit = [("STINT_SIM_CPU_SECONDS", "1")];
+    let loops = simulate_within(TIMEOUT, 7, &["--loop"], &cpu_limit);
     let waits = simulate_within(Duration::from_secs(1), 8, &["--wait"], &[]);
-    for (SeedResult { passed, output }, what) in
+    for (SeedResult { passed, output }, expected) in
         [(loops, "seed 7: CPU time limit"), (waits, "seed 8: timed out")]
     {
         let output = String::from_utf8_lossy(&output).into_owned();
-        assert!(!passed && output.contains(what), "{what}: {output}");
+        assert!(!passed && output.contains(expected), "{expected}: {output}");
     }
 }
 
@@ -115,14 +115,14 @@ fn promises_hold_in_reproducible_simulations() {
         Some(seed) => [seed].into(),
         None => (1..=number("STINT_SIM_SEEDS").unwrap_or(SEEDS)).collect(),
     };
-    let (count, again) = (seeds.len(), seeds.front().copied().expect("a seed"));
-    seeds.push_back(again);
+    let (count, repeated_seed) = (seeds.len(), seeds.front().copied().expect("a seed"));
+    seeds.push_back(repeated_seed);
     let flags: &[&str] = if count == 1 { &["--trace"] } else { &[] };
-    let (left, results) = (Mutex::new(seeds), Mutex::new(Vec::new()));
+    let (queue, results) = (Mutex::new(seeds), Mutex::new(Vec::new()));
     thread::scope(|scope| {
         for _ in 0..PARALLELISM {
             scope.spawn(|| {
-                while let Some(seed) = next(&left) {
+                while let Some(seed) = next(&queue) {
                     let SeedResult { passed, output } = simulate(seed, flags);
                     let output = String::from_utf8_lossy(&output).into_owned();
                     let mut results = results.lock().unwrap_or_else(PoisonError::into_inner);
@@ -139,8 +139,8 @@ fn promises_hold_in_reproducible_simulations() {
     let failures: Vec<_> = failed.map(|(seed, _, output)| explain(*seed, output)).collect();
     assert!(failures.is_empty(), "{} seeds failed:\n{}", failures.len(), failures.join("\n"));
 
-    let twice: Vec<_> = results.iter().filter(|(seed, ..)| *seed == again).collect();
-    assert_eq!(twice[0].2, twice[1].2, "{}", where_it_differs(again));
+    let repeats: Vec<_> = results.iter().filter(|(seed, ..)| *seed == repeated_seed).collect();
+    assert_eq!(repeats[0].2, repeats[1].2, "{}", first_difference(repeated_seed));
     let traces: BTreeSet<_> =
         results.iter().map(|(.., output)| output.rsplit("trace ").next()).collect();
     assert_eq!(traces.len(), count, "different seeds should have different traces");
@@ -163,9 +163,9 @@ fn explain(seed: u64, output: &str) -> String {
 }
 
 /// Runs a seed twice and returns the first line in which the traces differ.
-fn where_it_differs(seed: u64) -> String {
-    let [one, other] = [(); 2].map(|()| simulate(seed, &["--trace"]).output);
-    let lines = one.split(|byte| *byte == b'\n').zip(other.split(|byte| *byte == b'\n'));
+fn first_difference(seed: u64) -> String {
+    let [first, second] = [(); 2].map(|()| simulate(seed, &["--trace"]).output);
+    let lines = first.split(|byte| *byte == b'\n').zip(second.split(|byte| *byte == b'\n'));
     let mut lines = lines.map(|(a, b)| (String::from_utf8_lossy(a), String::from_utf8_lossy(b)));
     match lines.find(|(a, b)| a != b) {
         Some((a, b)) => format!("seed {seed} is nondeterministic:\n{a}\n{b}"),
@@ -178,11 +178,11 @@ fn check_kinds(output: &str) {
     let kinds = simulate(0, &["--kinds"]).output;
     let kinds = String::from_utf8_lossy(&kinds).into_owned();
     assert!(kinds.lines().count() > 10, "the list of kinds is incomplete: {kinds}");
-    let never: Vec<_> =
+    let missing: Vec<_> =
         kinds.lines().filter(|kind| !output.contains(&format!("{kind:?}: "))).collect();
-    assert!(never.is_empty(), "these faults occurred in no seed: {}", never.join(", "));
+    assert!(missing.is_empty(), "these faults occurred in no seed: {}", missing.join(", "));
 }
 
-fn next(left: &Mutex<VecDeque<u64>>) -> Option<u64> {
-    left.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
+fn next(queue: &Mutex<VecDeque<u64>>) -> Option<u64> {
+    queue.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Write};
 
-use stint_checkers::table;
+use stint_checkers::transitions;
 use stint_core::{
     Command, Event, ExitCause, Job, Outcome, Refusal, Reply, Status, TickOutcome, WaitReason,
 };
@@ -257,7 +257,8 @@ impl Coverage {
 
     /// Returns the expected paths that were never taken.
     pub(crate) fn missing(&self) -> Vec<String> {
-        let rows = table::ROWS.iter().filter(|(from, to, _)| !self.rows.contains(&(*from, *to)));
+        let rows =
+            transitions::ALLOWED.iter().filter(|(from, to, _)| !self.rows.contains(&(*from, *to)));
         let rows = rows.map(|(from, to, by)| format!("{from} to {to} by {by}"));
         let names = NAMES.split(' ').filter(|name| !self.names.contains(*name));
         let words = SKIPS.iter().chain(&PATHS).filter(|word| !self.words.contains(*word));

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stint_checkers::table;
+use stint_checkers::transitions;
 use stint_core::{
     ActionName, CapacityMap, Command, DefaultedField, DefaultedFields, Ending, Event, Job, JobId,
     JobSpec, LazyExtra, LeaseId, Names, NewJob, Outcome, Parts, Policy, QueuePause, Refusal, Reply,
@@ -364,7 +364,7 @@ impl Model {
 
     fn set_status(&mut self, i: usize, to: Status) {
         let from = self.jobs[i].job.status;
-        assert!(table::has_row(from, to), "invalid status transition: {from} {to}");
+        assert!(transitions::is_allowed(from, to), "invalid status transition: {from} {to}");
         self.rows.insert((from, to));
         self.jobs[i].job.status = to;
         self.jobs[i].job.last_updated = Timestamp::from_ms(self.now);

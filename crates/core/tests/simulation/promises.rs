@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stint_checkers::table::Statuses;
+use stint_checkers::transitions::Statuses;
 use stint_checkers::{Capacities, Entry, JobSnapshot, Leases, check_jobs};
 use stint_core::{
     Command, CronKey, Event, Generation, Job, JobId, Level, Outcome, State, Status, Timestamp,

@@ -6,47 +6,57 @@ use std::time::Duration;
 use stint_core::{AttemptEnd, CapacityMap, Event, Job, LeaseId, Status, Timestamp, WorkerStatus};
 
 use super::rules;
-use super::valid::PLACE;
+use super::valid::SLOT;
 use crate::{
-    Answer, Ask, BOUNDS, CAPACITY, FENCE, History, KEPT, LEASE, LIMITS, LINES, NOTIFIED, ONE_LOG,
-    Promise, READS, RESULTS, TABLE, TICKS,
+    BOUNDS, CAPACITY, CallKind, CallResult, DURABILITY, FENCING, Guarantee, History, LEASE, LIMITS,
+    LOG_CONSISTENCY, NOTIFICATIONS, OUTPUT, READS, RESULTS, TICKS, TRANSITIONS,
 };
 
 /// A description, the responsible checker, the corruption, and a fragment of the expected violation.
-pub(super) type Corruption = (&'static str, Promise, fn(&mut History), &'static str);
+pub(super) type Corruption = (&'static str, Guarantee, fn(&mut History), &'static str);
 
 pub(super) const CORRUPTIONS: &[Corruption] = &[
-    ("an accepted job is lost", KEPT, lose_job, "is not in the log"),
-    ("one submission creates two jobs", KEPT, submit_twice, "created two jobs"),
-    ("a job is accepted before it is committed", KEPT, accept_early, "does not match job"),
-    ("a job has no submission", KEPT, forget_calls, "no client submitted"),
-    ("a replica loses a job", KEPT, lose_final, "on two"),
-    ("a replica has a different final status", KEPT, other_final, "on two"),
-    ("a job has a different key", KEPT, other_key, "maps to a different job"),
-    ("a finished job changes", KEPT, other_record, "finished job differ"),
-    ("a job fails unexpectedly", KEPT, fail, "unexpected final status"),
-    ("a rejected submission creates a job", KEPT, refuse_all, "was rejected but created"),
-    ("a deleted job still exists", KEPT, undelete, "deleted job still exists"),
+    ("an accepted job is lost", DURABILITY, lose_job, "is not in the log"),
+    ("one submission creates two jobs", DURABILITY, submit_twice, "created two jobs"),
+    ("a job is accepted before it is committed", DURABILITY, accept_early, "does not match job"),
+    ("a job has no submission", DURABILITY, forget_calls, "no client submitted"),
+    ("a replica loses a job", DURABILITY, lose_job_on_replica, "on two"),
+    ("a replica has a different final status", DURABILITY, change_final_status, "on two"),
+    ("a job has a different key", DURABILITY, change_key, "maps to a different job"),
+    ("a finished job changes", DURABILITY, change_finished_record, "finished job differ"),
+    ("a job fails unexpectedly", DURABILITY, fail_jobs, "unexpected final status"),
+    (
+        "a rejected submission creates a job",
+        DURABILITY,
+        reject_all_calls,
+        "was rejected but created",
+    ),
+    ("a deleted job still exists", DURABILITY, undelete, "deleted job still exists"),
     ("a job has two leases", LEASE, two_leases, "has two leases"),
-    ("a finished job has a lease", LEASE, never_end, "is done, and has 1 leases"),
+    ("a finished job has a lease", LEASE, keep_lease_after_finish, "is done, and has 1 leases"),
     ("a worker's runs differ from its jobs", LEASE, forget_runs, "but its jobs hold"),
-    ("a lease is granted twice", LEASE, lease_again, "was granted after"),
+    ("a lease is granted twice", LEASE, grant_lease_twice, "was granted after"),
     ("a lease was never granted", LEASE, ungranted_lease, "was never granted"),
     ("output under a stale lease is accepted", LEASE, stale_lines, "its lease is"),
     ("a lease expires early", LEASE, early_expiry, "expired after"),
-    ("a result differs from its run", RESULTS, other_code, "has exit code"),
+    ("a result differs from its run", RESULTS, change_exit_code, "has exit code"),
     ("a result is logged before its run ends", RESULTS, early_result, "run is Some(Run"),
-    ("a run outlives its expired lease", RESULTS, late_end, "its lease expired"),
-    ("a run is logged as not started", RESULTS, not_started, "logged as not started"),
-    ("too many jobs run", LIMITS, rules::too_many, "max_running of"),
-    ("too many jobs run for one key", LIMITS, rules::too_many_of_a_key, "max_running_per_key"),
-    ("jobs start too fast", LIMITS, rules::too_soon, "the rate"),
-    ("a failure has no notification", NOTIFIED, rules::drop_notification, "were not notified"),
-    ("a notification has no failure", NOTIFIED, rules::fake_notification, "matches no failure"),
-    ("two runs overlap", FENCE, overlap, "overlap"),
-    ("a run never ends and another begins", FENCE, no_end, "overlap"),
-    ("a run begins before its claim", FENCE, run_early, "had no lease"),
-    ("a lease is run twice", FENCE, run_twice, "was run twice"),
+    ("a run outlives its expired lease", RESULTS, outlive_lease, "its lease expired"),
+    ("a run is logged as not started", RESULTS, log_as_not_started, "logged as not started"),
+    ("too many jobs run", LIMITS, rules::exceed_max_running, "max_running of"),
+    ("too many jobs run for one key", LIMITS, rules::exceed_per_key_limit, "max_running_per_key"),
+    ("jobs start too fast", LIMITS, rules::exceed_rate, "the rate"),
+    ("a failure has no notification", NOTIFICATIONS, rules::drop_notification, "were not notified"),
+    (
+        "a notification has no failure",
+        NOTIFICATIONS,
+        rules::fake_notification,
+        "matches no failure",
+    ),
+    ("two runs overlap", FENCING, overlap, "overlap"),
+    ("a run never ends and another begins", FENCING, overlap_endless_run, "overlap"),
+    ("a run begins before its claim", FENCING, run_early, "had no lease"),
+    ("a lease is run twice", FENCING, run_twice, "was run twice"),
     ("a tick is missing", TICKS, skip_tick, "was next"),
     ("a tick is recorded twice", TICKS, tick_twice, "was next"),
     ("a tick fires early", TICKS, tick_early, "too early"),
@@ -56,32 +66,42 @@ pub(super) const CORRUPTIONS: &[Corruption] = &[
     ("a worker exceeds its capacity", CAPACITY, exceed_capacity, "(total "),
     ("a usage counter is wrong", CAPACITY, miscount, "(total "),
     ("a read is stale", READS, stale_read, "matches no version"),
-    ("a read goes back in time", READS, read_back, "matches no version"),
+    ("a read goes back in time", READS, swap_reads, "matches no version"),
     ("a read returns uncommitted data", READS, early_read, "matches no version"),
-    ("a read has the wrong timestamp", READS, other_time, "matches no version"),
+    ("a read has the wrong timestamp", READS, change_read_timestamp, "matches no version"),
     ("a cancellation has no effect", READS, ignore_cancel, "matches no version"),
     ("an existing job is not found", READS, not_found, "matches no version"),
-    ("a read has the wrong status", READS, other_status, "matches no version"),
+    ("a read has the wrong status", READS, change_read_status, "matches no version"),
     ("a resurrected job is not canceled", READS, clear_cancel_flag, "matches no version"),
     ("a job is canceled without a request", READS, forget_calls, "no client asked"),
     ("the state exceeds a size limit", BOUNDS, exceed_size_limit, "entry"),
-    ("finished jobs stay in the state", BOUNDS, leak, "bytes remain"),
-    ("an oversized request is accepted", BOUNDS, accept_too_much, "Oversized"),
+    ("finished jobs stay in the state", BOUNDS, leak_state, "bytes remain"),
+    ("an oversized request is accepted", BOUNDS, accept_oversized, "Oversized"),
     ("a page is too long", BOUNDS, long_page, "Page"),
-    ("an entry is missing", ONE_LOG, lose_entry, "follows"),
-    ("the term decreases", ONE_LOG, term_back, "has term"),
-    ("one wrong clock sets the log time", ONE_LOG, advance_log_time, "no more than one clock"),
-    ("the log time decreases", ONE_LOG, time_back, "time went back"),
-    ("a finished job runs again", TABLE, run_again, "became running after done"),
-    ("a new job is already running", TABLE, submit_as_running, "became running after nothing"),
-    ("a line is missing", LINES, lose_line, "has 1 lines, then"),
-    ("lines are reordered", LINES, swap_lines, "expected line number"),
-    ("a replica loses a line", LINES, lose_final_line, "has different lines"),
-    ("a replica has a different line", LINES, other_line, "has different lines"),
+    ("an entry is missing", LOG_CONSISTENCY, lose_entry, "follows"),
+    ("the term decreases", LOG_CONSISTENCY, decrease_term, "has term"),
+    (
+        "one wrong clock sets the log time",
+        LOG_CONSISTENCY,
+        advance_log_time,
+        "no more than one clock",
+    ),
+    ("the log time decreases", LOG_CONSISTENCY, decrease_log_time, "time went back"),
+    ("a finished job runs again", TRANSITIONS, run_again, "became running after done"),
+    (
+        "a new job is already running",
+        TRANSITIONS,
+        submit_as_running,
+        "became running after nothing",
+    ),
+    ("a line is missing", OUTPUT, lose_line, "has 1 lines, then"),
+    ("lines are reordered", OUTPUT, swap_lines, "expected line number"),
+    ("a replica loses a line", OUTPUT, lose_final_line, "has different lines"),
+    ("a replica has a different line", OUTPUT, change_line, "has different lines"),
 ];
 
 /// Modifies the events of every entry.
-pub(super) fn edit(history: &mut History, mut change: impl FnMut(&mut Vec<Event>)) {
+pub(super) fn edit_events(history: &mut History, mut change: impl FnMut(&mut Vec<Event>)) {
     for entry in history.entries.values_mut() {
         let mut events = entry.events.to_vec();
         change(&mut events);
@@ -89,26 +109,26 @@ pub(super) fn edit(history: &mut History, mut change: impl FnMut(&mut Vec<Event>
     }
 }
 
-pub(super) fn with(job: &Arc<Job>, change: impl FnOnce(&mut Job)) -> Arc<Job> {
+pub(super) fn modified(job: &Arc<Job>, change: impl FnOnce(&mut Job)) -> Arc<Job> {
     let mut job = Job::clone(job);
     change(&mut job);
     Arc::new(job)
 }
 
 fn lose_job(history: &mut History) {
-    edit(history, |events| events.retain(|event| !matches!(event, Event::Submitted(_))));
+    edit_events(history, |events| events.retain(|event| !matches!(event, Event::Submitted(_))));
 }
 
 fn submit_twice(history: &mut History) {
-    edit(history, |events| {
-        let again = events.iter().find_map(|event| match event {
-            Event::Submitted(job) if job.cron.is_none() => Some(with(job, |job| {
+    edit_events(history, |events| {
+        let duplicate = events.iter().find_map(|event| match event {
+            Event::Submitted(job) if job.cron.is_none() => Some(modified(job, |job| {
                 job.id = job.id.derive(job.created_at, "again");
                 job.retry_from = job.id;
             })),
             _ => None,
         });
-        events.extend(again.map(Event::Submitted));
+        events.extend(duplicate.map(Event::Submitted));
     });
 }
 
@@ -122,44 +142,46 @@ fn forget_calls(history: &mut History) {
     history.calls.clear();
 }
 
-fn lose_final(history: &mut History) {
-    history.finals.retain(|end| end.host != "two");
+fn lose_job_on_replica(history: &mut History) {
+    history.final_jobs.retain(|job| job.host != "two");
 }
 
-fn other_final(history: &mut History) {
-    for end in history.finals.iter_mut().filter(|end| end.host == "two") {
-        end.status = Some("running".to_owned());
+fn change_final_status(history: &mut History) {
+    for job in history.final_jobs.iter_mut().filter(|job| job.host == "two") {
+        job.status = Some("running".to_owned());
     }
 }
 
-fn other_key(history: &mut History) {
-    history.finals.iter_mut().for_each(|end| end.key = Some("bob-1".to_owned()));
+fn change_key(history: &mut History) {
+    history.final_jobs.iter_mut().for_each(|job| job.key = Some("bob-1".to_owned()));
 }
 
-fn other_record(history: &mut History) {
-    let all = history.finals.iter_mut();
-    all.for_each(|end| end.record = Some(format!("{} on {}", end.job, end.host)));
+fn change_finished_record(history: &mut History) {
+    let all = history.final_jobs.iter_mut();
+    all.for_each(|job| job.record = Some(format!("{} on {}", job.job, job.host)));
 }
 
-fn fail(history: &mut History) {
-    history.finals.iter_mut().for_each(|end| end.status = Some("error".to_owned()));
+fn fail_jobs(history: &mut History) {
+    history.final_jobs.iter_mut().for_each(|job| job.status = Some("error".to_owned()));
 }
 
-fn refuse_all(history: &mut History) {
-    history.calls.iter_mut().for_each(|call| call.answer = Answer::Refused(503));
+fn reject_all_calls(history: &mut History) {
+    history.calls.iter_mut().for_each(|call| call.result = CallResult::Rejected(503));
 }
 
 fn undelete(history: &mut History) {
-    let deleted = history.finals.iter_mut().filter(|end| end.status.as_deref() == Some("deleted"));
-    deleted.for_each(|end| end.status = Some("done".to_owned()));
+    let deleted =
+        history.final_jobs.iter_mut().filter(|job| job.status.as_deref() == Some("deleted"));
+    deleted.for_each(|job| job.status = Some("done".to_owned()));
 }
 
-fn never_end(history: &mut History) {
-    edit(history, |events| {
+fn keep_lease_after_finish(history: &mut History) {
+    edit_events(history, |events| {
         for event in events {
             if let Event::Ended(job) = event {
-                *job =
-                    with(job, |job| job.attempts.iter_mut().for_each(|attempt| attempt.end = None));
+                *job = modified(job, |job| {;
+                    job.attempts.iter_mut().for_each(|attempt| attempt.end = None)
+                });
             }
         }
     });
@@ -167,33 +189,33 @@ fn never_end(history: &mut History) {
 
 fn forget_runs(history: &mut History) {
     for worker_state in history.entries.values_mut().flat_map(|entry| entry.workers.iter_mut()) {
-        worker_state.counted.as_mut().expect("usage is recorded").1.clear();
+        worker_state.usage.as_mut().expect("usage is recorded").1.clear();
     }
 }
 
 fn two_leases(history: &mut History) {
     for entry in history.entries.values_mut() {
-        if let Some(hold) = entry.holds.first().cloned() {
-            entry.holds.push(hold);
+        if let Some(held_lease) = entry.leases.first().cloned() {
+            entry.leases.push(held_lease);
         }
     }
 }
 
-fn lease_again(history: &mut History) {
-    edit(history, |events| {
-        let again = events.iter().find(|event| matches!(event, Event::Claimed(_))).cloned();
-        events.extend(again);
+fn grant_lease_twice(history: &mut History) {
+    edit_events(history, |events| {
+        let duplicate = events.iter().find(|event| matches!(event, Event::Claimed(_))).cloned();
+        events.extend(duplicate);
     });
 }
 
 fn ungranted_lease(history: &mut History) {
-    for hold in history.entries.values_mut().flat_map(|entry| entry.holds.iter_mut()) {
-        hold.lease = LeaseId(77);
+    for held_lease in history.entries.values_mut().flat_map(|entry| entry.leases.iter_mut()) {
+        held_lease.lease = LeaseId(77);
     }
 }
 
 fn stale_lines(history: &mut History) {
-    edit(history, |events| {
+    edit_events(history, |events| {
         for event in events {
             if let Event::LinesAppended { lines, .. } = event {
                 for line in lines {
@@ -209,7 +231,7 @@ fn early_expiry(history: &mut History) {
     entry.workers.iter_mut().for_each(|worker_state| worker_state.status = WorkerStatus::Dead);
 }
 
-fn other_code(history: &mut History) {
+fn change_exit_code(history: &mut History) {
     history.runs.iter_mut().for_each(|run| run.code = Some(7));
 }
 
@@ -217,24 +239,24 @@ fn early_result(history: &mut History) {
     history.runs.iter_mut().for_each(|run| run.ended = None);
 }
 
-fn late_end(history: &mut History) {
-    lose(history, &AttemptEnd::WorkerDead);
+fn outlive_lease(history: &mut History) {
+    replace_attempt_results(history, &AttemptEnd::WorkerDead);
     for worker_state in history.entries.values_mut().flat_map(|entry| entry.workers.iter_mut()) {
         worker_state.status = WorkerStatus::Dead;
     }
     early_result(history);
 }
 
-fn not_started(history: &mut History) {
-    lose(history, &AttemptEnd::CouldNotStart("there is no file".to_owned()));
+fn log_as_not_started(history: &mut History) {
+    replace_attempt_results(history, &AttemptEnd::CouldNotStart("there is no file".to_owned()));
 }
 
 /// Replaces the result of every attempt of each ended job.
-fn lose(history: &mut History, end: &AttemptEnd) {
-    edit(history, |events| {
+fn replace_attempt_results(history: &mut History, end: &AttemptEnd) {
+    edit_events(history, |events| {
         for event in events {
             if let Event::Ended(job) = event {
-                *job = with(job, |job| {
+                *job = modified(job, |job| {
                     for attempt in &mut job.attempts {
                         attempt.end = attempt.end.take().map(|(at, _)| (at, end.clone()));
                     }
@@ -250,7 +272,7 @@ fn overlap(history: &mut History) {
     history.runs.push(next);
 }
 
-fn no_end(history: &mut History) {
+fn overlap_endless_run(history: &mut History) {
     let first = history.runs.first_mut().expect("a run");
     let mut next = first.clone();
     (next.lease, next.began) = (LeaseId(99), next.began + Duration::from_secs(100));
@@ -263,13 +285,13 @@ fn run_early(history: &mut History) {
 }
 
 fn run_twice(history: &mut History) {
-    let again = history.runs.first().expect("a run").clone();
-    history.runs.push(again);
+    let duplicate = history.runs.first().expect("a run").clone();
+    history.runs.push(duplicate);
 }
 
 fn skip_tick(history: &mut History) {
     let mut is_first = true;
-    edit(history, |events| {
+    edit_events(history, |events| {
         let before = events.len();
         if is_first {
             events.retain(|event| !matches!(event, Event::CronTicked(_)));
@@ -279,9 +301,9 @@ fn skip_tick(history: &mut History) {
 }
 
 fn tick_twice(history: &mut History) {
-    edit(history, |events| {
-        let again = events.iter().find(|event| matches!(event, Event::CronTicked(_))).cloned();
-        events.extend(again);
+    edit_events(history, |events| {
+        let duplicate = events.iter().find(|event| matches!(event, Event::CronTicked(_))).cloned();
+        events.extend(duplicate);
     });
 }
 
@@ -292,11 +314,11 @@ fn tick_early(history: &mut History) {
 }
 
 fn drop_tick_records(history: &mut History) {
-    edit(history, |events| events.retain(|event| !matches!(event, Event::CronTicked(_))));
+    edit_events(history, |events| events.retain(|event| !matches!(event, Event::CronTicked(_))));
 }
 
 fn tick_without_job(history: &mut History) {
-    edit(history, |events| events.retain(|event| !matches!(event, Event::Submitted(_))));
+    edit_events(history, |events| events.retain(|event| !matches!(event, Event::Submitted(_))));
 }
 
 /// Delays each cron deletion by a minute, so that the cron is deleted with undecided ticks.
@@ -316,24 +338,31 @@ fn exceed_capacity(history: &mut History) {
 
 fn miscount(history: &mut History) {
     for worker_state in history.entries.values_mut().flat_map(|entry| entry.workers.iter_mut()) {
-        worker_state.counted.as_mut().expect("usage is recorded").0 =
-            [(PLACE.to_owned(), 7)].into_iter().collect();
+        worker_state.usage.as_mut().expect("usage is recorded").0 =
+            [(SLOT.to_owned(), 7)].into_iter().collect();
     }
 }
 
 /// Makes the last read return the job's first version.
 fn stale_read(history: &mut History) {
-    let first =
-        history.calls.iter().find(|call| call.ask == Ask::Read).expect("a read").answer.clone();
-    let last = history.calls.iter_mut().rev().find(|call| call.ask == Ask::Read).expect("a read");
-    last.answer = first;
+    let first = history
+        .calls
+        .iter()
+        .find(|call| call.kind == CallKind::Read)
+        .expect("a read")
+        .result
+        .clone();
+    let last =
+        history.calls.iter_mut().rev().find(|call| call.kind == CallKind::Read).expect("a read");
+    last.result = first;
 }
 
 /// Swaps the responses of the first two reads, so that the later one sees an older version.
-fn read_back(history: &mut History) {
-    let mut reads: Vec<_> = history.calls.iter_mut().filter(|call| call.ask == Ask::Read).collect();
+fn swap_reads(history: &mut History) {
+    let mut reads: Vec<_> =
+        history.calls.iter_mut().filter(|call| call.kind == CallKind::Read).collect();
     let [one, two, ..] = reads.as_mut_slice() else { panic!("two reads") };
-    std::mem::swap(&mut one.answer, &mut two.answer);
+    std::mem::swap(&mut one.result, &mut two.result);
 }
 
 fn early_read(history: &mut History) {
@@ -341,24 +370,24 @@ fn early_read(history: &mut History) {
         .calls
         .iter()
         .rev()
-        .find(|call| call.ask == Ask::Read)
+        .find(|call| call.kind == CallKind::Read)
         .expect("a read")
-        .answer
+        .result
         .clone();
-    let first = history.calls.iter_mut().find(|call| call.ask == Ask::Read).expect("a read");
-    first.answer = last;
+    let first = history.calls.iter_mut().find(|call| call.kind == CallKind::Read).expect("a read");
+    first.result = last;
 }
 
-fn other_time(history: &mut History) {
+fn change_read_timestamp(history: &mut History) {
     for call in &mut history.calls {
-        if let Answer::Done(Some(shown)) = &mut call.answer {
-            shown.updated = Timestamp::from_ms(1);
+        if let CallResult::Success(Some(response)) = &mut call.result {
+            response.updated = Timestamp::from_ms(1);
         }
     }
 }
 
 fn ignore_cancel(history: &mut History) {
-    edit(history, |events| {
+    edit_events(history, |events| {
         events.retain(|event| match event {
             Event::CancelRequested(_) => false,
             Event::Ended(job) => job.status != Status::Cancel,
@@ -372,7 +401,9 @@ fn ignore_cancel(history: &mut History) {
 
 /// Models a cancellation while the job's worker is returning, which sets a flag but emits no event.
 pub(super) fn set_cancel_flag(history: &mut History, is_canceling: bool) {
-    edit(history, |events| events.retain(|event| !matches!(event, Event::CancelRequested(_))));
+    edit_events(history, |events| {;
+        events.retain(|event| !matches!(event, Event::CancelRequested(_)))
+    });
     for snapshot in history.entries.values_mut().flat_map(|entry| entry.jobs.iter_mut()) {
         if snapshot.status == Status::CancelRequest {
             (snapshot.status, snapshot.is_canceling) = (Status::WorkerResurrection, is_canceling);
@@ -384,7 +415,7 @@ fn clear_cancel_flag(history: &mut History) {
     set_cancel_flag(history, false);
 }
 
-fn other_status(history: &mut History) {
+fn change_read_status(history: &mut History) {
     for snapshot in history.entries.values_mut().flat_map(|entry| entry.jobs.iter_mut()) {
         if snapshot.status == Status::Running {
             snapshot.status = Status::CancelRequest;
@@ -393,8 +424,8 @@ fn other_status(history: &mut History) {
 }
 
 fn not_found(history: &mut History) {
-    for call in history.calls.iter_mut().filter(|call| call.ask == Ask::Read) {
-        call.answer = Answer::NotFound;
+    for call in history.calls.iter_mut().filter(|call| call.kind == CallKind::Read) {
+        call.result = CallResult::NotFound;
     }
 }
 
@@ -402,19 +433,19 @@ fn exceed_size_limit(history: &mut History) {
     history.entries.values_mut().for_each(|entry| entry.sizes.tick_records = 51);
 }
 
-fn leak(history: &mut History) {
-    history.entries.values_mut().for_each(|entry| entry.sizes.text = 1 << 20);
+fn leak_state(history: &mut History) {
+    history.entries.values_mut().for_each(|entry| entry.sizes.debug_bytes = 1 << 20);
 }
 
-fn accept_too_much(history: &mut History) {
+fn accept_oversized(history: &mut History) {
     let mut call = history.calls.first().expect("a call").clone();
-    (call.ask, call.answer) = (Ask::Oversized, Answer::Done(None));
+    (call.kind, call.result) = (CallKind::Oversized, CallResult::Success(None));
     history.calls.push(call);
 }
 
 fn long_page(history: &mut History) {
     let mut call = history.calls.first().expect("a call").clone();
-    (call.ask, call.answer) = (Ask::Page(10), Answer::Listed(11));
+    (call.kind, call.result) = (CallKind::Page(10), CallResult::Listed(11));
     history.calls.push(call);
 }
 
@@ -422,11 +453,11 @@ fn lose_entry(history: &mut History) {
     history.entries.remove(&3);
 }
 
-fn term_back(history: &mut History) {
+fn decrease_term(history: &mut History) {
     history.entries.values_mut().take(3).for_each(|entry| entry.term = 9);
 }
 
-fn time_back(history: &mut History) {
+fn decrease_log_time(history: &mut History) {
     let first = history.entries.values_mut().next().expect("an entry");
     first.time = Timestamp::from_ms(u64::MAX);
 }
@@ -437,29 +468,29 @@ fn advance_log_time(history: &mut History) {
 }
 
 fn run_again(history: &mut History) {
-    edit(history, |events| {
-        let again = events.iter().find_map(|event| match event {
+    edit_events(history, |events| {
+        let duplicate = events.iter().find_map(|event| match event {
             Event::Ended(job) if job.status == Status::Done => {
-                Some(with(job, |job| job.status = Status::Running))
+                Some(modified(job, |job| job.status = Status::Running))
             }
             _ => None,
         });
-        events.extend(again.map(Event::Claimed));
+        events.extend(duplicate.map(Event::Claimed));
     });
 }
 
 fn submit_as_running(history: &mut History) {
-    edit(history, |events| {
+    edit_events(history, |events| {
         for event in events {
             if let Event::Submitted(job) = event {
-                *job = with(job, |job| job.status = Status::Running);
+                *job = modified(job, |job| job.status = Status::Running);
             }
         }
     });
 }
 
 fn lose_line(history: &mut History) {
-    edit(history, |events| {
+    edit_events(history, |events| {
         for event in events {
             if let Event::LinesAppended { lines, first: 0, .. } = event {
                 lines.pop();
@@ -469,7 +500,7 @@ fn lose_line(history: &mut History) {
 }
 
 fn swap_lines(history: &mut History) {
-    edit(history, |events| {
+    edit_events(history, |events| {
         for event in events {
             if let Event::LinesAppended { lines, .. } = event {
                 lines.reverse();
@@ -479,12 +510,12 @@ fn swap_lines(history: &mut History) {
 }
 
 fn lose_final_line(history: &mut History) {
-    for end in history.finals.iter_mut().filter(|end| end.host == "two") {
-        end.lines.as_mut().and_then(Vec::pop);
+    for job in history.final_jobs.iter_mut().filter(|job| job.host == "two") {
+        job.lines.as_mut().and_then(Vec::pop);
     }
 }
 
-fn other_line(history: &mut History) {
-    let lines = history.finals.iter_mut().flat_map(|end| end.lines.iter_mut().flatten());
+fn change_line(history: &mut History) {
+    let lines = history.final_jobs.iter_mut().flat_map(|job| job.lines.iter_mut().flatten());
     lines.for_each(|(_, line)| line.push('x'));
 }

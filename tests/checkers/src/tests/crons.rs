@@ -3,7 +3,7 @@
 use stint_core::{JobId, LeaseId, Skip, SkipReason, TickOutcome, TickRecord, Timestamp};
 
 use super::valid::id;
-use crate::{ObservedCron, TickJob, TickSequence, check_beats, check_count};
+use crate::{ObservedCron, TickJob, TickSequence, check_count, check_heartbeats};
 
 const SECOND: u64 = 1_000;
 
@@ -30,7 +30,7 @@ fn skip(reason: SkipReason, job: Option<JobId>) -> TickOutcome {
 /// because that job is unfinished, and the last creates another job.
 fn valid_history() -> ObservedCron<'static> {
     let job = |tick, ended| TickJob {
-        is_own: true,
+        is_from_cron: true,
         tick: Some(at(tick)),
         ended,
         is_done: ended.is_some(),
@@ -55,9 +55,9 @@ fn valid_history() -> ObservedCron<'static> {
     }
 }
 
-fn violations(found: &mut ObservedCron<'_>) -> Vec<String> {
+fn violations(cron: &mut ObservedCron<'_>) -> Vec<String> {
     let mut violations = Vec::new();
-    found.check(at(5), 0, &mut |what| violations.push(what));
+    cron.check(at(5), 0, &mut |description| violations.push(description));
     violations
 }
 
@@ -65,49 +65,49 @@ fn violations(found: &mut ObservedCron<'_>) -> Vec<String> {
 type Corruption = (&'static str, fn(&mut ObservedCron<'_>), &'static str);
 
 const CORRUPTIONS: &[Corruption] = &[
-    ("a tick has no record", |found| found.records.truncate(3), "has no record"),
-    ("a tick comes twice", |found| found.records.push(found.records[3]), "was next"),
-    ("ticks are counted wrongly", |found| found.records[1].count = 1, "1 ticks from"),
-    ("a tick fires early", |found| found.records[3].at = at(4), "too early"),
-    (
-        "a tick has no job",
-        |found| found.jobs.retain(|job, _| *job != id(2)),
-        "there is no such job",
-    ),
-    ("a job has the wrong tick", |found| job(found).tick = Some(at(4)), "to another tick"),
-    ("a job has no tick", |found| job(found).is_own = false, "belongs to no tick"),
-    ("a job is done and never ran", |found| found.runs.clear(), "unexpected run count 0"),
-    ("a job ran too often", |found| job(found).attempts = 0, "unexpected run count 1"),
-    ("a job ran too early", |found| drop(found.runs.insert(id(2), vec![at(3)])), "it ran at"),
-    ("a run has no job", |found| drop(found.runs.insert(id(3), vec![at(5)])), "no such job"),
-    ("a timely tick is missed", |found| found.window_ms = 9_000, "invalid skip reason"),
-    ("a finished job causes a skip", |found| end_early(found), "invalid skip reason"),
+    ("a tick has no record", |cron| cron.records.truncate(3), "has no record"),
+    ("a tick comes twice", |cron| cron.records.push(cron.records[3]), "was next"),
+    ("ticks are counted wrongly", |cron| cron.records[1].count = 1, "1 ticks from"),
+    ("a tick fires early", |cron| cron.records[3].at = at(4), "too early"),
+    ("a tick has no job", |cron| cron.jobs.retain(|job, _| *job != id(2)), "there is no such job"),
+    ("a job has the wrong tick", |cron| job(cron).tick = Some(at(4)), "to another tick"),
+    ("a job has no tick", |cron| job(cron).is_from_cron = false, "belongs to no tick"),
+    ("a job is done and never ran", |cron| cron.runs.clear(), "unexpected run count 0"),
+    ("a job ran too often", |cron| job(cron).attempts = 0, "unexpected run count 1"),
+    ("a job ran too early", |cron| drop(cron.runs.insert(id(2), vec![at(3)])), "it ran at"),
+    ("a run has no job", |cron| drop(cron.runs.insert(id(3), vec![at(5)])), "no such job"),
+    ("a timely tick is missed", |cron| cron.window_ms = 9_000, "invalid skip reason"),
+    ("a finished job causes a skip", |cron| end_early(cron), "invalid skip reason"),
 ];
 
-fn job<'a>(found: &'a mut ObservedCron<'_>) -> &'a mut TickJob {
-    found.jobs.get_mut(&id(2)).expect("the job exists")
+fn job<'a>(cron: &'a mut ObservedCron<'_>) -> &'a mut TickJob {
+    cron.jobs.get_mut(&id(2)).expect("the job exists")
 }
 
-fn end_early(found: &mut ObservedCron<'_>) {
-    found.jobs.get_mut(&id(1)).expect("the job exists").ended = Some(at(2));
+fn end_early(cron: &mut ObservedCron<'_>) {
+    cron.jobs.get_mut(&id(1)).expect("the job exists").ended = Some(at(2));
 }
 
 #[test]
 fn cron_corruptions_are_detected() {
     assert_eq!(violations(&mut valid_history()), Vec::<String>::new());
-    for (what, corrupt, expected) in CORRUPTIONS {
-        let mut found = valid_history();
-        corrupt(&mut found);
-        let violations = violations(&mut found);
+    for (description, corrupt, expected) in CORRUPTIONS {
+        let mut cron = valid_history();
+        corrupt(&mut cron);
+        let violations = violations(&mut cron);
         assert!(
-            violations.iter().any(|one| one.contains(expected)),
-            "{what}: not {expected:?}, but {violations:?}"
+            violations.iter().any(|violation| violation.contains(expected)),
+            "{description}: not {expected:?}, but {violations:?}"
         );
     }
     let mut reported = Vec::new();
-    valid_history().sequence.check_next(Some(at(5)), Some(at(6)), &mut |what| reported.push(what));
+    valid_history()
+        .sequence
+        .check_next(Some(at(5)), Some(at(6)), &mut |description| reported.push(description));
     assert_eq!(reported, Vec::<String>::new());
-    valid_history().sequence.check_next(Some(at(5)), Some(at(7)), &mut |what| reported.push(what));
+    valid_history()
+        .sequence
+        .check_next(Some(at(5)), Some(at(7)), &mut |description| reported.push(description));
     assert_eq!(reported.len(), 1);
 }
 
@@ -123,7 +123,8 @@ fn wrong_tick_count_is_detected() {
 
 #[test]
 fn heartbeat_from_an_older_lease_is_detected() {
-    let beats = |all: &[u64]| check_beats(&all.iter().copied().map(LeaseId).collect::<Vec<_>>());
-    assert_eq!(beats(&[1, 1, 2, 2, 5]), Vec::<String>::new());
-    assert_eq!(beats(&[1, 2, 1, 2]).len(), 1);
+    let check =
+        |all: &[u64]| check_heartbeats(&all.iter().copied().map(LeaseId).collect::<Vec<_>>());
+    assert_eq!(check(&[1, 1, 2, 2, 5]), Vec::<String>::new());
+    assert_eq!(check(&[1, 2, 1, 2]).len(), 1);
 }

@@ -29,15 +29,15 @@ fn claim_two(history: &mut History, own: Limit, per_key: Option<PerKey>) {
     add(history, |action| Rule::Limits(action, limits.clone()), |job| Event::Claimed(job.into()));
 }
 
-pub(super) fn too_many(history: &mut History) {
+pub(super) fn exceed_max_running(history: &mut History) {
     claim_two(history, Limit { max_running: Some(ONE), rate: None }, None);
 }
 
-pub(super) fn too_many_of_a_key(history: &mut History) {
+pub(super) fn exceed_per_key_limit(history: &mut History) {
     claim_two(history, Limit::default(), Some(PerKey { key: Vec::new(), max_running: ONE }));
 }
 
-pub(super) fn too_soon(history: &mut History) {
+pub(super) fn exceed_rate(history: &mut History) {
     let rate = Some(Rate { count: ONE, per: Span::from_ms(1_000), burst: None });
     claim_two(history, Limit { max_running: None, rate }, None);
 }

@@ -9,13 +9,13 @@ use stint_core::{
 };
 
 use crate::{
-    Answer, Ask, Call, Entry, FinalJob, History, JobResponse, JobSnapshot, KEY, Run, Sizes,
+    Call, CallKind, CallResult, Entry, FinalJob, History, JobResponse, JobSnapshot, KEY, Run, Sizes,
 };
 
 const EPOCH_MS: u64 = 1_800_000_000_000;
 const ACTION: &str = "work";
-pub(super) const PLACE: &str = "place";
-const BEAT: &str = "beat";
+pub(super) const SLOT: &str = "slot";
+const CRON_ACTION: &str = "beat";
 const STEP: Duration = Duration::from_millis(100);
 
 struct Scenario {
@@ -33,7 +33,7 @@ pub(super) fn id(number: u8) -> JobId {
 }
 
 fn need() -> CapacityMap {
-    [(PLACE.to_owned(), 1)].into_iter().collect()
+    [(SLOT.to_owned(), 1)].into_iter().collect()
 }
 
 fn spec(action: &str, key: Option<&str>) -> JobSpec {
@@ -64,7 +64,7 @@ impl Scenario {
             command: Some(index),
             state: index,
             jobs: self.state.jobs().map(|job| JobSnapshot::of(job)).collect(),
-            sizes: Sizes { live: self.state.jobs().len(), text: 100, ..Sizes::default() },
+            sizes: Sizes { live: self.state.jobs().len(), debug_bytes: 100, ..Sizes::default() },
             ..Entry::after(&self.state, &outcome.events)
         };
         self.history.entries.insert(index, entry);
@@ -72,18 +72,18 @@ impl Scenario {
     }
 
     /// Records a call that started shortly before now.
-    fn call(&mut self, job: JobId, ask: Ask, answer: Answer) {
+    fn call(&mut self, job: JobId, kind: CallKind, result: CallResult) {
         let began = self.now.saturating_sub(STEP / 2);
         self.now += STEP / 4;
-        let by = "one".to_owned();
-        self.history.calls.push(Call { by, began, ended: self.now, job: Some(job), ask, answer });
+        let via = "one".to_owned();
+        self.history.calls.push(Call { via, began, ended: self.now, job: Some(job), kind, result });
         self.now += STEP;
     }
 
     fn read(&mut self, job: &Job) {
         let (status, updated) = (job.status.name().to_owned(), job.last_updated);
-        let shown = JobResponse { status, updated, attempt: job.attempt_count };
-        self.call(job.id, Ask::Read, Answer::Done(Some(shown)));
+        let response = JobResponse { status, updated, attempt: job.attempt_count };
+        self.call(job.id, CallKind::Read, CallResult::Success(Some(response)));
     }
 
     fn submit(&mut self, number: u8) {
@@ -100,12 +100,13 @@ impl Scenario {
             retry_chain: None,
         };
         self.apply(Command::Submit(new));
-        self.call(id(number), Ask::Submit(key), Answer::Done(None));
+        self.call(id(number), CallKind::Submit(key), CallResult::Success(None));
     }
 
     /// Claims the next due job for a worker and starts its run.
-    fn begin(&mut self, by: u64) -> Job {
-        let events = self.apply(Command::Claim { worker: worker(by), epoch: Epoch(1), max: 1 });
+    fn start_run(&mut self, worker_number: u64) -> Job {
+        let events =
+            self.apply(Command::Claim { worker: worker(worker_number), epoch: Epoch(1), max: 1 });
         let claimed = events.iter().find_map(|event| match event {
             Event::Claimed(job) => Some(Job::clone(job)),
             _ => None,
@@ -116,7 +117,7 @@ impl Scenario {
         let run = Run {
             job: job.id,
             lease,
-            worker: worker(by),
+            worker: worker(worker_number),
             began: self.now,
             ended: None,
             code: None,
@@ -125,22 +126,23 @@ impl Scenario {
         job
     }
 
-    fn write(&mut self, by: u64, job: &Job, first: u64, texts: &[&str]) {
+    fn write(&mut self, worker_number: u64, job: &Job, first: u64, texts: &[&str]) {
         let lease = job.lease().unwrap_or_default();
         let lines =
             texts.iter().map(|text| Line { stream: Stream::Out, text: format!("{lease} {text}") });
-        let (worker, epoch, lines) = (worker(by), Epoch(1), lines.collect());
+        let (worker, epoch, lines) = (worker(worker_number), Epoch(1), lines.collect());
         self.apply(Command::AppendLines { worker, epoch, job: job.id, lease, first, lines });
     }
 
-    fn finish(&mut self, by: u64, job: JobId, lease: LeaseId, cause: ExitCause) -> Job {
+    fn finish(&mut self, worker_number: u64, job: JobId, lease: LeaseId, cause: ExitCause) -> Job {
         let run =
             self.history.runs.iter_mut().find(|run| run.lease == lease).expect("the run exists");
         run.ended = Some(self.now);
         run.code = (cause == ExitCause::Own).then_some(0);
         let exit = Exit { cause, code: 0, signal: None };
         let runs = vec![Finished { job, lease, exit, result: None }];
-        let events = self.apply(Command::Finish { worker: worker(by), epoch: Epoch(1), runs });
+        let events =
+            self.apply(Command::Finish { worker: worker(worker_number), epoch: Epoch(1), runs });
         let ended = events.iter().find_map(|event| match event {
             Event::Ended(job) => Some(Job::clone(job)),
             _ => None,
@@ -157,29 +159,29 @@ pub(super) fn valid_history() -> History {
     let state = State::default();
     let mut scenario = Scenario { state, now: Duration::from_secs(1), history };
     for number in [1, 2] {
-        let actions = [ACTION, BEAT].map(|name| (name.into(), ActionOffer::default()));
+        let actions = [ACTION, CRON_ACTION].map(|name| (name.into(), ActionOffer::default()));
         scenario.apply(Command::Register(Registration {
             previous: stint_core::Previous::default(),
             worker: worker(number),
             incarnation: Incarnation(number),
-            capacity: [(PLACE.to_owned(), 2)].into_iter().collect(),
+            capacity: [(SLOT.to_owned(), 2)].into_iter().collect(),
             actions: actions.into(),
             ttl: Span::from_ms(600_000),
             profile: None,
         }));
         scenario.apply(Command::Confirm { worker: worker(number), epoch: Epoch(1) });
     }
-    work(&mut scenario);
-    tick(&mut scenario);
+    run_jobs(&mut scenario);
+    run_cron(&mut scenario);
     record_final_states(&mut scenario);
     scenario.history
 }
 
-fn work(scenario: &mut Scenario) {
+fn run_jobs(scenario: &mut Scenario) {
     scenario.submit(1);
     let waiting = Job::clone(scenario.state.job(id(1)).expect("the job exists"));
     scenario.read(&waiting);
-    let running = scenario.begin(1);
+    let running = scenario.start_run(1);
     scenario.read(&running);
     scenario.write(1, &running, 0, &["0", "1"]);
     scenario.write(1, &running, 2, &["2"]);
@@ -187,18 +189,18 @@ fn work(scenario: &mut Scenario) {
     scenario.read(&done);
 
     scenario.submit(2);
-    let running = scenario.begin(2);
+    let running = scenario.start_run(2);
     scenario.apply(Command::Cancel { job: id(2) });
-    scenario.call(id(2), Ask::Cancel, Answer::Done(None));
+    scenario.call(id(2), CallKind::Cancel, CallResult::Success(None));
     let lease = running.lease().unwrap_or_default();
     scenario.finish(2, running.id, lease, ExitCause::Canceled);
 
     scenario.submit(3);
     scenario.apply(Command::Delete { job: id(3) });
-    scenario.call(id(3), Ask::Delete, Answer::Done(None));
+    scenario.call(id(3), CallKind::Delete, CallResult::Success(None));
 }
 
-fn tick(scenario: &mut Scenario) {
+fn run_cron(scenario: &mut Scenario) {
     let anchor = scenario.time();
     let next = Timestamp::from_ms((anchor.as_ms() / 2_000 + 1) * 2_000);
     scenario.apply(Command::PutCron(Box::new(NewCron {
@@ -206,7 +208,7 @@ fn tick(scenario: &mut Scenario) {
         name: None,
         set: None,
         paused: None,
-        spec: spec(BEAT, None),
+        spec: spec(CRON_ACTION, None),
         retries: None,
         schedule: "*/2 * * * * *".to_owned(),
         time_zone: None,
@@ -220,9 +222,9 @@ fn tick(scenario: &mut Scenario) {
         while scenario.time() < cursor {
             scenario.now += STEP;
         }
-        let generation = scenario.state.cron(BEAT).expect("the cron exists").generation;
+        let generation = scenario.state.cron(CRON_ACTION).expect("the cron exists").generation;
         scenario.apply(Command::Fire(vec![Firing {
-            cron: BEAT.into(),
+            cron: CRON_ACTION.into(),
             generation,
             cursor,
             passed: None,
@@ -231,11 +233,11 @@ fn tick(scenario: &mut Scenario) {
             next_run: Some(Timestamp::from_ms(cursor.as_ms() + 2_000)),
             day: None,
         }]));
-        let running = scenario.begin(1);
+        let running = scenario.start_run(1);
         let lease = running.lease().unwrap_or_default();
         scenario.finish(1, running.id, lease, ExitCause::Own);
     }
-    scenario.apply(Command::DeleteCron { cron: BEAT.into(), undecided: None });
+    scenario.apply(Command::DeleteCron { cron: CRON_ACTION.into(), undecided: None });
 }
 
 fn record_final_states(scenario: &mut Scenario) {
@@ -249,7 +251,7 @@ fn record_final_states(scenario: &mut Scenario) {
             let lines = numbers.map(|number| (number, format!("{first} {number}"))).collect();
             let (host, status) = (host.to_owned(), Some(status.name().to_owned()));
             let lines = Some(lines);
-            history.finals.push(FinalJob { host, job, status, key: None, record: None, lines });
+            history.final_jobs.push(FinalJob { host, job, status, key: None, record: None, lines });
         }
     }
 }

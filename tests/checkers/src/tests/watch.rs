@@ -4,24 +4,24 @@ use std::time::Duration;
 
 use stint_core::{Event, JobId, Status};
 
-use super::corruptions::{edit, with};
+use super::corruptions::{edit_events, modified};
 use super::valid::{id, valid_history};
 use crate::{
-    Answer, Ask, CAPACITY, Call, FinalJob, History, JobResponse, KEPT, LEASE, LINES, Promise,
-    READS, TABLE, check_order, judge, status_of,
+    CAPACITY, Call, CallKind, CallResult, DURABILITY, FinalJob, Guarantee, History, JobResponse,
+    LEASE, OUTPUT, READS, TRANSITIONS, check_history, check_order, status_of,
 };
 
-const ALL: [Promise; 6] = [KEPT, LEASE, TABLE, CAPACITY, READS, LINES];
+const ALL: [Guarantee; 6] = [DURABILITY, LEASE, TRANSITIONS, CAPACITY, READS, OUTPUT];
 
 /// Returns the valid history as a watch would report it.
-fn watched() -> History {
+fn watched_history() -> History {
     let mut history = valid_history();
     history.is_from_watch = true;
-    edit(&mut history, |events| {
+    edit_events(&mut history, |events| {
         events.retain(|event| !matches!(event, Event::LinesAppended { .. }));
         for event in events {
             if let Event::CancelRequested(job) | Event::Ended(job) = event {
-                *job = with(job, |job| job.cancel_requested = false);
+                *job = modified(job, |job| job.cancel_requested = false);
             }
         }
     });
@@ -29,51 +29,56 @@ fn watched() -> History {
         // A watch delivers entries with a delay.
         entry.at += Duration::from_millis(20);
         entry.jobs.clear();
-        entry.workers.iter_mut().for_each(|worker_state| worker_state.counted = None);
+        entry.workers.iter_mut().for_each(|worker_state| worker_state.usage = None);
     }
     history
 }
 
 fn last_read(history: &History) -> Call {
-    history.calls.iter().rev().find(|call| call.ask == Ask::Read).expect("a read").clone()
+    history.calls.iter().rev().find(|call| call.kind == CallKind::Read).expect("a read").clone()
 }
 
-fn assert_violation(corrupt: impl FnOnce(&mut History), words: &str) {
-    let mut history = watched();
+fn assert_violation(corrupt: impl FnOnce(&mut History), expected: &str) {
+    let mut history = watched_history();
     corrupt(&mut history);
-    let violations = judge(&history, &ALL);
-    assert!(violations.iter().any(|one| one.contains(words)), "not {words:?}, but {violations:?}");
+    let violations = check_history(&history, &ALL);
+    assert!(
+        violations.iter().any(|violation| violation.contains(expected)),
+        "not {expected:?}, but {violations:?}"
+    );
 }
 
 #[test]
 fn valid_watched_history_passes() {
-    assert_eq!(judge(&watched(), &ALL), Vec::<String>::new());
+    assert_eq!(check_history(&watched_history(), &ALL), Vec::<String>::new());
 }
 
 #[test]
 fn invalid_reads_are_detected() {
-    let read = |answer: fn(&mut Answer)| {
+    let read = |result: fn(&mut CallResult)| {
         move |history: &mut History| {
             let mut call = last_read(history);
             (call.began, call.ended) = (call.ended * 2, call.ended * 2);
-            answer(&mut call.answer);
+            result(&mut call.result);
             history.calls.push(call);
         }
     };
-    let running = |answer: &mut Answer| {
-        let Answer::Done(Some(shown)) = answer else { panic!("{answer:?}") };
-        shown.status = "running".to_owned();
+    let running = |result: &mut CallResult| {
+        let CallResult::Success(Some(response)) = result else { panic!("{result:?}") };
+        response.status = "running".to_owned();
     };
     assert_violation(read(running), "matches no version");
-    let invented = |answer: &mut Answer| {
-        let Answer::Done(Some(JobResponse { attempt, .. })) = answer else { panic!("{answer:?}") };
+    let invented = |result: &mut CallResult| {
+        let CallResult::Success(Some(JobResponse { attempt, .. })) = result else {
+            panic!("{result:?}")
+        };
         *attempt += 1;
     };
     assert_violation(read(invented), "matches no version");
-    assert_violation(read(|answer| *answer = Answer::NotFound), "matches no version");
+    assert_violation(read(|result| *result = CallResult::NotFound), "matches no version");
     let deleted = |history: &mut History| {
         let mut call = last_read(history);
-        (call.job, call.answer) = (Some(id(3)), Answer::NotFound);
+        (call.job, call.result) = (Some(id(3)), CallResult::NotFound);
         (call.began, call.ended) = (call.ended * 2, call.ended * 2);
         history.calls.push(call);
     };
@@ -81,7 +86,7 @@ fn invalid_reads_are_detected() {
 }
 
 /// Turns the early events of the first job into a gap.
-fn forget_beginning(history: &mut History) {
+fn add_gap_at_start(history: &mut History) {
     let is_early =
         |event: &Event| status_of(event).is_some_and(|(_, status)| status != Status::Done);
     for entry in history.entries.values_mut().take(6) {
@@ -92,12 +97,12 @@ fn forget_beginning(history: &mut History) {
 
 #[test]
 fn gap_is_not_a_violation() {
-    let mut history = watched();
-    forget_beginning(&mut history);
-    assert_eq!(judge(&history, &ALL), Vec::<String>::new());
+    let mut history = watched_history();
+    add_gap_at_start(&mut history);
+    assert_eq!(check_history(&history, &ALL), Vec::<String>::new());
     let lost = |history: &mut History| {
-        forget_beginning(history);
-        history.finals.retain(|end| end.job != id(1));
+        add_gap_at_start(history);
+        history.final_jobs.retain(|final_job| final_job.job != id(1));
     };
     assert_violation(lost, "None on one");
 }
@@ -105,7 +110,7 @@ fn gap_is_not_a_violation() {
 #[test]
 fn missing_lines_are_detected_without_the_log() {
     let first = |history: &mut History, change: fn(&mut Vec<(u64, String)>)| {
-        let all = history.finals.iter_mut().filter_map(|end| end.lines.as_mut());
+        let all = history.final_jobs.iter_mut().filter_map(|final_job| final_job.lines.as_mut());
         all.take(1).for_each(change);
     };
     assert_violation(|history| first(history, |lines| drop(lines.pop())), "has different lines");
@@ -125,14 +130,14 @@ fn out_of_order_watch_is_detected() {
 #[test]
 fn lost_job_is_detected_without_the_log() {
     let call = |key: &str, job: JobId| Call {
-        by: "one".to_owned(),
+        via: "one".to_owned(),
         began: Duration::ZERO,
         ended: Duration::ZERO,
         job: Some(job),
-        ask: Ask::Submit(key.to_owned()),
-        answer: Answer::Done(None),
+        kind: CallKind::Submit(key.to_owned()),
+        result: CallResult::Success(None),
     };
-    let end = |job: JobId| FinalJob {
+    let final_job = |job: JobId| FinalJob {
         host: "one".to_owned(),
         job,
         status: Some("done".to_owned()),
@@ -142,15 +147,15 @@ fn lost_job_is_detected_without_the_log() {
     };
     let mut history = History {
         calls: vec![call("a", id(1)), call("b", id(2))],
-        finals: vec![end(id(1)), end(id(2))],
+        final_jobs: vec![final_job(id(1)), final_job(id(2))],
         members: ["one".to_owned()].into(),
         ..History::default()
     };
-    assert_eq!(judge(&history, &[KEPT]), Vec::<String>::new());
-    history.finals.pop();
-    assert_eq!(judge(&history, &[KEPT]).len(), 1);
-    history.finals.extend([end(id(2)), end(id(3))]);
-    assert!(judge(&history, &[KEPT])[0].contains("no client submitted"));
+    assert_eq!(check_history(&history, &[DURABILITY]), Vec::<String>::new());
+    history.final_jobs.pop();
+    assert_eq!(check_history(&history, &[DURABILITY]).len(), 1);
+    history.final_jobs.extend([final_job(id(2)), final_job(id(3))]);
+    assert!(check_history(&history, &[DURABILITY])[0].contains("no client submitted"));
     history.calls.push(call("b", id(3)));
-    assert!(judge(&history, &[KEPT])[0].contains("created two jobs"));
+    assert!(check_history(&history, &[DURABILITY])[0].contains("created two jobs"));
 }

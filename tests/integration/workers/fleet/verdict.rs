@@ -7,11 +7,11 @@ use std::path::Path;
 
 use rustix::fs::{FlockOperation, flock};
 use serde_json::Value;
-use stint_checkers::{History, KEPT, LEASE, TABLE, check_beats, check_order};
+use stint_checkers::{DURABILITY, History, LEASE, TRANSITIONS, check_heartbeats, check_order};
 use stint_core::{CapacityMap, LeaseId};
 
 use super::{PLAN, Planned, WORKERS};
-use crate::support::records::{end, entries, ms_of, tick};
+use crate::support::records::{entries, final_job, tick_record, unix_ms};
 use crate::support::watcher::WatchRecord;
 use crate::support::{print, text};
 
@@ -33,12 +33,12 @@ pub(super) fn judge(
     let mut errors = check_order(events.map(|event| (event.index, event.number)));
     let history = History {
         entries: entries(recorded, &CapacityMap::default()),
-        finals: jobs.iter().map(|job| end("the list", job)).collect(),
+        final_jobs: jobs.iter().map(|job| final_job("the list", job)).collect(),
         healed_at_index: Some(0),
         is_from_watch: true,
         ..History::default()
     };
-    errors.extend(stint_checkers::judge(&history, &[LEASE, TABLE, KEPT]));
+    errors.extend(stint_checkers::check_history(&history, &[LEASE, TRANSITIONS, DURABILITY]));
     let ticks: usize = PLAN
         .iter()
         .map(|planned| check_ticks(planned, jobs, recorded, &span_ms, &mut errors))
@@ -87,13 +87,13 @@ fn check_ticks(
     let mut served: BTreeMap<u64, Vec<&str>> = BTreeMap::new();
     for job in jobs.iter().filter(|job| job["action"] == action) {
         let worker = job["pinnedWorkerID"].as_str().unwrap_or_default();
-        served.entry(ms_of(text(&job["cronTick"]))).or_default().push(worker);
+        served.entry(unix_ms(text(&job["cronTick"]))).or_default().push(worker);
     }
     let events = recorded.iter().filter_map(|(_, event)| event.as_ref());
     let records =
         events.filter(|event| event.name == action).filter_map(|event| event.tick.as_ref());
     for skipped in records.filter(|it| !it.skip_reason.is_empty() && !it.worker_id.is_empty()) {
-        served.entry(tick(skipped).last.as_ms()).or_default().push(&skipped.worker_id);
+        served.entry(tick_record(skipped).last.as_ms()).or_default().push(&skipped.worker_id);
     }
     // Skip reasons come only from the watch, so a gap can hide some.
     let has_gap = recorded.iter().any(|(_, event)| event.is_none());
@@ -145,7 +145,8 @@ fn check_runs(dir: &Path, job: &Value, lines: &[Written<'_>]) -> Vec<String> {
         ),
         (is_free, "a process is still alive, or none started"),
     ];
-    let mut errors = check_beats(&lines.iter().map(|line| LeaseId(line.lease)).collect::<Vec<_>>());
+    let mut errors =
+        check_heartbeats(&lines.iter().map(|line| LeaseId(line.lease)).collect::<Vec<_>>());
     errors.extend(facts.into_iter().filter(|(holds, _)| !holds).map(|(_, what)| what.to_owned()));
     errors
 }

@@ -41,7 +41,7 @@ impl PendingNotifications {
                     let is_new = notification.folded > 0
                         || failed.remove(&(notification.notifier.clone(), notification.job));
                     match pending.checked_sub(notification.folded.max(1)) {
-                        Some(left) if is_new => *pending = left,
+                        Some(remaining) if is_new => *pending = remaining,
                         _ => {
                             report(format!(
                                 "{notification:?} is a duplicate or matches no failure"
@@ -54,25 +54,28 @@ impl PendingNotifications {
         }
         self.0.retain(|_, count| *count > 0);
         let storms = entry.storms.iter().filter_map(|storm| failure_key(&storm.last));
-        let mut held = BTreeMap::<_, u64>::new();
+        let mut in_storms = BTreeMap::<_, u64>::new();
         for (key, last) in storms.filter(|(_, last)| last.folded > 0) {
-            *held.entry(key).or_default() += last.folded;
+            *in_storms.entry(key).or_default() += last.folded;
         }
-        if self.0 != held {
-            report(format!("failures were not notified: {:?}, but storms hold {held:?}", self.0));
-            self.0 = held;
+        if self.0 != in_storms {
+            report(format!(
+                "failures were not notified: {:?}, but storms hold {in_storms:?}",
+                self.0
+            ));
+            self.0 = in_storms;
         }
     }
 }
 
 fn notifiers<'a>(entry: &'a Entry, job: &'a Job) -> impl Iterator<Item = &'a String> {
-    let named = entry.rules.iter().filter_map(|declared| match &declared.rule {
+    let configured = entry.rules.iter().filter_map(|declared| match &declared.rule {
         Rule::Alerts(Subject::Action(action), alerts) if *action == job.spec.action => {
             alerts.notify.get(&Occasion::Failure)
         }
         _ => None,
     });
-    named.flatten()
+    configured.flatten()
 }
 
 fn failure_key(notification: &Notification) -> Option<((String, ActionName), &Notification)> {

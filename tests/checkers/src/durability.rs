@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use stint_core::{Event, JobId, Status};
 
-use crate::{Answer, Ask, Call, FinalJob, History, KEY};
+use crate::{Call, CallKind, CallResult, FinalJob, History, KEY};
 
 /// Statuses of finished jobs, whose records must not change.
 const FINISHED: [Status; 4] = [Status::Done, Status::Error, Status::Cancel, Status::Deleted];
@@ -16,7 +16,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
     let mut violations = Vec::new();
     let mut calls_by_key: BTreeMap<&str, Vec<&Call>> = BTreeMap::new();
     for call in &history.calls {
-        if let Ask::Submit(key) = &call.ask {
+        if let CallKind::Submit(key) = &call.kind {
             calls_by_key.entry(key).or_default().push(call);
         }
     }
@@ -25,23 +25,23 @@ pub(crate) fn check(history: &History) -> Vec<String> {
     }
     let mut keys: BTreeMap<JobId, &str> = BTreeMap::new();
     for (key, calls) in calls_by_key {
-        let accepted = calls.iter().filter(|call| matches!(call.answer, Answer::Done(_)));
+        let accepted = calls.iter().filter(|call| matches!(call.result, CallResult::Success(_)));
         let jobs: BTreeSet<_> = accepted.filter_map(|call| call.job).collect();
         if jobs.len() > 1 {
             violations.push(format!("submission {key} created two jobs: {jobs:?}"));
         }
         keys.extend(jobs.into_iter().map(|job| (job, key)));
     }
-    for end in &history.finals {
-        if let (Some(of), Some(key)) = (&end.key, keys.get(&end.job))
-            && of != key
+    for final_job in &history.final_jobs {
+        if let (Some(job_key), Some(key)) = (&final_job.key, keys.get(&final_job.job))
+            && job_key != key
         {
-            violations.push(format!("submission {key} maps to a different job: {end:?}"));
+            violations.push(format!("submission {key} maps to a different job: {final_job:?}"));
         }
     }
     // No final states means that the cluster never became idle, which was already reported.
-    if !history.finals.is_empty() {
-        check_ends(history, &mut violations);
+    if !history.final_jobs.is_empty() {
+        check_final_jobs(history, &mut violations);
     }
     violations
 }
@@ -67,7 +67,7 @@ fn check_log(history: &History, calls: &BTreeMap<&str, Vec<&Call>>, violations: 
             violations.push(format!("no client submitted job {} of entry {index}", job.id));
         } else if calls
             .iter()
-            .all(|call| matches!(call.answer, Answer::Refused(_) | Answer::NotFound))
+            .all(|call| matches!(call.result, CallResult::Rejected(_) | CallResult::NotFound))
         {
             violations
                 .push(format!("submission {key} was rejected but created {}: {calls:?}", job.id));
@@ -76,11 +76,12 @@ fn check_log(history: &History, calls: &BTreeMap<&str, Vec<&Call>>, violations: 
     for (key, call) in
         calls.iter().flat_map(|(key, calls)| calls.iter().map(move |call| (key, call)))
     {
-        let (Answer::Done(_), Some(job)) = (&call.answer, call.job) else { continue };
+        let (CallResult::Success(_), Some(job)) = (&call.result, call.job) else { continue };
         match submitted.get(&job) {
-            Some((at, Some(of))) if (history.is_from_watch || *at <= call.ended) && of == key => {}
-            Some((at, of)) => {
-                violations.push(format!("{call:?} does not match job {of:?} at {at:?}"));
+            Some((at, Some(job_key)))
+                if (history.is_from_watch || *at <= call.ended) && job_key == key => {}
+            Some((at, job_key)) => {
+                violations.push(format!("{call:?} does not match job {job_key:?} at {at:?}"));
             }
             None if history.has_gap() => {}
             None => violations.push(format!("job {job} was accepted but is not in the log")),
@@ -89,85 +90,95 @@ fn check_log(history: &History, calls: &BTreeMap<&str, Vec<&Call>>, violations: 
 }
 
 /// Checks the final job states that each member reported.
-fn check_ends(history: &History, violations: &mut Vec<String>) {
+fn check_final_jobs(history: &History, violations: &mut Vec<String>) {
     let statuses = if history.has_gap() { BTreeMap::new() } else { history.statuses() };
-    let mut shown: BTreeMap<(&str, JobId), &FinalJob> = BTreeMap::new();
+    let mut reported: BTreeMap<(&str, JobId), &FinalJob> = BTreeMap::new();
     let mut records: BTreeMap<JobId, &FinalJob> = BTreeMap::new();
-    for end in &history.finals {
-        shown.insert((&end.host, end.job), end);
-        let is_finished =
-            |end: &FinalJob| FINISHED.iter().any(|over| end.status.as_deref() == Some(over.name()));
-        if !is_finished(end) && history.healed_at_index.is_some() && end.status.is_some() {
-            violations.push(format!("job is unfinished although the cluster is idle: {end:?}"));
+    for final_job in &history.final_jobs {
+        reported.insert((&final_job.host, final_job.job), final_job);
+        let is_finished = |final_job: &FinalJob| {
+            FINISHED.iter().any(|status| final_job.status.as_deref() == Some(status.name()))
+        };
+        if !is_finished(final_job)
+            && history.healed_at_index.is_some()
+            && final_job.status.is_some()
+        {
+            violations
+                .push(format!("job is unfinished although the cluster is idle: {final_job:?}"));
         }
-        if !is_finished(end) || end.record.is_none() {
+        if !is_finished(final_job) || final_job.record.is_none() {
             continue;
         }
-        let other = *records.entry(end.job).or_insert(end);
-        if other.status == end.status && other.record != end.record {
-            violations.push(format!("records of a finished job differ: {end:?} and {other:?}"));
+        let other = *records.entry(final_job.job).or_insert(final_job);
+        if other.status == final_job.status && other.record != final_job.record {
+            violations
+                .push(format!("records of a finished job differ: {final_job:?} and {other:?}"));
         }
     }
     // A submission whose client gave up long ago may still reach the log after the audit.
-    let came_later = |job: JobId| {
+    let was_submitted_after_audit = |job: JobId| {
         let Some(audited_at) = history.audited_at else { return false };
-        let is_it = |event: &Event| matches!(event, Event::Submitted(new) if new.id == job);
+        let is_submission = |event: &Event| matches!(event, Event::Submitted(new) if new.id == job);
         let late = history.events().filter(|(_, entry, _)| entry.at >= audited_at);
-        late.into_iter().any(|(_, _, event)| is_it(event))
+        late.into_iter().any(|(_, _, event)| is_submission(event))
     };
     let accepted = history.accepted();
     let jobs: BTreeSet<_> = statuses.keys().chain(accepted.keys()).copied().collect();
     for job in jobs {
         let logged = statuses.get(&job).copied();
-        if came_later(job) {
+        if was_submitted_after_audit(job) {
             continue;
         }
         for host in &history.members {
-            let end = shown.get(&(host.as_str(), job)).copied();
-            let found = end.and_then(|end| end.status.as_deref());
-            let is_valid = match (logged, found) {
-                (Some(logged), Some(found)) => logged.name() == found,
+            let final_job = reported.get(&(host.as_str(), job)).copied();
+            let actual = final_job.and_then(|final_job| final_job.status.as_deref());
+            let is_valid = match (logged, actual) {
+                (Some(logged), Some(actual)) => logged.name() == actual,
                 (None, Some(_)) => true,
                 // The tombstone may have been removed too.
                 (logged, None) => {
-                    logged == Some(Status::Deleted) && history.may_drop_tombstones && end.is_some()
+                    logged == Some(Status::Deleted)
+                        && history.may_drop_tombstones
+                        && final_job.is_some()
                 }
             };
             if !is_valid {
-                violations
-                    .push(format!("job {job} is {logged:?} in the log but {end:?} on {host}"));
+                violations.push(format!(
+                    "job {job} is {logged:?} in the log but {final_job:?} on {host}"
+                ));
             }
         }
     }
-    let deletions = history.calls.iter().filter(|call| call.ask == Ask::Delete);
-    let done = deletions.filter(|call| matches!(call.answer, Answer::Done(_)));
-    let deleted: BTreeSet<_> = done.filter_map(|call| call.job).collect();
-    for end in &history.finals {
-        check_end(history, end, violations);
-        if deleted.contains(&end.job)
-            && end.status.as_deref().is_some_and(|status| status != "deleted")
+    let deletions = history.calls.iter().filter(|call| call.kind == CallKind::Delete);
+    let successful = deletions.filter(|call| matches!(call.result, CallResult::Success(_)));
+    let deleted: BTreeSet<_> = successful.filter_map(|call| call.job).collect();
+    for final_job in &history.final_jobs {
+        check_final_status(history, final_job, violations);
+        if deleted.contains(&final_job.job)
+            && final_job.status.as_deref().is_some_and(|status| status != "deleted")
         {
-            violations.push(format!("deleted job still exists: {end:?}"));
+            violations.push(format!("deleted job still exists: {final_job:?}"));
         }
-        if history.entries.is_empty() && !accepted.contains_key(&end.job) {
-            violations.push(format!("no client submitted this job: {end:?}"));
+        if history.entries.is_empty() && !accepted.contains_key(&final_job.job) {
+            violations.push(format!("no client submitted this job: {final_job:?}"));
         }
     }
 }
 
 /// Checks that a job failed only if failures are allowed, and was canceled or deleted only on request.
-fn check_end(history: &History, end: &FinalJob, violations: &mut Vec<String>) {
+fn check_final_status(history: &History, final_job: &FinalJob, violations: &mut Vec<String>) {
     let is_requested = |call: &Call| {
-        let is_end = call.ask == Ask::Delete
-            || call.ask == Ask::Cancel && end.status.as_deref() != Some(Status::Deleted.name());
-        is_end && call.job == Some(end.job)
+        let is_cause = call.kind == CallKind::Delete
+            || call.kind == CallKind::Cancel
+                && final_job.status.as_deref() != Some(Status::Deleted.name());
+        is_cause && call.job == Some(final_job.job)
     };
-    let is_explained = match end.status.as_deref() {
+    let is_explained = match final_job.status.as_deref() {
         Some("error") => history.may_fail,
         Some("cancel" | "deleted") => history.calls.iter().any(is_requested),
         _ => true,
     };
     if !is_explained {
-        violations.push(format!("unexpected final status: {end:?}"));
+        violations.push(format!("unexpected final status: {final_job:?}"));
     }
 }

@@ -12,7 +12,7 @@ use stint_core::{Event, JobId};
 use crate::{Entry, History, Reporter, entries, status_of};
 
 /// The allowed transitions as (from, to, cause).
-pub const ROWS: [(Status, Status, &str); 25] = [
+pub const ALLOWED: [(Status, Status, &str); 25] = [
     (Waiting, Running, "a claim"),
     (Waiting, Cancel, "cancel"),
     (Waiting, Deleted, "delete"),
@@ -41,8 +41,8 @@ pub const ROWS: [(Status, Status, &str); 25] = [
 ];
 
 /// Returns whether the transition is allowed.
-pub fn has_row(from: Status, to: Status) -> bool {
-    ROWS.iter().any(|(f, t, _)| (*f, *t) == (from, to))
+pub fn is_allowed(from: Status, to: Status) -> bool {
+    ALLOWED.iter().any(|(source, target, _)| (*source, *target) == (from, to))
 }
 
 /// Tracks each job's status across log entries.
@@ -99,7 +99,7 @@ fn is_valid_event(before: Status, status: Status, event: &Event) -> bool {
         Event::Submitted(_) => false,
         // One event covers two transitions: a job deleted while running ends and is removed immediately.
         Event::Ended(job) if status == Deleted && job.delete_requested => {
-            has_row(before, status) || matches!(before, CancelRequest | WorkerResurrection)
+            is_allowed(before, status) || matches!(before, CancelRequest | WorkerResurrection)
         }
         // These events may leave the status unchanged: a repeated request, a waiting job that becomes due,
         // and a job that waits for its children.
@@ -111,6 +111,6 @@ fn is_valid_event(before: Status, status: Status, event: &Event) -> bool {
         {
             true
         }
-        _ => has_row(before, status),
+        _ => is_allowed(before, status),
     }
 }

@@ -18,25 +18,25 @@ pub(crate) fn check(history: &History) -> Vec<String> {
             claims.insert(run.lease, (job.id, run.worker, entry.at));
         }
     }
-    let mut begun = BTreeSet::new();
+    let mut started_leases = BTreeSet::new();
     let mut runs_by_job: BTreeMap<JobId, Vec<&Run>> = BTreeMap::new();
     for run in &history.runs {
-        if !begun.insert(run.lease) {
+        if !started_leases.insert(run.lease) {
             violations.push(format!("lease {} of job {} was run twice", run.lease, run.job));
         }
-        let is_given = claims.get(&run.lease).is_some_and(|(job, worker, at)| {
+        let was_granted = claims.get(&run.lease).is_some_and(|(job, worker, at)| {
             (*job, *worker) == (run.job, run.worker) && *at <= run.began
         });
-        if !is_given {
+        if !was_granted {
             violations.push(format!("{run:?} had no lease"));
         }
         runs_by_job.entry(run.job).or_default().push(run);
     }
     for runs in runs_by_job.values_mut() {
         runs.sort_by_key(|run| (run.began, run.lease));
-        for (one, next) in runs.iter().zip(runs.iter().skip(1)) {
-            if one.ended.is_none_or(|end| end > next.began) {
-                violations.push(format!("{one:?} and {next:?} overlap"));
+        for (previous, next) in runs.iter().zip(runs.iter().skip(1)) {
+            if previous.ended.is_none_or(|end| end > next.began) {
+                violations.push(format!("{previous:?} and {next:?} overlap"));
             }
         }
     }
@@ -45,10 +45,12 @@ pub(crate) fn check(history: &History) -> Vec<String> {
 
 /// Checks fencing from the heartbeats that the runs of one job appended to a shared file. Each heartbeat is
 /// the lease ID of its run, so the IDs must never decrease.
-pub fn check_beats(beats: &[LeaseId]) -> Vec<String> {
-    let both = beats.iter().zip(beats.iter().skip(1)).enumerate();
-    let violations = both.filter(|(_, (one, next))| one > next);
+pub fn check_heartbeats(heartbeats: &[LeaseId]) -> Vec<String> {
+    let pairs = heartbeats.iter().zip(heartbeats.iter().skip(1)).enumerate();
+    let violations = pairs.filter(|(_, (previous, next))| previous > next);
     violations
-        .map(|(at, (one, next))| format!("heartbeat {at}: lease {next} wrote after lease {one}"))
+        .map(|(index, (previous, next))| {
+            format!("heartbeat {index}: lease {next} wrote after lease {previous}")
+        })
         .collect()
 }

@@ -44,13 +44,13 @@ fn is_ahead(epoch: Timestamp, entry: &Entry) -> bool {
 
 /// Checks that watch events, given as (entry index, position in the entry), arrive in order without
 /// duplicates.
-pub fn check_order(places: impl IntoIterator<Item = (u64, u32)>) -> Vec<String> {
+pub fn check_order(positions: impl IntoIterator<Item = (u64, u32)>) -> Vec<String> {
     let (mut last, mut violations) = (None, Vec::new());
-    for place in places {
-        if last >= Some(place) {
-            violations.push(format!("{place:?} comes after {last:?}"));
+    for position in positions {
+        if last >= Some(position) {
+            violations.push(format!("{position:?} comes after {last:?}"));
         }
-        last = Some(place);
+        last = Some(position);
     }
     violations
 }
@@ -58,16 +58,16 @@ pub fn check_order(places: impl IntoIterator<Item = (u64, u32)>) -> Vec<String> 
 /// Describes how an entry differs between two replicas, or between two restarts of one replica.
 pub fn difference(first: &Entry, second: &Entry) -> Option<String> {
     if (first.term, first.command) != (second.term, second.command) {
-        let (one, other) = ((first.term, first.command), (second.term, second.command));
-        return Some(format!("one log: the entry is {other:?}, expected {one:?}"));
+        let (expected, actual) = ((first.term, first.command), (second.term, second.command));
+        return Some(format!("one log: the entry is {actual:?}, expected {expected:?}"));
     }
     if first.events != second.events {
-        let (one, other) = (&first.events, &second.events);
-        return Some(format!("equal states: the events are {other:?}, expected {one:?}"));
+        let (expected, actual) = (&first.events, &second.events);
+        return Some(format!("equal states: the events are {actual:?}, expected {expected:?}"));
     }
     if (first.state, first.time) != (second.state, second.time) {
-        let (one, other) = (first.state, second.state);
-        return Some(format!("equal states: the hash is {other:016x}, expected {one:016x}"));
+        let (expected, actual) = (first.state, second.state);
+        return Some(format!("equal states: the hash is {actual:016x}, expected {expected:016x}"));
     }
     None
 }
