@@ -65,7 +65,7 @@ fn reload_fixes_a_missing_program_in_the_same_epoch() {
     remote.signal(Signal::HUP);
     submit_and_wait(&cluster, "done", &json!({"action": "own", "where": "zone == us"}));
     let worker = remote
-        .wait_for(&cluster, "no warning", |worker| worker["the warning to clear"][0].is_null());
+        .wait_for(&cluster, "no warning", |worker| worker["warnings"][0].is_null());
     assert_eq!(worker["epoch"], epoch);
 }
 
