@@ -48,6 +48,7 @@ mod integration {
     mod policies;
     mod results;
     mod retention;
+    mod setup;
     mod top;
     pub(crate) mod upgrade;
     mod workers;

@@ -12,7 +12,7 @@ pub(crate) mod http;
 pub(crate) mod joining;
 mod lifecycle;
 pub(crate) mod load;
-mod loopback;
+pub(crate) mod loopback;
 pub(crate) mod memory;
 pub(crate) mod program;
 pub(crate) mod records;

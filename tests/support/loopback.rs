@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 /// Returns the second and third byte of the next cluster's addresses.
-pub(super) fn next_net() -> (u8, u8) {
+pub(crate) fn next_net() -> (u8, u8) {
     static PROCESS_NET: LazyLock<(u8, TcpListener)> = LazyLock::new(claim);
     static CLUSTERS: AtomicU8 = AtomicU8::new(1);
     (PROCESS_NET.0, CLUSTERS.fetch_add(1, Ordering::Relaxed))

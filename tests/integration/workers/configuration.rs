@@ -64,8 +64,7 @@ fn reload_fixes_a_missing_program_in_the_same_epoch() {
     remote.write("worker.toml", &file("true", "us"));
     remote.signal(Signal::HUP);
     submit_and_wait(&cluster, "done", &json!({"action": "own", "where": "zone == us"}));
-    let worker = remote
-        .wait_for(&cluster, "no warning", |worker| worker["warnings"][0].is_null());
+    let worker = remote.wait_for(&cluster, "no warning", |worker| worker["warnings"][0].is_null());
     assert_eq!(worker["epoch"], epoch);
 }
 
