@@ -12,7 +12,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
 use tokio::time::Instant;
 
-use crate::handover::format::Held;
+use crate::handover::format::{Allowance, Held};
 use crate::host::wait::sleep_until;
 use crate::limits::{
     BATCH_BYTES_MAX, BATCH_LINES_MAX, LINE_OVERHEAD_BYTES, PIECE_AFTER, PIECE_AFTER_MAX,
@@ -28,7 +28,7 @@ mod saved;
 mod splitter;
 mod spool;
 
-use allowance::{Admission, Allowance};
+use allowance::Admission;
 use mask::Mask;
 pub(crate) use pipes::Pipes;
 use splitter::Splitter;
@@ -153,7 +153,7 @@ impl Output {
         let mut lines = Vec::new();
         match (source.as_mut(), got) {
             // The output limit is reached, so skip the splitting.
-            (Some(_), Some(1..)) if self.allowance.is_exhausted() => {}
+            (Some(_), Some(1..)) if self.allowance.is_exhausted => {}
             (Some(source), Some(count @ 1..)) => source.split(count, &self.mask, &mut lines),
             (_, Some(0) | None) | (None, Some(_)) => {
                 lines = source.take().map(|source| source.finish(&self.mask)).unwrap_or_default();

@@ -89,7 +89,8 @@ pub(crate) struct Ending {
     pub(crate) is_killed: bool,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+/// The reason why a worker stops a run.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Reason {
     Canceled,
@@ -176,13 +177,15 @@ pub(crate) struct Splitter {
     pub(crate) pieces: u32,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+/// A run's output limits, and how much of them is left.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Allowance {
     pub(crate) line_bytes_max: usize,
     pub(crate) lines_max: u64,
     pub(crate) bytes_max: u64,
     pub(crate) lines_left: u64,
     pub(crate) bytes_left: u64,
+    /// Whether all further lines are dropped.
     pub(crate) is_exhausted: bool,
 }
 
@@ -206,12 +209,15 @@ pub(crate) struct Warm {
     pub(crate) turn: Turn,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+/// A warm process's progress with its current job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Turn {
     Working,
     Answered,
+    /// The process closed the socket without replying, so its exit status is the job's.
     Silent,
+    /// The process closed the socket without reading the job.
     Deaf,
 }
 

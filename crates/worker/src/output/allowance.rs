@@ -3,15 +3,7 @@
 use stint_core::{Line, Stream};
 use stint_declare::OutputLimits;
 
-use crate::handover::format;
-
-#[derive(Debug)]
-pub(super) struct Allowance {
-    limits: OutputLimits,
-    lines_left: u64,
-    bytes_left: u64,
-    is_exhausted: bool,
-}
+use crate::handover::format::Allowance;
 
 /// The decision about one line.
 #[derive(Debug, PartialEq, Eq)]
@@ -24,49 +16,14 @@ pub(super) enum Admission {
 
 impl Allowance {
     pub(super) fn new(limits: OutputLimits, line_count: u64) -> Self {
-        Self {
-            limits,
-            lines_left: limits.lines_max.saturating_sub(line_count),
-            bytes_left: limits.bytes_max,
-            is_exhausted: false,
-        }
+        let OutputLimits { line_bytes_max, lines_max, bytes_max } = limits;
+        let (lines_left, bytes_left) = (lines_max.saturating_sub(line_count), bytes_max);
+        Self { line_bytes_max, lines_max, bytes_max, lines_left, bytes_left, is_exhausted: false }
     }
 
     /// Returns an allowance that silently drops everything.
     pub(super) fn none() -> Self {
-        let limits = OutputLimits { line_bytes_max: 0, lines_max: 0, bytes_max: 0 };
-        Self { limits, lines_left: 0, bytes_left: 0, is_exhausted: true }
-    }
-
-    pub(super) fn save(&self) -> format::Allowance {
-        let Self { limits, lines_left, bytes_left, is_exhausted } = *self;
-        let OutputLimits { line_bytes_max, lines_max, bytes_max } = limits;
-        format::Allowance {
-            line_bytes_max,
-            lines_max,
-            bytes_max,
-            lines_left,
-            bytes_left,
-            is_exhausted,
-        }
-    }
-
-    pub(super) fn restore(saved: &format::Allowance) -> Self {
-        let format::Allowance {
-            line_bytes_max,
-            lines_max,
-            bytes_max,
-            lines_left,
-            bytes_left,
-            is_exhausted,
-        } = *saved;
-        let limits = OutputLimits { line_bytes_max, lines_max, bytes_max };
-        Self { limits, lines_left, bytes_left, is_exhausted }
-    }
-
-    /// Returns whether all further lines are dropped.
-    pub(super) fn is_exhausted(&self) -> bool {
-        self.is_exhausted
+        Self { is_exhausted: true, ..Self::default() }
     }
 
     pub(super) fn admit(&mut self, line: &Line) -> Admission {
@@ -83,9 +40,9 @@ impl Allowance {
             (lines_left, _) => {
                 self.is_exhausted = true;
                 let limit = if lines_left.is_none() {
-                    format!("{} lines", self.limits.lines_max)
+                    format!("{} lines", self.lines_max)
                 } else {
-                    format!("{} bytes", self.limits.bytes_max)
+                    format!("{} bytes", self.bytes_max)
                 };
                 let text =
                     format!("the output has reached its limit of {limit}; the rest is dropped");

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use stint_core::Line;
 use tokio::net::unix::pipe;
 
-use super::{Allowance, Output, Pipe, Source, Splitter};
+use super::{Output, Pipe, Source, Splitter};
 use crate::handover::{Files, format};
 use crate::limits::READ_BYTES;
 use crate::output::mask::Mask;
@@ -29,7 +29,7 @@ impl Output {
             |source: Option<&Source>| source.map(|source| source.save(files)).transpose();
         Ok(format::Output {
             sources: [save(out.as_ref())?, save(err.as_ref())?],
-            allowance: allowance.save(),
+            allowance: allowance.clone(),
             waiting: waiting.iter().map(Into::into).collect(),
             secrets: mask.secrets(),
         })
@@ -42,7 +42,7 @@ impl Output {
         Ok(Self {
             sources: [out?, err?],
             is_stderr_next: false,
-            allowance: Allowance::restore(&saved.allowance),
+            allowance: saved.allowance,
             waiting_bytes: waiting.iter().map(|line| line.text.len()).sum(),
             waiting: waiting.into(),
             last: None,

@@ -7,9 +7,10 @@ use stint_core::Exit;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::handover::format::Reason;
 use crate::host::wait::sleep_until;
 use crate::output::pump::Lost;
-use crate::run::stop::{Due, Reason, Stop};
+use crate::run::stop::{Due, Stop};
 
 /// The current orders of a run. An order is never withdrawn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -5,15 +5,7 @@ use std::time::Duration;
 use stint_core::ExitCause;
 use tokio::time::Instant;
 
-use crate::handover::format;
-
-/// The reason why a worker stops a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reason {
-    Canceled,
-    Deadline,
-    Shutdown,
-}
+use crate::handover::format::{self, Reason};
 
 /// The action that is due for a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,11 +91,7 @@ impl Stop {
     /// Saves the timers and the signals sent so far for the next program.
     pub(crate) fn save(&self) -> format::Stop {
         let ending = self.ending.as_ref().map(|ending| format::Ending {
-            reason: match ending.reason {
-                Reason::Canceled => format::Reason::Canceled,
-                Reason::Deadline => format::Reason::Deadline,
-                Reason::Shutdown => format::Reason::Shutdown,
-            },
+            reason: ending.reason,
             kill_at: ending.kill_at.map(Into::into),
             is_terminated: ending.is_terminated,
             is_killed: ending.is_killed,
@@ -114,11 +102,7 @@ impl Stop {
 
     pub(crate) fn restore(saved: format::Stop) -> Self {
         let ending = saved.ending.map(|ending| Ending {
-            reason: match ending.reason {
-                format::Reason::Canceled => Reason::Canceled,
-                format::Reason::Deadline => Reason::Deadline,
-                format::Reason::Shutdown => Reason::Shutdown,
-            },
+            reason: ending.reason,
             kill_at: ending.kill_at.map(Into::into),
             is_terminated: ending.is_terminated,
             is_killed: ending.is_killed,

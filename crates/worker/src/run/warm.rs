@@ -19,7 +19,8 @@ use tokio::net::UnixStream;
 use super::handle::{Descendants, clear};
 use super::start::Guardian;
 use super::{Context, Run};
-use crate::handover::{Files, format};
+use crate::handover::Files;
+use crate::handover::format::{self, Turn};
 use crate::host::orphans::RunRecords;
 use crate::limits::WARM_ANSWER_BYTES_MAX;
 use crate::output::Pipes;
@@ -50,16 +51,6 @@ struct Reuse {
     pipes: Pipes,
     /// The number of jobs that the process has been given.
     jobs: u32,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Turn {
-    Working,
-    Answered,
-    /// The process closed the socket without replying, so its exit status is the job's.
-    Silent,
-    /// The process closed the socket without reading the job.
-    Deaf,
 }
 
 /// Gives the job to an idle warm process of its action, if one matches.
@@ -147,14 +138,8 @@ impl Warm {
     }
 
     pub(crate) fn save(&self, files: &mut Files) -> io::Result<format::Warm> {
-        let turn = match self.turn {
-            Turn::Working => format::Turn::Working,
-            Turn::Answered => format::Turn::Answered,
-            Turn::Silent => format::Turn::Silent,
-            Turn::Deaf => format::Turn::Deaf,
-        };
         let (unsent, received) = (self.unsent.clone(), self.received.clone());
-        Ok(format::Warm { socket: files.add(&self.socket)?, unsent, received, turn })
+        Ok(format::Warm { socket: files.add(&self.socket)?, unsent, received, turn: self.turn })
     }
 
     pub(crate) fn restore(
@@ -163,12 +148,6 @@ impl Warm {
         files: &mut Files,
     ) -> io::Result<Self> {
         let format::Warm { socket, unsent, received, turn } = saved;
-        let turn = match turn {
-            format::Turn::Working => Turn::Working,
-            format::Turn::Answered => Turn::Answered,
-            format::Turn::Silent => Turn::Silent,
-            format::Turn::Deaf => Turn::Deaf,
-        };
         let socket = UnixStream::from_std(files.take(socket)?.into())?;
         Ok(Self {
             reuse: None,
