@@ -5,26 +5,26 @@
 //! builds.
 
 mod crons;
+mod etcd;
 mod failover;
+mod machine;
 mod pages;
 mod protocols;
 mod recovery;
 mod retention;
 
-use std::fs;
-
 use serde_json::Value;
 
 use crate::support::{Cluster, number};
 
-/// Returns the size from `STINT_FIGURES_<name>`, or a small default.
+/// Returns the size from `STINT_BENCHMARK_<name>`, or a small default.
 fn size(name: &str, default: usize) -> usize {
-    number(&format!("STINT_FIGURES_{name}"), default)
+    number(&format!("STINT_BENCHMARK_{name}"), default)
 }
 
 /// Runs `stint bench` and returns its figures.
-fn bench(cluster: &Cluster, what: &[&str]) -> Value {
-    cluster.stint_json(&[&["bench"], what].concat())
+fn bench(cluster: &Cluster, args: &[&str]) -> Value {
+    cluster.stint_json(&[&["bench"], args].concat())
 }
 
 /// Runs at least `count` jobs to completion, and returns the actual number.
@@ -46,15 +46,6 @@ pub(crate) fn enforces_targets() -> bool {
 
 /// Returns the total CPU time of all replicas in milliseconds.
 fn cpu_ms(cluster: &Cluster) -> u64 {
-    let ticks_per_second = rustix::param::clock_ticks_per_second();
-    let of = |i: usize| {
-        let path = format!("/proc/{}/stat", cluster.pid(i));
-        let stat = fs::read_to_string(path).expect("not running");
-        let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
-        // proc(5) numbers the fields from 1, and the first field after the name is number 3.
-        let times =
-            fields.skip(14 - 3).take(2).map(|time| time.parse::<u64>().expect("invalid number"));
-        times.sum::<u64>() * 1_000 / ticks_per_second
-    };
-    (0..cluster.replicas.len()).map(of).sum()
+    let pids: Vec<_> = (0..cluster.replicas.len()).map(|i| cluster.pid(i)).collect();
+    u64::try_from(machine::cpu_time(&pids).as_millis()).expect("out of range")
 }

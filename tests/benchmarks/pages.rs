@@ -34,7 +34,7 @@ fn job_list_page_latency() {
     let first = submit_varied(&cluster, &client);
     let finished = fill(&cluster, size("FINISHED", 2_000));
     let last = submit_varied(&cluster, &client);
-    let page_count = size("ASKED", 10);
+    let page_count = size("PAGES", 10);
     print(&format!("{finished} finished jobs; {page_count} pages of 100 per case"));
     print("| filter | pages | p50 ms | p99 ms | jobs on the last page |\n|---|---|---|---|---|");
 

@@ -49,7 +49,7 @@ fn restart_and_catch_up_times() {
     print(&format!("ready {stopped:?} after a stop, {killed:?} after kill -9"));
 
     cluster.kill(follower);
-    let away = size("AWAY", 3_000);
+    let away = size("MISSED_ENTRIES", 3_000);
     let missed = commit_entries(&cluster, away);
     let caught_up = time_until_caught_up(&mut cluster, follower);
     print(&format!("caught up in {caught_up:?} after missing {missed} entries"));

@@ -8,152 +8,147 @@ use std::time::Duration;
 use anyhow::Context as _;
 use serde_json::json;
 
-use crate::machine;
-use crate::round::{Load, Round, System, ms};
+use super::round::{Load, Round, System, ms};
+use crate::benchmarks::machine;
 
-pub(crate) struct Report {
+pub(super) struct Report {
     disturbed_above: f64,
-    pub(crate) rounds: Vec<Round>,
-    pub(crate) outages: Vec<(System, Duration)>,
+    pub(super) rounds: Vec<Round>,
+    pub(super) outages: Vec<(System, Duration)>,
     /// The figures of the stint-only benchmarks, by benchmark name.
-    pub(crate) stint_only: Vec<(String, BTreeMap<String, f64>)>,
+    pub(super) stint_only: BTreeMap<String, BTreeMap<String, f64>>,
 }
 
 /// One compared metric.
-pub(crate) struct Metric {
-    pub(crate) what: &'static str,
-    pub(crate) unit: &'static str,
-    digits: usize,
-    of: fn(&Round) -> f64,
+pub(super) struct Metric {
+    pub(super) name: &'static str,
+    pub(super) unit: &'static str,
+    pub(super) digits: usize,
+    pub(super) value: fn(&Round) -> f64,
 }
 
-pub(crate) const METRICS: [Metric; 6] = [
-    Metric { what: "rate", unit: "/s", digits: 0, of: |round| round.per_second },
-    Metric { what: "p50", unit: " ms", digits: 2, of: |round| round.p50_ms },
-    Metric { what: "p99", unit: " ms", digits: 2, of: |round| round.p99_ms },
+pub(super) const METRICS: [Metric; 6] = [
+    Metric { name: "rate", unit: "/s", digits: 0, value: |round| round.per_second },
+    Metric { name: "p50", unit: " ms", digits: 2, value: |round| round.p50_ms },
+    Metric { name: "p99", unit: " ms", digits: 2, value: |round| round.p99_ms },
     Metric {
-        what: "CPU time of all members per operation",
+        name: "CPU time of all members per operation",
         unit: " ms",
         digits: 3,
-        of: |round| round.members_cpu_ms,
+        value: |round| round.members_cpu_ms,
     },
     Metric {
-        what: "CPU time of the load generator per operation",
+        name: "CPU time of the load generator per operation",
         unit: " ms",
         digits: 3,
-        of: |round| round.load_cpu_ms,
+        value: |round| round.load_cpu_ms,
     },
     Metric {
-        what: "bytes written by all members per operation",
+        name: "bytes written by all members per operation",
         unit: "",
         digits: 0,
-        of: |round| round.written_bytes,
+        value: |round| round.written_bytes,
     },
 ];
 
-impl Metric {
-    pub(crate) fn of(&self) -> fn(&Round) -> f64 {
-        self.of
-    }
-
-    pub(crate) fn digits(&self) -> usize {
-        self.digits
-    }
-}
-
 impl Report {
-    pub(crate) fn new(disturbed_above: f64) -> Self {
-        Self { disturbed_above, rounds: Vec::new(), outages: Vec::new(), stint_only: Vec::new() }
+    pub(super) fn new(disturbed_above: f64) -> Self {
+        Self {
+            disturbed_above,
+            rounds: Vec::new(),
+            outages: Vec::new(),
+            stint_only: BTreeMap::new(),
+        }
     }
 
-    fn is_undisturbed(&self, round: &Round) -> bool {
+    pub(super) fn is_undisturbed(&self, round: &Round) -> bool {
         round.disturbed_percent <= self.disturbed_above
     }
 
     /// Returns whether both systems have an undisturbed round of this load.
-    pub(crate) fn is_quiet(&self, load: Load) -> bool {
-        let has = |side| {
-            self.rounds
-                .iter()
-                .any(|one| one.load == load && one.side == side && self.is_undisturbed(one))
+    pub(super) fn is_quiet(&self, load: Load) -> bool {
+        let has_quiet_round = |system| {
+            self.rounds.iter().any(|round| {
+                round.load == load && round.system == system && self.is_undisturbed(round)
+            })
         };
-        System::BOTH.into_iter().all(has)
+        System::BOTH.into_iter().json(has_quiet_round)
     }
 
     /// Returns the undisturbed rounds, or all rounds if either system has no undisturbed one.
-    pub(crate) fn counted(&self, load: Load, side: System) -> Vec<&Round> {
+    pub(super) fn usable_rounds(&self, load: Load, system: System) -> Vec<&Round> {
         let is_quiet = self.is_quiet(load);
-        let is_selected = |round: &&Round| round.load == load && round.side == side;
+        let is_selected = |round: &&Round| round.load == load && round.system == system;
         let counts = |round: &&Round| !is_quiet || self.is_undisturbed(round);
         self.rounds.iter().filter(is_selected).filter(counts).collect()
     }
 
-    pub(crate) fn median(&self, load: Load, side: System, line: &Metric) -> f64 {
-        median(self.counted(load, side).into_iter().map(line.of).collect())
+    pub(super) fn median(&self, load: Load, system: System, metric: &Metric) -> f64 {
+        median(self.usable_rounds(load, system).into_iter().map(metric.value).collect())
     }
 
-    fn outage(&self, side: System) -> (f64, usize) {
+    fn outage(&self, system: System) -> (f64, usize) {
         let times: Vec<_> = self
             .outages
             .iter()
-            .filter(|(who, _)| *who == side)
-            .map(|(_, took)| ms(*took))
+            .filter(|(measured, _)| *measured == system)
+            .map(|(_, outage)| ms(*outage))
             .collect();
         let count = times.len();
         (median(times), count)
     }
 
-    pub(crate) fn write(&self, path: &Path) -> anyhow::Result<()> {
+    pub(super) fn write(&self, path: &Path) -> anyhow::Result<()> {
         let outages: Vec<_> = self
             .outages
             .iter()
-            .map(|(side, took)| json!({"side": side, "ms": ms(*took)}))
+            .map(|(system, outage)| json!({"side": system, "ms": ms(*outage)}))
             .collect();
-        let stint_only: BTreeMap<_, _> = self.stint_only.iter().cloned().collect();
-        let all = json!({
+
+        let json = json!({
             "machine": machine::describe(),
             "disturbedAbovePercent": self.disturbed_above,
             "rounds": self.rounds,
             "outages": outages,
-            "stint": stint_only,
+            "stint": self.stint_only,
         });
-        let text = serde_json::to_string_pretty(&all)? + "\n";
+        let text = serde_json::to_string_pretty(&json)? + "\n";
         std::fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
     }
 
     /// Formats the report as Markdown tables for the documentation.
-    pub(crate) fn markdown(&self) -> String {
+    pub(super) fn markdown(&self) -> String {
         let mut text = format!("On {}.\n", machine::describe());
         for load in Load::BOTH {
-            let counts = System::BOTH.map(|side| self.counted(load, side).len());
-            let [theirs, own] = counts;
+            let counts = System::BOTH.map(|system| self.usable_rounds(load, system).len());
+            let [etcd, stint] = counts;
             let quiet = if self.is_quiet(load) { "" } else { ", all of them disturbed by others" };
-            let about = format!("medians of {theirs} and {own} rounds{quiet}");
+            let caption = format!("medians of {etcd} and {stint} rounds{quiet}");
             write!(
                 text,
-                "\n| {} ({about}) | etcd | stint | ratio |\n|---|---|---|---|\n",
+                "\n| {} ({caption}) | etcd | stint | ratio |\n|---|---|---|---|\n",
                 load.name()
             )
             .expect("writing to a String cannot fail");
-            for line in &METRICS {
-                let [theirs, own] = System::BOTH.map(|side| self.median(load, side, line));
-                let (digits, unit) = (line.digits, line.unit);
+            for metric in &METRICS {
+                let [etcd, stint] = System::BOTH.map(|system| self.median(load, system, metric));
+                let (digits, unit) = (metric.digits, metric.unit);
                 writeln!(
                     text,
-                    "| {} | {theirs:.digits$}{unit} | {own:.digits$}{unit} | {:.2} |",
-                    line.what,
-                    own / theirs
+                    "| {} | {etcd:.digits$}{unit} | {stint:.digits$}{unit} | {:.2} |",
+                    metric.name,
+                    stint / etcd
                 )
                 .expect("writing to a String cannot fail");
             }
         }
-        let [(theirs, count), (own, _)] = System::BOTH.map(|side| self.outage(side));
+        let [(etcd, count), (stint, _)] = System::BOTH.map(|system| self.outage(system));
         if count > 0 {
             write!(
                 text,
                 "\n| `kill -9` of the leader to the next write, median of {count} | etcd | stint | ratio |\n\
-                 |---|---|---|---|\n| | {theirs:.0} ms | {own:.0} ms | {:.2} |\n",
-                own / theirs
+                 |---|---|---|---|\n| | {etcd:.0} ms | {stint:.0} ms | {:.2} |\n",
+                stint / etcd
             ).expect("writing to a String cannot fail");
         }
         text.push_str("\n| stint alone | figure | value |\n|---|---|---|\n");
@@ -178,10 +173,10 @@ fn median(mut values: Vec<f64>) -> f64 {
 mod tests {
     use super::*;
 
-    fn round(side: System, per_second: f64, disturbed_percent: f64) -> Round {
+    fn round(system: System, per_second: f64, disturbed_percent: f64) -> Round {
         Round {
             load: Load::Write,
-            side,
+            system,
             per_second,
             p50_ms: 1.0,
             p99_ms: 2.0,

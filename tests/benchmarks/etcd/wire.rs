@@ -132,7 +132,7 @@ pub(super) struct StatusResponse {
 
 /// A connection to one member.
 #[derive(Clone)]
-pub(crate) struct Kv(tonic::client::Grpc<Channel>);
+pub(super) struct Kv(tonic::client::Grpc<Channel>);
 
 impl Kv {
     pub(super) fn new(channel: Channel) -> Self {

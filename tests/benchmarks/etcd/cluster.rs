@@ -1,8 +1,5 @@
 //! Runs a three-member etcd cluster with default settings.
 
-pub(crate) mod load;
-mod wire;
-
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -11,7 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail};
 use tonic::transport::{Channel, Endpoint};
 
-use wire::{Kv, PutRequest};
+use super::load;
+use super::wire::{self, Kv, PutRequest};
 
 /// The same as the number of stint replicas.
 const MEMBERS: u16 = 3;
@@ -26,14 +24,14 @@ const PUT_MAX: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// An etcd cluster that is killed on drop.
-pub(crate) struct Etcd {
+pub(super) struct Etcd {
     dir: PathBuf,
     port: u16,
     members: Vec<Child>,
 }
 
 impl Etcd {
-    pub(crate) async fn start(dir: &Path, port: u16) -> anyhow::Result<Self> {
+    pub(super) async fn start(dir: &Path, port: u16) -> anyhow::Result<Self> {
         let mut etcd = Self { dir: dir.to_owned(), port, members: Vec::new() };
         for n in 0..MEMBERS {
             let member = etcd.spawn(n)?;
@@ -52,7 +50,7 @@ impl Etcd {
     }
 
     fn spawn(&self, n: u16) -> anyhow::Result<Child> {
-        let all: Vec<_> = (0..MEMBERS).map(|n| format!("m{n}={}", self.peer_url(n))).collect();
+        let peers: Vec<_> = (0..MEMBERS).map(|n| format!("m{n}={}", self.peer_url(n))).collect();
         let log = self.dir.join(format!("m{n}.log"));
         let log = File::options()
             .create(true)
@@ -66,7 +64,7 @@ impl Etcd {
             .arg(self.dir.join(format!("m{n}")))
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &all.join(",")])
+            .args(["--initial-cluster", &peers.join(",")])
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)
@@ -74,23 +72,23 @@ impl Etcd {
             .context("cannot start etcd; install Debian's etcd-server package")
     }
 
-    pub(crate) fn pids(&self) -> Vec<u32> {
+    pub(super) fn pids(&self) -> Vec<u32> {
         self.members.iter().map(Child::id).collect()
     }
 
     /// Opens a new connection to member `n`.
-    pub(crate) fn connection(&self, n: u16) -> anyhow::Result<Kv> {
+    pub(super) fn connection(&self, n: u16) -> anyhow::Result<Kv> {
         Ok(Kv::new(channel(&self.client_url(n % MEMBERS))?))
     }
 
     /// Waits until every member accepts a write.
     async fn wait(&self) -> anyhow::Result<()> {
-        let began = Instant::now();
+        let started = Instant::now();
         for n in 0..MEMBERS {
             let mut kv = self.connection(n)?;
             let probe = || PutRequest { key: b"probe".to_vec(), value: b"1".to_vec(), lease: 0 };
             while let Err(status) = kv.put(probe()).await {
-                if began.elapsed() > START_MAX {
+                if started.elapsed() > START_MAX {
                     bail!(
                         "etcd accepts no writes: {status}; its logs are in {}",
                         self.dir.display()
@@ -115,42 +113,42 @@ impl Etcd {
 
     /// Kills the leader and returns the time until the next successful write. One client writes to each
     /// remaining member, and the first success counts.
-    pub(crate) async fn outage(&mut self) -> anyhow::Result<Duration> {
+    pub(super) async fn outage(&mut self) -> anyhow::Result<Duration> {
         let leader = self.leader().await?;
-        let mut left = Vec::new();
+        let mut survivors = Vec::new();
         for n in (0..MEMBERS).filter(|n| *n != leader) {
             let mut kv = self.connection(n)?;
             for _ in 0..50 {
                 kv.put(load::record(b"warm", 0)).await.context("warm-up write failed")?;
             }
-            left.push(kv);
+            survivors.push(kv);
         }
-        let place = usize::from(leader);
-        let child = self.members.get_mut(place).context("the leader has no process")?;
+        let index = usize::from(leader);
+        let child = self.members.get_mut(index).context("the leader has no process")?;
         let killed = Instant::now();
         child.kill().context("cannot kill the leader")?;
-        let mut asked = tokio::task::JoinSet::new();
-        for mut kv in left {
-            asked.spawn(async move {
+        let mut writers = tokio::task::JoinSet::new();
+        for mut kv in survivors {
+            writers.spawn(async move {
                 // A request forwarded to the dead leader takes seconds to fail, so time out and retry.
                 while !try_put(&mut kv).await {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
             });
         }
-        let first = tokio::time::timeout(START_MAX, asked.join_next()).await;
-        let took = killed.elapsed();
-        asked.shutdown().await;
+        let first = tokio::time::timeout(START_MAX, writers.join_next()).await;
+        let outage = killed.elapsed();
+        writers.shutdown().await;
         if first.is_err() {
             bail!("etcd accepted no write within a minute of losing its leader");
         }
         child.wait().context("cannot wait for the killed leader")?;
-        let again = self.spawn(leader)?;
-        if let Some(member) = self.members.get_mut(place) {
-            *member = again;
+        let restarted = self.spawn(leader)?;
+        if let Some(member) = self.members.get_mut(index) {
+            *member = restarted;
         }
         self.wait().await?;
-        Ok(took)
+        Ok(outage)
     }
 }
 

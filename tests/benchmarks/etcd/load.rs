@@ -8,10 +8,10 @@ use hdrhistogram::Histogram;
 use tokio::task::JoinSet;
 use tonic::Status;
 
-use super::Etcd;
+use super::cluster::Etcd;
+use super::round::{Load, Round, System, ms, quantile};
 use super::wire::{Compare, Kv, Operation, PutRequest, RequestOp, TxnRequest};
-use crate::machine::{self, number};
-use crate::round::{Load, Round, System, ms, quantile};
+use crate::benchmarks::machine::{self, to_f64};
 
 /// The same number as in `stint bench`.
 const CONNECTIONS: u16 = 6;
@@ -38,30 +38,30 @@ struct ClientStats {
     times: Histogram<u64>,
 }
 
-pub(crate) async fn run(
+pub(super) async fn run(
     etcd: &Etcd,
     load: Load,
-    clients: u32,
+    clients: usize,
     length: Duration,
-    name: &str,
+    key_prefix: &str,
 ) -> anyhow::Result<Round> {
     let mut connections = Vec::new();
     for n in 0..CONNECTIONS {
         connections.push(etcd.connection(n)?);
     }
-    if let (Load::Life, Some(kv)) = (load, connections.first_mut()) {
+    if let (Load::Lifecycle, Some(kv)) = (load, connections.first_mut()) {
         let lease = kv.grant(LEASE_SECONDS).await.context("cannot grant a lease")?.id;
         kv.put(record(WORKER, lease)).await.context("cannot put the worker's key")?;
     }
     let pids = etcd.pids();
     let usage = machine::Usage::read();
     let before = (machine::cpu_time(&pids), machine::written(&pids), machine::own_cpu_time());
-    let began = Instant::now();
-    let end = began + length;
+    let started = Instant::now();
+    let end = started + length;
     let mut running = JoinSet::new();
     for (n, kv) in (0..clients).zip(connections.iter().cycle()) {
-        let (kv, prefix) = (kv.clone(), format!("jobs/{name}/{n}/"));
-        running.spawn(async move { until(end, load, kv, &prefix).await });
+        let (kv, prefix) = (kv.clone(), format!("jobs/{key_prefix}/{n}/"));
+        running.spawn(async move { run_client(end, load, kv, &prefix).await });
     }
     let mut times = histogram();
     let mut count = 0;
@@ -70,19 +70,19 @@ pub(crate) async fn run(
         count += stats.count;
         times.add(&stats.times)?;
     }
-    let took = began.elapsed();
-    let each = |all: f64| all / number(count.max(1));
-    let processor = machine::cpu_time(&pids).saturating_sub(before.0);
-    let own = machine::own_cpu_time().saturating_sub(before.2);
+    let elapsed = started.elapsed();
+    let per_operation = |total: f64| total / to_f64(count.max(1));
+    let members_cpu = machine::cpu_time(&pids).saturating_sub(before.0);
+    let load_cpu = machine::own_cpu_time().saturating_sub(before.2);
     Ok(Round {
         load,
-        side: System::Etcd,
-        per_second: number(count) / took.as_secs_f64(),
+        system: System::Etcd,
+        per_second: to_f64(count) / elapsed.as_secs_f64(),
         p50_ms: quantile(&times, 0.5),
         p99_ms: quantile(&times, 0.99),
-        members_cpu_ms: each(ms(processor)),
-        load_cpu_ms: each(ms(own)),
-        written_bytes: each(number(machine::written(&pids).saturating_sub(before.1))),
+        members_cpu_ms: per_operation(ms(members_cpu)),
+        load_cpu_ms: per_operation(ms(load_cpu)),
+        written_bytes: per_operation(to_f64(machine::written(&pids).saturating_sub(before.1))),
         disturbed_percent: machine::Usage::read().disturbed_percent_since(&usage),
     })
 }
@@ -91,17 +91,22 @@ fn histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, LONGEST_US, 3).expect("the histogram bounds are valid")
 }
 
-async fn until(end: Instant, load: Load, mut kv: Kv, prefix: &str) -> Result<ClientStats, Status> {
+async fn run_client(
+    end: Instant,
+    load: Load,
+    mut kv: Kv,
+    prefix: &str,
+) -> Result<ClientStats, Status> {
     let mut stats = ClientStats { count: 0, times: histogram() };
     while Instant::now() < end {
         let key = format!("{prefix}{}", stats.count).into_bytes();
-        let began = Instant::now();
+        let started = Instant::now();
         match load {
             Load::Write => kv.put(record(&key, 0)).await.map(drop)?,
-            Load::Life => life(&mut kv, &key).await?,
+            Load::Lifecycle => run_lifecycle(&mut kv, &key).await?,
         }
         stats.count += 1;
-        let us = u64::try_from(began.elapsed().as_micros()).unwrap_or(LONGEST_US);
+        let us = u64::try_from(started.elapsed().as_micros()).unwrap_or(LONGEST_US);
         stats.times.saturating_record(us.max(1));
     }
     Ok(stats)
@@ -109,7 +114,7 @@ async fn until(end: Instant, load: Load, mut kv: Kv, prefix: &str) -> Result<Cli
 
 /// Runs a job's lifecycle with the fewest writes that give stint's guarantees: a put, a claim and a
 /// completion. The last two require that the job is unchanged and the worker's lease is alive.
-async fn life(kv: &mut Kv, key: &[u8]) -> Result<(), Status> {
+async fn run_lifecycle(kv: &mut Kv, key: &[u8]) -> Result<(), Status> {
     let put = kv.put(record(key, 0)).await?;
     let mut revision = put.header.map_or(0, |header| header.revision);
     for _ in ["claimed", "done"] {
@@ -118,11 +123,11 @@ async fn life(kv: &mut Kv, key: &[u8]) -> Result<(), Status> {
             compare: vec![Compare::is_unchanged_since(key, revision), Compare::exists(WORKER)],
             success: vec![step],
         };
-        let answer = kv.txn(txn).await?;
-        if !answer.succeeded {
+        let response = kv.txn(txn).await?;
+        if !response.succeeded {
             return Err(Status::internal("a job lifecycle transaction failed"));
         }
-        revision = answer.header.map_or(0, |header| header.revision);
+        revision = response.header.map_or(0, |header| header.revision);
     }
     Ok(())
 }
