@@ -165,7 +165,7 @@ BUGS = [
      "MlockAllFlags::CURRENT.bits() > 0",
      ("stint-worker", ["--test", "agent", "is_locked_in_memory"])),
     ("a run starts after its lease has expired", "crates/guardian/src/run.rs",
-     "self.ending.is_none() && self.until > Boottime::now()",
-     "self.ending.is_none()",
+     "self.killing.is_none() && self.until > Boottime::now()",
+     "self.killing.is_none()",
      ("stint-guardian", ["--lib", "run::tests"])),
 ]

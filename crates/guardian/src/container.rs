@@ -14,32 +14,32 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
-use crate::begin::Prepared;
 use crate::clock::Boottime;
 use crate::engine::ContainerRef;
 use crate::limits::ENGINE_PAUSE;
 use crate::proc;
-use crate::wire::{self, End, Ended, Order, Report};
+use crate::setup::Resources;
+use crate::wire::{self, Order, ProcessExit, Report, Termination};
 
 /// Guards the container, and returns when it is removed or at least dead.
 pub(crate) fn guard(
     control: &OwnedFd,
     container: &ContainerRef,
     mut until: Boottime,
-    mut prepared: Prepared,
+    mut resources: Resources,
 ) {
     let report = |report: Report| wire::send_packet(control, &report.encode(), false).ok();
     report(Report::Started(None));
-    let mut held = None;
-    let is_lapsed = loop {
+    let mut pidfd = None;
+    let is_expired = loop {
         match wire::receive_packet(control, false).map(|packet| Order::decode(&packet?)) {
             Ok(Some(Order::Renew(later))) => {
                 until = until.max(later);
-                prepared.renew(until);
+                resources.renew(until);
             }
-            Ok(Some(Order::Hold(pid, started))) => {
-                held = hold(pid, started);
-                if let Some(reason) = held.as_ref().and_then(|_| trace(pid, started).err()) {
+            Ok(Some(Order::WatchContainer(pid, started))) => {
+                pidfd = open_pidfd(pid, started);
+                if let Some(reason) = pidfd.as_ref().and_then(|_| trace(pid, started).err()) {
                     report(Report::Unfenced(reason));
                 }
             }
@@ -47,7 +47,7 @@ pub(crate) fn guard(
                 if until <= Boottime::now() {
                     break true;
                 }
-                wait(control, &prepared);
+                wait(control, &resources);
                 forward_signals(WaitPidFlag::WNOHANG);
             }
             // The worker has ordered the kill, or has died.
@@ -55,10 +55,10 @@ pub(crate) fn guard(
         }
     };
     // Report before killing, so that the worker does not mistake the engine's exit status for the job's own.
-    let how = Ended::Signal(Signal::KILL.as_raw());
-    report(Report::Ended(End { how, is_by_order: !is_lapsed, is_lapsed }));
-    let is_dead = held.is_some_and(|held| {
-        matches!(pidfd_send_signal(held, Signal::KILL), Ok(()) | Err(rustix::io::Errno::SRCH))
+    let termination = Termination::Signal(Signal::KILL.as_raw());
+    report(Report::Ended(ProcessExit { termination, was_signaled: !is_expired, is_expired }));
+    let is_dead = pidfd.is_some_and(|pidfd| {
+        matches!(pidfd_send_signal(pidfd, Signal::KILL), Ok(()) | Err(rustix::io::Errno::SRCH))
     });
     if is_dead {
         forward_signals(WaitPidFlag::empty());
@@ -74,16 +74,17 @@ pub(crate) fn guard(
 }
 
 /// Opens a pidfd, if the process with this PID and start time still exists.
-fn hold(pid: Pid, started: u64) -> Option<OwnedFd> {
-    let held = pidfd_open(pid, PidfdFlags::empty()).ok()?;
+fn open_pidfd(pid: Pid, started: u64) -> Option<OwnedFd> {
+    let pidfd = pidfd_open(pid, PidfdFlags::empty()).ok()?;
     proc::stat(pid).filter(|found| found.started == started)?;
-    Some(held)
+    Some(pidfd)
 }
 
 /// Makes the kernel kill the process when this one dies. A process that has ended needs no tracer.
 fn trace(pid: Pid, started: u64) -> Result<(), String> {
     let traced = nix::unistd::Pid::from_raw(pid.as_raw_nonzero().get());
-    let is_alive = || proc::stat(pid).is_some_and(|it| it.started == started && !it.is_zombie);
+    let is_alive =
+        || proc::stat(pid).is_some_and(|process| process.started == started && !process.is_zombie);
     match ptrace::seize(traced, Options::PTRACE_O_EXITKILL) {
         Err(error) if is_alive() => Err(std::io::Error::from(error).to_string()),
         Ok(()) | Err(_) => Ok(()),
@@ -101,12 +102,12 @@ fn forward_signals(flags: WaitPidFlag) {
     }
 }
 
-fn wait(control: &OwnedFd, prepared: &Prepared) {
+fn wait(control: &OwnedFd, resources: &Resources) {
     let mut sources = [
         PollFd::new(control, PollFlags::IN),
-        PollFd::new(&prepared.timer, PollFlags::IN),
-        PollFd::new(&prepared.signals, PollFlags::IN),
+        PollFd::new(&resources.timer, PollFlags::IN),
+        PollFd::new(&resources.signals, PollFlags::IN),
     ];
     poll(&mut sources, None).ok();
-    while let Ok(Some(_)) = prepared.signals.read_signal() {}
+    while let Ok(Some(_)) = resources.signals.read_signal() {}
 }

@@ -9,7 +9,7 @@ use std::{fs, io};
 
 use rustix::process::{Pid, Signal, getpid};
 
-use crate::limits::{DESCENDANTS_NAMED_MAX, STOP_PASSES_MAX};
+use crate::limits::{DESCENDANTS_LISTED_MAX, STOP_PASSES_MAX};
 use crate::proc::{self, Stat};
 
 /// Kills all descendants of this process.
@@ -32,28 +32,29 @@ pub(crate) fn kill_descendants() -> io::Result<()> {
 
 /// Lists the first few descendants by name and PID.
 pub(crate) fn names() -> String {
-    let rest = live_descendants(getpid()).unwrap_or_default();
-    let shown = rest.iter().take(DESCENDANTS_NAMED_MAX).filter_map(|process| {
+    let processes = live_descendants(getpid()).unwrap_or_default();
+    let shown = processes.iter().take(DESCENDANTS_LISTED_MAX).filter_map(|process| {
         let name = proc::name(process.pid)?;
         Some(format!("{name} ({})", process.number()))
     });
     let mut names: Vec<_> = shown.collect();
-    if rest.len() > DESCENDANTS_NAMED_MAX {
-        names.push(format!("and {} more", rest.len() - DESCENDANTS_NAMED_MAX));
+    if processes.len() > DESCENDANTS_LISTED_MAX {
+        names.push(format!("and {} more", processes.len() - DESCENDANTS_LISTED_MAX));
     }
     names.join(", ")
 }
 
 /// Returns whether the warm process, identified by its open socket, is the run's only process. Its ancestors,
 /// such as a waiting shell, do not count.
-pub(crate) fn is_alone(socket_inode: u64) -> bool {
+pub(crate) fn is_only_process(socket_inode: u64) -> bool {
     let all = live_descendants(getpid()).unwrap_or_default();
-    let mut last = all.iter().filter(|one| all.iter().all(|other| other.parent != one.number()));
-    let (Some(last), None) = (last.next(), last.next()) else { return false };
+    let mut leaf =
+        all.iter().filter(|process| all.iter().all(|other| other.parent != process.number()));
+    let (Some(leaf), None) = (leaf.next(), leaf.next()) else { return false };
     all.len() == 1 || {
         let socket = format!("socket:[{socket_inode}]");
         let mut files =
-            fs::read_dir(format!("/proc/{}/fd", last.number())).into_iter().flatten().flatten();
+            fs::read_dir(format!("/proc/{}/fd", leaf.number())).into_iter().flatten().flatten();
         files.any(|file| fs::read_link(file.path()).is_ok_and(|to| to == Path::new(&socket)))
     }
 }

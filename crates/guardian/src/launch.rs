@@ -24,8 +24,8 @@ pub struct Launch {
     pub limits: Limits,
     pub cgroup: Group,
     /// Whether the run gets a PID namespace.
-    pub has_own_pids: bool,
-    /// PIDs in the namespace continue from this one.
+    pub has_pid_namespace: bool,
+    /// The host's most recent PID. PIDs in the run's namespace are allocated after it.
     pub last_pid: u32,
     /// If set, the guardian starts no process and guards this container.
     pub container: Option<ContainerRef>,
@@ -46,7 +46,7 @@ pub struct Account {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Limits {
     pub umask: Option<u64>,
-    /// The nice value plus 20, from 0 (highest priority) to 39.
+    /// The nice value plus 20, which makes it unsigned: from 0 (highest priority) to 39.
     pub nice: Option<u64>,
     pub address_space: Option<u64>,
     pub processes: Option<u64>,
@@ -66,87 +66,88 @@ impl Launch {
             account,
             limits,
             cgroup,
-            has_own_pids,
+            has_pid_namespace,
             last_pid,
             container,
         } = self;
-        let mut to = Writer(Vec::new());
-        to.number(until.nanoseconds());
-        to.text(name);
-        to.path(program);
-        to.list(arguments, |to, argument| to.text(argument));
-        to.list(environment, |to, (name, value)| {
-            to.text(name);
-            to.text(value);
+        let mut writer = Writer(Vec::new());
+        writer.number(until.nanoseconds());
+        writer.text(name);
+        writer.path(program);
+        writer.list(arguments, |writer, argument| writer.text(argument));
+        writer.list(environment, |writer, (name, value)| {
+            writer.text(name);
+            writer.text(value);
         });
-        to.path(working_dir);
-        to.list(account, |to, Account { uid, gid, groups, label }| {
-            to.number(u64::from(*uid));
-            to.number(u64::from(*gid));
-            to.list(groups, |to, group| to.number(u64::from(*group)));
-            to.text(label);
+        writer.path(working_dir);
+        writer.list(account, |writer, Account { uid, gid, groups, label }| {
+            writer.number(u64::from(*uid));
+            writer.number(u64::from(*gid));
+            writer.list(groups, |writer, group| writer.number(u64::from(*group)));
+            writer.text(label);
         });
         let Limits { umask, nice, address_space, processes, cpu_seconds, open_files } = limits;
         for limit in [umask, nice, address_space, processes, cpu_seconds, open_files] {
-            to.list(limit, |to, limit| to.number(*limit));
+            writer.list(limit, |writer, limit| writer.number(*limit));
         }
-        to.list(&cgroup.guardian_dirs, |to, guardian_dir| to.path(guardian_dir));
-        to.list(&cgroup.members, |to, member| {
-            to.path(&member.dir);
-            to.number(u64::from(member.is_unified));
+        writer.list(&cgroup.guardian_dirs, |writer, guardian_dir| writer.path(guardian_dir));
+        writer.list(&cgroup.members, |writer, member| {
+            writer.path(&member.dir);
+            writer.number(u64::from(member.is_unified));
         });
-        to.list(&cgroup.settings, |to, (file, value)| {
-            to.path(file);
-            to.text(value);
+        writer.list(&cgroup.settings, |writer, (file, value)| {
+            writer.path(file);
+            writer.text(value);
         });
-        to.number(u64::from(*has_own_pids));
-        to.number(u64::from(*last_pid));
-        to.list(container, |to, ContainerRef { socket, name }| {
-            to.path(socket);
-            to.text(name);
+        writer.number(u64::from(*has_pid_namespace));
+        writer.number(u64::from(*last_pid));
+        writer.list(container, |writer, ContainerRef { socket, name }| {
+            writer.path(socket);
+            writer.text(name);
         });
-        to.0
+        writer.0
     }
 
     /// Returns `None` unless `bytes` came from [`Launch::encode`].
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let from = &mut Reader(bytes);
+        let reader = &mut Reader(bytes);
         let launch = Self {
-            until: Boottime::from_nanoseconds(from.number()?),
-            name: from.text()?,
-            program: from.path()?,
-            arguments: from.list(Reader::text)?,
-            environment: from.list(|from| Some((from.text()?, from.text()?)))?,
-            working_dir: from.path()?,
-            account: from.option(|from| {
+            until: Boottime::from_nanoseconds(reader.number()?),
+            name: reader.text()?,
+            program: reader.path()?,
+            arguments: reader.list(Reader::text)?,
+            environment: reader.list(|reader| Some((reader.text()?, reader.text()?)))?,
+            working_dir: reader.path()?,
+            account: reader.option(|reader| {
                 Some(Account {
-                    uid: from.small()?,
-                    gid: from.small()?,
-                    groups: from.list(Reader::small)?,
-                    label: from.text()?,
+                    uid: reader.number_u32()?,
+                    gid: reader.number_u32()?,
+                    groups: reader.list(Reader::number_u32)?,
+                    label: reader.text()?,
                 })
             })?,
             limits: Limits {
-                umask: from.option(Reader::number)?,
-                nice: from.option(Reader::number)?,
-                address_space: from.option(Reader::number)?,
-                processes: from.option(Reader::number)?,
-                cpu_seconds: from.option(Reader::number)?,
-                open_files: from.option(Reader::number)?,
+                umask: reader.option(Reader::number)?,
+                nice: reader.option(Reader::number)?,
+                address_space: reader.option(Reader::number)?,
+                processes: reader.option(Reader::number)?,
+                cpu_seconds: reader.option(Reader::number)?,
+                open_files: reader.option(Reader::number)?,
             },
             cgroup: Group {
-                guardian_dirs: from.list(Reader::path)?,
-                members: from.list(|from| {
-                    Some(Member { dir: from.path()?, is_unified: from.number()? == 1 })
+                guardian_dirs: reader.list(Reader::path)?,
+                members: reader.list(|reader| {
+                    Some(Member { dir: reader.path()?, is_unified: reader.number()? == 1 })
                 })?,
-                settings: from.list(|from| Some((from.path()?, from.text()?)))?,
+                settings: reader.list(|reader| Some((reader.path()?, reader.text()?)))?,
             },
-            has_own_pids: from.number()? == 1,
-            last_pid: from.small()?,
-            container: from
-                .option(|from| Some(ContainerRef { socket: from.path()?, name: from.text()? }))?,
+            has_pid_namespace: reader.number()? == 1,
+            last_pid: reader.number_u32()?,
+            container: reader.option(|reader| {
+                Some(ContainerRef { socket: reader.path()?, name: reader.text()? })
+            })?,
         };
-        from.0.is_empty().then_some(launch)
+        reader.0.is_empty().then_some(launch)
     }
 }
 
@@ -171,10 +172,14 @@ impl Writer {
     }
 
     /// Writes a sequence. An option is a sequence of zero or one items.
-    fn list<T>(&mut self, items: impl IntoIterator<Item = T>, mut put: impl FnMut(&mut Self, T)) {
+    fn list<T>(
+        &mut self,
+        items: impl IntoIterator<Item = T>,
+        mut write_item: impl FnMut(&mut Self, T),
+    ) {
         for item in items {
             self.0.push(1);
-            put(self, item);
+            write_item(self, item);
         }
         self.0.push(0);
     }
@@ -193,7 +198,7 @@ impl Reader<'_> {
         Some(u64::from_le_bytes(self.take(8)?.try_into().ok()?))
     }
 
-    fn small(&mut self) -> Option<u32> {
+    fn number_u32(&mut self) -> Option<u32> {
         self.number()?.try_into().ok()
     }
 
@@ -211,17 +216,17 @@ impl Reader<'_> {
     }
 
     #[expect(clippy::option_option, reason = "the outer option reports invalid input")]
-    fn option<T>(&mut self, take: impl FnMut(&mut Self) -> Option<T>) -> Option<Option<T>> {
-        Some(self.list::<T, Vec<T>>(take)?.pop())
+    fn option<T>(&mut self, read_item: impl FnMut(&mut Self) -> Option<T>) -> Option<Option<T>> {
+        Some(self.list::<T, Vec<T>>(read_item)?.pop())
     }
 
     fn list<T, L: FromIterator<T>>(
         &mut self,
-        mut take: impl FnMut(&mut Self) -> Option<T>,
+        mut read_item: impl FnMut(&mut Self) -> Option<T>,
     ) -> Option<L> {
         let mut items = Vec::new();
         while self.take(1)? == [1] {
-            items.push(take(self)?);
+            items.push(read_item(self)?);
         }
         Some(items.into_iter().collect())
     }
@@ -243,7 +248,7 @@ mod tests {
             account: None,
             limits: Limits::default(),
             cgroup: Group::default(),
-            has_own_pids: false,
+            has_pid_namespace: false,
             last_pid: 4711,
             container: None,
         };
@@ -263,7 +268,7 @@ mod tests {
                 ],
                 settings: vec![("/a/pids.max".into(), "5".to_owned())],
             },
-            has_own_pids: true,
+            has_pid_namespace: true,
             container: Some(ContainerRef { socket: "/s".into(), name: "n".to_owned() }),
             ..plain.clone()
         };

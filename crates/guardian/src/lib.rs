@@ -11,7 +11,7 @@
 //! approach (`container`).
 //!
 //! The guardian is a small executable and does not handle the run's output. It forks to execute
-//! the job's program (`stage`). Starting it costs more than a short job, so it is reused after a run that
+//! the job's program (`exec`). Starting it costs more than a short job, so it is reused after a run that
 //! ended on its own.
 //!
 //! A hung disk may be why the lease was lost, so it must not delay the kill. The guardian therefore never
@@ -20,12 +20,12 @@
 //!
 //! Start at [`main`], then read `run`. The public types are those that the worker shares with it.
 
-mod begin;
 pub mod cgroup;
 mod clock;
 mod container;
 mod descendants;
 pub mod engine;
+mod exec;
 mod files;
 mod kill_timer;
 mod launch;
@@ -35,7 +35,7 @@ mod pids;
 pub mod proc;
 mod protocol;
 mod run;
-mod stage;
+mod setup;
 pub mod wire;
 
 use std::process::ExitCode;
@@ -57,9 +57,9 @@ pub fn role() -> Option<ExitCode> {
     run_if_guardian(false)
 }
 
-/// Runs the guardian if `argv[0]` asks for it. `is_small` is true in the dedicated executable.
-fn run_if_guardian(is_small: bool) -> Option<ExitCode> {
-    (std::env::args_os().next()? == GUARDIAN).then(|| guard(is_small))
+/// Runs the guardian if `argv[0]` asks for it. `is_dedicated` is true in the dedicated executable.
+fn run_if_guardian(is_dedicated: bool) -> Option<ExitCode> {
+    (std::env::args_os().next()? == GUARDIAN).then(|| guard(is_dedicated))
 }
 
 /// The `main` function of the dedicated guardian executable.
@@ -73,7 +73,7 @@ fn usage() -> ExitCode {
     ExitCode::from(64)
 }
 
-fn guard(is_small: bool) -> ExitCode {
+fn guard(is_dedicated: bool) -> ExitCode {
     let Ok(control) = files::control() else { return usage() };
     if std::env::args_os().nth(1).is_none_or(|hash| hash != *protocol_hash()) {
         let reason = "the guardian and the worker are from different builds".to_owned();
@@ -82,20 +82,22 @@ fn guard(is_small: bool) -> ExitCode {
     }
     // The guardian was executed as `/proc/self/fd/N`, so its process name would otherwise be a number.
     rustix::thread::set_name(c"run-guardian").ok();
-    let closed = files::close_all_except(&control)
+    let cleanup = files::close_all_except(&control)
         .map_err(|error| format!("the guardian cannot close inherited files: {error}"));
-    let reason = match closed.and_then(|()| begin::receive_launch(&control, None)) {
-        Ok(None) => return begin::probe(&control, is_small),
-        Ok(Some((launch, until))) => match begin::prepare(&launch, until) {
-            Ok(Some(prepared)) => {
+    let reason = match cleanup.and_then(|()| setup::receive_launch(&control, None)) {
+        Ok(None) => return setup::probe(&control, is_dedicated),
+        Ok(Some((launch, until))) => match setup::prepare(&launch, until) {
+            Ok(Some(resources)) => {
                 // The main executable is too large to lock. With a PID namespace no lock is needed, because
                 // the kill timer works even if the guardian is paged out.
-                if is_small && !launch.has_own_pids {
+                if is_dedicated && !launch.has_pid_namespace {
                     memory::lock();
                 }
                 match &launch.container {
-                    Some(named) => container::guard(&control, named, until, prepared),
-                    None => run::guard(control, launch, until, prepared),
+                    Some(container_ref) => {
+                        container::guard(&control, container_ref, until, resources);
+                    }
+                    None => run::guard(control, launch, until, resources),
                 }
                 return ExitCode::SUCCESS;
             }

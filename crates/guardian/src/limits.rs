@@ -14,7 +14,7 @@ pub const LAUNCH_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const KILL_TIMER_DELAY: Duration = Duration::from_millis(25);
 
 /// The maximum number of leftover processes that a job's note lists by name.
-pub(crate) const DESCENDANTS_NAMED_MAX: usize = 8;
+pub(crate) const DESCENDANTS_LISTED_MAX: usize = 8;
 
 /// The initial pause between searches for processes that survive the kill of their group and cgroup. It
 /// doubles each time.

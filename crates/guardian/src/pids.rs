@@ -27,14 +27,14 @@ use crate::wire::{self, Order};
 
 /// Forks into a new PID namespace. Returns the kill timer in the child, which is PID 1. In the parent,
 /// returns `None` after the namespace is gone.
-pub(crate) fn enter(until: Boottime, number: u32) -> Result<Option<KillTimer>, String> {
+pub(crate) fn enter(until: Boottime, last_pid: u32) -> Result<Option<KillTimer>, String> {
     let (outside, inside) = wire::pair().map_err(|error| format!("create sockets: {error}"))?;
     let kill_timer = KillTimer::killing(until)?;
     unshare(CloneFlags::CLONE_NEWPID).map_err(|error| unshare_error("PID namespace", error))?;
     match fork().map_err(|error| format!("start a process: {error}"))? {
-        Fork::Parent(first) => {
+        Fork::Parent(guardian_pid) => {
             drop(inside);
-            hold(kill_timer, &outside, first);
+            forward_renewals(kill_timer, &outside, guardian_pid);
             Ok(None)
         }
         Fork::Child => {
@@ -48,14 +48,14 @@ pub(crate) fn enter(until: Boottime, number: u32) -> Result<Option<KillTimer>, S
                 return Ok(None);
             }
             setsid().ok();
-            mount_proc(number)?;
+            mount_proc(last_pid)?;
             Ok(Some(KillTimer::InParent(inside)))
         }
     }
 }
 
 /// Applies the guardian's renewals to the kill timer until the guardian exits.
-fn hold(mut kill_timer: KillTimer, guardian: &OwnedFd, first: i32) {
+fn forward_renewals(mut kill_timer: KillTimer, guardian: &OwnedFd, guardian_pid: i32) {
     // Close the run's pipes, so that their reader does not wait for this process.
     crate::files::redirect_stdio_to_null().ok();
     while let Ok(Some(packet)) = wire::receive_packet(guardian, true) {
@@ -63,13 +63,13 @@ fn hold(mut kill_timer: KillTimer, guardian: &OwnedFd, first: i32) {
             kill_timer.renew(until);
         }
     }
-    waitpid(Pid::from_raw(first), WaitOptions::empty()).ok();
+    waitpid(Pid::from_raw(guardian_pid), WaitOptions::empty()).ok();
 }
 
-/// Mounts a `/proc` for this namespace, and makes PIDs continue from `number`.
+/// Mounts a `/proc` for this namespace, and makes PIDs continue from `last_pid`.
 ///
 /// If PIDs restarted in each run, a stale PID file would match a process of the next run.
-pub(crate) fn mount_proc(number: u32) -> Result<(), String> {
+pub(crate) fn mount_proc(last_pid: u32) -> Result<(), String> {
     unshare(CloneFlags::CLONE_NEWNS).map_err(|error| unshare_error("mount namespace", error))?;
     // Keep the new mount from propagating to the host.
     mount_change("/proc", MountPropagationFlags::PRIVATE)
@@ -79,7 +79,7 @@ pub(crate) fn mount_proc(number: u32) -> Result<(), String> {
         })
         .map_err(|error| format!("mount /proc: {}", io::Error::from(error)))?;
     // If this file is missing, PIDs start at 2.
-    fs::write("/proc/sys/kernel/ns_last_pid", number.to_string()).ok();
+    fs::write("/proc/sys/kernel/ns_last_pid", last_pid.to_string()).ok();
     Ok(())
 }
 

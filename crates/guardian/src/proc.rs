@@ -79,9 +79,9 @@ pub fn descendants(processes: &[Stat], ancestor: Pid) -> Vec<Stat> {
 /// Signals a process and returns whether that succeeded. A process that has reused the PID is not signaled.
 pub fn signal(process: &Stat, signal: Signal) -> bool {
     // The pidfd pins one process, so the one checked below is the one signaled.
-    let Ok(held) = pidfd_open(process.pid, PidfdFlags::empty()) else { return false };
+    let Ok(pidfd) = pidfd_open(process.pid, PidfdFlags::empty()) else { return false };
     stat(process.pid).is_some_and(|now| now.identity() == process.identity() && !now.is_zombie)
-        && pidfd_send_signal(&held, signal).is_ok()
+        && pidfd_send_signal(&pidfd, signal).is_ok()
 }
 
 /// Parses the fields after the name, which may contain spaces and parentheses.

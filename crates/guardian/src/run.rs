@@ -11,20 +11,20 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::{Pid, Signal, kill_process_group};
 use rustix::time::Timespec;
 
-use crate::begin::Prepared;
 use crate::clock::Boottime;
 use crate::launch::Launch;
 use crate::limits::{CGROUP_PAUSE, CGROUP_TRIES, KILL_PAUSE_MAX, KILL_PAUSE_MIN};
-use crate::wire::{self, End, Ended, Order, Report};
-use crate::{descendants, pids, stage};
+use crate::setup::Resources;
+use crate::wire::{self, Order, ProcessExit, Report, Termination};
+use crate::{descendants, exec, pids};
 
 /// Guards this run, and any further runs that the worker sends.
-pub(crate) fn guard(control: OwnedFd, launch: Launch, until: Boottime, prepared: Prepared) {
-    let mut run = GuardedRun::new(control, launch, until, prepared);
-    while run.begin() {
-        match run.prepared.next(&run.control) {
+pub(crate) fn guard(control: OwnedFd, launch: Launch, until: Boottime, resources: Resources) {
+    let mut run = GuardedRun::new(control, launch, until, resources);
+    while run.start() {
+        match run.resources.next(&run.control) {
             Ok(Some((launch, until))) => {
-                run = GuardedRun::new(run.control, launch, until, run.prepared);
+                run = GuardedRun::new(run.control, launch, until, run.resources);
             }
             Ok(None) => return,
             Err(reason) => return run.report(&Report::Failed(reason)),
@@ -36,56 +36,56 @@ pub(crate) fn guard(control: OwnedFd, launch: Launch, until: Boottime, prepared:
 struct GuardedRun {
     /// The socket to the worker.
     control: OwnedFd,
-    prepared: Prepared,
+    resources: Resources,
     launch: Launch,
     until: Boottime,
     /// The inode of the run's standard input, which identifies a warm process.
     input_inode: u64,
     /// The socket to the forked child, until it executes the job's program.
-    stage: Option<OwnedFd>,
+    exec_socket: Option<OwnedFd>,
     /// The run's first process, which leads its own process group. `None` before it starts, and after it is
     /// reaped, when its PID may be reused.
     leader: Option<Pid>,
     /// Whether the leader was signaled on the worker's order.
-    is_by_order: bool,
+    was_signaled: bool,
     /// Whether the lease expired before the run ended.
-    is_lapsed: bool,
+    is_expired: bool,
     /// Set while the run is being killed.
-    ending: Option<Ending>,
+    killing: Option<Killing>,
     /// Whether the guardian has no children left.
     is_empty: bool,
 }
 
-struct Ending {
+struct Killing {
     next: Instant,
     pause: Duration,
 }
 
 impl GuardedRun {
-    fn new(control: OwnedFd, launch: Launch, until: Boottime, prepared: Prepared) -> Self {
+    fn new(control: OwnedFd, launch: Launch, until: Boottime, resources: Resources) -> Self {
         Self {
             control,
-            prepared,
+            resources,
             launch,
             until,
             input_inode: rustix::fs::fstat(rustix::stdio::stdin()).map_or(0, |found| found.st_ino),
-            stage: None,
+            exec_socket: None,
             leader: None,
-            is_by_order: false,
-            is_lapsed: false,
-            ending: None,
+            was_signaled: false,
+            is_expired: false,
+            killing: None,
             is_empty: false,
         }
     }
 
     /// Starts the run and waits until all of its processes are gone. Returns whether the guardian can be
     /// reused.
-    fn begin(&mut self) -> bool {
+    fn start(&mut self) -> bool {
         // The worker may have died by now, or its lease may have expired.
-        if self.may_begin() {
-            match stage::spawn(&self.launch) {
-                Ok((stage, leader)) => {
-                    (self.stage, self.leader) = (Some(stage), Some(leader));
+        if self.may_start() {
+            match exec::spawn(&self.launch) {
+                Ok((exec_socket, leader)) => {
+                    (self.exec_socket, self.leader) = (Some(exec_socket), Some(leader));
                     return self.watch();
                 }
                 Err(error) => {
@@ -99,25 +99,25 @@ impl GuardedRun {
     }
 
     /// Reads pending orders, and returns whether the job's program may start.
-    fn may_begin(&mut self) -> bool {
+    fn may_start(&mut self) -> bool {
         self.handle_orders();
-        self.ending.is_none() && self.until > Boottime::now()
+        self.killing.is_none() && self.until > Boottime::now()
     }
 
     /// Waits until all processes of the run are gone. Returns whether the guardian can be reused.
     fn watch(&mut self) -> bool {
         loop {
             self.handle_orders();
-            if self.until <= Boottime::now() && self.ending.is_none() {
-                self.is_lapsed = true;
-                self.end();
+            if self.until <= Boottime::now() && self.killing.is_none() {
+                self.is_expired = true;
+                self.start_kill();
             }
             self.check_exec();
             self.reap();
             if self.is_empty {
                 break;
             }
-            self.kill_again(Instant::now());
+            self.repeat_kill(Instant::now());
             self.wait();
         }
         for _ in 0..CGROUP_TRIES {
@@ -127,9 +127,9 @@ impl GuardedRun {
             // The kernel is still tearing down the last process.
             poll(&mut [], Some(&timespec(CGROUP_PAUSE))).ok();
         }
-        let is_spare = self.ending.is_none() && self.prepared.leave();
-        self.report(if is_spare { &Report::Spare } else { &Report::Gone });
-        is_spare
+        let is_reusable = self.killing.is_none() && self.resources.leave_mounts();
+        self.report(if is_reusable { &Report::Reusable } else { &Report::Gone });
+        is_reusable
     }
 
     /// Carries out pending orders. A closed socket means that the worker is dead, and kills the run.
@@ -144,24 +144,26 @@ impl GuardedRun {
                 Some(Order::Renew(until)) => {
                     // The worker uses the same clock, and never renews a lease that has expired.
                     self.until = self.until.max(until);
-                    if self.ending.is_none() {
-                        self.prepared.renew(self.until);
+                    if self.killing.is_none() {
+                        self.resources.renew(self.until);
                     }
                 }
                 Some(Order::Terminate) => self.terminate(),
                 Some(Order::Kill) => {
                     self.reap_leader();
-                    self.is_by_order |= self.leader.is_some();
+                    self.was_signaled |= self.leader.is_some();
                     self.report_leftovers();
-                    self.end();
+                    self.start_kill();
                 }
                 Some(Order::Pause) => self.pause(),
                 Some(Order::Resume) if self.until > Boottime::now() => {
                     descendants::signal_descendants(Signal::CONT);
                 }
-                Some(Order::Launch(_) | Order::Start | Order::Resume | Order::Hold(..)) => {}
+                Some(
+                    Order::Launch(_) | Order::Start | Order::Resume | Order::WatchContainer(..),
+                ) => {}
                 None => {
-                    self.end();
+                    self.start_kill();
                     return;
                 }
             }
@@ -173,28 +175,31 @@ impl GuardedRun {
     fn terminate(&mut self) {
         self.reap_leader();
         if let Some(leader) = self.leader {
-            self.is_by_order = true;
+            self.was_signaled = true;
             kill_process_group(leader, Signal::TERM).ok();
             kill_process_group(leader, Signal::CONT).ok();
         }
     }
 
-    /// Stops a warm process. It has no lease between jobs, so it must not run then.
+    /// Sends SIGSTOP to a warm process (one that is reused for several jobs), because it has no lease between jobs.
     fn pause(&mut self) {
         self.check_exec();
-        let is_alone = self.leader.is_some() && descendants::is_alone(self.input_inode);
-        if is_alone {
+        let is_only_process =
+            self.leader.is_some() && descendants::is_only_process(self.input_inode);
+        if is_only_process {
             descendants::signal_descendants(Signal::STOP);
         }
-        self.report(&Report::Paused(is_alone));
+        self.report(&Report::Paused(is_only_process));
     }
 
     /// Checks whether the forked child has executed the job's program, and reports that.
     fn check_exec(&mut self) {
-        let Some((stage, leader)) = self.stage.as_ref().zip(self.leader) else { return };
-        let report = match wire::receive_packet(stage, false) {
+        let Some((exec_socket, leader)) = self.exec_socket.as_ref().zip(self.leader) else {
+            return;
+        };
+        let report = match wire::receive_packet(exec_socket, false) {
             // A PID from the run's namespace would mean nothing to the worker.
-            Ok(None) => Report::Started(Some(leader).filter(|_| !self.has_own_pids())),
+            Ok(None) => Report::Started(Some(leader).filter(|_| !self.has_pid_namespace())),
             Ok(Some(packet)) => match Report::decode(&packet) {
                 Some(failed @ Report::Failed(_)) => failed,
                 _ => return,
@@ -202,11 +207,11 @@ impl GuardedRun {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
             Err(error) => Report::Failed(format!("cannot read the start status: {error}")),
         };
-        self.stage = None;
+        self.exec_socket = None;
         let has_failed = matches!(report, Report::Failed(_));
         self.report(&report);
         if has_failed {
-            self.end();
+            self.start_kill();
         }
     }
 
@@ -250,35 +255,35 @@ impl GuardedRun {
         self.leader = None;
         if let Some((_, status)) = status {
             let status = ExitStatus::from_raw(status.as_raw());
-            let how = match status.signal() {
-                Some(signal) => Ended::Signal(signal),
-                None => Ended::Code(status.code().unwrap_or_default()),
+            let termination = match status.signal() {
+                Some(signal) => Termination::Signal(signal),
+                None => Termination::Code(status.code().unwrap_or_default()),
             };
-            let (is_by_order, is_lapsed) = (self.is_by_order, self.is_lapsed);
-            let has_failed = how != Ended::Code(0) && !is_by_order && !is_lapsed;
+            let (was_signaled, is_expired) = (self.was_signaled, self.is_expired);
+            let has_failed = termination != Termination::Code(0) && !was_signaled && !is_expired;
             if has_failed && self.launch.cgroup.has_memory_kills() {
                 self.report(&Report::OutOfMemory);
             }
-            self.report(&Report::Ended(End { how, is_by_order, is_lapsed }));
+            self.report(&Report::Ended(ProcessExit { termination, was_signaled, is_expired }));
         }
     }
 
     /// Reports the processes that outlived the leader and are about to be killed.
     fn report_leftovers(&self) {
-        if self.leader.is_none() && self.ending.is_none() {
+        if self.leader.is_none() && self.killing.is_none() {
             let names = descendants::names();
             if !names.is_empty() {
-                self.report(&Report::Left(names));
+                self.report(&Report::Leftovers(names));
             }
         }
     }
 
     /// Starts killing all processes of the run.
-    fn end(&mut self) {
-        if self.ending.is_none() {
+    fn start_kill(&mut self) {
+        if self.killing.is_none() {
             let pause = KILL_PAUSE_MIN;
-            self.ending = Some(Ending { next: Instant::now() + pause, pause });
-            if self.has_own_pids() {
+            self.killing = Some(Killing { next: Instant::now() + pause, pause });
+            if self.has_pid_namespace() {
                 return pids::kill_all();
             }
             // Signal the group first. That needs no kernel lock or allocation, which could wait behind tasks
@@ -286,7 +291,7 @@ impl GuardedRun {
             if let Some(leader) = self.leader {
                 kill_process_group(leader, Signal::KILL).ok();
             }
-            if self.is_lapsed || self.leader.is_none() {
+            if self.is_expired || self.leader.is_none() {
                 descendants::kill_descendants().ok();
             }
             self.launch.cgroup.kill();
@@ -294,38 +299,42 @@ impl GuardedRun {
     }
 
     /// Repeats the slower search for processes outside the group, with backoff, until none is left.
-    fn kill_again(&mut self, now: Instant) {
-        let has_own_pids = self.has_own_pids();
-        let Some(ending) = self.ending.as_mut().filter(|ending| ending.next <= now) else { return };
-        ending.pause = (ending.pause * 2).min(KILL_PAUSE_MAX);
-        if has_own_pids {
+    fn repeat_kill(&mut self, now: Instant) {
+        let has_pid_namespace = self.has_pid_namespace();
+        let Some(killing) = self.killing.as_mut().filter(|killing| killing.next <= now) else {
+            return;
+        };
+        killing.pause = (killing.pause * 2).min(KILL_PAUSE_MAX);
+        if has_pid_namespace {
             pids::kill_all();
         } else {
             // If listing processes fails, the next pass retries.
             descendants::kill_descendants().ok();
             self.launch.cgroup.kill();
         }
-        ending.next = Instant::now() + ending.pause;
+        killing.next = Instant::now() + killing.pause;
     }
 
     /// Waits for a signal, an order, the lease deadline or the next kill pass.
     fn wait(&mut self) {
-        let pause = self.ending.as_ref().map(|ending| {
-            let pause = ending.next.saturating_duration_since(Instant::now());
+        let pause = self.killing.as_ref().map(|killing| {
+            let pause = killing.next.saturating_duration_since(Instant::now());
             timespec(pause.max(Duration::from_millis(1)))
         });
-        let mut sources = vec![PollFd::new(&self.prepared.signals, PollFlags::IN)];
-        if self.ending.is_none() {
+        let mut sources = vec![PollFd::new(&self.resources.signals, PollFlags::IN)];
+        if self.killing.is_none() {
             sources.push(PollFd::new(&self.control, PollFlags::IN));
-            sources.push(PollFd::new(&self.prepared.timer, PollFlags::IN));
+            sources.push(PollFd::new(&self.resources.timer, PollFlags::IN));
         }
-        sources.extend(self.stage.as_ref().map(|stage| PollFd::new(stage, PollFlags::IN)));
+        sources.extend(
+            self.exec_socket.as_ref().map(|exec_socket| PollFd::new(exec_socket, PollFlags::IN)),
+        );
         poll(&mut sources, pause.as_ref()).ok();
-        while let Ok(Some(_)) = self.prepared.signals.read_signal() {}
+        while let Ok(Some(_)) = self.resources.signals.read_signal() {}
     }
 
-    fn has_own_pids(&self) -> bool {
-        self.prepared.kill_timer.is_in_parent()
+    fn has_pid_namespace(&self) -> bool {
+        self.resources.kill_timer.is_in_parent()
     }
 
     fn report(&self, report: &Report) {

@@ -30,12 +30,12 @@ pub enum Order {
     Terminate,
     /// Send SIGKILL to all processes of the run.
     Kill,
-    /// Stop a warm process that has finished its job, unless it has left other processes.
+    /// Send SIGSTOP to a warm (reusable) process that has finished its job, unless it has left other processes.
     Pause,
     /// Continue a warm process for its next job.
     Resume,
     /// The PID and start time of the container's first process.
-    Hold(Pid, u64),
+    WatchContainer(Pid, u64),
 }
 
 /// A message from a guardian to the worker.
@@ -46,13 +46,13 @@ pub enum Report {
     /// The program could not start, for this reason.
     Failed(String),
     /// The first process has exited. Its descendants run until the worker orders the kill.
-    Ended(End),
+    Ended(ProcessExit),
     /// The processes that were still running when the worker ordered the kill.
-    Left(String),
+    Leftovers(String),
     /// All processes of the run are gone, and the guardian exits.
     Gone,
     /// All processes of the run are gone, and the guardian can be reused.
-    Spare,
+    Reusable,
     /// Whether a warm process was stopped to wait for its next job.
     Paused(bool),
     /// The OOM killer killed a process of the run. Precedes [`Report::Ended`].
@@ -66,17 +66,17 @@ const FILES_BYTES: usize = rustix::cmsg_space!(ScmRights(3));
 
 /// The exit status of a run's first process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct End {
-    pub how: Ended,
-    /// Whether the process had been signaled at the worker's request.
-    pub is_by_order: bool,
+pub struct ProcessExit {
+    pub termination: Termination,
+    /// Whether the guardian had signaled the process at the worker's request.
+    pub was_signaled: bool,
     /// Whether the guardian killed it because the lease expired.
-    pub is_lapsed: bool,
+    pub is_expired: bool,
 }
 
 /// How a process ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ended {
+pub enum Termination {
     Code(i32),
     Signal(i32),
 }
@@ -159,7 +159,7 @@ impl Order {
             Self::Kill => b"K".to_vec(),
             Self::Pause => b"Z".to_vec(),
             Self::Resume => b"C".to_vec(),
-            Self::Hold(pid, started) => {
+            Self::WatchContainer(pid, started) => {
                 [b"H".as_slice(), &pid.as_raw_nonzero().get().to_le_bytes(), &started.to_le_bytes()]
                     .concat()
             }
@@ -182,7 +182,7 @@ impl Order {
             b'H' => {
                 let (pid, started) = rest.split_first_chunk()?;
                 let pid = Pid::from_raw(i32::from_le_bytes(*pid))?;
-                Some(Self::Hold(pid, u64::from_le_bytes(started.try_into().ok()?)))
+                Some(Self::WatchContainer(pid, u64::from_le_bytes(started.try_into().ok()?)))
             }
             _ => None,
         }
@@ -194,17 +194,17 @@ impl Report {
         match self {
             Self::Started(pid) => [b"P".as_slice(), &Pid::as_raw(*pid).to_le_bytes()].concat(),
             Self::Failed(reason) => [b"F", reason.as_bytes()].concat(),
-            Self::Ended(End { how, is_by_order, is_lapsed }) => {
-                let (is_signal, number) = match how {
-                    Ended::Code(code) => (false, *code),
-                    Ended::Signal(signal) => (true, *signal),
+            Self::Ended(ProcessExit { termination, was_signaled, is_expired }) => {
+                let (is_signal, number) = match termination {
+                    Termination::Code(code) => (false, *code),
+                    Termination::Signal(signal) => (true, *signal),
                 };
-                let flags = [is_signal, *is_by_order, *is_lapsed].map(u8::from);
+                let flags = [is_signal, *was_signaled, *is_expired].map(u8::from);
                 [b"E".as_slice(), &flags, &number.to_le_bytes()].concat()
             }
-            Self::Left(names) => [b"L", names.as_bytes()].concat(),
+            Self::Leftovers(names) => [b"L", names.as_bytes()].concat(),
             Self::Gone => b"G".to_vec(),
-            Self::Spare => b"S".to_vec(),
+            Self::Reusable => b"S".to_vec(),
             Self::Paused(is_paused) => vec![b'Z', u8::from(*is_paused)],
             Self::OutOfMemory => b"M".to_vec(),
             Self::Unfenced(reason) => [b"U", reason.as_bytes()].concat(),
@@ -219,14 +219,18 @@ impl Report {
             b'E' => {
                 let (flags, number) = rest.split_at_checked(3)?;
                 let number = i32::from_le_bytes(number.try_into().ok()?);
-                let [is_signal, is_by_order, is_lapsed] = flags else { return None };
-                let how = if *is_signal == 1 { Ended::Signal(number) } else { Ended::Code(number) };
-                let (is_by_order, is_lapsed) = (*is_by_order == 1, *is_lapsed == 1);
-                Some(Self::Ended(End { how, is_by_order, is_lapsed }))
+                let [is_signal, was_signaled, is_expired] = flags else { return None };
+                let termination = if *is_signal == 1 {
+                    Termination::Signal(number)
+                } else {
+                    Termination::Code(number)
+                };
+                let (was_signaled, is_expired) = (*was_signaled == 1, *is_expired == 1);
+                Some(Self::Ended(ProcessExit { termination, was_signaled, is_expired }))
             }
-            b'L' => Some(Self::Left(String::from_utf8_lossy(rest).into_owned())),
+            b'L' => Some(Self::Leftovers(String::from_utf8_lossy(rest).into_owned())),
             b'G' => Some(Self::Gone),
-            b'S' => Some(Self::Spare),
+            b'S' => Some(Self::Reusable),
             b'Z' => Some(Self::Paused(rest == [1])),
             b'M' => Some(Self::OutOfMemory),
             b'U' => Some(Self::Unfenced(String::from_utf8_lossy(rest).into_owned())),
@@ -264,24 +268,26 @@ mod tests {
             Order::Kill,
             Order::Pause,
             Order::Resume,
-            Order::Hold(Pid::INIT, 4711),
+            Order::WatchContainer(Pid::INIT, 4711),
         ];
         for order in orders {
             send_packet(&one, &order.encode(), false).unwrap();
             let packet = receive_packet(&other, false).unwrap().unwrap();
             assert_eq!(Order::decode(&packet), Some(order));
         }
-        let end = |how, is_by_order, is_lapsed| Report::Ended(End { how, is_by_order, is_lapsed });
+        let end = |termination, was_signaled, is_expired| {
+            Report::Ended(ProcessExit { termination, was_signaled, is_expired })
+        };
         let reports = [
             Report::Started(Pid::from_raw(4711)),
             Report::Started(None),
             Report::Failed("no".to_owned()),
-            end(Ended::Code(-1), false, false),
-            end(Ended::Signal(9), true, false),
-            end(Ended::Signal(9), false, true),
-            Report::Left("sleep (4711)".to_owned()),
+            end(Termination::Code(-1), false, false),
+            end(Termination::Signal(9), true, false),
+            end(Termination::Signal(9), false, true),
+            Report::Leftovers("sleep (4711)".to_owned()),
             Report::Gone,
-            Report::Spare,
+            Report::Reusable,
             Report::Paused(true),
             Report::OutOfMemory,
             Report::Unfenced("no".to_owned()),

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use crate::config::Config;
 use crate::host::proc::RunId;
 use crate::host::wait::sleep_until;
-use crate::limits::{ENDED_MAX, LEFTOVER_PAUSE, PAUSE_MIN};
+use crate::limits::{BACKOFF_MIN, LEFTOVER_PAUSE, UNREPORTED_RUNS_MAX};
 use crate::run::Context;
 
 mod claim_count;
@@ -27,8 +27,8 @@ mod disconnect;
 pub(crate) mod handover;
 mod inventory;
 mod load;
+mod local;
 mod offer;
-mod own;
 mod phase;
 mod profile;
 mod proposals;
@@ -75,7 +75,7 @@ pub(crate) struct Agent {
     /// The highest lease ID seen. IDs only grow, so a claim at or below it is a duplicate.
     last_lease: LeaseId,
     /// The request for work that the dispatcher has not answered yet.
-    wanted: Option<Want>,
+    work_request: Option<Want>,
     /// The number of jobs that the dispatcher has just offered.
     offered: Option<u32>,
 
@@ -83,7 +83,7 @@ pub(crate) struct Agent {
     in_flight: InFlight,
     /// After a failed proposal, only renewals are proposed until this time.
     paused_until: Option<Instant>,
-    pause: Duration,
+    backoff: Duration,
 
     /// Finished runs that may have left processes behind.
     runs_to_sweep: BTreeSet<RunId>,
@@ -98,9 +98,9 @@ pub(crate) struct Agent {
     upgrade: Upgrade,
     stopping: Option<Stopping>,
     /// When the drain deadline passes and the remaining runs are stopped.
-    drained_at: Option<Instant>,
+    drain_deadline: Option<Instant>,
     /// The fatal error that stops the worker.
-    stopped: Option<Error>,
+    fatal_error: Option<Error>,
 }
 
 /// The unanswered proposals of this epoch.
@@ -140,9 +140,9 @@ enum Wake {
     Refreshed(Option<Refreshed>),
     Inspection(Inspection),
     Load(LoadEvent),
-    LeaseLapsed,
+    LeaseExpired,
     Handover(handover::Event),
-    ShutdownAsked,
+    ShutdownRequested,
     Reconfigured,
     TimerDue,
 }
@@ -157,7 +157,7 @@ impl Agent {
         let config = configs.borrow_and_update().clone();
         Self {
             me: context.cluster.me(),
-            actions: shared(&config.actions),
+            actions: share_actions(&config.actions),
             previous_actions: BTreeMap::new(),
             declared: Declared::stale(),
             pending_offer: PendingOffer::default(),
@@ -176,12 +176,12 @@ impl Agent {
             inventory: Inventory::default(),
             runs: JoinSet::new(),
             last_lease: LeaseId::default(),
-            wanted: None,
+            work_request: None,
             offered: None,
             proposals: JoinSet::new(),
             in_flight: InFlight::default(),
             paused_until: None,
-            pause: PAUSE_MIN,
+            backoff: BACKOFF_MIN,
             runs_to_sweep: BTreeSet::new(),
             searches: JoinSet::new(),
             search_at: Instant::now(),
@@ -189,8 +189,8 @@ impl Agent {
             leftovers_logged_at: None,
             upgrade: Upgrade::new(),
             stopping: None,
-            drained_at: None,
-            stopped: None,
+            drain_deadline: None,
+            fatal_error: None,
         }
     }
 
@@ -213,7 +213,7 @@ impl Agent {
         self.runs.shutdown().await;
         self.searches.shutdown().await;
         self.leave_if_revoked().await;
-        self.stopped.take().map_or(Ok(()), Err)
+        self.fatal_error.take().map_or(Ok(()), Err)
     }
 
     fn cluster(&self) -> &Cluster {
@@ -223,21 +223,21 @@ impl Agent {
     /// Waits for the next event. Other ready events stay pending.
     async fn next_wake(&mut self) -> Wake {
         let (timer, mut batch) = (self.next_timer(), Vec::new());
-        let reads_updates = self.stopped.is_none() && self.upgrade.knows_its_actions();
+        let reads_updates = self.fatal_error.is_none() && self.upgrade.has_loaded_actions();
         tokio::select! {
-            () = self.context.lease.lapsed() => Wake::LeaseLapsed,
-            _ = self.updates.recv_many(&mut batch, ENDED_MAX), if reads_updates => Wake::Updates(batch),
+            () = self.context.lease.expired() => Wake::LeaseExpired,
+            _ = self.updates.recv_many(&mut batch, UNREPORTED_RUNS_MAX), if reads_updates => Wake::Updates(batch),
             Some(ended) = self.runs.join_next_with_id() => match ended {
                 Ok((task, exit)) => Wake::RunEnded(task, Ok(exit)),
                 Err(error) => Wake::RunEnded(error.id(), Err(error)),
             },
             answer = next(&mut self.proposals) => Wake::Proposed(answer),
-            searched = next(&mut self.searches) => Wake::SearchResult(searched),
+            result = next(&mut self.searches) => Wake::SearchResult(result),
             refreshed = next(self.declared.refreshes()) => Wake::Refreshed(refreshed),
             inspected = next(&mut self.host_facts.inspections) => Wake::Inspection(inspected),
             event = next(&mut self.load.tasks) => Wake::Load(event),
             event = self.upgrade.next() => Wake::Handover(event),
-            _ = &mut self.shutdown, if self.stopping.is_none() => Wake::ShutdownAsked,
+            _ = &mut self.shutdown, if self.stopping.is_none() => Wake::ShutdownRequested,
             Ok(()) = self.configs.changed() => Wake::Reconfigured,
             () = sleep_until(timer) => Wake::TimerDue,
         }
@@ -249,13 +249,13 @@ impl Agent {
             Wake::Updates(batch) => batch.into_iter().for_each(|update| self.on_update(update)),
             Wake::Proposed(answer) => self.on_proposal_result(answer),
             Wake::RunEnded(task, result) => self.on_run_ended(task, result),
-            Wake::SearchResult(searched) => self.on_search_result(searched),
+            Wake::SearchResult(result) => self.on_search_result(result),
             Wake::Refreshed(refreshed) => self.on_refreshed(refreshed),
             Wake::Inspection(inspected) => self.on_inspection(inspected),
             Wake::Load(event) => self.load.handle(event),
-            Wake::LeaseLapsed => self.check_lease(),
+            Wake::LeaseExpired => self.check_lease(),
             Wake::Handover(event) => self.on_handover_event(event),
-            Wake::ShutdownAsked => self.begin_shutdown(),
+            Wake::ShutdownRequested => self.begin_shutdown(),
             Wake::Reconfigured => self.reconfigure(),
             Wake::TimerDue => {}
         }
@@ -263,9 +263,9 @@ impl Agent {
 
     /// Handles a fatal error, after which no more updates arrive.
     fn on_fatal_error(&mut self, error: Error) {
-        if self.stopped.is_none() {
+        if self.fatal_error.is_none() {
             self.end_epoch(&error.to_string());
-            self.stopped = Some(error);
+            self.fatal_error = Some(error);
         }
     }
 
@@ -292,7 +292,11 @@ impl Agent {
     fn next_timer(&self) -> Option<Instant> {
         [self.paused_until, self.renewal_due(), self.search_due(), self.shutdown_due()]
             .into_iter()
-            .chain([self.drained_at, self.declared.refresh_due(), self.host_facts.inspection_due()])
+            .chain([
+                self.drain_deadline,
+                self.declared.refresh_due(),
+                self.host_facts.inspection_due(),
+            ])
             .chain([self.load.due(), self.disconnects.next_kill()])
             .flatten()
             .min()
@@ -300,11 +304,11 @@ impl Agent {
 
     fn is_done(&self, now: Instant) -> bool {
         self.stopping.as_ref().is_some_and(|stopping| stopping.is_finished(now))
-            || (self.stopped.is_some() && self.phase == Phase::Unregistered)
+            || (self.fatal_error.is_some() && self.phase == Phase::Unregistered)
     }
 }
 
-fn shared(actions: &BTreeMap<String, Action>) -> BTreeMap<String, Arc<Action>> {
+fn share_actions(actions: &BTreeMap<String, Action>) -> BTreeMap<String, Arc<Action>> {
     actions.iter().map(|(name, action)| (name.clone(), Arc::new(action.clone()))).collect()
 }
 

@@ -140,8 +140,8 @@ impl Config {
 
     /// Returns the offers of the built-in and local actions.
     pub(crate) fn offers(&self) -> BTreeMap<ActionName, ActionOffer> {
-        let own = self.actions.iter().map(|(name, action)| (name.into(), action.offer()));
-        builtin::offers().into_iter().chain(own).collect()
+        let local = self.actions.iter().map(|(name, action)| (name.into(), action.offer()));
+        builtin::offers().into_iter().chain(local).collect()
     }
 }
 
@@ -152,11 +152,11 @@ pub(crate) fn apply_default_user(action: &mut Action, user: Option<&str>) {
     }
 }
 
-fn in_range(what: &str, got: usize, least: usize, most: usize) -> Result<(), Error> {
-    if (least..=most).contains(&got) {
+fn in_range(what: &str, value: usize, min: usize, max: usize) -> Result<(), Error> {
+    if (min..=max).contains(&value) {
         return Ok(());
     }
-    Err(Error::Config(format!("{what} is {got}; it must be {least} to {most}")))
+    Err(Error::Config(format!("{what} is {value}; it must be {min} to {max}")))
 }
 
 /// Warns about action limits that this host cannot enforce as intended.

@@ -28,7 +28,7 @@ pub enum Error {
     /// The worker cannot hand its runs over at the moment. It keeps working.
     #[error("{0}")]
     Busy(String),
-    /// The worker's runs cannot be saved for the next program, or read from the previous one.
+    /// The worker's runs cannot be saved for the upgraded executable, or read from the previous one.
     #[error("cannot hand the runs over: {0}")]
     Handover(io::Error),
     /// The worker panicked. Its processes have been killed.

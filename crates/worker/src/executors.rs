@@ -25,7 +25,7 @@ mod process;
 pub(crate) mod simulated;
 pub(crate) mod webhook;
 
-use process::Followed;
+use process::ProcessRun;
 
 /// Runs the command of `action` for an attempt of `job`. Returns when the process is gone or idle, and its
 /// output is in the log. Returns `None` if the lease was lost.
@@ -58,7 +58,7 @@ pub(crate) async fn command(
     exit.unwrap_or_else(|failed| failed.exit().map(|exit| run.mask().exit(exit)))
 }
 
-/// Continues a run that the previous program saved. The return value is the same as for
+/// Continues a run that the previous executable saved. The return value is the same as for
 /// [`command`].
 pub(crate) async fn adopt(
     context: Context,
@@ -83,7 +83,7 @@ pub(crate) async fn adopt(
                 let warm =
                     warm.map(|warm| Warm::restore(&context, warm, &mut files)).transpose()?;
                 // A guardian of another build cannot be given a new run.
-                Followed { context: &context, running, warm, stop, background }
+                ProcessRun { context: &context, running, warm, stop, background }
                     .follow(Generation::PAST, Generation::PAST, &mut orders)
                     .await
             }

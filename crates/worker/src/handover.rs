@@ -1,8 +1,8 @@
-//! Passing a worker's runs to a new program that replaces this one in the same process.
+//! In-place upgrade: passes a worker's runs to a new executable that replaces this one in the same process.
 //!
 //! The process keeps its ID, so the guardians stay its children, and the worker keeps its epoch, so the cluster
 //! only sees a pause between two renewals. Each run first saves its state and waits (`run::parking`). The agent then
-//! queues that state (`format`) and the runs' descriptors in a socket that survives `exec` (`parcel`).
+//! queues that state (`format`) and the runs' descriptors in a socket that survives `exec` (`queue`).
 //!
 //! Fencing does not depend on any of this. The guardians keep their kill timers throughout, and if the process
 //! dies, the kernel closes the queued sockets and each guardian kills its run.
@@ -15,13 +15,13 @@ use tokio::sync::oneshot;
 use crate::error::Error;
 
 pub(crate) mod format;
-mod parcel;
+mod queue;
 #[cfg(test)]
 mod tests;
 
-pub use parcel::{Files, Parcel};
+pub use queue::{Files, HandoverQueue};
 
-/// The state and the runs of a worker, received from the previous program. Dropping it kills the runs.
+/// The state and the runs of a worker, received from the previous executable. Dropping it kills the runs.
 #[derive(Debug)]
 pub struct Handover {
     pub(crate) worker: format::Worker,
@@ -37,14 +37,14 @@ impl Handover {
         (1..=Self::FORMAT).contains(&format)
     }
 
-    /// Reads the section that [`Worker::hand_over`](crate::Worker::hand_over) added to `parcel`.
-    pub fn take(parcel: &Parcel) -> Result<Self, Error> {
-        let (worker, files) = parcel.take().map_err(Error::Handover)?;
+    /// Reads the section that [`Worker::hand_over`](crate::Worker::hand_over) added to `queue`.
+    pub fn take(queue: &HandoverQueue) -> Result<Self, Error> {
+        let (worker, files) = queue.take().map_err(Error::Handover)?;
         Ok(Self { worker, files })
     }
 }
 
-/// The outcome of adopting the runs of the previous program.
+/// The outcome of adopting the runs of the previous executable.
 #[derive(Debug)]
 pub struct Adoption(pub(crate) oneshot::Receiver<usize>);
 

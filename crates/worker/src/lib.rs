@@ -10,12 +10,12 @@ mod agent;
 mod config;
 mod error;
 mod executors;
-mod feasible;
 mod handover;
 mod host;
 mod limits;
 mod output;
 mod preview;
+mod requirements;
 mod run;
 #[cfg(test)]
 mod testing;
@@ -28,11 +28,11 @@ pub use config::runner::{RunOutput, Runner};
 pub use config::webhooks::{Allowed, Secret, Webhooks};
 pub use error::Error;
 pub use executors::notify::{DirectSender, NotSent};
-pub use feasible::obstacles;
 pub use handover::{
-    Adoption, Files, Handover, Parcel, block_signals, forward_sigterm, unblock_signals,
+    Adoption, Files, Handover, HandoverQueue, block_signals, forward_sigterm, unblock_signals,
 };
 pub use host::cgroup::memory_limit;
 pub use preview::Preview;
+pub use requirements::obstacles;
 pub use stint_declare::{Action, CommandLine, Confinement, OutputLimits};
 pub use worker::{Reloader, Worker};

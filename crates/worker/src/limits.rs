@@ -15,7 +15,7 @@ pub(crate) const TTL_DEFAULT: Duration = Duration::from_secs(10);
 
 /// The divisor for the safety margin. Runs are killed this fraction of the TTL before the lease expires (1 s
 /// of 10 s), to allow for kill latency and clock drift.
-pub(crate) const LEASE_MARGIN_PART: u32 = 10;
+pub(crate) const LEASE_MARGIN_DIVISOR: u32 = 10;
 
 /// The number of renewals per TTL, chosen so that one lost renewal is harmless.
 pub(crate) const RENEWALS_PER_LEASE: u32 = 3;
@@ -68,7 +68,7 @@ pub(crate) const READ_BYTES: usize = 8 * 1024;
 pub(crate) const PIPE_BYTES_MAX: usize = 1024 * 1024;
 
 /// The minimum pause between compaction steps.
-pub(crate) const COMPACTION_REST_MIN: Duration = Duration::from_millis(5);
+pub(crate) const COMPACTION_PAUSE_MIN: Duration = Duration::from_millis(5);
 
 /// How long a full disk may refuse the output of a finished run before the job ends with only its last lines. A
 /// leader with a full disk hands over sooner if another replica has free space.
@@ -108,21 +108,21 @@ pub(crate) const WEBHOOK_RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
 pub(crate) const SLEEP_DEFAULT: Duration = Duration::from_mins(1);
 
 /// The maximum number of results per report: half a megabyte with the longest failure reasons.
-pub(crate) const FINISH_MAX: usize = 512;
+pub(crate) const REPORT_RUNS_MAX: usize = 512;
 
 /// The worker stops claiming when it has this many unreported results.
-pub(crate) const ENDED_MAX: usize = 4_096;
+pub(crate) const UNREPORTED_RUNS_MAX: usize = 4_096;
 
 /// The maximum number of renewals in flight. More than one, so that a stuck renewal does not block the next.
 pub(crate) const RENEWALS_IN_FLIGHT_MAX: usize = 3;
 
 /// The initial backoff after a failed proposal. It doubles with each further failure.
-pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(50);
+pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(50);
 /// The maximum backoff, so that workers return soon after the cluster recovers.
-pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// The pause after a refused registration, which usually needs an operator.
-pub(crate) const REFUSED_PAUSE: Duration = Duration::from_secs(10);
+pub(crate) const REGISTRATION_RETRY_PAUSE: Duration = Duration::from_secs(10);
 
 /// The initial pause between checks for killed processes that still exist. It doubles each time.
 pub(crate) const LEFTOVER_PAUSE: Duration = Duration::from_millis(20);
@@ -149,10 +149,10 @@ pub(crate) const PACKET_FILES_MAX: usize = 253;
 
 /// The timeout for one handover attempt, during which the worker claims nothing and its runs are parked. Long
 /// enough to report a run that has just ended and to renew the lease.
-pub(crate) const HANDOVER_WAIT_MAX: Duration = Duration::from_secs(3);
+pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The maximum number of jobs to list in the error when they block a handover.
-pub(crate) const HANDOVER_JOBS_NAMED_MAX: usize = 3;
+pub(crate) const HANDOVER_JOBS_LISTED_MAX: usize = 3;
 
 /// How long a guardian gets to carry out a kill before the worker does it.
 pub(crate) const KILL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -170,9 +170,9 @@ pub(crate) const DESCENDANTS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An unterminated line is flushed after this time, so that a prompt is visible. The delay doubles for each
 /// further piece, so that progress dots do not become one line each.
-pub(crate) const PIECE_AFTER: Duration = Duration::from_millis(500);
+pub(crate) const PARTIAL_LINE_DELAY: Duration = Duration::from_millis(500);
 /// The maximum delay before an unterminated line is flushed.
-pub(crate) const PIECE_AFTER_MAX: Duration = Duration::from_mins(1);
+pub(crate) const PARTIAL_LINE_DELAY_MAX: Duration = Duration::from_mins(1);
 
 /// The maximum number of output lines in a notification.
 pub(crate) const MESSAGE_LINES_MAX: u8 = 50;
@@ -184,7 +184,7 @@ pub(crate) const MESSAGE_LINE_BYTES_MAX: usize = 1_000;
 pub(crate) const MESSAGE_BYTES_MAX: usize = 64 * 1024;
 
 /// How long a notification waits for the job's output. Longer than an election.
-pub(crate) const MESSAGE_READ_MAX: Duration = Duration::from_secs(15);
+pub(crate) const OUTPUT_FETCH_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The maximum output size for Slack, which allows 3,000 characters per block.
 pub(crate) const SLACK_OUTPUT_BYTES_MAX: usize = 2_900;
@@ -209,35 +209,35 @@ pub(crate) const SENDING_GRACE: Duration = Duration::from_secs(5);
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long one address of a mail server may take to accept a connection, before the next is tried.
-pub(crate) const MAIL_CONNECT_MAX: Duration = Duration::from_secs(10);
+pub(crate) const MAIL_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The timeout for SMTP `QUIT`. It is short because the delivery is not recorded yet.
-pub(crate) const MAIL_QUIT_MAX: Duration = Duration::from_millis(200);
+pub(crate) const MAIL_QUIT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// From this attempt on, mail is sent without deferred recipients, such as one with a full mailbox. By
 /// default the others have waited a minute by then.
-pub(crate) const RECEIVER_ATTEMPTS_MAX: u32 = 6;
+pub(crate) const DEFERRED_MAIL_ATTEMPTS_MAX: u32 = 6;
 
 /// The interval between checks of the actions' programs and the container engine.
-pub(crate) const INSPECTION_PAUSE: Duration = Duration::from_secs(30);
+pub(crate) const INSPECTION_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The maximum total size of the results in one report: half of a log entry's capacity.
-pub(crate) const FINISH_RESULT_BYTES_MAX: usize = 448 * 1024;
+pub(crate) const REPORT_RESULT_BYTES_MAX: usize = 448 * 1024;
 
 /// How long an idle guardian waits for another run. At lower job rates, its startup cost is negligible.
-pub(crate) const SPARE_IDLE_MAX: Duration = Duration::from_millis(250);
+pub(crate) const GUARDIAN_IDLE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The maximum number of idle guardians: the default limit on concurrent runs.
-pub(crate) const SPARE_MAX: usize = RUNS_MAX_DEFAULT;
+pub(crate) const IDLE_GUARDIANS_MAX: usize = RUNS_MAX_DEFAULT;
 
 /// How long a warm process waits for another job. Long enough for a schedule that runs every minute.
-pub(crate) const WARM_IDLE_MAX: Duration = Duration::from_secs(90);
+pub(crate) const WARM_IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The maximum number of idle warm processes. Their memory does not count against any capacity.
-pub(crate) const WARM_MAX: usize = 32;
+pub(crate) const WARM_PROCESSES_MAX: usize = 32;
 
 /// The maximum size of a warm process reply: an exit code, or enough of an invalid reply to show it.
-pub(crate) const WARM_ANSWER_BYTES_MAX: usize = 64;
+pub(crate) const WARM_REPLY_BYTES_MAX: usize = 64;
 
 /// The maximum size of a result file. It is copied before the job finishes.
 pub(crate) const RESULT_FILE_BYTES_MAX: u64 = 1 << 30;
@@ -249,7 +249,7 @@ pub(crate) const ENGINE_TIMEOUT: Duration = Duration::from_mins(5);
 pub(crate) const ENGINE_RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The pause between progress lines of a pull.
-pub(crate) const PULL_PROGRESS_PAUSE: Duration = Duration::from_secs(5);
+pub(crate) const PULL_PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long an unused image is kept, by default.
 pub(crate) const KEEP_IMAGES_DEFAULT: Duration = Duration::from_hours(7 * 24);

@@ -12,11 +12,11 @@ use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
 use tokio::time::Instant;
 
-use crate::handover::format::{Allowance, Held};
+use crate::handover::format::{Allowance, HeldBytes};
 use crate::host::wait::sleep_until;
 use crate::limits::{
-    BATCH_BYTES_MAX, BATCH_LINES_MAX, LINE_OVERHEAD_BYTES, PIECE_AFTER, PIECE_AFTER_MAX,
-    PIPE_BYTES_MAX, READ_BYTES,
+    BATCH_BYTES_MAX, BATCH_LINES_MAX, LINE_OVERHEAD_BYTES, PARTIAL_LINE_DELAY,
+    PARTIAL_LINE_DELAY_MAX, PIPE_BYTES_MAX, READ_BYTES,
 };
 
 mod allowance;
@@ -28,7 +28,7 @@ mod saved;
 mod splitter;
 mod spool;
 
-use allowance::Admission;
+use allowance::Decision;
 use mask::Mask;
 pub(crate) use pipes::Pipes;
 use splitter::Splitter;
@@ -81,7 +81,7 @@ impl Activity {
 struct Source {
     pipe: Pipe,
     buffer: Vec<u8>,
-    held: Held,
+    held: HeldBytes,
     splitter: Splitter,
     /// When to flush the unterminated line as a piece.
     piece_at: Option<Instant>,
@@ -142,16 +142,16 @@ impl Output {
         // Prefer stdout, which was usually written first. After a full read, switch, so that one stream
         // cannot starve the other.
         let (first, second) = if self.is_stderr_next { (err, out) } else { (out, err) };
-        let (source, got) = tokio::select! {
+        let (source, count_read) = tokio::select! {
             biased;
-            got = Source::read(first) => (first, got),
-            got = Source::read(second) => (second, got),
+            count_read = Source::read(first) => (first, count_read),
+            count_read = Source::read(second) => (second, count_read),
             () = sleep_until(piece_at) => return self.take_pieces(Instant::now()),
         };
-        self.is_stderr_next = got == Some(READ_BYTES) && !self.is_stderr_next;
+        self.is_stderr_next = count_read == Some(READ_BYTES) && !self.is_stderr_next;
         self.activity.reads.fetch_add(1, Ordering::Relaxed);
         let mut lines = Vec::new();
-        match (source.as_mut(), got) {
+        match (source.as_mut(), count_read) {
             // The output limit is reached, so skip the splitting.
             (Some(_), Some(1..)) if self.allowance.is_exhausted => {}
             (Some(source), Some(count @ 1..)) => source.split(count, &self.mask, &mut lines),
@@ -259,9 +259,9 @@ impl Output {
 
     fn accept(&mut self, line: Line) {
         let line = match self.allowance.admit(&line) {
-            Admission::Granted => line,
-            Admission::Exhausted(note) => note,
-            Admission::Dropped => return,
+            Decision::Granted => line,
+            Decision::Exhausted(note) => note,
+            Decision::Dropped => return,
         };
         self.waiting_bytes += line.text.len();
         self.waiting.push_back(line);
@@ -273,7 +273,7 @@ impl Source {
         Ok(Self {
             pipe: Pipe::Open(pipe::Receiver::from_owned_fd(end)?),
             buffer: vec![0; READ_BYTES],
-            held: Held::default(),
+            held: HeldBytes::default(),
             splitter: Splitter::new(stream, limits.line_bytes_max),
             piece_at: None,
         })
@@ -285,7 +285,8 @@ impl Source {
         self.splitter.push(&masked, lines);
         let waits = self.piece_at.filter(|_| lines.is_empty());
         self.piece_at = self.splitter.pending_pieces().map(|pieces| {
-            let after = PIECE_AFTER.saturating_mul(1 << pieces.min(16)).min(PIECE_AFTER_MAX);
+            let after =
+                PARTIAL_LINE_DELAY.saturating_mul(1 << pieces.min(16)).min(PARTIAL_LINE_DELAY_MAX);
             waits.unwrap_or_else(|| Instant::now() + after)
         });
     }

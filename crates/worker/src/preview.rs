@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use stint_core::Parameters;
 use stint_declare::{Action, Confinement, Container};
 
-use crate::feasible::obstacles;
+use crate::requirements::obstacles;
 use crate::run::invocation::Invocation;
 
 /// The process that a job would start.

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use stint_core::{Attempt, Exit, ExitCause, Job, JobResult, Line, Stream};
 use stint_declare::Action;
-use stint_guardian::wire::{End, Ended};
+use stint_guardian::wire::{ProcessExit, Termination};
 use tokio::sync::watch;
 
 use crate::host::proc::RunId;
 use crate::host::wait::blocking;
 use crate::limits::STOP_TIMEOUT_DEFAULT;
 use crate::output::mask::Mask;
-use crate::output::pump::{Lost, OutputSink, Pump};
+use crate::output::pump::{LeaseLost, OutputSink, Pump};
 
 pub(crate) mod access;
 mod context;
@@ -140,7 +140,7 @@ pub(crate) async fn conclude(
 /// The outcome of a run, according to its guardian.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum RunOutcome {
-    Ended(End),
+    Ended(ProcessExit),
     /// The run could not start, for this reason.
     Failed(String),
     /// The guardian did not report an outcome.
@@ -149,9 +149,9 @@ pub(crate) enum RunOutcome {
 
 impl RunOutcome {
     /// Returns whether lease expiry killed the run, through its guardian or the kill timer.
-    pub(crate) fn is_lapsed(&self, lease: &Lease) -> bool {
+    pub(crate) fn is_expired(&self, lease: &Lease) -> bool {
         match self {
-            Self::Ended(end) => end.is_lapsed,
+            Self::Ended(end) => end.is_expired,
             Self::Failed(_) => false,
             Self::Lost => lease.may_have_killed(),
         }
@@ -163,22 +163,26 @@ pub(crate) const SIGNALED: i32 = 128;
 pub(crate) const SIGKILL: i32 = 9;
 
 /// Converts an outcome to an exit. The exit is attributed to the job unless the worker had signaled it.
-pub(crate) fn exit(finish: RunOutcome, stop: &Stop) -> Exit {
-    let End { how, is_by_order, .. } = match finish {
+pub(crate) fn exit(outcome: RunOutcome, stop: &Stop) -> Exit {
+    let ProcessExit { termination, was_signaled, .. } = match outcome {
         RunOutcome::Ended(end) => end,
         RunOutcome::Failed(reason) => return could_not_start(reason),
         RunOutcome::Lost if stop.cause() == ExitCause::Own => {
             let reason = "the job started, but its exit status is unknown: its guardian was killed, which killed the job";
             return could_not_start(reason.to_owned());
         }
-        RunOutcome::Lost => {
-            End { how: Ended::Signal(SIGKILL), is_by_order: true, is_lapsed: false }
-        }
+        RunOutcome::Lost => ProcessExit {
+            termination: Termination::Signal(SIGKILL),
+            was_signaled: true,
+            is_expired: false,
+        },
     };
-    let cause = if is_by_order { stop.cause() } else { ExitCause::Own };
-    match how {
-        Ended::Code(code) => Exit { cause, code, signal: None },
-        Ended::Signal(signal) => Exit { cause, code: SIGNALED + signal, signal: Some(signal) },
+    let cause = if was_signaled { stop.cause() } else { ExitCause::Own };
+    match termination {
+        Termination::Code(code) => Exit { cause, code, signal: None },
+        Termination::Signal(signal) => {
+            Exit { cause, code: SIGNALED + signal, signal: Some(signal) }
+        }
     }
 }
 
@@ -186,7 +190,7 @@ pub(crate) fn exit(finish: RunOutcome, stop: &Stop) -> Exit {
 pub(crate) struct Lines {
     pub(crate) pump: Box<Pump>,
     /// The pump's result, once it has finished.
-    end: Option<Result<(), Lost>>,
+    end: Option<Result<(), LeaseLost>>,
 }
 
 impl Lines {
@@ -195,7 +199,7 @@ impl Lines {
     }
 
     /// Drives the pump, and returns only if an append shows that the lease is lost. Returns at most once.
-    pub(crate) async fn lost(&mut self) -> Lost {
+    pub(crate) async fn lost(&mut self) -> LeaseLost {
         if self.end.is_none() {
             let end = self.pump.run().await;
             self.end = Some(end);
@@ -211,7 +215,7 @@ impl Lines {
         let mut work = std::pin::pin!(work);
         tokio::select! {
             done = &mut work => return done,
-            Lost = self.lost() => {}
+            LeaseLost = self.lost() => {}
         }
         work.await
     }
@@ -221,7 +225,7 @@ impl Lines {
         mut self,
         last: Option<Line>,
         orders: &mut watch::Receiver<Orders>,
-    ) -> Result<(), Lost> {
+    ) -> Result<(), LeaseLost> {
         if let Some(end) = self.end {
             return end;
         }
@@ -265,12 +269,14 @@ mod tests {
         let now = Instant::now();
         let mut stop = Stop::new(now, Some(Duration::ZERO), Duration::ZERO);
         assert_eq!(stop.due(now), Due::Terminate);
-        let end = |how, is_by_order| RunOutcome::Ended(End { how, is_by_order, is_lapsed: false });
+        let end = |termination, was_signaled| {
+            RunOutcome::Ended(ProcessExit { termination, was_signaled, is_expired: false })
+        };
         for (end, cause, code, signal) in [
-            (end(Ended::Code(3), false), ExitCause::Own, 3, None),
-            (end(Ended::Code(3), true), ExitCause::Deadline, 3, None),
-            (end(Ended::Signal(15), true), ExitCause::Deadline, 143, Some(15)),
-            (end(Ended::Signal(11), false), ExitCause::Own, 139, Some(11)),
+            (end(Termination::Code(3), false), ExitCause::Own, 3, None),
+            (end(Termination::Code(3), true), ExitCause::Deadline, 3, None),
+            (end(Termination::Signal(15), true), ExitCause::Deadline, 143, Some(15)),
+            (end(Termination::Signal(11), false), ExitCause::Own, 139, Some(11)),
             (RunOutcome::Lost, ExitCause::Deadline, 137, Some(9)),
         ] {
             assert_eq!(exit(end.clone(), &stop), Exit { cause, code, signal }, "{end:?}");
@@ -283,8 +289,8 @@ mod tests {
     fn a_guardian_lost_at_lease_expiry_has_no_result() {
         let lease = Lease::simulated();
         lease.begin(lease.now().plus(Duration::from_mins(1)));
-        assert!(!RunOutcome::Lost.is_lapsed(&lease));
+        assert!(!RunOutcome::Lost.is_expired(&lease));
         lease.end();
-        assert!(RunOutcome::Lost.is_lapsed(&lease));
+        assert!(RunOutcome::Lost.is_expired(&lease));
     }
 }

@@ -18,12 +18,12 @@ use crate::run::handle::Link;
 
 /// Starts a cluster of one replica, with ID 42, in a temporary directory.
 pub(crate) async fn replica() -> (TempDir, Replica) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
+    let dir = tempfile::tempdir().expect("cannot create a directory");
     let id = WorkerId::new(42).expect("42 is a valid worker ID");
     let identity = Identity { replica: id.get(), cluster: [5; 16] };
-    let store = Store::open(&dir.path().join("store"), identity).expect("a store");
-    let peer_listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let peer_address = peer_listener.local_addr().expect("an address").to_string();
+    let store = Store::open(&dir.path().join("store"), identity).expect("cannot open the store");
+    let peer_listener = TcpListener::bind("127.0.0.1:0").expect("cannot bind a port");
+    let peer_address = peer_listener.local_addr().expect("no local address").to_string();
     let member = Member { client_address: peer_address.clone(), peer_address };
     let config = Config {
         id,
@@ -36,7 +36,7 @@ pub(crate) async fn replica() -> (TempDir, Replica) {
         timing: Timing::default(),
         retention: LogRetention::default(),
     };
-    let replica = Replica::start(config, store).await.expect("a replica");
+    let replica = Replica::start(config, store).await.expect("cannot start the replica");
     (dir, replica)
 }
 
@@ -79,12 +79,12 @@ pub(crate) fn job(action: &str, parameters: &[(&str, &str)]) -> Arc<Job> {
 
 /// Returns a link and the guardian's end of it.
 pub(crate) fn link() -> (Arc<Link>, OwnedFd) {
-    let (ours, guardian) = wire::pair().expect("sockets");
-    (Arc::new(Link::new(ours).expect("a link")), guardian)
+    let (ours, guardian) = wire::pair().expect("cannot create a socket pair");
+    (Arc::new(Link::new(ours).expect("cannot register the socket")), guardian)
 }
 
 /// Reads the orders that a guardian has been sent.
 pub(crate) fn received_orders(guardian: &OwnedFd) -> Vec<Order> {
     let packets = std::iter::from_fn(|| wire::receive_packet(guardian, false).ok().flatten());
-    packets.map(|packet| Order::decode(&packet).expect("an order")).collect()
+    packets.map(|packet| Order::decode(&packet).expect("invalid order")).collect()
 }

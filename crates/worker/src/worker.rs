@@ -13,7 +13,7 @@ use crate::agent::handover::Request;
 use crate::config::{Config, warn_about_limits};
 use crate::error::Error;
 use crate::executors::notify::DirectSender;
-use crate::handover::{Adoption, Handover, Parcel};
+use crate::handover::{Adoption, Handover, HandoverQueue};
 use crate::host::guardian::Program;
 use crate::host::orphans::RunRecords;
 use crate::run::lease::Lease;
@@ -45,9 +45,9 @@ impl Worker {
         Ok(Self::spawn(link, config, records, |_| Ok(()))?.0)
     }
 
-    /// Continues the epoch and the runs that the previous program of this process has handed over. The lease keeps
+    /// Continues the epoch and the runs that the previous executable of this process has handed over. The lease keeps
     /// its length, because the cluster knows the old one. `link` must report a state that is at least as new as
-    /// the one that the previous program saw. Call it before the process starts any other child.
+    /// the one that the previous executable saw. Call it before the process starts any other child.
     ///
     /// # Errors
     /// The same errors as [`Worker::start`], plus [`Error::Handover`]. On error, the runs are killed.
@@ -103,14 +103,14 @@ impl Worker {
         Ok((Self { agent, shutdown: Some(shutdown), handovers, config: sender, failure }, prepared))
     }
 
-    /// Adds the worker's state and runs to `parcel` for the next program. The worker then stops renewing its
-    /// lease, and dropping it kills nothing. Dropping the parcel kills the runs.
+    /// Adds the worker's state and runs to `queue` for the upgraded executable. The worker then stops renewing its
+    /// lease, and dropping it kills nothing. Dropping the queue kills the runs.
     ///
     /// # Errors
     /// [`Error::Busy`] if a later attempt may succeed, or [`Error::Handover`]. The worker keeps working.
-    pub async fn hand_over(&self, parcel: Parcel) -> Result<Parcel, Error> {
+    pub async fn hand_over(&self, queue: HandoverQueue) -> Result<HandoverQueue, Error> {
         let (reply, replied) = oneshot::channel();
-        self.handovers.send(Request { parcel, reply }).await.ok();
+        self.handovers.send(Request { queue, reply }).await.ok();
         replied.await.unwrap_or_else(|_| Err(Error::Busy("the worker is stopping".to_owned())))
     }
 

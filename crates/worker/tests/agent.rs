@@ -2,8 +2,6 @@
 
 #[path = "agent/declared.rs"]
 mod declared;
-#[path = "agent/ends.rs"]
-mod ends;
 #[path = "agent/harness.rs"]
 mod harness;
 #[path = "agent/hostile.rs"]
@@ -16,3 +14,5 @@ mod pids;
 mod remote;
 #[path = "agent/runs.rs"]
 mod runs;
+#[path = "agent/stopping.rs"]
+mod stopping;

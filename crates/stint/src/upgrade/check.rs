@@ -36,7 +36,7 @@ impl Pinned {
     pub(crate) fn of_replica(config: &Config) -> Self {
         Self::new([
             ("replica.id", config.id.to_string()),
-            ("cluster.id", crate::print::hex(config.cluster)),
+            ("cluster.id", print::hex(config.cluster)),
             ("replica.data_dir", config.data_dir.display().to_string()),
             ("replica.client_address", config.client_address.to_string()),
             ("replica.peer_address", config.peer_address.to_string()),

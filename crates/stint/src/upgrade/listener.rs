@@ -65,14 +65,14 @@ impl Upgrades {
         let give_up_at = Instant::now() + UPGRADE_BUSY_MAX;
         loop {
             check::ask(&self.program, &self.pinned).await?;
-            let parcel = switch::parcel(stream, worker.is_some())
+            let queue = switch::queue(stream, worker.is_some())
                 .context("cannot save the state of the process")?;
             let handed_over = match worker {
-                Some(worker) => worker.hand_over(parcel).await,
-                None => Ok(parcel),
+                Some(worker) => worker.hand_over(queue).await,
+                None => Ok(queue),
             };
             match handed_over {
-                Ok(parcel) => return Ok(Switch { program: self.program.clone(), parcel }),
+                Ok(queue) => return Ok(Switch { program: self.program.clone(), queue }),
                 Err(stint_worker::Error::Busy(reason)) if Instant::now() < give_up_at => {
                     tracing::info!(reason, "upgrade postponed");
                     Response::Waiting(reason).send(stream).await.context("it was canceled")?;

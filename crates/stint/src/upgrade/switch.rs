@@ -1,6 +1,6 @@
 //! Executes the new program and restores the old program's state in it.
 //!
-//! The state is stored in a [`Parcel`], which is inherited across `exec` as standard output, because replicas
+//! The state is stored in a [`HandoverQueue`], which is inherited across `exec` as standard output, because replicas
 //! and workers never write to that. Its first section holds the real standard output and the connection to
 //! `stint upgrade`; the worker's section follows.
 
@@ -15,7 +15,7 @@ use std::process::Command;
 
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
-use stint_worker::{Adoption, Files, Handover, Parcel, Worker};
+use stint_worker::{Adoption, Files, Handover, HandoverQueue, Worker};
 use stint_worker_api::Link;
 use tokio::net::UnixStream;
 
@@ -26,13 +26,13 @@ use crate::exit::Exit;
 use crate::limits::UPGRADE_SIGNAL_WAIT;
 use crate::{args, print};
 
-/// Set for a program that inherits a parcel. The value is the path to execute at the next upgrade.
+/// Set for a program that inherits a queue. The value is the path to execute at the next upgrade.
 const PROGRAM_VARIABLE: &str = "STINT_HANDOVER";
 
 /// Set if the new program could not be executed and the old one was executed again. The value is the reason.
 const FAILURE_VARIABLE: &str = "STINT_HANDOVER_FAILURE";
 
-/// The first section of a parcel. It is part of [`Handover::FORMAT`].
+/// The first section of a queue. It is part of [`Handover::FORMAT`].
 #[derive(Serialize, Deserialize)]
 struct Header {
     stdout: usize,
@@ -43,7 +43,7 @@ struct Header {
 /// An upgrade that can no longer be abandoned. Dropping it kills the runs.
 pub(crate) struct Switch {
     pub(super) program: PathBuf,
-    pub(super) parcel: Parcel,
+    pub(super) queue: HandoverQueue,
 }
 
 /// The next step after a replica or worker has stopped: exit, or execute the new program.
@@ -76,12 +76,12 @@ pub(super) fn program() -> PathBuf {
     path.or_else(|| std::env::current_exe().ok()).unwrap_or_default()
 }
 
-/// Creates a parcel with its first section.
-pub(super) fn parcel(requester: &UnixStream, has_worker: bool) -> io::Result<Parcel> {
-    let (parcel, mut files) = (Parcel::new()?, Files::default());
+/// Creates a queue with its first section.
+pub(super) fn queue(requester: &UnixStream, has_worker: bool) -> io::Result<HandoverQueue> {
+    let (queue, mut files) = (HandoverQueue::new()?, Files::default());
     let (stdout, requester) = (files.add(io::stdout())?, files.add(requester)?);
-    parcel.put(&Header { stdout, requester, has_worker }, [&files])?;
-    Ok(parcel)
+    queue.put(&Header { stdout, requester, has_worker }, [&files])?;
+    Ok(queue)
 }
 
 impl End {
@@ -118,19 +118,19 @@ impl Switch {
         let (mut command, mut args) = (Command::new(file), std::env::args_os());
         command.arg0(args.next().unwrap_or_default()).args(args);
         command.env(PROGRAM_VARIABLE, &self.program);
-        command.stdout(self.parcel.socket().try_clone_to_owned()?);
+        command.stdout(self.queue.socket().try_clone_to_owned()?);
         Ok(command)
     }
 }
 
 impl Resumed {
-    /// Opens the inherited parcel, if an upgrade has started this program.
+    /// Opens the inherited queue, if an upgrade has started this program.
     pub(crate) fn inherit() -> anyhow::Result<Option<Self>> {
         let open = || {
-            let parcel = Parcel::open(io::stdout().as_fd().try_clone_to_owned()?);
-            let (header, mut files) = parcel.take::<Header>()?;
+            let queue = HandoverQueue::open(io::stdout().as_fd().try_clone_to_owned()?);
+            let (header, mut files) = queue.take::<Header>()?;
             rustix::stdio::dup2_stdout(files.take(header.stdout)?)?;
-            let handover = header.has_worker.then(|| Handover::take(&parcel)).transpose()?;
+            let handover = header.has_worker.then(|| Handover::take(&queue)).transpose()?;
             anyhow::Ok(Self { handover, stream: files.take(header.requester)? })
         };
         let resumed = std::env::var_os(PROGRAM_VARIABLE).map(|_| open()).transpose();

@@ -6,7 +6,7 @@
 //!
 //! Notifier senders are declared in the same way. They are rechecked periodically, because secret files can
 //! change without notice, and a worker that lacks a secret leaves the messages to other workers. The same
-//! goes for actions that need a secret or a user, including those of the worker's own file.
+//! goes for actions that need a secret or a user, including local ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,13 +19,13 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Agent;
-use super::own::OwnVerdicts;
+use super::local::LocalVerdicts;
 use crate::config::accepts::Accepts;
 use crate::config::apply_default_user;
 use crate::config::containers::Containers;
 use crate::executors::notify::SendPolicy;
-use crate::feasible::{Abilities, Verdict};
 use crate::limits::{APPEND_RETRY_PAUSE, RECHECK_INTERVAL};
+use crate::requirements::{RequirementChecker, Verdict};
 
 /// The maximum number of action names in one warning.
 const NAMES_MAX: usize = 8;
@@ -33,12 +33,12 @@ const NAMES_MAX: usize = 8;
 /// This worker's view of the declared actions.
 #[derive(Debug, Default)]
 pub(super) struct Declared {
-    /// The catalog number up to which all declarations are known.
+    /// The version of the action catalog that this worker has fully processed.
     catalog_number: u64,
     /// The actions that passed the operator's policy.
     accepted: BTreeMap<String, Arc<Action>>,
     /// The actions whose `where` excludes this worker.
-    for_others: BTreeSet<String>,
+    excluded: BTreeSet<String>,
     warning: Option<String>,
     /// The refused actions, with the reasons.
     refused: BTreeMap<String, String>,
@@ -47,7 +47,7 @@ pub(super) struct Declared {
     unable: BTreeMap<String, String>,
     /// Accepted actions that depend on secrets or users, which can be added or removed at any time.
     rechecked: BTreeSet<String>,
-    own: OwnVerdicts,
+    local: LocalVerdicts,
     /// All senders that parse, even refused ones: the policy is checked again for each message.
     senders: BTreeMap<String, Arc<Sender>>,
     /// When the next periodic recheck is due.
@@ -67,7 +67,7 @@ pub(super) struct Refreshed {
     decisions: Vec<(String, Result<Action, String>)>,
     /// Whether this worker can run the actions that were accepted or checked again.
     verdicts: Vec<(String, Verdict)>,
-    own: OwnVerdicts,
+    local: LocalVerdicts,
     /// All senders that parse, and whether this worker can use each one.
     senders: Vec<(String, Arc<Sender>, Result<(), String>)>,
 }
@@ -108,14 +108,13 @@ impl Declared {
 
     /// Returns the accepted actions that this worker can run and whose `where` includes it.
     pub(super) fn for_this_worker(&self) -> impl Iterator<Item = (&String, &Arc<Action>)> {
-        let runs =
-            |name: &String| !self.for_others.contains(name) && !self.unable.contains_key(name);
+        let runs = |name: &String| !self.excluded.contains(name) && !self.unable.contains_key(name);
         self.accepted.iter().filter(move |(name, _)| runs(name))
     }
 
     /// Returns the result of checking which local actions this worker cannot run.
-    pub(super) fn own(&self) -> &OwnVerdicts {
-        &self.own
+    pub(super) fn local(&self) -> &LocalVerdicts {
+        &self.local
     }
 
     /// Returns the warning that local actions shadow declared ones.
@@ -131,8 +130,8 @@ impl Declared {
     /// Discards all decisions, for example after a policy change. Returns the actions that were accepted.
     pub(super) fn reset(&mut self) -> BTreeMap<String, Arc<Action>> {
         let senders = std::mem::take(&mut self.senders);
-        let own = std::mem::take(&mut self.own);
-        std::mem::replace(self, Self { own, senders, ..Self::stale() }).accepted
+        let local = std::mem::take(&mut self.local);
+        std::mem::replace(self, Self { local, senders, ..Self::stale() }).accepted
     }
 
     /// Returns the refresh tasks.
@@ -167,19 +166,20 @@ impl Declared {
     /// Returns the actions that this worker cannot run, up to `free_bytes`. Jobs of unreported actions are
     /// claimed and fail, so actions whose `where` already excludes this worker come last.
     fn unable_within(&self, mut free_bytes: usize) -> impl Iterator<Item = (String, String)> {
-        let (for_others, own): (Vec<_>, Vec<_>) =
-            self.unable.iter().partition(|(name, _)| self.for_others.contains(*name));
-        let own_bytes: usize = own.iter().map(|(name, reason)| name.len() + reason.len()).sum();
-        let is_brief = own_bytes > free_bytes;
-        own.into_iter().chain(for_others).map_while(move |(name, reason)| {
-            let reason = if is_brief { "see its log" } else { reason.as_str() };
+        let (excluded, included): (Vec<_>, Vec<_>) =
+            self.unable.iter().partition(|(name, _)| self.excluded.contains(*name));
+        let included_bytes: usize =
+            included.iter().map(|(name, reason)| name.len() + reason.len()).sum();
+        let omits_reasons = included_bytes > free_bytes;
+        included.into_iter().chain(excluded).map_while(move |(name, reason)| {
+            let reason = if omits_reasons { "see its log" } else { reason.as_str() };
             free_bytes = free_bytes.checked_sub(name.len() + reason.len())?;
             Some((name.clone(), reason.to_owned()))
         })
     }
 
     /// Records whether this worker can run an action. Returns whether that has changed.
-    fn take_verdict(&mut self, name: String, Verdict { obstacle, may_change }: Verdict) -> bool {
+    fn record_verdict(&mut self, name: String, Verdict { obstacle, may_change }: Verdict) -> bool {
         if may_change {
             self.rechecked.insert(name.clone());
         } else {
@@ -196,11 +196,11 @@ impl Declared {
     }
 
     /// Applies a refresh. Returns whether the offer has changed.
-    fn take(&mut self, refreshed: Refreshed) -> bool {
+    fn apply(&mut self, refreshed: Refreshed) -> bool {
         let mut has_changes = self.catalog_number != refreshed.number;
         self.catalog_number = refreshed.number;
-        has_changes |= self.own.unable != refreshed.own.unable;
-        self.own = refreshed.own;
+        has_changes |= self.local.unable != refreshed.local.unable;
+        self.local = refreshed.local;
         for (name, decision) in refreshed.decisions {
             match decision {
                 Ok(action) => {
@@ -217,7 +217,7 @@ impl Declared {
             }
         }
         for (name, verdict) in refreshed.verdicts {
-            has_changes |= self.take_verdict(name, verdict);
+            has_changes |= self.record_verdict(name, verdict);
         }
         self.senders.clear();
         for (name, sender, decision) in refreshed.senders {
@@ -242,7 +242,7 @@ impl Declared {
     fn forget_removed(&mut self, all: &[ActionCatalogEntry]) {
         let exists = |name: &String| all.binary_search_by(|entry| entry.name.cmp(name)).is_ok();
         let others = all.iter().filter(|entry| entry.is_for_others);
-        self.for_others = others.map(|entry| entry.name.clone()).collect();
+        self.excluded = others.map(|entry| entry.name.clone()).collect();
         self.accepted.retain(|name, _| exists(name));
         self.senders.retain(|name, _| exists(name));
         self.refused.retain(|name, _| exists(name));
@@ -260,13 +260,14 @@ impl Agent {
         }
         let is_stale = std::mem::take(&mut self.declared.is_stale);
         let (accepts, policy) = (self.config.accepts.clone(), SendPolicy::of(&self.config));
-        let is_wanted = accepts != Accepts::Nothing || policy.is_enabled();
+        let runs_declared = accepts != Accepts::Nothing || policy.is_enabled();
         let (containers, default_user) =
             (self.config.containers.clone(), self.config.default_user.clone());
         let rules = Rules { accepts, containers, default_user, policy };
-        let mut abilities = Abilities::new(&self.config, &self.context.program);
+        let mut checker = RequirementChecker::new(&self.config, &self.context.program);
         // Simulated runs start no process and need nothing.
-        let own = if self.config.runner.is_some() { BTreeMap::new() } else { self.actions.clone() };
+        let local =
+            if self.config.runner.is_some() { BTreeMap::new() } else { self.actions.clone() };
         let rechecked: BTreeMap<_, _> = (self.declared.rechecked.iter())
             .filter_map(|name| Some((name.clone(), Arc::clone(self.declared.get(name)?))))
             .collect();
@@ -274,17 +275,23 @@ impl Agent {
         let senders = self.declared.senders.clone();
         self.declared.refresh_at = None;
         self.declared.refreshes.spawn(async move {
-            let known = if is_wanted { current } else { u64::MAX };
+            let known = if runs_declared { current } else { u64::MAX };
             let catalog = if is_stale { Some(fetch(&cluster, known).await?) } else { None };
-            let number = catalog.as_ref().filter(|_| is_wanted).map_or(current, |all| all.number);
+            let number =
+                catalog.as_ref().filter(|_| runs_declared).map_or(current, |all| all.number);
             let all = catalog.map(|catalog| catalog.actions);
-            let is_quick =
-                number == current && senders.is_empty() && rechecked.is_empty() && own.is_empty();
+            let needs_no_io =
+                number == current && senders.is_empty() && rechecked.is_empty() && local.is_empty();
             let refresh = move || Refreshed {
-                own: OwnVerdicts::check(&own, &mut abilities, &rules.containers),
-                ..Refreshed::at(number, all, senders, &rules).checked(abilities, rechecked)
+                local: LocalVerdicts::check(&local, &mut checker, &rules.containers),
+                ..Refreshed::new(number, all, senders, &rules)
+                    .check_requirements(checker, rechecked)
             };
-            if is_quick { Some(refresh()) } else { tokio::task::spawn_blocking(refresh).await.ok() }
+            if needs_no_io {
+                Some(refresh())
+            } else {
+                tokio::task::spawn_blocking(refresh).await.ok()
+            }
         });
     }
 
@@ -295,7 +302,7 @@ impl Agent {
             self.context.clear_pools();
         }
         let all = refreshed.all.take();
-        let mut has_changes = self.declared.take(refreshed);
+        let mut has_changes = self.declared.apply(refreshed);
         if let Some(all) = all {
             self.declared.forget_removed(&all);
             self.host_facts.invalidate();
@@ -315,7 +322,8 @@ impl Agent {
         let has_files = |sender: &Arc<Sender>| sender.ca.is_some() || !sender.secrets().is_empty();
         let watches_senders = SendPolicy::of(&self.config).is_enabled()
             && self.declared.senders.values().any(has_files);
-        if watches_senders || !self.declared.rechecked.is_empty() || self.declared.own.may_change {
+        if watches_senders || !self.declared.rechecked.is_empty() || self.declared.local.may_change
+        {
             self.declared.refresh_at = Some(Instant::now() + RECHECK_INTERVAL);
         }
     }
@@ -339,7 +347,7 @@ async fn fetch(cluster: &Cluster, known: u64) -> Option<ActionCatalog> {
 
 impl Refreshed {
     /// Checks the entries that come with a definition, and rechecks the known `senders`.
-    fn at(
+    fn new(
         number: u64,
         all: Option<Vec<ActionCatalogEntry>>,
         mut senders: BTreeMap<String, Arc<Sender>>,
@@ -350,7 +358,10 @@ impl Refreshed {
             let Some(definition) = &entry.definition else { continue };
             let name = entry.name.clone();
             senders.remove(&name);
-            match name.strip_prefix(SENDER_PREFIX).map(|of| Sender::parse(of, definition)) {
+            match name
+                .strip_prefix(SENDER_PREFIX)
+                .map(|notifier| Sender::parse(notifier, definition))
+            {
                 None => decisions.push((name, check_policy(rules, &entry.name, definition))),
                 Some(Err(problems)) => decisions.push((name, Err(describe_parse_error(&problems)))),
                 Some(Ok(sender)) => drop(senders.insert(name, Arc::new(sender))),
@@ -360,25 +371,25 @@ impl Refreshed {
             let decision = rules.policy.check_policy(&sender);
             (name, sender, decision)
         });
-        let own = OwnVerdicts::default();
-        Self { number, all, decisions, verdicts: Vec::new(), own, senders: senders.collect() }
+        let local = LocalVerdicts::default();
+        Self { number, all, decisions, verdicts: Vec::new(), local, senders: senders.collect() }
     }
 
     /// Checks whether this worker can run the newly accepted actions and the unchanged actions in
     /// `rechecked`.
-    fn checked(
+    fn check_requirements(
         mut self,
-        mut abilities: Abilities,
+        mut checker: RequirementChecker,
         mut rechecked: BTreeMap<String, Arc<Action>>,
     ) -> Self {
         for (name, decision) in &self.decisions {
             rechecked.remove(name);
             if let Ok(action) = decision {
-                self.verdicts.push((name.clone(), abilities.check(action)));
+                self.verdicts.push((name.clone(), checker.check(action)));
             }
         }
-        let again = rechecked.into_iter().map(|(name, action)| (name, abilities.check(&action)));
-        self.verdicts.extend(again);
+        let rechecks = rechecked.into_iter().map(|(name, action)| (name, checker.check(&action)));
+        self.verdicts.extend(rechecks);
         self
     }
 }
@@ -394,7 +405,7 @@ fn check_policy(rules: &Rules, name: &str, definition: &str) -> Result<Action, S
     action.check(name)?;
     apply_default_user(&mut action, rules.default_user.as_deref());
     rules.accepts.check_policy(&action)?;
-    rules.containers.offers(&action)?;
+    rules.containers.check_available(&action)?;
     Ok(action)
 }
 
@@ -437,7 +448,7 @@ mod tests {
             all: None,
             decisions: decisions.collect(),
             verdicts: Vec::new(),
-            own: OwnVerdicts::default(),
+            local: LocalVerdicts::default(),
             senders: Vec::new(),
         }
     }
@@ -446,23 +457,23 @@ mod tests {
     fn long_refusal_reasons_are_shortened() {
         let mut declared = Declared::default();
         assert_eq!(declared.offer(), None, "no refresh yet");
-        declared.take(refreshed(3, &[("a", Ok(())), ("b", Err("why"))]));
+        declared.apply(refreshed(3, &[("a", Ok(())), ("b", Err("why"))]));
         let offer = declared.offer().unwrap();
         assert_eq!((offer.number, offer.refused["b"].as_str()), (3, "why"));
-        declared.take(refreshed(4, &[("a", Err("no more")), ("b", Ok(()))]));
+        declared.apply(refreshed(4, &[("a", Err("no more")), ("b", Ok(()))]));
         assert!(declared.get("a").is_none() && declared.get("b").is_some());
         let long = "x".repeat(REFUSED_ACTIONS_BYTES_MAX);
-        declared.take(refreshed(5, &[("a", Err(&long))]));
+        declared.apply(refreshed(5, &[("a", Err(&long))]));
         assert_eq!(declared.offer().unwrap().refused["a"], "see its log");
     }
 
     #[test]
     fn many_unrunnable_actions_do_not_block_the_offer() {
         let mut declared = Declared::default();
-        declared.take(refreshed(1, &[("a", Ok(()))]));
+        declared.apply(refreshed(1, &[("a", Ok(()))]));
         for number in 0..10_000 {
             let verdict = Verdict { obstacle: Some("x".repeat(100)), may_change: false };
-            declared.take_verdict(format!("action-{number}"), verdict);
+            declared.record_verdict(format!("action-{number}"), verdict);
         }
         let refused = declared.offer().unwrap().refused;
         assert_eq!((refused.len(), refused["action-0"].as_str()), (10_000, "see its log"));

@@ -1,6 +1,6 @@
-//! Keeps runs with a `disconnect_timeout` going after the lease has lapsed.
+//! Keeps runs with a `disconnect_timeout` going after the lease has expired.
 //!
-//! A worker without such runs ends its epoch when the lease lapses. A worker with such runs kills only the others,
+//! A worker without such runs ends its epoch when the lease expires. A worker with such runs kills only the others,
 //! stays in its epoch, and asks to reconnect. The guardians enforce the timeouts, so a worker that is frozen or
 //! killed meanwhile cannot extend them. Exit statuses are kept until the cluster accepts or refuses the worker.
 
@@ -22,7 +22,7 @@ use crate::host::proc::RunId;
 #[derive(Debug)]
 pub(super) struct Disconnects {
     /// The runs with a timeout, from their claim until the cluster has their result.
-    kept: BTreeMap<LeaseId, Kept>,
+    surviving: BTreeMap<LeaseId, SurvivingRun>,
     /// The active runs that are being killed because the lease or their `disconnect_timeout` has expired.
     killed: BTreeSet<LeaseId>,
     /// Lost runs that are reported as soon as none of their processes is left.
@@ -33,7 +33,7 @@ pub(super) struct Disconnects {
 }
 
 #[derive(Debug)]
-struct Kept {
+struct SurvivingRun {
     timeout: Duration,
     has_guardian: bool,
     /// When the agent must stop the run if it has no guardian. Set while the worker is disconnected.
@@ -43,7 +43,7 @@ struct Kept {
 impl Disconnects {
     pub(super) fn new(config: &Config, is_remote: bool) -> Self {
         Self {
-            kept: BTreeMap::new(),
+            surviving: BTreeMap::new(),
             killed: BTreeSet::new(),
             lost: Vec::new(),
             claims: is_remote.then(|| ClaimCount::open(config)),
@@ -53,7 +53,7 @@ impl Disconnects {
     /// Records a run's `disconnect_timeout`. Zero means that the run ends with the lease.
     pub(super) fn add(&mut self, lease: LeaseId, timeout: Duration, has_guardian: bool) {
         if !timeout.is_zero() {
-            self.kept.insert(lease, Kept { timeout, has_guardian, kill_at: None });
+            self.surviving.insert(lease, SurvivingRun { timeout, has_guardian, kill_at: None });
             self.claims.iter().for_each(ClaimCount::sync);
         }
     }
@@ -61,13 +61,13 @@ impl Disconnects {
     /// Forgets runs whose results the cluster has received.
     pub(super) fn forget(&mut self, runs: &[Finished]) {
         for run in runs {
-            self.kept.remove(&run.lease);
+            self.surviving.remove(&run.lease);
         }
     }
 
     /// Forgets all runs at the end of an epoch.
     pub(super) fn clear(&mut self) {
-        self.kept.clear();
+        self.surviving.clear();
         self.killed.clear();
         self.lost.clear();
     }
@@ -79,22 +79,22 @@ impl Disconnects {
 
     /// Returns the timeouts by lease, for a handover.
     pub(super) fn timeouts_ms(&self) -> BTreeMap<u64, u64> {
-        let ms = |run: &Kept| u64::try_from(run.timeout.as_millis()).unwrap_or(u64::MAX);
-        self.kept.iter().map(|(lease, run)| (lease.0, ms(run))).collect()
+        let ms = |run: &SurvivingRun| u64::try_from(run.timeout.as_millis()).unwrap_or(u64::MAX);
+        self.surviving.iter().map(|(lease, run)| (lease.0, ms(run))).collect()
     }
 
     pub(super) fn next_kill(&self) -> Option<Instant> {
-        self.kept.values().filter_map(|run| run.kill_at).min()
+        self.surviving.values().filter_map(|run| run.kill_at).min()
     }
 }
 
 impl Agent {
     /// Returns whether the worker should stay in this epoch after its lease has expired.
     pub(super) fn outlives_lease(&self) -> bool {
-        !self.disconnects.kept.is_empty() || matches!(self.phase, Phase::Disconnected(_))
+        !self.disconnects.surviving.is_empty() || matches!(self.phase, Phase::Disconnected(_))
     }
 
-    /// Returns the evidence for a registration that this worker's earlier runs have ended.
+    /// Returns the proof, sent with a registration, that this worker's earlier runs have ended.
     pub(super) fn previous(&self) -> Previous {
         let recorded = self.disconnects.claims.as_deref().map(ClaimCount::at_start);
         let (recorded_epoch, recorded_claims) = recorded.unwrap_or((Epoch(0), 0));
@@ -103,24 +103,26 @@ impl Agent {
 
     /// Kills the runs that end with the lease, and keeps the others.
     pub(super) fn disconnect(&mut self, epoch: Epoch) {
-        let ended_at = self.context.lease.lapse();
+        let ended_at = self.context.lease.expire();
         self.phase = Phase::Disconnected(epoch);
         self.renewal.at = Instant::now();
         self.context.clear_pools();
         self.load.admission.lost_lease();
-        let (kept, others): (Vec<_>, Vec<_>) =
-            self.inventory.running().partition(|lease| self.disconnects.kept.contains_key(lease));
+        let (surviving, others): (Vec<_>, Vec<_>) = self
+            .inventory
+            .running()
+            .partition(|lease| self.disconnects.surviving.contains_key(lease));
         tracing::warn!(
             %epoch,
-            kept = kept.len(),
+            kept = surviving.len(),
             killed = others.len(),
             "the worker is disconnected; runs with a disconnect_timeout continue"
         );
         for lease in others {
-            self.kill_lapsed(lease);
+            self.kill_expired(lease);
         }
         let now = self.context.lease.now();
-        for run in self.disconnects.kept.values_mut().filter(|run| !run.has_guardian) {
+        for run in self.disconnects.surviving.values_mut().filter(|run| !run.has_guardian) {
             run.kill_at = Some(Instant::now() + ended_at.plus(run.timeout).since(now));
         }
     }
@@ -132,18 +134,20 @@ impl Agent {
         if self.context.lease.resume(self.lease_end(sent), last_lease) {
             tracing::info!(%epoch, "the worker has reconnected");
             self.phase = Phase::Active(epoch);
-            self.disconnects.kept.values_mut().for_each(|run| run.kill_at = None);
+            self.disconnects.surviving.values_mut().for_each(|run| run.kill_at = None);
         }
     }
 
     /// Ends the runs without a guardian whose timeout has passed, and reports lost runs that are gone.
     pub(super) fn enforce_timeouts(&mut self, now: Instant) {
         if matches!(self.phase, Phase::Disconnected(_)) {
-            let is_due = |(lease, run): (&LeaseId, &mut Kept)| {
+            let is_due = |(lease, run): (&LeaseId, &mut SurvivingRun)| {
                 run.kill_at.take_if(|at| *at <= now).map(|_| *lease)
             };
-            for lease in self.disconnects.kept.iter_mut().filter_map(is_due).collect::<Vec<_>>() {
-                self.kill_lapsed(lease);
+            for lease in
+                self.disconnects.surviving.iter_mut().filter_map(is_due).collect::<Vec<_>>()
+            {
+                self.kill_expired(lease);
             }
         }
         // The report lets another worker start the job at once.
@@ -155,13 +159,13 @@ impl Agent {
         }
     }
 
-    fn kill_lapsed(&mut self, lease: LeaseId) {
+    fn kill_expired(&mut self, lease: LeaseId) {
         self.disconnects.killed.insert(lease);
         self.inventory.order(lease, |orders| orders.is_lost = true);
     }
 
     /// Declines a job if its claim may have expired during a disconnect. Returns true if it was declined.
-    pub(super) fn declines(&mut self, run_id: RunId) -> bool {
+    pub(super) fn decline_if_expired(&mut self, run_id: RunId) -> bool {
         let may_have_expired = matches!(self.phase, Phase::Disconnected(_))
             || self.context.lease.predates_reconnect(run_id.lease);
         if may_have_expired {
@@ -171,19 +175,19 @@ impl Agent {
     }
 
     /// Handles the end of a run that was lost while its epoch continues. Returns false for any other run.
-    pub(super) fn ends_as_lost(
+    pub(super) fn handle_lost_run(
         &mut self,
         run_id: RunId,
         has_exit: bool,
-        was_ordered: bool,
+        was_notified: bool,
     ) -> bool {
         let was_killed = self.disconnects.killed.remove(&run_id.lease);
-        if was_killed || !has_exit && !was_ordered && self.outlives_lease() {
+        if was_killed || !has_exit && !was_notified && self.outlives_lease() {
             self.disconnects.lost.push(run_id);
             return true;
         }
         if !has_exit {
-            self.disconnects.kept.remove(&run_id.lease);
+            self.disconnects.surviving.remove(&run_id.lease);
         }
         false
     }

@@ -1,8 +1,8 @@
-//! The agent's part of an in-place upgrade: it hands its runs to the next program (the new executable), or
+//! The agent's part of an in-place upgrade: it hands its runs to the upgraded executable, or
 //! adopts the runs of the previous one.
 //!
 //! A handover requires that all runs are parked, all results are reported, and the lease is then renewed, so
-//! that the next program has almost a full lease TTL to start up. The agent claims no jobs in the meantime,
+//! that the upgraded executable has almost a full lease TTL to start up. The agent claims no jobs in the meantime,
 //! so it times out quickly and lets the caller retry.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,17 +18,17 @@ use super::Agent;
 use super::phase::Phase;
 use crate::error::Error;
 use crate::executors;
-use crate::handover::{Adoption, Handover, Parcel, format};
-use crate::limits::{HANDOVER_JOBS_NAMED_MAX, HANDOVER_WAIT_MAX};
+use crate::handover::{Adoption, Handover, HandoverQueue, format};
+use crate::limits::{HANDOVER_JOBS_LISTED_MAX, HANDOVER_TIMEOUT};
+use crate::run::handle;
 use crate::run::orders::Orders;
 use crate::run::parking::Parked;
-use crate::run::handle;
 
-/// A request to add the worker's state to a parcel and stop.
+/// A request to add the worker's state to a queue and stop.
 #[derive(Debug)]
 pub(crate) struct Request {
-    pub(crate) parcel: Parcel,
-    pub(crate) reply: oneshot::Sender<Result<Parcel, Error>>,
+    pub(crate) queue: HandoverQueue,
+    pub(crate) reply: oneshot::Sender<Result<HandoverQueue, Error>>,
 }
 
 /// The agent's state for upgrades.
@@ -37,15 +37,15 @@ pub(super) struct Upgrade {
     requests: mpsc::Receiver<Request>,
     outgoing: Option<Outgoing>,
     incoming: Option<Incoming>,
-    /// When this program sent its last confirmed renewal.
+    /// When this executable sent its last confirmed renewal.
     renewed_at: Option<Boottime>,
 }
 
 /// A handover in progress. Dropping it lets the runs continue.
 pub(super) struct Outgoing {
     request: Request,
-    give_up_at: Instant,
-    arrivals: mpsc::UnboundedReceiver<Parked>,
+    deadline: Instant,
+    parked_runs: mpsc::UnboundedReceiver<Parked>,
     parked: BTreeMap<LeaseId, Parked>,
     /// When the handover became ready, apart from the final lease renewal.
     ready_at: Option<Boottime>,
@@ -79,8 +79,8 @@ impl Upgrade {
             return Event::Requested(self.requests.recv().await.expect("`self` holds a sender"));
         };
         tokio::select! {
-            Some(parked) = outgoing.arrivals.recv() => Event::Parked(Box::new(parked)),
-            () = tokio::time::sleep_until(outgoing.give_up_at) => Event::TimedOut,
+            Some(parked) = outgoing.parked_runs.recv() => Event::Parked(Box::new(parked)),
+            () = tokio::time::sleep_until(outgoing.deadline) => Event::TimedOut,
         }
     }
 
@@ -92,9 +92,9 @@ impl Upgrade {
         self.outgoing.is_none() && self.incoming.is_none()
     }
 
-    /// Returns false until a new program knows what it can run. An offer made earlier would withdraw actions and
-    /// labels, and a job taken earlier might not find its action.
-    pub(super) fn knows_its_actions(&self) -> bool {
+    /// Returns false until the upgraded worker has loaded its actions. An offer made earlier would withdraw actions and
+    /// labels, and a job started earlier might not find its action.
+    pub(super) fn has_loaded_actions(&self) -> bool {
         self.incoming.as_ref().is_none_or(|incoming| incoming.can_offer)
     }
 }
@@ -110,8 +110,8 @@ impl Agent {
             Event::Requested(request) => {
                 self.upgrade.outgoing = Some(Outgoing {
                     request,
-                    give_up_at: Instant::now() + HANDOVER_WAIT_MAX,
-                    arrivals: self.context.parking.ask(),
+                    deadline: Instant::now() + HANDOVER_TIMEOUT,
+                    parked_runs: self.context.parking.request(),
                     parked: BTreeMap::new(),
                     ready_at: None,
                 });
@@ -123,17 +123,17 @@ impl Agent {
             }
             Event::TimedOut => {
                 if let Some(outgoing) = self.upgrade.outgoing.take() {
-                    let reason = self.obstacle(&outgoing);
+                    let reason = self.blocking_reason(&outgoing);
                     outgoing.fail(Error::Busy(reason));
                 }
             }
         }
     }
 
-    fn obstacle(&self, outgoing: &Outgoing) -> String {
+    fn blocking_reason(&self, outgoing: &Outgoing) -> String {
         let busy = self.inventory.running().filter(|lease| !outgoing.parked.contains_key(lease));
         let jobs = busy.filter_map(|lease| self.inventory.job(lease));
-        let jobs: Vec<_> = jobs.take(HANDOVER_JOBS_NAMED_MAX).map(|job| job.to_string()).collect();
+        let jobs: Vec<_> = jobs.take(HANDOVER_JOBS_LISTED_MAX).map(|job| job.to_string()).collect();
         if jobs.is_empty() {
             return "the cluster has not confirmed the worker's lease and results".to_owned();
         }
@@ -144,7 +144,7 @@ impl Agent {
     }
 
     /// Advances the handover in progress, and returns it once the worker's state has been added to the
-    /// parcel.
+    /// queue.
     pub(super) fn hand_over(&mut self, now: Instant) -> Option<Outgoing> {
         let mut outgoing = self.upgrade.outgoing.take()?;
         if self.stopping.is_some() || outgoing.request.reply.is_closed() {
@@ -167,7 +167,7 @@ impl Agent {
             self.upgrade.outgoing = Some(outgoing);
             return None;
         };
-        match self.pack(&mut outgoing, epoch, renewed_at) {
+        match self.write_state(&mut outgoing, epoch, renewed_at) {
             Ok(()) => Some(outgoing),
             Err(error) => {
                 outgoing.fail(Error::Handover(error));
@@ -176,7 +176,12 @@ impl Agent {
         }
     }
 
-    fn pack(&self, outgoing: &mut Outgoing, epoch: Epoch, renewed_at: Boottime) -> io::Result<()> {
+    fn write_state(
+        &self,
+        outgoing: &mut Outgoing,
+        epoch: Epoch,
+        renewed_at: Boottime,
+    ) -> io::Result<()> {
         let take = |parked: &mut Parked| {
             std::mem::replace(&mut parked.saved, Err(io::ErrorKind::NotFound.into()))
         };
@@ -189,10 +194,10 @@ impl Agent {
             disconnect_timeouts_ms: self.disconnects.timeouts_ms(),
             runs: outgoing.parked.values_mut().map(take).collect::<io::Result<_>>()?,
         };
-        outgoing.request.parcel.put(&worker, outgoing.parked.values().map(|parked| &parked.files))
+        outgoing.request.queue.put(&worker, outgoing.parked.values().map(|parked| &parked.files))
     }
 
-    /// Releases all runs, sends the parcel to the requester, and waits for the worker's owner to stop the
+    /// Releases all runs, sends the queue to the requester, and waits for the worker's owner to stop the
     /// agent.
     pub(super) async fn release(&mut self, outgoing: Outgoing) {
         tracing::info!(runs = outgoing.parked.len(), "handing the runs over to the new program");
@@ -200,12 +205,12 @@ impl Agent {
             parked.release.send(()).ok();
         }
         while self.runs.join_next().await.is_some() {}
-        // If the requester is gone, dropping the parcel kills the runs.
-        outgoing.request.reply.send(Ok(outgoing.request.parcel)).ok();
+        // If the requester is gone, dropping the queue kills the runs.
+        outgoing.request.reply.send(Ok(outgoing.request.queue)).ok();
         (&mut self.shutdown).await.ok();
     }
 
-    /// Continues the epoch and the runs of the previous program. Call it before any guardian is started.
+    /// Continues the epoch and the runs of the previous executable. Call it before any guardian is started.
     pub(crate) fn adopt(&mut self, handover: Handover) -> io::Result<Adoption> {
         let Handover { worker, mut files } = handover;
         let (epoch, runs) = (Epoch(worker.epoch), worker.runs.len());

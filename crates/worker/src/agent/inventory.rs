@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::task::Id;
 
 use crate::host::proc::RunId;
-use crate::limits::{ENDED_MAX, FINISH_MAX, FINISH_RESULT_BYTES_MAX};
+use crate::limits::{REPORT_RESULT_BYTES_MAX, REPORT_RUNS_MAX, UNREPORTED_RUNS_MAX};
 use crate::run::orders::Orders;
 
 /// The runs of one worker, by lease.
@@ -69,14 +69,14 @@ impl Inventory {
         let mut bytes = 0;
         let fits = |run: &&Finished| {
             bytes += run.result.as_deref().map_or(0, JobResult::text_bytes);
-            bytes <= FINISH_RESULT_BYTES_MAX
+            bytes <= REPORT_RESULT_BYTES_MAX
         };
-        let count = self.ended.iter().take(FINISH_MAX).take_while(fits).count();
+        let count = self.ended.iter().take(REPORT_RUNS_MAX).take_while(fits).count();
         (count > 0).then(|| self.ended.drain(..count).collect())
     }
 
     /// Returns results to the front of the queue after a failed report.
-    pub(crate) fn put_back(&mut self, runs: Vec<Finished>) {
+    pub(crate) fn requeue(&mut self, runs: Vec<Finished>) {
         runs.into_iter().rev().for_each(|run| self.ended.push_front(run));
     }
 
@@ -127,7 +127,7 @@ impl Inventory {
 
     /// Returns how many more jobs may be claimed under `runs_max` and the limit on unreported results.
     pub(crate) fn free_slots(&self, runs_max: usize) -> usize {
-        let unreported = ENDED_MAX.saturating_sub(self.unreported.len());
+        let unreported = UNREPORTED_RUNS_MAX.saturating_sub(self.unreported.len());
         runs_max.saturating_sub(self.running.len()).min(unreported)
     }
 }

@@ -18,7 +18,7 @@ use crate::host::admission::{Admission, Roots, Sample, Sampler, start_eviction};
 const PERIOD: Duration = Duration::from_secs(1);
 
 /// The interval between saturation reports. It is a third of their TTL, to tolerate lost reports.
-const REPEAT_PAUSE: Duration = Duration::from_millis(SATURATION_TTL.as_ms() / 3);
+const REPORT_INTERVAL: Duration = Duration::from_millis(SATURATION_TTL.as_ms() / 3);
 
 /// The machine's load, and the saturation last reported to the cluster.
 pub(super) struct Load {
@@ -157,7 +157,8 @@ impl Agent {
             let roots = Arc::clone(&self.context.roots);
             load.tasks.spawn_blocking(move || LoadEvent::Sampled(host.sample(&roots, leases)));
         } else {
-            let is_overloaded = self.context.runner.as_ref().is_some_and(|one| one.is_overloaded());
+            let is_overloaded =
+                self.context.runner.as_ref().is_some_and(|runner| runner.is_overloaded());
             let sample = Sample::simulated(leases, is_overloaded);
             load.tasks.spawn(async { LoadEvent::Sampled(sample) });
         }
@@ -174,7 +175,7 @@ impl Agent {
             return;
         }
         load.is_reporting = true;
-        load.reported = report.clone().map(|report| (report, now + REPEAT_PAUSE));
+        load.reported = report.clone().map(|report| (report, now + REPORT_INTERVAL));
         let (cluster, oversized) = (Arc::clone(&self.context.cluster), load.oversized.clone());
         let command = Command::ReportSaturation { worker: self.me, epoch, report };
         load.tasks.spawn(async move {

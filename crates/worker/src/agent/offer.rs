@@ -4,7 +4,7 @@ use stint_core::{Command, Offer};
 
 use super::phase::Phase;
 use super::proposals::Proposal;
-use super::{Agent, shared};
+use super::{Agent, share_actions};
 use crate::config::warn_about_limits;
 
 /// Tracks whether the cluster has the worker's latest offer.
@@ -49,7 +49,7 @@ impl PendingOffer {
     }
 
     /// Records the outcome of the offer in flight.
-    pub(super) fn answered(&mut self, is_delivered: bool) {
+    pub(super) fn on_result(&mut self, is_delivered: bool) {
         self.state = match self.state {
             State::InFlight if is_delivered => State::Synced,
             State::Synced => State::Synced,
@@ -71,9 +71,10 @@ impl Agent {
         let rule = self.config.accepts.rule();
         let declared = self.declared.reset().into_iter();
         let declared = declared.map(|(name, action)| (name, (action, rule.clone())));
-        let own = std::mem::replace(&mut self.actions, shared(&config.actions)).into_iter();
+        let local =
+            std::mem::replace(&mut self.actions, share_actions(&config.actions)).into_iter();
         self.previous_actions =
-            declared.chain(own.map(|(name, own)| (name, (own, None)))).collect();
+            declared.chain(local.map(|(name, local)| (name, (local, None)))).collect();
         self.config = config;
         self.pending_offer.add();
         self.host_facts.invalidate();
@@ -84,7 +85,7 @@ impl Agent {
     /// runs.
     pub(super) fn offer(&mut self) {
         let (Phase::Registered(epoch) | Phase::Active(epoch)) = self.phase else { return };
-        let may_offer = self.paused_until.is_none() && self.upgrade.knows_its_actions();
+        let may_offer = self.paused_until.is_none() && self.upgrade.has_loaded_actions();
         if !may_offer || !self.pending_offer.take() {
             return;
         }

@@ -13,8 +13,9 @@ use tokio::time::Instant;
 use super::proposals::Proposal;
 use super::{Agent, InFlight, Search, SearchResult};
 use crate::limits::{
-    LEASE_MARGIN_PART, LEFTOVER_LOG_INTERVAL, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX, PAUSE_MAX,
-    REFUSED_PAUSE, RENEWALS_IN_FLIGHT_MAX, RENEWALS_PER_LEASE, SWEEP_PAUSE, SWEEP_PAUSE_FACTOR,
+    BACKOFF_MAX, LEASE_MARGIN_DIVISOR, LEFTOVER_LOG_INTERVAL, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX,
+    REGISTRATION_RETRY_PAUSE, RENEWALS_IN_FLIGHT_MAX, RENEWALS_PER_LEASE, SWEEP_PAUSE,
+    SWEEP_PAUSE_FACTOR,
 };
 
 /// The worker's registration state.
@@ -128,7 +129,7 @@ impl Agent {
     }
 
     fn register(&mut self, now: Instant) {
-        let is_leaving = self.stopping.is_some() || self.stopped.is_some();
+        let is_leaving = self.stopping.is_some() || self.fatal_error.is_some();
         if is_leaving || self.in_flight.is_epoch_change || self.paused_until.is_some() {
             return;
         }
@@ -144,7 +145,7 @@ impl Agent {
             }
             Err(error) => {
                 tracing::error!(%error, "cannot generate an incarnation ID; retrying");
-                self.paused_until = now.checked_add(PAUSE_MAX);
+                self.paused_until = now.checked_add(BACKOFF_MAX);
                 return;
             }
         };
@@ -175,7 +176,8 @@ impl Agent {
         } else {
             tracing::error!(%refusal, "the cluster refused the registration; retrying");
         }
-        self.paused_until = now.checked_add(if is_expected { PAUSE_MAX } else { REFUSED_PAUSE });
+        self.paused_until =
+            now.checked_add(if is_expected { BACKOFF_MAX } else { REGISTRATION_RETRY_PAUSE });
     }
 
     /// Handles a committed registration.
@@ -229,7 +231,7 @@ impl Agent {
 
     /// Returns when the lease ends after a renewal that was sent at `sent`.
     pub(super) fn lease_end(&self, sent: Boottime) -> Boottime {
-        let margin = self.config.ttl / LEASE_MARGIN_PART;
+        let margin = self.config.ttl / LEASE_MARGIN_DIVISOR;
         sent.plus(self.config.ttl.saturating_sub(margin))
     }
 
@@ -282,27 +284,27 @@ impl Agent {
         self.searches.spawn_blocking(move || {
             let start = Instant::now();
             let found = match &search {
-                Search::Leftovers => records.end_leftovers(),
-                Search::Escaped(run_ids) => records.end_runs(run_ids),
+                Search::Leftovers => records.kill_leftovers(),
+                Search::Escaped(run_ids) => records.kill_runs(run_ids),
             };
             SearchResult { search, found, took: start.elapsed() }
         });
     }
 
     pub(super) fn search_due(&self) -> Option<Instant> {
-        let is_wanted = if self.phase == Phase::CleaningUp {
+        let is_needed = if self.phase == Phase::CleaningUp {
             self.runs.is_empty()
         } else {
             !self.runs_to_sweep.is_empty()
         };
-        (is_wanted && self.searches.is_empty()).then_some(self.search_at)
+        (is_needed && self.searches.is_empty()).then_some(self.search_at)
     }
 
-    pub(super) fn on_search_result(&mut self, searched: SearchResult) {
-        if matches!(searched.found, Ok(0)) {
+    pub(super) fn on_search_result(&mut self, result: SearchResult) {
+        if matches!(result.found, Ok(0)) {
             (self.search_pause, self.leftovers_logged_at) = (LEFTOVER_PAUSE, None);
         }
-        let pause = match (searched.search, searched.found) {
+        let pause = match (result.search, result.found) {
             (Search::Leftovers, Ok(0)) => {
                 if self.phase == Phase::CleaningUp && self.runs.is_empty() {
                     self.phase = Phase::Unregistered;
@@ -311,7 +313,7 @@ impl Agent {
             }
             (Search::Escaped(run_ids), Ok(0)) => {
                 self.runs_to_sweep.retain(|run_id| !run_ids.contains(run_id));
-                SWEEP_PAUSE.max(searched.took * SWEEP_PAUSE_FACTOR)
+                SWEEP_PAUSE.max(result.took * SWEEP_PAUSE_FACTOR)
             }
             (search, Ok(count)) => {
                 self.log_leftovers(count, &search);
@@ -321,7 +323,7 @@ impl Agent {
             }
             (search, Err(error)) => {
                 tracing::error!(%error, ?search, "cannot list processes; retrying");
-                PAUSE_MAX
+                BACKOFF_MAX
             }
         };
         self.search_at = Instant::now() + pause;
@@ -329,9 +331,9 @@ impl Agent {
 
     /// Logs leftover processes, with a rate limit: one that is stuck on a dead disk can stay indefinitely.
     fn log_leftovers(&mut self, count: usize, search: &Search) {
-        let has_changes =
+        let is_due =
             self.leftovers_logged_at.is_none_or(|at| at.elapsed() >= LEFTOVER_LOG_INTERVAL);
-        if has_changes {
+        if is_due {
             tracing::info!(count, ?search, "killed leftover processes");
             self.leftovers_logged_at = Some(Instant::now());
         }

@@ -18,9 +18,9 @@ use tokio::time::Instant;
 
 use super::Agent;
 use crate::config::Config;
-use crate::feasible::{Abilities, obstacles};
 use crate::host::service;
-use crate::limits::INSPECTION_PAUSE;
+use crate::limits::INSPECTION_INTERVAL;
+use crate::requirements::{RequirementChecker, obstacles};
 
 /// Facts that the worker has detected about its host.
 #[derive(Debug, Default)]
@@ -82,16 +82,16 @@ impl Agent {
             warnings: warnings.cloned().collect(),
             place: *place,
             keeps_runs: true,
-            unable: self.declared.own().unable.clone(),
+            unable: self.declared.local().unable.clone(),
         })
     }
 
     pub(super) fn on_clock_skew(&mut self, minutes_ahead: i64) {
         self.host_facts.clock = (minutes_ahead != 0).then(|| {
-            let how = if minutes_ahead > 0 { "ahead of" } else { "behind" };
+            let direction = if minutes_ahead > 0 { "ahead of" } else { "behind" };
             let (hours, minutes) = (minutes_ahead.abs() / 60, minutes_ahead.abs() % 60);
             let warning = format!(
-                "the worker's clock is {hours}h{minutes:02}m {how} the cluster's: leases and schedules are not affected, \
+                "the worker's clock is {hours}h{minutes:02}m {direction} the cluster's: leases and schedules are not affected, \
                  but its jobs see the wrong time; set the clock, or run NTP"
             );
             tracing::warn!(warning, "the worker's clock is wrong");
@@ -104,13 +104,13 @@ impl Agent {
         if self.host_facts.inspection_due().is_none_or(|at| at > now) {
             return;
         }
-        self.host_facts.inspect_at = Some(now + INSPECTION_PAUSE);
+        self.host_facts.inspect_at = Some(now + INSPECTION_INTERVAL);
         let all = self.declared.for_this_worker().chain(&self.actions);
         let actions = all.map(|(name, action)| (name.clone(), Arc::clone(action))).collect();
         let containers = self.config.containers.clone();
-        let mut abilities = Abilities::new(&self.config, &self.context.program);
+        let mut checker = RequirementChecker::new(&self.config, &self.context.program);
         let inspect = move || {
-            let obstacles = cannot_start(&actions, &mut abilities);
+            let obstacles = start_warnings(&actions, &mut checker);
             let obstacles = runs_as_root(&actions).into_iter().chain(obstacles).collect();
             Inspection { engine: containers.engine(), obstacles }
         };
@@ -130,20 +130,23 @@ impl Agent {
 }
 
 /// Returns warnings for actions that cannot start. Many actions share a program, so disk checks are cached.
-fn cannot_start(actions: &BTreeMap<String, Arc<Action>>, abilities: &mut Abilities) -> Vec<String> {
+fn start_warnings(
+    actions: &BTreeMap<String, Arc<Action>>,
+    checker: &mut RequirementChecker,
+) -> Vec<String> {
     let mut known = BTreeMap::new();
     let warnings = actions.iter().filter_map(|(name, action)| {
         let account = (&action.confinement.user, &action.confinement.group);
-        let needs = (
+        let key = (
             action.command.program(),
             action.environment.get("PATH"),
             &action.working_dir,
             account,
             action.container.is_some(),
         );
-        let missing = known.entry(needs).or_insert_with(|| obstacles(action)).first();
+        let missing = known.entry(key).or_insert_with(|| obstacles(action)).first();
         let why = missing.map(|(_, why)| service::with_sandbox(why.clone()));
-        let why = why.or_else(|| abilities.check(action).obstacle)?;
+        let why = why.or_else(|| checker.check(action).obstacle)?;
         Some(format!("action \"{name}\" cannot start here: {why}"))
     });
     warnings.take(WARNINGS_MAX).collect()

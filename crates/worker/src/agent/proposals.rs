@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::Agent;
 use super::phase::Phase;
-use crate::limits::{PAUSE_MAX, PAUSE_MIN, RENEWAL_TRIES_PER_LEASE};
+use crate::limits::{BACKOFF_MAX, BACKOFF_MIN, RENEWAL_TRIES_PER_LEASE};
 
 /// The kind of a proposal.
 #[derive(Debug)]
@@ -86,21 +86,21 @@ impl Agent {
             Proposal::Offer => {}
         }
         match answer.result {
-            Ok(Ok(reply)) => self.accepted(answer.proposal, &reply),
+            Ok(Ok(reply)) => self.on_accepted(answer.proposal, &reply),
             // The cluster has declared the worker dead. Only the answer to a reconnect says whether that is final.
             Ok(Err(refusal @ Refusal::StaleEpoch { .. }))
                 if self.outlives_lease()
                     && !matches!(answer.proposal, Proposal::Reconnect { .. } | Proposal::Leave) =>
             {
-                self.failed(answer.proposal, &Error::Unavailable(refusal.to_string()));
+                self.on_failed(answer.proposal, &Error::Unavailable(refusal.to_string()));
             }
-            Ok(Err(refusal)) => self.refused(&answer.proposal, &refusal),
-            Err(error) => self.failed(answer.proposal, &error),
+            Ok(Err(refusal)) => self.on_refused(&answer.proposal, &refusal),
+            Err(error) => self.on_failed(answer.proposal, &error),
         }
     }
 
-    fn accepted(&mut self, proposal: Proposal, reply: &Reply) {
-        (self.paused_until, self.pause) = (None, PAUSE_MIN);
+    fn on_accepted(&mut self, proposal: Proposal, reply: &Reply) {
+        (self.paused_until, self.backoff) = (None, BACKOFF_MIN);
         match proposal {
             Proposal::Register => {
                 if let Reply::Registered { epoch } = reply {
@@ -129,30 +129,30 @@ impl Agent {
             Proposal::Finish(runs) => {
                 self.inventory.forget(&runs);
                 self.disconnects.forget(&runs);
-                if let Reply::Finished(answers) = reply {
-                    for refusal in answers.iter().filter_map(|answer| answer.as_ref().err()) {
+                if let Reply::Finished(results) = reply {
+                    for refusal in results.iter().filter_map(|answer| answer.as_ref().err()) {
                         // Either a duplicate after a lost response, or the lease has expired.
                         tracing::debug!(%refusal, "a result was refused");
                     }
                 }
             }
             Proposal::Offer => {
-                self.pending_offer.answered(true);
+                self.pending_offer.on_result(true);
                 tracing::info!(worker = %self.me, "the cluster accepted the worker's offer");
             }
-            Proposal::Leave => self.left(),
+            Proposal::Leave => self.on_left(),
         }
     }
 
-    fn refused(&mut self, proposal: &Proposal, refusal: &Refusal) {
+    fn on_refused(&mut self, proposal: &Proposal, refusal: &Refusal) {
         match (proposal, refusal) {
             (Proposal::Register, _) => self.on_registration_refused(refusal),
-            (Proposal::Leave, _) => self.left(),
+            (Proposal::Leave, _) => self.on_left(),
             (Proposal::Claim, Refusal::NotConfirmed(_)) => {
                 self.phase = self.phase.epoch().map_or(self.phase, Phase::Registered);
             }
             (Proposal::Offer, Refusal::OverLimit { .. }) => {
-                self.pending_offer.answered(true);
+                self.pending_offer.on_result(true);
                 tracing::error!(%refusal, "the cluster refused the worker's offer");
             }
             (
@@ -171,7 +171,7 @@ impl Agent {
 
     /// Handles a proposal with an unknown outcome. All of the worker's commands are safe to retry, and
     /// claimed jobs arrive as updates either way.
-    fn failed(&mut self, proposal: Proposal, error: &Error) {
+    fn on_failed(&mut self, proposal: Proposal, error: &Error) {
         if !matches!(error, Error::Unavailable(_)) {
             self.on_fatal_error(error.clone());
             return;
@@ -185,11 +185,11 @@ impl Agent {
                 self.renewal.at = self.renewal.at.min(next);
                 return;
             }
-            Proposal::Finish(runs) => self.inventory.put_back(runs),
-            Proposal::Offer => self.pending_offer.answered(false),
+            Proposal::Finish(runs) => self.inventory.requeue(runs),
+            Proposal::Offer => self.pending_offer.on_result(false),
             Proposal::Register | Proposal::Confirm | Proposal::Claim | Proposal::Leave => {}
         }
-        self.paused_until = now.checked_add(self.pause);
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
+        self.paused_until = now.checked_add(self.backoff);
+        self.backoff = (self.backoff * 2).min(BACKOFF_MAX);
     }
 }

@@ -21,23 +21,23 @@ pub(super) struct Stopping {
     runs_end_by: Instant,
     /// The deadline for leaving the cluster. It is set when the last run ends or is abandoned, so a process
     /// that is stuck on a dead disk cannot block the shutdown.
-    give_up_at: Option<Instant>,
+    deadline: Option<Instant>,
     has_left: bool,
 }
 
 impl Stopping {
     pub(super) fn is_finished(&self, now: Instant) -> bool {
-        self.has_left || self.give_up_at.is_some_and(|at| at <= now)
+        self.has_left || self.deadline.is_some_and(|at| at <= now)
     }
 }
 
 impl Agent {
     /// Stops the remaining runs once the drain deadline has passed.
     pub(super) fn end_drain(&mut self, now: Instant) {
-        if self.drained_at.is_none_or(|at| at > now) {
+        if self.drain_deadline.is_none_or(|at| at > now) {
             return;
         }
-        self.drained_at = None;
+        self.drain_deadline = None;
         let runs = self.inventory.running().len();
         tracing::info!(runs, "the drain deadline has passed; stopping the remaining runs");
         let kill_at = now + self.config.drain_limit;
@@ -52,32 +52,29 @@ impl Agent {
         self.context.clear_pools();
         let kill_at = Instant::now() + self.config.drain_limit;
         self.inventory.order_all(|orders| orders.end_by = Some(kill_at));
-        self.stopping = Some(Stopping {
-            runs_end_by: kill_at + DRAIN_GRACE,
-            give_up_at: None,
-            has_left: false,
-        });
+        self.stopping =
+            Some(Stopping { runs_end_by: kill_at + DRAIN_GRACE, deadline: None, has_left: false });
     }
 
     /// Leaves the cluster once all runs have finished and are reported.
     pub(super) fn leave(&mut self, now: Instant) {
         let is_idle = self.inventory.is_idle();
-        let is_quiet = !self.in_flight.is_epoch_change && self.paused_until.is_none();
+        let may_propose = !self.in_flight.is_epoch_change && self.paused_until.is_none();
         let is_settled = self.inventory.is_reported()
             && self.runs_to_sweep.is_empty()
             && !self.in_flight.is_claim;
         let Some(stopping) = &mut self.stopping else { return };
         if !is_idle {
             if stopping.runs_end_by <= now {
-                stopping.give_up_at.get_or_insert(now + LEAVE_TIMEOUT);
+                stopping.deadline.get_or_insert(now + LEAVE_TIMEOUT);
                 self.inventory.order_all(|orders| orders.is_lost = true);
             }
             return;
         }
-        stopping.give_up_at.get_or_insert(now + LEAVE_TIMEOUT);
+        stopping.deadline.get_or_insert(now + LEAVE_TIMEOUT);
         match self.phase {
             Phase::Unregistered => stopping.has_left |= !self.in_flight.is_epoch_change,
-            Phase::Registered(epoch) | Phase::Active(epoch) if is_quiet && is_settled => {
+            Phase::Registered(epoch) | Phase::Active(epoch) if may_propose && is_settled => {
                 self.in_flight.is_epoch_change = true;
                 let injected = failpoint!("worker::farewell::leave");
                 self.propose(injected, Proposal::Leave, Command::Leave { worker: self.me, epoch });
@@ -93,7 +90,8 @@ impl Agent {
     /// Leaves the cluster after a revocation. All runs are dead, so their jobs need not wait for the lease to
     /// expire.
     pub(super) async fn leave_if_revoked(&mut self) {
-        let is_revoked = self.stopped == Some(Error::Revoked) && self.phase == Phase::Unregistered;
+        let is_revoked =
+            self.fatal_error == Some(Error::Revoked) && self.phase == Phase::Unregistered;
         if let Some(epoch) = self.last_epoch.filter(|_| is_revoked) {
             let leaving = self.context.cluster.propose(Command::Leave { worker: self.me, epoch });
             drop(tokio::time::timeout(LEAVE_TIMEOUT, leaving).await);
@@ -101,7 +99,7 @@ impl Agent {
     }
 
     /// Handles the cluster's confirmation that the worker has left.
-    pub(super) fn left(&mut self) {
+    pub(super) fn on_left(&mut self) {
         self.context.lease.end();
         if let Some(stopping) = &mut self.stopping {
             stopping.has_left = true;
@@ -110,6 +108,6 @@ impl Agent {
 
     pub(super) fn shutdown_due(&self) -> Option<Instant> {
         let stopping = self.stopping.as_ref()?;
-        stopping.give_up_at.or(Some(stopping.runs_end_by))
+        stopping.deadline.or(Some(stopping.runs_end_by))
     }
 }

@@ -91,10 +91,10 @@ async fn a_result_under_a_valid_lease_is_reported() {
 async fn an_old_expiry_event_does_not_end_the_epoch() {
     let Fixture { agent, .. } = &mut fixture().await;
     agent.renewed(Boottime::now());
-    agent.handle(Wake::LeaseLapsed);
+    agent.handle(Wake::LeaseExpired);
     assert_eq!(agent.phase, Phase::Active(Epoch(1)));
     agent.context.lease.end();
-    agent.handle(Wake::LeaseLapsed);
+    agent.handle(Wake::LeaseExpired);
     assert_eq!(agent.phase, Phase::CleaningUp);
 }
 

@@ -27,9 +27,9 @@ impl Agent {
     pub(super) fn claim(&mut self, now: Instant) {
         let offered = self.offered.take();
         let Phase::Active(epoch) = self.phase else { return };
-        let is_held_back =
+        let is_blocked =
             self.in_flight.is_claim || self.paused_until.is_some() || self.stopping.is_some();
-        if is_held_back || !self.upgrade.may_claim() || !self.context.lease.is_valid() {
+        if is_blocked || !self.upgrade.may_claim() || !self.context.lease.is_valid() {
             return;
         }
         let slots = self.load.admission.slots(now).unwrap_or(0);
@@ -40,7 +40,7 @@ impl Agent {
             self.in_flight.is_claim = true;
             let injected = failpoint!("worker::work::claim");
             self.propose(injected, Proposal::Claim, Command::Claim { worker: self.me, epoch, max });
-        } else if self.wanted.replace(want) != Some(want) {
+        } else if self.work_request.replace(want) != Some(want) {
             self.cluster().want(want);
         }
     }
@@ -63,9 +63,9 @@ impl Agent {
             Update::Resync { epoch, leases } => self.reconcile(epoch, &leases),
             Update::WorkerState(state) => self.on_worker_state(state),
             Update::Offered { max } => {
-                self.offered = self.wanted.take().map(|_| max).or(self.offered);
+                self.offered = self.work_request.take().map(|_| max).or(self.offered);
             }
-            Update::Claimed { job, is_notification } => self.take(&job, is_notification),
+            Update::Claimed { job, is_notification } => self.start_job(&job, is_notification),
             Update::Canceled(lease) => {
                 self.inventory.order(lease, |orders| orders.is_canceled = true);
             }
@@ -77,9 +77,9 @@ impl Agent {
         }
     }
 
-    /// Resynchronizes after missed updates. Runs whose lease is not in `given` are killed.
+    /// Resynchronizes after missed updates. Runs whose lease is not in `granted` are killed.
     fn reconcile(&mut self, epoch: Epoch, granted: &BTreeSet<LeaseId>) {
-        (self.wanted, self.offered) = (None, None);
+        (self.work_request, self.offered) = (None, None);
         self.declared.invalidate();
         if self.phase.epoch() != Some(epoch) {
             return;
@@ -95,7 +95,7 @@ impl Agent {
         // must not be reported as the job's result.
         self.check_lease();
         let Some(ended) = self.inventory.end(task) else { return };
-        let left = self.context.take_result(ended.run_id.lease);
+        let job_result = self.context.take_result(ended.run_id.lease);
         self.load.admission.ended(ended.run_id.lease, Instant::now());
         self.context.roots.remove(ended.run_id.lease);
         if self.phase == Phase::CleaningUp {
@@ -106,12 +106,12 @@ impl Agent {
             self.runs_to_sweep.insert(ended.run_id);
         }
         if let Ok(exit) = &result
-            && self.ends_as_lost(ended.run_id, exit.is_some(), ended.is_lost)
+            && self.handle_lost_run(ended.run_id, exit.is_some(), ended.is_lost)
         {
             return;
         }
         match result {
-            Ok(Some(exit)) => self.inventory.report(ended.run_id, exit, left),
+            Ok(Some(exit)) => self.inventory.report(ended.run_id, exit, job_result),
             Ok(None) if ended.is_lost => {}
             Ok(None) => self.end_epoch("a run has lost its lease"),
             Err(error) => {
@@ -122,7 +122,7 @@ impl Agent {
     }
 
     /// Starts a claimed job. Duplicates and claims of other epochs are ignored.
-    fn take(&mut self, job: &Arc<Job>, is_notification: bool) {
+    fn start_job(&mut self, job: &Arc<Job>, is_notification: bool) {
         let Some(attempt) = job.run() else { return };
         let is_ours = attempt.worker == self.me && Some(attempt.epoch) == self.phase.epoch();
         if !is_ours || attempt.lease <= self.last_lease {
@@ -130,7 +130,7 @@ impl Agent {
         }
         self.last_lease = attempt.lease;
         let run_id = RunId { lease: attempt.lease, job: job.id };
-        if self.declines(run_id) {
+        if self.decline_if_expired(run_id) {
             return;
         }
         if self.stopping.is_some() {
@@ -184,8 +184,9 @@ impl Agent {
 
     /// Looks up an action by name. For a declared action, also returns the rule to check when it starts.
     fn find_action(&self, name: &str) -> Option<(Arc<Action>, Option<Rule>)> {
-        let own = self.actions.get(name).map(|action| (Arc::clone(action), None));
-        own.or_else(|| Some((Arc::clone(self.declared.get(name)?), self.config.accepts.rule())))
+        let local = self.actions.get(name).map(|action| (Arc::clone(action), None));
+        local
+            .or_else(|| Some((Arc::clone(self.declared.get(name)?), self.config.accepts.rule())))
             .or_else(|| self.previous_actions.get(name).cloned())
     }
 
@@ -198,12 +199,20 @@ impl Agent {
         orders: watch::Receiver<Orders>,
     ) -> AbortHandle {
         let context = self.context.configured(&self.config, rule);
-        let what = is_notification.then(|| notify::notification(&claimed.job)).flatten();
+        let notification =
+            is_notification.then(|| notify::parse_notification(&claimed.job)).flatten();
         if let Some(runner) = context.runner.clone() {
             self.runs.spawn(simulated::command(context, claimed, action.output, runner, orders))
-        } else if let Some(what) = what {
+        } else if let Some(notification) = notification {
             let page_url = self.config.page_url.clone();
-            self.runs.spawn(notify::command(context, claimed, action, what, page_url, orders))
+            self.runs.spawn(notify::command(
+                context,
+                claimed,
+                action,
+                notification,
+                page_url,
+                orders,
+            ))
         } else {
             self.runs.spawn(executors::command(context, claimed, action, orders))
         }
@@ -215,9 +224,9 @@ impl Agent {
             return;
         };
         if state.epoch == epoch && state.status == WorkerStatus::Running {
-            self.drained_at = state.stops_in.and_then(|left| Instant::now().checked_add(left));
+            self.drain_deadline = state.stops_in.and_then(|left| Instant::now().checked_add(left));
         } else if self.stopping.is_some() && state.status == WorkerStatus::Shutdown {
-            self.left();
+            self.on_left();
         } else if state.epoch > epoch
             || state.status != WorkerStatus::Dead
             || !self.outlives_lease()

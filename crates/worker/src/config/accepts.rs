@@ -59,7 +59,7 @@ impl Rule {
         }
         if let Some(users) = &self.users {
             check_user(users, action)?;
-            has_no_privileges(action)?;
+            check_no_privileges(action)?;
         }
         self.directories.as_ref().map(|allowed| directories::program(allowed, action)).transpose()
     }
@@ -75,7 +75,8 @@ fn check_container(rule: &Rule, action: &Action) -> Result<(), String> {
         );
     }
     let Some(users) = &rule.users else { return Ok(()) };
-    let allowed: Vec<_> = users.iter().filter_map(|user| account::numbers(user)).collect();
+    let allowed: Vec<_> =
+        users.iter().filter_map(|user| account::user_and_group_ids(user)).collect();
     let number = |text: &Option<String>| text.as_ref()?.parse::<u32>().ok();
     let wanted = number(&action.confinement.user).zip(number(&action.confinement.group));
     if wanted.is_some_and(|wanted| allowed.contains(&wanted)) {
@@ -97,20 +98,21 @@ fn check_user(users: &[String], action: &Action) -> Result<(), String> {
              their user"
         ));
     }
-    let wanted = account::number(confinement.user.as_deref())?;
-    let is_it = |user: &String| account::number(Some(user)).is_ok_and(|number| number == wanted);
-    if users.iter().any(is_it) {
+    let wanted = account::user_id(confinement.user.as_deref())?;
+    let is_same_user =
+        |user: &String| account::user_id(Some(user)).is_ok_and(|number| number == wanted);
+    if users.iter().any(is_same_user) {
         return Ok(());
     }
-    let who = confinement.user.as_ref().map_or_else(
+    let description = confinement.user.as_ref().map_or_else(
         || "the action names no user, and would run as the worker itself".to_owned(),
         |user| format!("the action runs as \"{user}\""),
     );
-    Err(format!("{who}; this worker runs declared actions as {} only", users.join(", ")))
+    Err(format!("{description}; this worker runs declared actions as {} only", users.join(", ")))
 }
 
 /// Refuses limits that only root could set: the guardian sets them before it changes user.
-fn has_no_privileges(action: &Action) -> Result<(), String> {
+fn check_no_privileges(action: &Action) -> Result<(), String> {
     let confinement = &action.confinement;
     if let Some(nice) = confinement.nice.filter(|nice| *nice < 0) {
         return Err(format!(
@@ -118,9 +120,9 @@ fn has_no_privileges(action: &Action) -> Result<(), String> {
         ));
     }
     match confinement.open_files.zip(getrlimit(Resource::Nofile).maximum) {
-        Some((wanted, most)) if wanted > most => Err(format!(
+        Some((wanted, max)) if wanted > max => Err(format!(
             "the action sets open_files = {wanted}, and a worker that restricts users allows only its own hard \
-             limit of {most}"
+             limit of {max}"
         )),
         Some(_) | None => Ok(()),
     }

@@ -76,7 +76,7 @@ impl Containers {
             );
         }
         for allowed in &self.volumes {
-            let (source, _) = parts(allowed);
+            let (source, _) = parse_entry(allowed);
             if source.contains(':') || Volume::try_from(format!("{source}:/target")).is_err() {
                 return Err(format!(
                     "worker.containers.volumes: {allowed:?} is neither an absolute path nor the name \
@@ -89,7 +89,7 @@ impl Containers {
 
     /// Checks that the worker can run a declared action, so that it does not fail jobs that other workers
     /// could run.
-    pub(crate) fn offers(&self, action: &Action) -> Result<(), String> {
+    pub(crate) fn check_available(&self, action: &Action) -> Result<(), String> {
         action.container.as_ref().map_or(Ok(()), |_| self.socket().map(drop))
     }
 
@@ -114,9 +114,9 @@ impl Containers {
                     .to_owned(),
             ));
         }
-        let off =
+        let disabled =
             "this worker runs no containers: set worker.containers.socket in its configuration";
-        self.socket.clone().ok_or_else(|| off.to_owned())
+        self.socket.clone().ok_or_else(|| disabled.to_owned())
     }
 
     /// Checks a container against the policy, and returns the engine's socket and the resolved volumes. Reads
@@ -135,24 +135,27 @@ impl Containers {
     }
 
     fn admit_volume(&self, volume: &Volume) -> Result<Volume, String> {
-        let written = &volume.source;
-        let source = resolve(written).map_err(|error| format!("the volume {written}: {error}"))?;
-        let allowed = self.volumes.iter().map(|allowed| parts(allowed));
-        let around: Vec<_> = allowed
+        let declared_source = &volume.source;
+        let source = resolve(declared_source)
+            .map_err(|error| format!("the volume {declared_source}: {error}"))?;
+        let allowed = self.volumes.iter().map(|allowed| parse_entry(allowed));
+        let ancestors: Vec<_> = allowed
             .filter_map(|(root, is_read_only)| Some((resolve(root).ok()?, is_read_only)))
             .filter(|(root, _)| source.starts_with(root))
             .collect();
         let shown = source.to_string_lossy().into_owned();
         let refused = |why: &str| Err(format!("the volume {shown} {why}"));
-        if around.is_empty() {
+        if ancestors.is_empty() {
             return refused("is not allowed on this worker: add it to worker.containers.volumes");
         }
-        if !volume.is_read_only && around.iter().all(|(_, is_read_only)| *is_read_only) {
+        if !volume.is_read_only && ancestors.iter().all(|(_, is_read_only)| *is_read_only) {
             return refused("is read-only on this worker: mount it with \":ro\"");
         }
         // The engine resolves the path again, and by then another container may have replaced it with a
         // symlink.
-        if let Some((root, _)) = around.iter().find(|(root, only)| !only && *root != source) {
+        if let Some((root, _)) =
+            ancestors.iter().find(|(root, is_read_only)| !is_read_only && *root != source)
+        {
             return refused(&format!(
                 "is inside {}, where another container could replace it with a symlink: mount that whole \
                  directory, or list its subdirectories instead in worker.containers.volumes",
@@ -169,7 +172,7 @@ fn can_fence() -> bool {
 }
 
 /// Splits an allowlist entry into its source and whether it is read-only.
-fn parts(allowed: &str) -> (&str, bool) {
+fn parse_entry(allowed: &str) -> (&str, bool) {
     allowed.strip_suffix(":ro").map_or((allowed, false), |source| (source, true))
 }
 

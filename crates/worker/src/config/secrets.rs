@@ -28,25 +28,25 @@ impl fmt::Debug for Secrets {
 impl Secrets {
     /// Looks up a secret. May read a file.
     pub(crate) fn get(&self, name: &str) -> Result<String, String> {
-        let missing = |why: &str| format!("the secret \"{name}\" {why}");
+        let describe = |why: &str| format!("the secret \"{name}\" {why}");
         let text =
-            |bytes: Vec<u8>| String::from_utf8(bytes).map_err(|_| missing("is not UTF-8 text"));
+            |bytes: Vec<u8>| String::from_utf8(bytes).map_err(|_| describe("is not UTF-8 text"));
         if let Some(secret) = self.files.secrets.get(name) {
             return text(secret.bytes().to_vec());
         }
         let Some(directory) = &self.directory else {
-            return Err(missing(
+            return Err(describe(
                 "is not in `secret_files` of this worker, and it has no `secrets_dir`",
             ));
         };
         if name.starts_with('.') || name.contains('/') {
-            return Err(missing(
+            return Err(describe(
                 "has an invalid name: it must not start with \".\" or contain \"/\"",
             ));
         }
         let file = directory.join(name);
         let bytes = fs::read(&file).map_err(|error| {
-            missing(&format!("cannot be read from {}: {error}", file.display()))
+            describe(&format!("cannot be read from {}: {error}", file.display()))
         })?;
         let read = text(bytes)?;
         // Most editors, and `echo`, add a final newline.

@@ -70,9 +70,9 @@ pub(crate) async fn reachable(
 ) -> Result<Vec<SocketAddr>, String> {
     let resolved = tokio::net::lookup_host((host, port)).await;
     let resolved = resolved.map_err(|error| format!("{host}: {error}"))?;
-    let may = |address: &SocketAddr| target::may_reach(allow, host, *address);
-    let (reachable, inside): (Vec<_>, Vec<_>) = resolved.partition(may);
-    match inside.first() {
+    let is_allowed = |address: &SocketAddr| target::may_reach(allow, host, *address);
+    let (reachable, internal): (Vec<_>, Vec<_>) = resolved.partition(is_allowed);
+    match internal.first() {
         _ if !reachable.is_empty() => Ok(reachable),
         Some(address) => Err(format!(
             "{host} resolves to the internal address {}; to use it for webhooks or mail, add it to \

@@ -50,15 +50,15 @@ pub(crate) async fn sleep_until_end(
     orders: &mut watch::Receiver<Orders>,
 ) -> Option<Exit> {
     loop {
-        let ticket = tokio::select! {
+        let permit = tokio::select! {
             biased;
             slept = orders::until_stopped(sleep_until(end), &mut stop, orders) => {
                 return slept.ok().map(|_| Exit { cause: stop.cause(), code: 0, signal: None });
             }
-            ticket = parking.asked() => ticket,
+            permit = parking.requested() => permit,
         };
         let work = format::Work::Sleep { end: end.map(Into::into) };
-        if ticket.park(run_id, &stop, |_| Ok(work)).await {
+        if permit.park(run_id, &stop, |_| Ok(work)).await {
             return None;
         }
     }

@@ -11,8 +11,8 @@ use stint_worker_api::{Compacted, Error, Removed};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::limits::{APPEND_RETRY_PAUSE, COMPACTION_REST_MIN, STOP_TIMEOUT_DEFAULT};
-use crate::output::pump::{Lost, OutputSink, append_lines};
+use crate::limits::{APPEND_RETRY_PAUSE, COMPACTION_PAUSE_MIN, STOP_TIMEOUT_DEFAULT};
+use crate::output::pump::{LeaseLost, OutputSink, append_lines};
 use crate::run;
 use crate::run::orders::{self, Orders};
 use crate::run::stop::Stop;
@@ -46,19 +46,20 @@ pub(crate) async fn compact(
 }
 
 impl Run {
-    async fn run(&mut self) -> Result<Exit, Lost> {
-        let (mut rest, mut has_logged_rule) = (Duration::ZERO, false);
-        while self.continues_after(rest).await? {
+    async fn run(&mut self) -> Result<Exit, LeaseLost> {
+        let (mut pause, mut has_logged_rule) = (Duration::ZERO, false);
+        while self.continues_after(pause).await? {
             let start = Instant::now();
             let Some(Compacted { rule, removed }) = self.step().await? else {
-                rest = APPEND_RETRY_PAUSE;
+                pause = APPEND_RETRY_PAUSE;
                 continue;
             };
             // Leave at least half of the time to other proposals.
-            rest = start.elapsed().max(COMPACTION_REST_MIN);
+            pause = start.elapsed().max(COMPACTION_PAUSE_MIN);
             if !std::mem::replace(&mut has_logged_rule, true) {
-                let off = "the job history is not compacted: jobHistoryCompactionEnabled is false";
-                self.write_line(rule.map_or(off.to_owned(), describe_retention)).await?;
+                let disabled =
+                    "the job history is not compacted: jobHistoryCompactionEnabled is false";
+                self.write_line(rule.map_or(disabled.to_owned(), describe_retention)).await?;
             }
             if removed == Removed::default() {
                 break;
@@ -74,13 +75,13 @@ impl Run {
         Ok(Exit { cause: self.stop.cause(), code: 0, signal: None })
     }
 
-    async fn continues_after(&mut self, rest: Duration) -> Result<bool, Lost> {
-        let rest = tokio::time::sleep(rest);
-        Ok(orders::until_stopped(rest, &mut self.stop, &mut self.orders).await?.is_some())
+    async fn continues_after(&mut self, pause: Duration) -> Result<bool, LeaseLost> {
+        let pause = tokio::time::sleep(pause);
+        Ok(orders::until_stopped(pause, &mut self.stop, &mut self.orders).await?.is_some())
     }
 
     /// Runs one step. Returns `None` if it should be retried after a pause.
-    async fn step(&mut self) -> Result<Option<Compacted>, Lost> {
+    async fn step(&mut self) -> Result<Option<Compacted>, LeaseLost> {
         let step = self.sink.cluster.compact(self.sink.run_id.job);
         match orders::unless_lease_lost(step, &mut self.orders).await? {
             Ok(step) => Ok(Some(step)),
@@ -90,13 +91,13 @@ impl Run {
             }
             Err(error) => {
                 tracing::debug!(%error, "a compaction step was refused");
-                Err(Lost)
+                Err(LeaseLost)
             }
         }
     }
 
     /// Appends a line to the job's output, unless the lease is lost first.
-    async fn write_line(&mut self, text: String) -> Result<(), Lost> {
+    async fn write_line(&mut self, text: String) -> Result<(), LeaseLost> {
         let lines = vec![Line { stream: Stream::Out, text }];
         let append = append_lines(self.sink.clone(), self.next_line, lines);
         let line_count = orders::unless_lease_lost(append, &mut self.orders).await??;
@@ -113,9 +114,11 @@ fn summary(Removed { jobs, tombstones, lines, bytes }: Removed) -> String {
     )
 }
 
-fn describe_retention(by: Retention) -> String {
-    let count = by.to_keep.map(|count| format!("at most {count} jobs"));
-    let age = by.max_age.map(|age| format!("each for {} s after it finishes", age.as_ms() / 1_000));
+fn describe_retention(retention: Retention) -> String {
+    let count = retention.to_keep.map(|count| format!("at most {count} jobs"));
+    let age = retention
+        .max_age
+        .map(|age| format!("each for {} s after it finishes", age.as_ms() / 1_000));
     let rules: Vec<_> = count.into_iter().chain(age).collect();
     if rules.is_empty() {
         return "the settings keep all jobs: neither jobHistoryToKeep nor jobHistoryMaxAge is set"
@@ -131,19 +134,19 @@ mod tests {
 
     #[test]
     fn output_describes_the_rule_and_the_removals() {
-        let by = |to_keep, max_age| Retention { to_keep, max_age };
+        let retention = |to_keep, max_age| Retention { to_keep, max_age };
         let hour = Span::from_ms(3_600_000);
-        for (by, text) in [
-            (by(Some(10), None), "the settings keep at most 10 jobs"),
-            (by(None, Some(hour)), "the settings keep each for 3600 s after it finishes"),
+        for (retention, text) in [
+            (retention(Some(10), None), "the settings keep at most 10 jobs"),
+            (retention(None, Some(hour)), "the settings keep each for 3600 s after it finishes"),
             (
-                by(Some(10), Some(hour)),
+                retention(Some(10), Some(hour)),
                 "the settings keep at most 10 jobs, each for 3600 s after it finishes",
             ),
         ] {
-            assert_eq!(describe_retention(by), text);
+            assert_eq!(describe_retention(retention), text);
         }
-        assert!(describe_retention(by(None, None)).contains("keep all jobs"));
+        assert!(describe_retention(retention(None, None)).contains("keep all jobs"));
         let removed = Removed { jobs: 2, tombstones: 1, lines: 7, bytes: 900 };
         let text = "removed 2 jobs with 7 lines of output, and 1 tombstones of deleted jobs: \
                     900 bytes of records";

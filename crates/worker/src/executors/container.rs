@@ -9,7 +9,7 @@ use std::sync::{Arc, Once};
 
 use stint_core::{Exit, ExitCause};
 use stint_declare::Container;
-use stint_guardian::wire::{End, Ended, Order, Report};
+use stint_guardian::wire::{Order, ProcessExit, Report, Termination};
 use stint_guardian::{ENGINE_QUICK_TIMEOUT, Launch};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -19,11 +19,11 @@ use crate::handover::{Files, format};
 use crate::host::proc::RunId;
 use crate::host::wait::{blocking, sleep_until};
 use crate::limits::{KILL_TIMEOUT, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX};
-use crate::output::pump::{Lost, Pump};
+use crate::output::pump::{LeaseLost, Pump};
 use crate::output::{Output, Pipes};
 use crate::run::handle::{self, OrderSink as _, Process};
 use crate::run::orders::{self, Orders, unless_lease_lost, until_stopped};
-use crate::run::parking::Ticket;
+use crate::run::parking::ParkPermit;
 use crate::run::stop::{Due, Stop};
 use crate::run::{self, Context, Lines, NotStarted, Run, RunOutcome, Running, SIGKILL, SIGNALED};
 
@@ -35,35 +35,35 @@ mod image;
 mod plan;
 
 use attached::Attached;
-use created::{Created, Exited};
+use created::{CreatedContainer, Exited};
 use image::Progress;
 use plan::Plan;
 
 /// Runs the job in a container. The pull counts toward its deadline.
 pub(crate) async fn run(
     run: &Arc<Run>,
-    wanted: &Container,
+    spec: &Container,
     orders: &mut watch::Receiver<Orders>,
 ) -> Result<Option<Exit>, NotStarted> {
     let Run { context, job, action, .. } = &**run;
     let mut stop = Stop::new(Instant::now(), run::deadline(job), run::stop_timeout(job));
-    let copy = wanted.clone();
-    let plan = run.blocking(move |run| Plan::new(run, &copy)).await?;
+    let owned_spec = spec.clone();
+    let plan = run.blocking(move |run| Plan::new(run, &owned_spec)).await?;
     let mut progress = Progress { sink: run.sink(), line_count: job.line_count };
     let creating = async {
-        let image = image::ensure_present(run, wanted, &plan, &mut progress).await;
+        let image = image::ensure_present(run, spec, &plan, &mut progress).await;
         // Clean up after a failed pull too, since a full disk may be the cause.
         cleaner::start(run, &plan.api);
         image?;
-        Created::new(&plan, &mut progress).await
+        CreatedContainer::new(&plan, &mut progress).await
     };
     let created = match until_stopped(Box::pin(creating), &mut stop, orders).await {
         Ok(Some(created)) => created?,
         Ok(None) => return Ok(Some(Exit { cause: stop.cause(), code: 0, signal: None })),
-        Err(Lost) => return Ok(None),
+        Err(LeaseLost) => return Ok(None),
     };
     let unreadable = |error| format!("cannot read the job's output: {error}");
-    let (pipes, ends) = Pipes::new(action.merges_stderr).map_err(unreadable)?;
+    let (pipes, write_ends) = Pipes::new(action.merges_stderr).map_err(unreadable)?;
     let output = Output::new(pipes, action.output, progress.line_count).map_err(unreadable)?;
     let output = output.masked(run.mask());
     let lines = Lines::new(Pump::new(progress.sink, output, progress.line_count));
@@ -71,17 +71,18 @@ pub(crate) async fn run(
     let launch = Launch { cgroup, container: Some(plan.container_ref), ..Launch::default() };
     let guardian = run.blocking(move |run| run::guard(run, launch, &[])).await?;
     let running = Running { run_id: run.run_id(), guardian, lines, result_file: plan.result_file };
-    let mut watched = Watched { context, running, created, tasks: JoinSet::new(), reported: None };
-    let exited = match until_stopped(watched.start(ends), &mut stop, orders).await {
-        Ok(Some(Ok(attached))) => return Ok(watched.follow(attached, stop, orders).await),
+    let mut supervisor =
+        Supervisor { context, running, created, tasks: JoinSet::new(), reported: None };
+    let exited = match until_stopped(supervisor.start(write_ends), &mut stop, orders).await {
+        Ok(Some(Ok(attached))) => return Ok(supervisor.follow(attached, stop, orders).await),
         Ok(Some(Err(reason))) => Some(Err(reason)),
         Ok(None) => None,
-        Err(Lost) => return Ok(None),
+        Err(LeaseLost) => return Ok(None),
     };
-    Ok(watched.conclude(exited, &stop, orders).await)
+    Ok(supervisor.conclude(exited, &stop, orders).await)
 }
 
-/// Continues a container that the previous program has saved.
+/// Continues a container that the previous executable has saved.
 pub(crate) async fn adopt(
     context: &Context,
     running: Running,
@@ -90,14 +91,19 @@ pub(crate) async fn adopt(
     stop: Stop,
     orders: &mut watch::Receiver<Orders>,
 ) -> io::Result<Option<Exit>> {
-    let created = Created::restore(&saved);
+    let created = CreatedContainer::restore(&saved);
     let attached = Attached::restore(saved.attached, &mut files)?;
-    let watched = Watched { context, running, created, tasks: JoinSet::new(), reported: None };
-    Ok(watched.follow(attached, stop, orders).await)
+    let supervisor =
+        Supervisor { context, running, created, tasks: JoinSet::new(), reported: None };
+    Ok(supervisor.follow(attached, stop, orders).await)
 }
 
 /// Determines the outcome from the engine's exit status, if there is one, and the guardian's report.
-fn finish(exited: Option<Result<Exited, String>>, reported: RunOutcome, stop: &Stop) -> RunOutcome {
+fn combine_outcomes(
+    exited: Option<Result<Exited, String>>,
+    reported: RunOutcome,
+    stop: &Stop,
+) -> RunOutcome {
     match exited {
         Some(Ok(Exited { code, is_out_of_memory: false }))
             if code == SIGNALED + SIGKILL && reported == RunOutcome::Lost =>
@@ -105,8 +111,12 @@ fn finish(exited: Option<Result<Exited, String>>, reported: RunOutcome, stop: &S
             reported
         }
         Some(Ok(Exited { code, .. })) => {
-            let is_by_order = stop.cause() != ExitCause::Own;
-            RunOutcome::Ended(End { how: Ended::Code(code), is_by_order, is_lapsed: false })
+            let was_signaled = stop.cause() != ExitCause::Own;
+            RunOutcome::Ended(ProcessExit {
+                termination: Termination::Code(code),
+                was_signaled,
+                is_expired: false,
+            })
         }
         Some(Err(reason)) => RunOutcome::Failed(reason),
         None => reported,
@@ -114,10 +124,10 @@ fn finish(exited: Option<Result<Exited, String>>, reported: RunOutcome, stop: &S
 }
 
 /// A container that has a guardian.
-struct Watched<'a> {
+struct Supervisor<'a> {
     context: &'a Context,
     running: Running,
-    created: Created,
+    created: CreatedContainer,
     /// The background tasks that send SIGTERM and copy the remaining output.
     tasks: JoinSet<()>,
     /// The report that the guardian sent when it started removing the container.
@@ -128,25 +138,25 @@ struct Watched<'a> {
 enum Outcome {
     /// The exit that the engine reported, or `None` if the container must be killed or is being killed.
     Ended(Option<Result<Exited, String>>),
-    Park(Ticket),
+    Park(ParkPermit),
     Lost,
 }
 
-impl Watched<'_> {
-    async fn start(&mut self, ends: [std::os::fd::OwnedFd; 2]) -> Result<Attached, String> {
+impl Supervisor<'_> {
+    async fn start(&mut self, write_ends: [std::os::fd::OwnedFd; 2]) -> Result<Attached, String> {
         let process = &self.running.guardian.process;
         match process.next_report().await {
             Some(Report::Started(_)) => {}
             Some(Report::Failed(reason)) => return Err(reason),
             Some(_) | None => return Err("the guardian has exited".to_owned()),
         }
-        let mut attached = self.created.attach(ends).await?;
-        if let Some(first) = self.created.start().await? {
-            attached.watch(first);
-            process.link().send_order(&Order::Hold(first.pid, first.started));
-            self.context.roots.insert_container(self.running.run_id.lease, first.pid);
+        let mut attached = self.created.attach(write_ends).await?;
+        if let Some(init) = self.created.start().await? {
+            attached.watch(init);
+            process.link().send_order(&Order::WatchContainer(init.pid, init.started));
+            self.context.roots.insert_container(self.running.run_id.lease, init.pid);
             // If this fails, the container can still be found by its name.
-            self.context.records.started(self.running.run_id, first.pid).ok();
+            self.context.records.record_leader(self.running.run_id, init.pid).ok();
         }
         Ok(attached)
     }
@@ -159,9 +169,9 @@ impl Watched<'_> {
         orders: &mut watch::Receiver<Orders>,
     ) -> Option<Exit> {
         let exited = loop {
-            let ticket = match self.supervise(&mut attached, &mut stop, orders).await {
+            let permit = match self.supervise(&mut attached, &mut stop, orders).await {
                 Outcome::Ended(exited) => break exited,
-                Outcome::Park(ticket) => ticket,
+                Outcome::Park(permit) => permit,
                 // Without a lease the guardian removes it, and the agent cleans up from the run record.
                 Outcome::Lost => return None,
             };
@@ -171,7 +181,7 @@ impl Watched<'_> {
                 let container = self.created.save(attached.save(files)?);
                 Ok(format::Work::Container { guarded, container })
             };
-            if ticket.park(run_id, &stop, save).await {
+            if permit.park(run_id, &stop, save).await {
                 self.running.release();
                 return None;
             }
@@ -212,9 +222,9 @@ impl Watched<'_> {
                     new.apply(Instant::now(), stop);
                 }
                 _ = self.tasks.join_next(), if is_signaling => {}
-                ticket = self.context.parking.asked(), if !is_signaling => return Outcome::Park(ticket),
+                permit = self.context.parking.requested(), if !is_signaling => return Outcome::Park(permit),
                 () = sleep_until(until) => {}
-                Lost = self.running.lines.lost() => return Outcome::Lost,
+                LeaseLost = self.running.lines.lost() => return Outcome::Lost,
                 () = attached.copy(), if !attached.is_done() => {}
             }
         }
@@ -235,12 +245,12 @@ impl Watched<'_> {
             reported
         };
         let reported = unless_lease_lost(lines.during(removing), orders).await.ok()?;
-        if reported.is_lapsed(&context.lease) {
+        if reported.is_expired(&context.lease) {
             return None;
         }
         let is_out_of_memory = matches!(exited, Some(Ok(Exited { is_out_of_memory: true, .. })));
         let note = is_out_of_memory.then(|| "the container ran out of memory".to_owned());
-        let exit = run::exit(finish(exited, reported, stop), stop);
+        let exit = run::exit(combine_outcomes(exited, reported, stop), stop);
         run::conclude(context, run_id, exit, note, result_file, lines, orders).await
     }
 }
@@ -259,7 +269,8 @@ async fn remove(
             timeout(KILL_TIMEOUT, final_report(process, false)).await.unwrap_or(RunOutcome::Lost)
         }
     };
-    if reported != RunOutcome::Lost && handle::gone(process, ENGINE_QUICK_TIMEOUT, &mut None).await
+    if reported != RunOutcome::Lost
+        && handle::wait_until_gone(process, ENGINE_QUICK_TIMEOUT, &mut None).await
     {
         context.records.end(run_id.lease);
     } else {
@@ -269,7 +280,7 @@ async fn remove(
 }
 
 /// Waits until the remaining output is copied. A slow log may take any time, but a hung engine times out.
-async fn wait_for_output(created: &Created, mut tasks: JoinSet<()>) {
+async fn wait_for_output(created: &CreatedContainer, mut tasks: JoinSet<()>) {
     loop {
         match timeout(ENGINE_QUICK_TIMEOUT, tasks.join_next()).await {
             Ok(Some(_)) => {}
@@ -309,7 +320,7 @@ async fn kill_without_guardian(context: &Context, run_id: RunId) {
     let (mut pause, mut is_logged) = (LEFTOVER_PAUSE, false);
     loop {
         let records = Arc::clone(&context.records);
-        match blocking(move || records.end_runs(&BTreeSet::from([run_id]))).await {
+        match blocking(move || records.kill_runs(&BTreeSet::from([run_id]))).await {
             Ok(0) => return,
             Err(error) if !is_logged => {
                 is_logged = true;

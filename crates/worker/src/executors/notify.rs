@@ -14,10 +14,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::executors::webhook::{Outcome, RequestIds};
 use crate::limits::{
-    APPEND_RETRY_PAUSE, MESSAGE_BYTES_MAX, MESSAGE_READ_MAX, RECEIVER_ATTEMPTS_MAX, SENDING_GRACE,
-    STOP_TIMEOUT_DEFAULT,
+    APPEND_RETRY_PAUSE, DEFERRED_MAIL_ATTEMPTS_MAX, MESSAGE_BYTES_MAX, OUTPUT_FETCH_TIMEOUT,
+    SENDING_GRACE, STOP_TIMEOUT_DEFAULT,
 };
-use crate::output::pump::{Lost, OutputSink};
+use crate::output::pump::{LeaseLost, OutputSink};
 use crate::run::orders::{self, Orders};
 use crate::run::stop::Stop;
 use crate::run::{self, ClaimedJob, Context};
@@ -26,9 +26,9 @@ mod direct;
 mod form;
 mod mail;
 mod message;
-mod plain;
 mod policy;
 mod post;
+mod sanitize;
 #[cfg(test)]
 mod tests;
 
@@ -48,17 +48,17 @@ pub(crate) async fn send(
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
     let cluster = &context.cluster;
-    let Some(what) = notification(&job) else {
+    let Some(notification) = parse_notification(&job) else {
         return Some(run::could_not_start("this version cannot read the notification".to_owned()));
     };
     let page_url = sender.page_url.as_deref().or(policy.page_url.as_deref());
-    let reading = gather(cluster, &job, what, page_url);
-    let (known, mut message) = match unless_stopped(reading, &mut orders).await {
+    let reading = build_message(cluster, &job, notification, page_url);
+    let (details, mut message) = match unless_stopped(reading, &mut orders).await {
         Ok(read) => read,
         Err(current) => return current.exit_before_start(),
     };
     // An earlier attempt may have recorded its success, and lost its worker before it could end the job.
-    if known.as_ref().is_some_and(|known| known.last_note.as_deref() == Some(SENT)) {
+    if details.as_ref().is_some_and(|details| details.last_note.as_deref() == Some(SENT)) {
         return Some(Exit { cause: ExitCause::Own, code: 0, signal: None });
     }
     if !context.lease.may_start(attempt.lease) {
@@ -67,18 +67,18 @@ pub(crate) async fn send(
     message.keep_output(sender.output_bytes_max.unwrap_or(MESSAGE_BYTES_MAX));
     let mut stop = Stop::new(Instant::now(), run::deadline(&job), STOP_TIMEOUT_DEFAULT);
     let ids = RequestIds::of(&job, &attempt);
-    let can_wait = job.retries_left > 0 && ids.attempt < RECEIVER_ATTEMPTS_MAX;
+    let can_retry = job.retries_left > 0 && ids.attempt < DEFERRED_MAIL_ATTEMPTS_MAX;
     let sending = Box::pin(async {
-        let is_paged = matches!(&sender.destination, Destination::Webhook(to) if matches!(to.form, Form::PagerDuty { .. }));
-        if is_paged && known.is_none() {
+        let is_pagerduty = matches!(&sender.destination, Destination::Webhook(to) if matches!(to.form, Form::PagerDuty { .. }));
+        if is_pagerduty && details.is_none() {
             return Err(
                 "no replica responded with the cluster ID, which the incident key needs".to_owned()
             );
         }
-        deliver(policy, sender, &message, ids, can_wait).await
+        deliver(policy, sender, &message, ids, can_retry).await
     });
-    let mut outcome = match with_grace(sending, &mut stop, &mut orders).await.ok()? {
-        Some(answered) => answered.unwrap_or_else(Outcome::failure),
+    let mut outcome = match send_with_grace_period(sending, &mut stop, &mut orders).await.ok()? {
+        Some(result) => result.unwrap_or_else(Outcome::failure),
         None if stop.cause() == ExitCause::Deadline => {
             Outcome::failure("the server did not respond within the notifier's deadline".to_owned())
         }
@@ -87,7 +87,7 @@ pub(crate) async fn send(
     if outcome.is_success {
         outcome.lines.push(note(SENT));
     } else if job.retries_left == 0 || outcome.is_refused {
-        let (notifier, why) = (&message.what.notifier, reason(&outcome));
+        let (notifier, why) = (&message.notification.notifier, reason(&outcome));
         tracing::warn!(notifier, job = %job.id, why, "a notification could not be sent");
     }
     outcome.record(OutputSink::of(cluster, job.id, &attempt), job.line_count, &mut orders).await
@@ -98,11 +98,11 @@ pub(crate) async fn command(
     context: Context,
     ClaimedJob { job, attempt }: ClaimedJob,
     action: Arc<Action>,
-    what: Notification,
+    notification: Notification,
     page_url: Option<String>,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
-    let reading = gather(&context.cluster, &job, what, page_url.as_deref());
+    let reading = build_message(&context.cluster, &job, notification, page_url.as_deref());
     let message = match unless_stopped(reading, &mut orders).await {
         Ok((_, message)) => message,
         Err(current) => return current.exit_before_start(),
@@ -120,13 +120,13 @@ async fn deliver(
     sender: Arc<Sender>,
     message: &Message,
     ids: RequestIds,
-    can_wait: bool,
+    can_retry: bool,
 ) -> Result<Outcome, String> {
-    let asked = Arc::clone(&sender);
-    let permit = tokio::task::spawn_blocking(move || policy.permit(&asked)).await;
+    let owned_sender = Arc::clone(&sender);
+    let permit = tokio::task::spawn_blocking(move || policy.permit(&owned_sender)).await;
     let permit = permit.map_err(|error| error.to_string())??;
     match &sender.destination {
-        Destination::Mail(mail) => Ok(mail::send(mail, &permit, message, can_wait).await),
+        Destination::Mail(mail) => Ok(mail::send(mail, &permit, message, can_retry).await),
         Destination::Webhook(webhook) => post::send(webhook, &permit, message, ids).await,
     }
 }
@@ -145,11 +145,11 @@ async fn unless_stopped<T>(
 
 /// Sends until the run is stopped. At shutdown the send gets a grace period, because otherwise the next
 /// worker would send a duplicate.
-async fn with_grace<T>(
+async fn send_with_grace_period<T>(
     mut sending: impl Future<Output = T> + Unpin,
     stop: &mut Stop,
     orders: &mut watch::Receiver<Orders>,
-) -> Result<Option<T>, Lost> {
+) -> Result<Option<T>, LeaseLost> {
     let sent = orders::until_stopped(&mut sending, stop, orders).await?;
     let end_by = orders.borrow().end_by;
     match end_by.filter(|_| sent.is_none() && stop.cause() == ExitCause::Shutdown) {
@@ -162,47 +162,49 @@ async fn with_grace<T>(
 }
 
 /// Parses the notification from the parameters of a notification job.
-pub(crate) fn notification(job: &Job) -> Option<Notification> {
+pub(crate) fn parse_notification(job: &Job) -> Option<Notification> {
     Notification::from_parameters(job.spec.parameters.as_ref()?)
 }
 
 /// Fetches the notification's context from a replica and builds the message. After a timeout, the message is
 /// built without the job's output.
-async fn gather(
+async fn build_message(
     cluster: &Cluster,
     job: &Job,
-    mut what: Notification,
+    mut notification: Notification,
     page_url: Option<&str>,
 ) -> (Option<NotificationContext>, Message) {
-    let mut known = None;
+    let mut details = None;
     let reading = async {
         loop {
             match cluster.notification_context(job.id).await {
-                Ok(background) => known = Some(background),
+                Ok(fetched) => details = Some(fetched),
                 Err(error) => {
                     tracing::debug!(job = %job.id, %error, "cannot read the job's output yet");
                 }
             }
             if let Some(output) =
-                known.as_mut().and_then(|known: &mut NotificationContext| known.output.take())
+                details.as_mut().and_then(|details: &mut NotificationContext| details.output.take())
             {
                 return output;
             }
             tokio::time::sleep(APPEND_RETRY_PAUSE).await;
         }
     };
-    let output = match timeout(MESSAGE_READ_MAX, reading).await {
-        _ if what.job.is_none() => std::mem::take(&mut what.output),
+    let output = match timeout(OUTPUT_FETCH_TIMEOUT, reading).await {
+        _ if notification.job.is_none() => std::mem::take(&mut notification.output),
         Ok(output) => output,
         Err(_) => "(stint could not read the output in time)".to_owned(),
     };
     // The subject's state may have changed while this retry waited.
     if job.retry_chain.is_some() {
-        what.is_failing =
-            known.as_ref().and_then(|known| known.is_failing).unwrap_or(what.is_failing);
+        notification.is_failing = details
+            .as_ref()
+            .and_then(|details| details.is_failing)
+            .unwrap_or(notification.is_failing);
     }
-    let cluster = known.as_ref().and_then(|known| known.cluster.clone());
-    (known, Message { cluster, ..Message::new(job.first(), what, &output, page_url) })
+    let cluster = details.as_ref().and_then(|details| details.cluster.clone());
+    (details, Message { cluster, ..Message::new(job.first(), notification, &output, page_url) })
 }
 
 /// Returns the lines of a failed attempt as one line.

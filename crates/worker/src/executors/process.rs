@@ -19,9 +19,9 @@ use crate::run::warm::{self, Warm};
 use crate::run::{Context, Lines, NotStarted, Run, Running, deadline, guard, launch, stop_timeout};
 
 mod follow;
-mod watched;
+mod supervisor;
 
-pub(super) use follow::Followed;
+pub(super) use follow::ProcessRun;
 
 /// Without a CPU cgroup, runs beyond this many start at the lowest priority. Otherwise they could starve
 /// the worker if they all began to compute at once.
@@ -53,7 +53,7 @@ pub(super) async fn run(
     let running = Running { run_id: run.run_id(), guardian, lines, result_file };
     let stop = Stop::new(Instant::now(), deadline(job), stop_timeout(job));
     let background = if action.waits_for_background { Background::Wait } else { Background::Kill };
-    Ok(Followed { context, running, warm, stop, background }
+    Ok(ProcessRun { context, running, warm, stop, background }
         .follow(spare_generation, warm_generation, orders)
         .await)
 }
@@ -76,12 +76,12 @@ fn start(run: &Run) -> Result<Started, NotStarted> {
             return Ok(Started { guardian, pipes, warm: Some(warm), result_file });
         }
     }
-    let no_files = |error: io::Error| format!("cannot start the guardian process: {error}");
-    let (pipes, ends) = Pipes::new(run.action.merges_stderr).map_err(no_files)?;
+    let start_error = |error: io::Error| format!("cannot start the guardian process: {error}");
+    let (pipes, write_ends) = Pipes::new(run.action.merges_stderr).map_err(start_error)?;
     let warm = is_reused.then(|| Warm::new(run, &invocation, &pipes));
-    let (warm, input) = warm.transpose().map_err(no_files)?.unzip();
-    let files: Vec<_> = ends.into_iter().chain(input).collect();
-    if !records.cgroups.weighs_cpu() && roots.count() >= NORMAL_PRIORITY_RUNS_MAX {
+    let (warm, input) = warm.transpose().map_err(start_error)?.unzip();
+    let files: Vec<_> = write_ends.into_iter().chain(input).collect();
+    if !records.cgroups.has_cpu_controller() && roots.count() >= NORMAL_PRIORITY_RUNS_MAX {
         invocation.confinement.nice.get_or_insert(NICE_MAX);
     }
     let launch = launch::for_process(invocation, run.attempt.lease, &records.cgroups, program)?;

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::config::runner::{RunOutput, Runner, Running};
 use crate::host::wait::sleep_until;
-use crate::output::pump::{Lost, OutputSink, Pump};
+use crate::output::pump::{LeaseLost, OutputSink, Pump};
 use crate::output::{Output, Pipes};
 use crate::run::handle::OrderSink;
 use crate::run::orders::{self, Orders};
@@ -64,7 +64,7 @@ pub(crate) async fn command(
     let guarded = SimulatedGuardian { context: &context, inbox, killed_at: Instant::now() + left };
     let running = runner.run(&job, &attempt, output);
     let exit = guarded.supervise(running, &mut stop, &mut orders, &mut lines).await?;
-    if lines.flush(None, &mut orders).await == Err(Lost) {
+    if lines.flush(None, &mut orders).await == Err(LeaseLost) {
         return None;
     }
     Some(exit)
@@ -108,7 +108,7 @@ impl SimulatedGuardian<'_> {
                         self.killed_at = Instant::now() + left;
                     }
                     Some(
-                        Order::Terminate | Order::Kill | Order::Launch(_) | Order::Start | Order::Pause | Order::Resume | Order::Hold(..),
+                        Order::Terminate | Order::Kill | Order::Launch(_) | Order::Start | Order::Pause | Order::Resume | Order::WatchContainer(..),
                     )
                     | None => return None,
                 },
@@ -121,7 +121,7 @@ impl SimulatedGuardian<'_> {
                         return None;
                     }
                 }
-                Lost = lines.lost() => return None,
+                LeaseLost = lines.lost() => return None,
                 () = sleep_until(until) => {}
             }
         }

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::config::webhooks::{Webhooks, reachable};
-use crate::handover::format::Held;
+use crate::handover::format::HeldBytes;
 use crate::limits::{STOP_TIMEOUT_DEFAULT, WEBHOOK_RESPONSE_BYTES_MAX};
 use crate::output::lines_of;
 use crate::output::pump::{OutputSink, append_lines};
@@ -46,11 +46,11 @@ pub(crate) async fn deliver(
     }
     let mut stop = Stop::new(Instant::now(), run::deadline(&job), STOP_TIMEOUT_DEFAULT);
     let posting = post(delivery, webhooks);
-    let Some(answered) = orders::until_stopped(posting, &mut stop, &mut orders).await.ok()? else {
+    let Some(result) = orders::until_stopped(posting, &mut stop, &mut orders).await.ok()? else {
         return Some(Exit { cause: stop.cause(), code: 0, signal: None });
     };
     let sink = OutputSink::of(&context.cluster, job.id, &attempt);
-    answered.unwrap_or_else(Outcome::failure).record(sink, job.line_count, &mut orders).await
+    result.unwrap_or_else(Outcome::failure).record(sink, job.line_count, &mut orders).await
 }
 
 /// The outcome of a delivery attempt.
@@ -96,8 +96,9 @@ impl Outcome {
 async fn post(delivery: Delivery, webhooks: Arc<Webhooks>) -> Result<Outcome, String> {
     let (timeout, shown) = (delivery.timeout, delivery.shown.clone());
     let outcome = tokio::time::timeout(timeout, exchange(delivery, webhooks)).await;
-    let late = |_| Err(format!("no complete response within {timeout:?}"));
-    let outcome = outcome.unwrap_or_else(late).map_err(|why| format!("POST {shown}: {why}"))?;
+    let timed_out = |_| Err(format!("no complete response within {timeout:?}"));
+    let outcome =
+        outcome.unwrap_or_else(timed_out).map_err(|why| format!("POST {shown}: {why}"))?;
     // The submitter controls a webhook job's retries, so a response is never treated as a permanent refusal.
     Ok(Outcome { is_refused: false, ..outcome })
 }
@@ -123,7 +124,7 @@ pub(crate) async fn exchange(
         .handshake(TokioIo::new(stream))
         .await
         .map_err(|error| error.to_string())?;
-    let talk = async {
+    let send_request = async {
         let response = sender.send_request(delivery.request).await;
         let response = response.map_err(|error| format!("no response: {error}"))?;
         let status = response.status();
@@ -138,7 +139,7 @@ pub(crate) async fn exchange(
         }
         match body {
             Ok(body) => {
-                let body = delivery.mask.finish(Held::default(), &body.to_bytes());
+                let body = delivery.mask.finish(HeldBytes::default(), &body.to_bytes());
                 lines.extend(lines_of(&body, OutputLimits::default().line_bytes_max));
             }
             Err(error) => {
@@ -149,11 +150,11 @@ pub(crate) async fn exchange(
         let is_refused = is_permanent(status.as_u16());
         Ok(Outcome { is_success: status.is_success(), is_refused, wait, lines })
     };
-    tokio::pin!(talk);
+    tokio::pin!(send_request);
     tokio::select! {
-        outcome = &mut talk => outcome,
+        outcome = &mut send_request => outcome,
         // The server may close right after responding, so finish reading what has arrived.
-        _ = connection => talk.await,
+        _ = connection => send_request.await,
     }
 }
 

@@ -1,4 +1,4 @@
-//! The state that one program passes to the next, as JSON.
+//! The state that an in-place upgrade passes to the new executable, as JSON.
 //!
 //! Every later build must read what a release has written: add fields with a default, and never rename or remove
 //! one. Raise [`Handover::FORMAT`](super::Handover::FORMAT) with each change after a release, so that older
@@ -98,7 +98,7 @@ pub(crate) enum Reason {
     Shutdown,
 }
 
-/// The parts that processes and containers have in common.
+/// The state that runs of processes and of containers have in common.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Guarded {
     pub(crate) guardian: Guardian,
@@ -118,7 +118,9 @@ pub(crate) struct Guardian {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ResultFile {
     pub(crate) path: PathBuf,
-    pub(crate) lent: Option<(u32, PathBuf)>,
+    /// If the job runs as another user, that user's ID and the symlink to the file.
+    #[serde(rename = "lent")]
+    pub(crate) other_user: Option<(u32, PathBuf)>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -143,27 +145,27 @@ pub(crate) struct Output {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Source {
     pub(crate) pipe: FileIndex,
-    #[serde(default, skip_serializing_if = "Held::is_empty")]
-    pub(crate) held: Held,
+    #[serde(default, skip_serializing_if = "HeldBytes::is_empty")]
+    pub(crate) held: HeldBytes,
     pub(crate) splitter: Splitter,
     pub(crate) piece_at: Option<Time>,
 }
 
 /// The end of a stream, held back because the next read may complete a secret that starts in it.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Held {
+pub(crate) struct HeldBytes {
     pub(crate) bytes: Vec<u8>,
     /// The number of leading bytes that belong to an already masked secret.
     pub(crate) replaced: usize,
 }
 
-impl Held {
+impl HeldBytes {
     pub(crate) fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }
 }
 
-impl fmt::Debug for Held {
+impl fmt::Debug for HeldBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Held")
     }
@@ -206,19 +208,23 @@ pub(crate) struct Warm {
     pub(crate) unsent: Vec<u8>,
     #[serde(rename = "heard")]
     pub(crate) received: Vec<u8>,
-    pub(crate) turn: Turn,
+    #[serde(rename = "turn")]
+    pub(crate) state: WarmState,
 }
 
 /// A warm process's progress with its current job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Turn {
+pub(crate) enum WarmState {
     Working,
-    Answered,
+    #[serde(rename = "answered")]
+    Replied,
     /// The process closed the socket without replying, so its exit status is the job's.
-    Silent,
+    #[serde(rename = "silent")]
+    ClosedWithoutReply,
     /// The process closed the socket without reading the job.
-    Deaf,
+    #[serde(rename = "deaf")]
+    ClosedUnread,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use std::io::{Read as _, Write as _};
 use rustix::process::Pid;
 use serde_json::Value;
 use stint_guardian::Boottime;
-use stint_guardian::wire::{End, Ended, Order, Report};
+use stint_guardian::wire::{Order, ProcessExit, Report, Termination};
 
 use super::*;
 use crate::limits::PACKET_FILES_MAX;
@@ -30,34 +30,36 @@ fn packets_of_adopted_guardians_do_not_change() {
     ] {
         assert_eq!(order.encode(), packet, "{order:?}");
     }
-    let end = |how, is_by_order, is_lapsed| Report::Ended(End { how, is_by_order, is_lapsed });
+    let end = |termination, was_signaled, is_expired| {
+        Report::Ended(ProcessExit { termination, was_signaled, is_expired })
+    };
     for (packet, report) in [
         (b"P\x01\0\0\0".as_slice(), Report::Started(Some(Pid::INIT))),
         (b"P\0\0\0\0", Report::Started(None)),
         (b"Fwhy", Report::Failed("why".to_owned())),
-        (b"E\0\x01\0\x03\0\0\0", end(Ended::Code(3), true, false)),
-        (b"E\x01\0\x01\x09\0\0\0", end(Ended::Signal(9), false, true)),
-        (b"Lsleep", Report::Left("sleep".to_owned())),
+        (b"E\0\x01\0\x03\0\0\0", end(Termination::Code(3), true, false)),
+        (b"E\x01\0\x01\x09\0\0\0", end(Termination::Signal(9), false, true)),
+        (b"Lsleep", Report::Leftovers("sleep".to_owned())),
         (b"G", Report::Gone),
-        (b"S", Report::Spare),
+        (b"S", Report::Reusable),
     ] {
         assert_eq!(Report::decode(packet), Some(report));
     }
 }
 
 #[test]
-fn a_parcel_carries_more_descriptors_than_a_packet() {
+fn a_queue_carries_more_descriptors_than_a_packet() {
     let (reader, mut writer) = io::pipe().unwrap();
     let mut files = Files::default();
     for _ in 0..PACKET_FILES_MAX {
         files.add(&writer).unwrap();
     }
     let index = files.add(&reader).unwrap();
-    let parcel = Parcel::new().unwrap();
-    parcel.put(&"first", [&files]).unwrap();
-    parcel.put(&"second", []).unwrap();
-    let inherited = Parcel::open(parcel.socket().try_clone_to_owned().unwrap());
-    drop((parcel, files, reader));
+    let queue = HandoverQueue::new().unwrap();
+    queue.put(&"first", [&files]).unwrap();
+    queue.put(&"second", []).unwrap();
+    let inherited = HandoverQueue::open(queue.socket().try_clone_to_owned().unwrap());
+    drop((queue, files, reader));
 
     let (state, mut files) = inherited.take::<String>().unwrap();
     writer.write_all(b"x").unwrap();

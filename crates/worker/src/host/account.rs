@@ -29,12 +29,12 @@ pub(crate) fn resolve(confinement: &Confinement) -> Result<Identity, String> {
 }
 
 /// Returns the ID of `user`, or the worker's own for `None`.
-pub(crate) fn number(user: Option<&str>) -> Result<u32, String> {
+pub(crate) fn user_id(user: Option<&str>) -> Result<u32, String> {
     user.map_or(Ok(Uid::effective()), |user| find_user(user).map(|(uid, _)| uid)).map(Uid::as_raw)
 }
 
 /// Returns the IDs of a user and of its primary group.
-pub(crate) fn numbers(user: &str) -> Option<(u32, u32)> {
+pub(crate) fn user_and_group_ids(user: &str) -> Option<(u32, u32)> {
     let user = find_user(user).ok()?.1?;
     Some((user.uid.as_raw(), user.gid.as_raw()))
 }
@@ -45,11 +45,11 @@ fn variables(uid: Uid, user: Option<&User>) -> [(&'static str, String); 4] {
     let text = |path: &Path| path.to_str().filter(|text| !text.is_empty()).map(str::to_owned);
     let name = user.map_or_else(|| uid.to_string(), |user| user.name.clone());
     let home = user.and_then(|user| text(&user.dir));
-    let lets_in = |shell: &&User| {
+    let allows_login = |shell: &&User| {
         let name = shell.shell.file_name().unwrap_or_default();
         !["nologin", "false", "true"].iter().any(|other| name == *other)
     };
-    let shell = user.filter(lets_in).and_then(|user| text(&user.shell));
+    let shell = user.filter(allows_login).and_then(|user| text(&user.shell));
     [
         ("HOME", home.unwrap_or_else(|| "/".to_owned())),
         ("USER", name.clone()),
@@ -93,29 +93,29 @@ fn account(
 
 /// Looks up a user by name, then by ID. An ID need not be in the database.
 fn find_user(text: &str) -> Result<(Uid, Option<User>), String> {
-    let cannot = |error| format!("cannot look up user \"{text}\": {error}");
-    if let Some(user) = User::from_name(text).map_err(cannot)? {
+    let lookup_error = |error| format!("cannot look up user \"{text}\": {error}");
+    if let Some(user) = User::from_name(text).map_err(lookup_error)? {
         return Ok((user.uid, Some(user)));
     }
     let number = text.parse().map_err(|_| format!("user not found: \"{text}\""))?;
     let uid = Uid::from_raw(number);
-    Ok((uid, User::from_uid(uid).map_err(cannot)?))
+    Ok((uid, User::from_uid(uid).map_err(lookup_error)?))
 }
 
 fn find_group(text: &str) -> Result<Gid, String> {
-    let cannot = |error| format!("cannot look up group \"{text}\": {error}");
-    if let Some(group) = Group::from_name(text).map_err(cannot)? {
+    let lookup_error = |error| format!("cannot look up group \"{text}\": {error}");
+    if let Some(group) = Group::from_name(text).map_err(lookup_error)? {
         return Ok(group.gid);
     }
     text.parse().map(Gid::from_raw).map_err(|_| format!("group not found: \"{text}\""))
 }
 
 fn groups_of(name: &str, gid: Gid) -> Result<Vec<u32>, String> {
-    let cannot = |error: &dyn std::fmt::Display| {
+    let lookup_error = |error: &dyn std::fmt::Display| {
         format!("cannot look up the groups of user \"{name}\": {error}")
     };
-    let text = CString::new(name).map_err(|error| cannot(&error))?;
-    let groups = getgrouplist(&text, gid).map_err(|error| cannot(&error))?;
+    let text = CString::new(name).map_err(|error| lookup_error(&error))?;
+    let groups = getgrouplist(&text, gid).map_err(|error| lookup_error(&error))?;
     Ok(groups.into_iter().map(Gid::as_raw).collect())
 }
 

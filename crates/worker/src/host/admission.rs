@@ -25,8 +25,9 @@ mod tests;
 pub(crate) use eviction::start_eviction;
 use limits::{
     ADJUST_PERIOD, BONUS_LIFETIME, BONUS_MAX, BUSY_MIN, BUSY_MIN_IO, BUSY_PER_CORE, HEAVY_AGE,
-    HEAVY_CPU, INSTANT_BONUS_MAX, IO_HOLD, MEMORY_PROBE_PAUSE, PROBE_PAUSE, PROBE_PAUSE_MAX,
-    SAMPLE_PAUSE_MAX, SAMPLE_PAUSE_MIN, SAMPLE_PAUSE_PER_RUN, SLOW_RENEWAL, UNSEEN_START,
+    HEAVY_CPU, INSTANT_BONUS_MAX, INVISIBLE_RUN_BUSY_TIME, IO_HOLD, MEMORY_PROBE_PAUSE,
+    PROBE_PAUSE, PROBE_PAUSE_MAX, SAMPLE_INTERVAL_MAX, SAMPLE_INTERVAL_MIN,
+    SAMPLE_INTERVAL_PER_RUN, SLOW_RENEWAL,
 };
 use memory::Memory;
 pub(crate) use roots::Roots;
@@ -49,7 +50,7 @@ pub(crate) struct Admission {
     /// The pressure found at the last adjustment.
     pressure: Option<Bottleneck>,
     /// The limit does not grow before this time, because of recent I/O pressure.
-    io_calm_at: Instant,
+    io_hold_until: Instant,
     /// The stall counters at the last adjustment, and its time.
     stalls: Option<Stalls>,
     adjusted_at: Instant,
@@ -87,7 +88,7 @@ impl Admission {
             bonus_at: now,
             instant_bonus: 0,
             pressure: None,
-            io_calm_at: now,
+            io_hold_until: now,
             stalls: None,
             adjusted_at: now,
             sampled_at: now,
@@ -130,14 +131,14 @@ impl Admission {
 
     /// Records the start of a run that has processes.
     pub(crate) fn started(&mut self, lease: LeaseId, action: &str, now: Instant) {
-        if self.runs.is_empty() && now >= self.sampled_at + SAMPLE_PAUSE_MAX {
+        if self.runs.is_empty() && now >= self.sampled_at + SAMPLE_INTERVAL_MAX {
             // No samples were taken while the worker was idle, so ramp up again.
             (self.busy_max, self.pressure, self.stalls) = (BUSY_MIN, None, None);
             (self.sampled_at, self.adjusted_at) = (now, now);
         }
         let run = Run {
             started_at: now,
-            sample_at: now + SAMPLE_PAUSE_MIN,
+            sample_at: now + SAMPLE_INTERVAL_MIN,
             is_busy: true,
             is_classified: false,
             first_cpu: None,
@@ -206,14 +207,14 @@ impl Admission {
     /// in a stream of short jobs, slots become free sooner than that.
     pub(crate) fn sample_due(&self, blocked_since: Option<Instant>) -> Option<Instant> {
         let Some(blocked_since) = blocked_since else {
-            let is_ramping = self.started_at + SAMPLE_PAUSE_MAX > self.sampled_at;
-            let pause = if is_ramping { ADJUST_PERIOD } else { SAMPLE_PAUSE_MAX };
+            let is_ramping = self.started_at + SAMPLE_INTERVAL_MAX > self.sampled_at;
+            let pause = if is_ramping { ADJUST_PERIOD } else { SAMPLE_INTERVAL_MAX };
             return (!self.memory.is_empty()).then(|| self.sampled_at + pause);
         };
         let busy = self.runs.values().filter(|run| run.is_busy).map(|run| run.sample_at);
         let wanted = busy.chain(self.is_sample_stale.then_some(self.sampled_at));
         let wanted = wanted.fold(self.sampled_at + ADJUST_PERIOD, Instant::min);
-        Some(wanted.max(blocked_since.max(self.sampled_at) + SAMPLE_PAUSE_MIN))
+        Some(wanted.max(blocked_since.max(self.sampled_at) + SAMPLE_INTERVAL_MIN))
     }
 
     /// Returns the runs that the next sample should cover.
@@ -238,11 +239,11 @@ impl Admission {
         let count = u32::try_from(self.runs.len()).unwrap_or(u32::MAX);
         let Some(run) = self.runs.get_mut(&lease) else { return };
         let age = now - run.started_at;
-        let pause_max = SAMPLE_PAUSE_MAX.max(SAMPLE_PAUSE_PER_RUN * count);
-        run.sample_at = now + (age / 2).clamp(SAMPLE_PAUSE_MIN, pause_max);
+        let pause_max = SAMPLE_INTERVAL_MAX.max(SAMPLE_INTERVAL_PER_RUN * count);
+        run.sample_at = now + (age / 2).clamp(SAMPLE_INTERVAL_MIN, pause_max);
         let Some(usage) = usage else {
             // The run's processes do not exist yet or are not visible, as with a remote container engine.
-            run.is_busy = age < UNSEEN_START || self.pressure.is_some();
+            run.is_busy = age < INVISIBLE_RUN_BUSY_TIME || self.pressure.is_some();
             return;
         };
         self.memory.observe(lease, usage.resident_bytes);
@@ -274,11 +275,11 @@ impl Admission {
         let step = self.busy_max.div_ceil(4);
         if self.pressure.is_some() {
             if self.pressure == Some(Bottleneck::Io) {
-                self.io_calm_at = now + IO_HOLD;
+                self.io_hold_until = now + IO_HOLD;
             }
-            let floor = if now < self.io_calm_at { BUSY_MIN_IO } else { BUSY_MIN };
+            let floor = if now < self.io_hold_until { BUSY_MIN_IO } else { BUSY_MIN };
             self.busy_max = (self.busy_max - step).max(floor);
-        } else if now >= self.io_calm_at
+        } else if now >= self.io_hold_until
             && self.runs.values().filter(|run| run.is_busy).count() + step > self.busy_max
         {
             self.busy_max = (self.busy_max + step).min(self.busy_ceiling);

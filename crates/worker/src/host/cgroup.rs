@@ -21,25 +21,25 @@ mod mounts;
 mod priority;
 
 pub use memory::memory_limit;
-pub(crate) use memory::{MemoryCgroups, Space};
+pub(crate) use memory::{MemoryCgroups, MemorySpace};
 use mounts::Mounts;
 
 /// The cgroups of one worker.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Cgroups {
     /// The hierarchies that contain every run. The first is used for killing.
-    all: Vec<Tree>,
+    all: Vec<Hierarchy>,
     /// The hierarchy that limits memory.
-    memory: Option<Tree>,
+    memory: Option<Hierarchy>,
     /// The hierarchy that limits the number of processes.
-    pids: Option<Tree>,
+    pids: Option<Hierarchy>,
     /// The hierarchy that allocates CPU time.
-    cpu: Option<Tree>,
+    cpu: Option<Hierarchy>,
 }
 
 /// The directory of one worker in one hierarchy.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Tree {
+struct Hierarchy {
     dir: PathBuf,
     is_unified: bool,
 }
@@ -61,12 +61,18 @@ impl Cgroups {
                 return Self::default();
             }
         };
-        let unified = mounts.unified().and_then(|own| Tree::prepare(&own, key, true));
-        let freezer = mounts.controller("freezer").and_then(|own| Tree::prepare(&own, key, false));
+        let unified = mounts
+            .unified()
+            .and_then(|parent_cgroup| Hierarchy::prepare(&parent_cgroup, key, true));
+        let freezer = mounts
+            .controller("freezer")
+            .and_then(|parent_cgroup| Hierarchy::prepare(&parent_cgroup, key, false));
         let limits = |controller: &str| {
-            let in_unified = unified.clone().filter(|tree| tree.has(controller));
+            let in_unified = unified.clone().filter(|hierarchy| hierarchy.has(controller));
             in_unified.or_else(|| {
-                mounts.controller(controller).and_then(|own| Tree::prepare(&own, key, false))
+                mounts
+                    .controller(controller)
+                    .and_then(|parent_cgroup| Hierarchy::prepare(&parent_cgroup, key, false))
             })
         };
         let (memory, pids, cpu) = (limits("memory"), limits("pids"), limits("cpu"));
@@ -84,33 +90,36 @@ impl Cgroups {
     }
 
     /// Returns whether cgroup CPU weights protect the worker from its runs.
-    pub(crate) fn weighs_cpu(&self) -> bool {
+    pub(crate) fn has_cpu_controller(&self) -> bool {
         self.cpu.is_some()
     }
 
-    fn trees(&self) -> impl Iterator<Item = &Tree> {
+    fn hierarchies(&self) -> impl Iterator<Item = &Hierarchy> {
         self.all.iter().chain(&self.memory).chain(&self.pids).chain(&self.cpu)
     }
 
     /// Returns a group that only places the guardian, without a cgroup for the run.
     pub(crate) fn for_guardian(&self) -> Group {
-        Group { guardian_dirs: self.all.iter().map(Tree::guardians).collect(), ..Group::default() }
+        Group {
+            guardian_dirs: self.all.iter().map(Hierarchy::guardians).collect(),
+            ..Group::default()
+        }
     }
 
     /// Describes the cgroup of a run. Its guardian creates it.
     pub(crate) fn group(&self, lease: LeaseId, confinement: &Confinement) -> Group {
         let mut group = self.for_guardian();
-        for tree in &self.all {
-            group.add(tree.run(lease));
+        for hierarchy in &self.all {
+            group.add(hierarchy.run(lease));
         }
-        if let (Some(tree), Some(bytes)) = (&self.memory, confinement.memory_bytes) {
-            group.limit_memory(tree.run(lease), bytes);
+        if let (Some(hierarchy), Some(bytes)) = (&self.memory, confinement.memory_bytes) {
+            group.limit_memory(hierarchy.run(lease), bytes);
         }
-        if let (Some(tree), Some(count)) = (&self.pids, confinement.pids) {
-            group.limit_pids(tree.run(lease), count);
+        if let (Some(hierarchy), Some(count)) = (&self.pids, confinement.pids) {
+            group.limit_pids(hierarchy.run(lease), count);
         }
-        if let Some(tree) = &self.cpu {
-            let member = tree.run(lease);
+        if let Some(hierarchy) = &self.cpu {
+            let member = hierarchy.run(lease);
             group.settings.extend(confinement.nice.map(|nice| priority::of_run(&member, nice)));
             group.add(member);
         }
@@ -118,17 +127,17 @@ impl Cgroups {
     }
 
     /// Returns a group with every directory that the run could have, regardless of its limits.
-    fn whole(&self, lease: LeaseId) -> Group {
+    fn all_directories(&self, lease: LeaseId) -> Group {
         let mut group = Group::default();
-        for tree in self.trees() {
-            group.add(tree.run(lease));
+        for hierarchy in self.hierarchies() {
+            group.add(hierarchy.run(lease));
         }
         group
     }
 
     /// Kills the processes in a run's cgroup, and returns their number.
     pub(crate) fn kill(&self, lease: LeaseId) -> usize {
-        let group = self.whole(lease);
+        let group = self.all_directories(lease);
         let count = group.processes();
         if count > 0 {
             group.kill();
@@ -138,14 +147,14 @@ impl Cgroups {
 
     /// Removes a run's cgroup, unless it still has processes.
     pub(crate) fn remove(&self, lease: LeaseId) {
-        self.whole(lease).remove();
+        self.all_directories(lease).remove();
     }
 
     /// Lists the runs that have a cgroup.
     pub(crate) fn runs(&self) -> io::Result<Vec<LeaseId>> {
         let mut leases = Vec::new();
-        for tree in self.trees() {
-            let entries = match fs::read_dir(&tree.dir) {
+        for hierarchy in self.hierarchies() {
+            let entries = match fs::read_dir(&hierarchy.dir) {
                 // The directory was removed externally, which is only possible if it had no processes.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 entries => entries?,
@@ -162,51 +171,55 @@ impl Cgroups {
 
     /// Removes the worker's empty directories at shutdown.
     pub(crate) fn close(&self) {
-        for tree in self.trees() {
+        for hierarchy in self.hierarchies() {
             // This fails for a cgroup in use, for example by this process.
-            fs::remove_dir(tree.guardians()).ok();
-            fs::remove_dir(&tree.dir).ok();
+            fs::remove_dir(hierarchy.guardians()).ok();
+            fs::remove_dir(&hierarchy.dir).ok();
         }
     }
 }
 
-impl Tree {
-    /// Creates the worker's directory in the cgroup `own`, if permitted.
-    fn prepare(own: &Path, key: &str, is_unified: bool) -> Option<Self> {
-        let tree = Self { dir: own.join(key), is_unified };
-        let made = fs::create_dir_all(tree.guardians());
-        if let Err(error) = made {
-            tracing::debug!(dir = %tree.dir.display(), %error, "cannot create a cgroup");
+impl Hierarchy {
+    /// Creates the worker's directory in the cgroup `parent_cgroup`, if permitted.
+    fn prepare(parent_cgroup: &Path, key: &str, is_unified: bool) -> Option<Self> {
+        let hierarchy = Self { dir: parent_cgroup.join(key), is_unified };
+        let created = fs::create_dir_all(hierarchy.guardians());
+        if let Err(error) = created {
+            tracing::debug!(dir = %hierarchy.dir.display(), %error, "cannot create a cgroup");
             return None;
         }
         // A root cgroup cannot be frozen or limited and may always contain processes, so no move is needed.
         let is_root = if is_unified {
-            !own.join("cgroup.type").exists()
+            !parent_cgroup.join("cgroup.type").exists()
         } else {
-            !own.join("freezer.state").exists()
+            !parent_cgroup.join("freezer.state").exists()
         };
-        if !is_root && let Err(error) = tree.move_in() {
-            tracing::debug!(dir = %tree.dir.display(), %error, "cannot move the worker to its own cgroup");
+        if !is_root && let Err(error) = hierarchy.move_worker() {
+            tracing::debug!(dir = %hierarchy.dir.display(), %error, "cannot move the worker to its own cgroup");
         }
         if is_unified {
-            delegation::warn_if_missing(own);
-            tree.take_controllers(own);
-            priority::protect(own, &tree.dir.join(mounts::REPLICA), &tree.guardians());
+            delegation::warn_if_missing(parent_cgroup);
+            hierarchy.enable_controllers(parent_cgroup);
+            priority::protect(
+                parent_cgroup,
+                &hierarchy.dir.join(mounts::REPLICA),
+                &hierarchy.guardians(),
+            );
         }
-        Some(tree)
+        Some(hierarchy)
     }
 
     /// Moves this process to a sibling of the runs' cgroups.
-    fn move_in(&self) -> io::Result<()> {
+    fn move_worker(&self) -> io::Result<()> {
         let dir = self.dir.join(mounts::REPLICA);
         fs::create_dir_all(&dir)?;
         fs::write(dir.join("cgroup.procs"), std::process::id().to_string())
     }
 
     /// Enables the controllers that limit runs. Unavailable ones are skipped.
-    fn take_controllers(&self, own: &Path) {
+    fn enable_controllers(&self, parent_cgroup: &Path) {
         for controller in ["+memory", "+pids", "+cpu", "+io"] {
-            for dir in [own, &self.dir] {
+            for dir in [parent_cgroup, &self.dir] {
                 if let Err(error) = fs::write(dir.join("cgroup.subtree_control"), controller) {
                     let dir = dir.display();
                     tracing::debug!(%dir, controller, %error, "cannot enable a cgroup controller");
@@ -219,7 +232,7 @@ impl Tree {
     /// Returns whether this controller is enabled for runs.
     fn has(&self, controller: &str) -> bool {
         fs::read_to_string(self.dir.join("cgroup.subtree_control"))
-            .is_ok_and(|given| given.split_ascii_whitespace().any(|name| name == controller))
+            .is_ok_and(|enabled| enabled.split_ascii_whitespace().any(|name| name == controller))
     }
 
     fn guardians(&self) -> PathBuf {
@@ -245,11 +258,11 @@ mod tests {
     #[test]
     fn runs_are_listed_if_a_hierarchy_was_removed() {
         let root = tempfile::tempdir().unwrap();
-        let tree = |name| Tree { dir: root.path().join(name), is_unified: false };
-        fs::create_dir_all(tree("pids").run(LeaseId(7)).dir).unwrap();
+        let hierarchy = |name| Hierarchy { dir: root.path().join(name), is_unified: false };
+        fs::create_dir_all(hierarchy("pids").run(LeaseId(7)).dir).unwrap();
         let cgroups = Cgroups {
-            memory: Some(tree("removed")),
-            pids: Some(tree("pids")),
+            memory: Some(hierarchy("removed")),
+            pids: Some(hierarchy("pids")),
             ..Cgroups::default()
         };
         assert_eq!(cgroups.runs().unwrap(), [LeaseId(7)]);

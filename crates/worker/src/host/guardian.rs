@@ -20,7 +20,7 @@ use stint_guardian::{GUARDIAN, LAUNCH_TIMEOUT, NOT_LOCKED, protocol_hash};
 const SUFFIX: &str = "-guardian";
 
 /// The running executable, even if its file has been replaced.
-const THIS: &str = "/proc/self/exe";
+const CURRENT_EXE: &str = "/proc/self/exe";
 
 /// The initial PID namespace, which has the same inode on every host.
 const INITIAL_PID_NAMESPACE: &str = "pid:[4026531836]";
@@ -30,7 +30,7 @@ const INITIAL_PID_NAMESPACE: &str = "pid:[4026531836]";
 pub(crate) struct Program {
     path: PathBuf,
     /// Keeps the probed file open, in case an upgrade replaces it.
-    _held: Option<File>,
+    _file: Option<File>,
     /// The step at which guardians fail to create a PID namespace.
     pid_namespace_error: Option<String>,
 }
@@ -38,28 +38,28 @@ pub(crate) struct Program {
 impl Program {
     /// Returns the small executable next to this one, or this one if that is missing or incompatible.
     pub(crate) fn find() -> Self {
-        let beside = std::env::current_exe().ok().map(|own| {
-            let mut path = own.into_os_string();
+        let sibling = std::env::current_exe().ok().map(|executable| {
+            let mut path = executable.into_os_string();
             path.push(SUFFIX);
             PathBuf::from(path)
         });
-        match beside.as_deref().map(Self::open) {
+        match sibling.as_deref().map(Self::open) {
             Some(Ok(program)) => program,
             Some(Err(error)) => {
-                let path = beside.unwrap_or_default();
+                let path = sibling.unwrap_or_default();
                 tracing::warn!(
                     path = %path.display(), %error,
                     "cannot use the guardian executable; falling back to the main one, which takes more \
                      memory per run and may kill jobs late if a disk hangs"
                 );
-                Self::this()
+                Self::current_executable()
             }
-            None => Self::this(),
+            None => Self::current_executable(),
         }
     }
 
-    fn this() -> Self {
-        let mut program = Self { path: THIS.into(), _held: None, pid_namespace_error: None };
+    fn current_executable() -> Self {
+        let mut program = Self { path: CURRENT_EXE.into(), _file: None, pid_namespace_error: None };
         if let Err(error) = program.check() {
             tracing::warn!(%error, "cannot probe this program as a guardian");
         }
@@ -73,9 +73,9 @@ impl Program {
 
     /// Opens the file, if it is a compatible guardian.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
-        let held = File::open(path)?;
-        let path = format!("/proc/self/fd/{}", held.as_raw_fd()).into();
-        let mut program = Self { path, _held: Some(held), pid_namespace_error: None };
+        let file = File::open(path)?;
+        let path = format!("/proc/self/fd/{}", file.as_raw_fd()).into();
+        let mut program = Self { path, _file: Some(file), pid_namespace_error: None };
         if !program.check()? {
             tracing::warn!(
                 limit = ?getrlimit(Resource::Memlock).current,

@@ -50,18 +50,18 @@ impl RunRecords {
     /// Opens the records in `data_dir`, creating the directory if needed.
     pub(crate) fn open(data_dir: &Path) -> Result<Self, Error> {
         let dir = data_dir.join("runs");
-        let cannot = |what, path: &Path| {
+        let io_error = |what, path: &Path| {
             let path = path.to_owned();
             move |source| Error::Io { what, path, source }
         };
-        fs::create_dir_all(&dir).map_err(cannot("create the directory", &dir))?;
-        let dir = dir.canonicalize().map_err(cannot("access", &dir))?;
+        fs::create_dir_all(&dir).map_err(io_error("create the directory", &dir))?;
+        let dir = dir.canonicalize().map_err(io_error("access", &dir))?;
         // Results are written here. Failure is harmless: a file system without permissions has no other
         // users.
         fs::set_permissions(&dir, fs::Permissions::from_mode(0o700)).ok();
         let boot_id = proc::boot_id()
-            .map_err(cannot("read", Path::new("/proc/sys/kernel/random/boot_id")))?;
-        let key = cgroup::key(&dir).map_err(cannot("access", &dir))?;
+            .map_err(io_error("read", Path::new("/proc/sys/kernel/random/boot_id")))?;
+        let key = cgroup::key(&dir).map_err(io_error("access", &dir))?;
         Ok(Self { dir, boot_id, cgroups: Cgroups::prepare(&key), key, kept: Mutex::default() })
     }
 
@@ -72,7 +72,7 @@ impl RunRecords {
     }
 
     /// Records the container that is about to start.
-    pub(crate) fn contained(
+    pub(crate) fn record_container(
         &self,
         run_id: RunId,
         ContainerRef { socket, name }: &ContainerRef,
@@ -90,12 +90,12 @@ impl RunRecords {
     }
 
     /// Records the run's guardian.
-    pub(crate) fn guarded(&self, run_id: RunId, pid: Pid) -> io::Result<()> {
+    pub(crate) fn record_guardian(&self, run_id: RunId, pid: Pid) -> io::Result<()> {
         self.add(run_id, "guardian", pid)
     }
 
     /// Records the run's first process.
-    pub(crate) fn started(&self, run_id: RunId, pid: Pid) -> io::Result<()> {
+    pub(crate) fn record_leader(&self, run_id: RunId, pid: Pid) -> io::Result<()> {
         self.add(run_id, "leader", pid)
     }
 
@@ -122,22 +122,22 @@ impl RunRecords {
 
     /// Kills the processes of every record and run cgroup, and returns how many there were. If there were
     /// none, removes the records.
-    pub(crate) fn end_leftovers(&self) -> io::Result<usize> {
+    pub(crate) fn kill_leftovers(&self) -> io::Result<usize> {
         let (records, truncated) = self.read()?;
         let others = self.cgroups.runs()?.into_iter().chain(truncated);
         let leases = records.keys().copied().chain(others).collect();
-        self.end_all(&records, &leases)
+        self.kill_all(&records, &leases)
     }
 
-    /// Like `end_leftovers`, but only for these finished runs.
-    pub(crate) fn end_runs(&self, run_ids: &BTreeSet<RunId>) -> io::Result<usize> {
+    /// Like `kill_leftovers`, but only for these finished runs.
+    pub(crate) fn kill_runs(&self, run_ids: &BTreeSet<RunId>) -> io::Result<usize> {
         let leases: BTreeSet<_> = run_ids.iter().map(|run_id| run_id.lease).collect();
         let (mut records, _) = self.read()?;
         records.retain(|lease, _| leases.contains(lease));
-        self.end_all(&records, &leases)
+        self.kill_all(&records, &leases)
     }
 
-    fn end_all(
+    fn kill_all(
         &self,
         records: &BTreeMap<LeaseId, RunRecord>,
         leases: &BTreeSet<LeaseId>,
@@ -251,7 +251,7 @@ pub(crate) fn remove_containers(data_dir: &Path) -> io::Result<()> {
     let contained: Vec<_> = current.filter(|record| record.container.is_some()).collect();
     // The engine may be slow or down. Where permitted, killing the container's init is enough.
     let is_init =
-        |process: &&Stat| contained.iter().any(|it| it.leader == Some(process.identity()));
+        |process: &&Stat| contained.iter().any(|record| record.leader == Some(process.identity()));
     for init in processes.iter().filter(is_init) {
         proc::signal(init, Signal::KILL);
     }
@@ -338,9 +338,9 @@ mod tests {
         Pid::from_child(child)
     }
 
-    fn end_all(records: &RunRecords) {
+    fn kill_all(records: &RunRecords) {
         let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
-        while records.end_leftovers().unwrap() > 0 {
+        while records.kill_leftovers().unwrap() > 0 {
             assert!(std::time::Instant::now() < deadline, "leftover processes are still running");
             std::thread::yield_now();
         }
@@ -358,8 +358,8 @@ mod tests {
         // Neither process has the run ID, so only the group identifies them.
         let mut leader =
             Command::new("sh").args(["-c", "sleep 600 & wait"]).process_group(0).spawn().unwrap();
-        records.started(run_id(1), pid_of(&leader)).unwrap();
-        end_all(&records);
+        records.record_leader(run_id(1), pid_of(&leader)).unwrap();
+        kill_all(&records);
         assert_eq!(leader.wait().unwrap().code(), None);
         let group = pid_of(&leader).as_raw_nonzero().get();
         let alive = proc::all().unwrap().into_iter().filter(|p| p.group == group && !p.is_zombie);
@@ -389,7 +389,7 @@ mod tests {
             std::thread::yield_now();
         }
         let escaped: i32 = fs::read_to_string(&file).unwrap().trim().parse().unwrap();
-        end_all(&records);
+        kill_all(&records);
         let left = proc::stat(Pid::from_raw(escaped).unwrap()).filter(|stat| !stat.is_zombie);
         assert_eq!(left, None);
     }
@@ -407,7 +407,7 @@ mod tests {
             let text = format!("job {JOB}\nboot {boot_id}\nleader {pid} {started}\n");
             fs::write(records.path(LeaseId(lease)), text).unwrap();
         }
-        assert_eq!(records.end_leftovers().unwrap(), 0);
+        assert_eq!(records.kill_leftovers().unwrap(), 0);
         assert_eq!(other.try_wait().unwrap(), None);
         assert_eq!(count_of(&records), 0);
         other.kill().unwrap();
@@ -419,7 +419,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let records = RunRecords::open(dir.path()).unwrap();
         fs::write(records.path(LeaseId(5)), "job 0909").unwrap();
-        assert_eq!(records.end_leftovers().unwrap(), 0);
+        assert_eq!(records.kill_leftovers().unwrap(), 0);
         assert_eq!(count_of(&records), 0);
     }
 }

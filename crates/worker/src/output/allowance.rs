@@ -7,7 +7,7 @@ use crate::handover::format::Allowance;
 
 /// The decision about one line.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Admission {
+pub(super) enum Decision {
     Granted,
     /// The first line over the limit, which this note replaces.
     Exhausted(Line),
@@ -26,16 +26,16 @@ impl Allowance {
         Self { is_exhausted: true, ..Self::default() }
     }
 
-    pub(super) fn admit(&mut self, line: &Line) -> Admission {
+    pub(super) fn admit(&mut self, line: &Line) -> Decision {
         if self.is_exhausted {
-            return Admission::Dropped;
+            return Decision::Dropped;
         }
         // The line feed is counted too, so that empty lines are not free.
         let bytes = u64::try_from(line.text.len()).unwrap_or(u64::MAX).saturating_add(1);
         match (self.lines_left.checked_sub(1), self.bytes_left.checked_sub(bytes)) {
             (Some(lines_left), Some(bytes_left)) => {
                 (self.lines_left, self.bytes_left) = (lines_left, bytes_left);
-                Admission::Granted
+                Decision::Granted
             }
             (lines_left, _) => {
                 self.is_exhausted = true;
@@ -46,7 +46,7 @@ impl Allowance {
                 };
                 let text =
                     format!("the output has reached its limit of {limit}; the rest is dropped");
-                Admission::Exhausted(Line { stream: Stream::Note, text })
+                Decision::Exhausted(Line { stream: Stream::Note, text })
             }
         }
     }

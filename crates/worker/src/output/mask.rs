@@ -9,7 +9,7 @@ use aho_corasick::{AhoCorasick, AhoCorasickKind};
 use stint_core::limits::VARIABLE_BYTES_MAX;
 use stint_core::{Exit, ExitCause};
 
-use crate::handover::format::Held;
+use crate::handover::format::HeldBytes;
 use crate::limits::SECRET_WORD_BYTES_MIN;
 
 /// The text that replaces a secret. It is shorter than any pattern, so masking never makes a text longer.
@@ -44,14 +44,14 @@ impl Mask {
         }))
     }
 
-    /// Returns the secrets, so that an upgrade can pass them to the next program.
+    /// Returns the secrets, so that an upgrade can pass them to the upgraded executable.
     pub(crate) fn secrets(&self) -> Vec<String> {
         self.0.as_ref().map(|patterns| patterns.secrets.clone()).unwrap_or_default()
     }
 
     /// Masks a complete text.
     pub(crate) fn text(&self, text: &str) -> String {
-        String::from_utf8_lossy(&self.finish(Held::default(), text.as_bytes())).into_owned()
+        String::from_utf8_lossy(&self.finish(HeldBytes::default(), text.as_bytes())).into_owned()
     }
 
     /// Masks the reason of a run that could not start.
@@ -63,24 +63,25 @@ impl Mask {
     }
 
     /// Masks the next bytes of a stream, and returns those that are safe to pass on.
-    pub(crate) fn push(&self, held: &mut Held, bytes: &[u8]) -> Vec<u8> {
+    pub(crate) fn push(&self, held: &mut HeldBytes, bytes: &[u8]) -> Vec<u8> {
         held.bytes.extend_from_slice(bytes);
         let end = self.0.as_ref().and_then(|patterns| patterns.partial_match(&held.bytes));
         self.release(held, end.unwrap_or(held.bytes.len()))
     }
 
     /// Masks the last bytes of a stream.
-    pub(crate) fn finish(&self, mut held: Held, bytes: &[u8]) -> Vec<u8> {
+    pub(crate) fn finish(&self, mut held: HeldBytes, bytes: &[u8]) -> Vec<u8> {
         held.bytes.extend_from_slice(bytes);
         let end = held.bytes.len();
         self.release(&mut held, end)
     }
 
     /// Removes the held bytes before `end` and returns them masked. Overlapping secrets get one replacement.
-    fn release(&self, held: &mut Held, end: usize) -> Vec<u8> {
+    fn release(&self, held: &mut HeldBytes, end: usize) -> Vec<u8> {
         let Some(patterns) = &self.0 else { return std::mem::take(&mut held.bytes) };
         let found = patterns.searcher.find_overlapping_iter(&held.bytes);
-        let mut found: Vec<_> = found.map(|one| one.range()).filter(|at| at.start < end).collect();
+        let mut found: Vec<_> =
+            found.map(|found_match| found_match.range()).filter(|at| at.start < end).collect();
         found.sort_unstable_by_key(|range| range.start);
         let (mut masked, mut done) = (Vec::with_capacity(end), held.replaced);
         for range in found {
@@ -146,7 +147,7 @@ mod tests {
             let mask = mask(secrets);
             assert_eq!(mask.text(text), expected);
             for size in 1..=text.len() {
-                let (mut held, mut masked) = (Held::default(), Vec::new());
+                let (mut held, mut masked) = (HeldBytes::default(), Vec::new());
                 for read in text.as_bytes().chunks(size) {
                     masked.extend(mask.push(&mut held, read));
                 }
@@ -158,7 +159,7 @@ mod tests {
 
     #[test]
     fn only_a_possible_secret_prefix_is_buffered() {
-        let (mask, mut held) = (mask(&["hunter2"]), Held::default());
+        let (mask, mut held) = (mask(&["hunter2"]), HeldBytes::default());
         assert_eq!(mask.push(&mut held, b"Password: "), b"Password: ");
         assert_eq!(mask.push(&mut held, b"is hunt"), b"is ");
         assert_eq!(mask.push(&mut held, b"er2"), b"***");

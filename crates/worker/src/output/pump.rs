@@ -23,7 +23,7 @@ use crate::output::Output;
 
 /// The run has lost its lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Lost;
+pub(crate) struct LeaseLost;
 
 /// The destination of one run's output.
 #[derive(Clone)]
@@ -80,7 +80,7 @@ impl Pump {
     }
 
     /// Appends lines until the pump is closed and everything is in the log. Cancel safe.
-    pub(crate) async fn run(&mut self) -> Result<(), Lost> {
+    pub(crate) async fn run(&mut self) -> Result<(), LeaseLost> {
         loop {
             if self.batch.is_empty() {
                 self.batch = self.output.take().unwrap_or_default();
@@ -130,7 +130,7 @@ impl Pump {
         self.output.close(last);
     }
 
-    /// Saves the pump for the next program.
+    /// Saves the pump for the upgraded executable.
     pub(crate) fn save(&mut self, files: &mut Files) -> io::Result<format::Pump> {
         // An append that is no longer polled would hold connection capacity that other runs need.
         self.append = None;
@@ -148,7 +148,7 @@ impl Pump {
     }
 }
 
-type Append = Pin<Box<dyn Future<Output = Result<Appended, Lost>> + Send>>;
+type Append = Pin<Box<dyn Future<Output = Result<Appended, LeaseLost>> + Send>>;
 
 /// The cluster's answer to a batch of lines.
 enum Appended {
@@ -158,7 +158,7 @@ enum Appended {
     DiskFull,
 }
 
-async fn pending(append: &mut Option<Append>) -> Result<Appended, Lost> {
+async fn pending(append: &mut Option<Append>) -> Result<Appended, LeaseLost> {
     match append {
         Some(append) => append.await,
         None => std::future::pending().await,
@@ -171,7 +171,7 @@ pub(crate) async fn append_lines(
     sink: OutputSink,
     first: u64,
     mut lines: Vec<Line>,
-) -> Result<Option<u64>, Lost> {
+) -> Result<Option<u64>, LeaseLost> {
     let (mut full_since, mut is_tail) = (None, false);
     loop {
         match append(sink.clone(), first, lines.clone()).await? {
@@ -206,7 +206,7 @@ fn tail(job: JobId, mut lines: Vec<Line>) -> Vec<Line> {
 }
 
 /// Proposes the lines, retrying until the cluster replies. The command is idempotent.
-async fn append(sink: OutputSink, mut first: u64, lines: Vec<Line>) -> Result<Appended, Lost> {
+async fn append(sink: OutputSink, mut first: u64, lines: Vec<Line>) -> Result<Appended, LeaseLost> {
     loop {
         let command = Command::AppendLines {
             worker: sink.worker,
@@ -226,7 +226,7 @@ async fn append(sink: OutputSink, mut first: u64, lines: Vec<Line>) -> Result<Ap
             }
             Ok(Err(Refusal::LineGap { expected, .. })) if expected < first => first = expected,
             Ok(Err(Refusal::TooManyLines { .. })) => return Ok(Appended::TooManyLines),
-            Ok(Ok(_) | Err(_)) => return Err(Lost),
+            Ok(Ok(_) | Err(_)) => return Err(LeaseLost),
             Err(error) => {
                 tracing::debug!(job = %sink.run_id.job, %error, "cannot append output; retrying");
                 tokio::time::sleep(APPEND_RETRY_PAUSE).await;

@@ -1,4 +1,4 @@
-//! Saving and restoring a run's output across an upgrade.
+//! Saves and restores a run's output across an upgrade.
 
 use std::io;
 use std::sync::Arc;

@@ -57,11 +57,11 @@ impl Splitter {
     pub(super) fn piece(&mut self) -> Option<Line> {
         self.pending_pieces()?;
         self.pieces = self.pieces.saturating_add(1);
-        let whole = self.rest.len() - incomplete_char_len(&self.rest);
-        let most = self.line_bytes_max.saturating_sub(CONTINUATION.len());
-        let (mut text, taken) = escape(self.rest.get(..whole)?, most);
+        let complete_bytes = self.rest.len() - incomplete_char_len(&self.rest);
+        let bytes_max = self.line_bytes_max.saturating_sub(CONTINUATION.len());
+        let (mut text, taken) = escape(self.rest.get(..complete_bytes)?, bytes_max);
         self.rest.drain(..taken);
-        if taken == whole {
+        if taken == complete_bytes {
             text.push_str(CONTINUATION);
         }
         Some(Line { stream: self.stream, text })

@@ -96,7 +96,7 @@ async fn closing_drains_pipes_that_are_held_open() {
     let expected: Vec<_> = (0..2_000).map(|i| format!("line {i}")).collect();
     assert_eq!(texts(&lines, Stream::Out), expected);
     let escaped = texts(&lines, Stream::Err).first().and_then(|pid| pid.parse().ok());
-    let escaped = escaped.and_then(rustix::process::Pid::from_raw).expect("a PID");
+    let escaped = escaped.and_then(rustix::process::Pid::from_raw).expect("invalid PID");
     rustix::process::kill_process(escaped, rustix::process::Signal::KILL).unwrap();
 }
 

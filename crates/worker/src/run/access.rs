@@ -9,7 +9,7 @@ use stint_core::{Attempt, Command, JobId, RUN_TOKEN_PREFIX, TokenHash};
 use stint_worker_api::{Cluster, Error};
 use tokio::sync::watch;
 
-use crate::limits::PAUSE_MIN;
+use crate::limits::BACKOFF_MIN;
 use crate::run::orders::{self, Orders};
 
 /// The number of random bytes in a token, enough to make it unguessable.
@@ -97,7 +97,7 @@ pub(crate) async fn issue_token(
             Err(error) => tracing::debug!(%job, %error, "cannot register the run token; retrying"),
         }
         tokio::select! {
-            () = tokio::time::sleep(PAUSE_MIN) => {}
+            () = tokio::time::sleep(BACKOFF_MIN) => {}
             new = orders::next(orders) => return TokenOutcome::Stopped(new),
         }
     }

@@ -19,7 +19,9 @@ use crate::host::admission::Roots;
 use crate::host::guardian::Program;
 use crate::host::images::Images;
 use crate::host::orphans::RunRecords;
-use crate::limits::{SPARE_IDLE_MAX, SPARE_MAX, WARM_IDLE_MAX, WARM_MAX};
+use crate::limits::{
+    GUARDIAN_IDLE_TIMEOUT, IDLE_GUARDIANS_MAX, WARM_IDLE_TIMEOUT, WARM_PROCESSES_MAX,
+};
 use crate::run::lease::Lease;
 use crate::run::parking::Parking;
 
@@ -73,8 +75,8 @@ impl Context {
             images: Arc::new(Images::new(&config.data_dir)),
             results_dir: config.results_dir.as_deref().map(Arc::from),
             parking: Parking::default(),
-            spare: Pool::new(SPARE_MAX, SPARE_IDLE_MAX, drop),
-            warm: Pool::new(WARM_MAX, WARM_IDLE_MAX, warm::end),
+            spare: Pool::new(IDLE_GUARDIANS_MAX, GUARDIAN_IDLE_TIMEOUT, drop),
+            warm: Pool::new(WARM_PROCESSES_MAX, WARM_IDLE_TIMEOUT, warm::end),
             roots: Arc::default(),
             results: Arc::default(),
         }

@@ -52,7 +52,7 @@ impl OrderSink for Link {
 #[derive(Debug)]
 pub(crate) struct Process {
     link: Arc<Link>,
-    /// A child of this process, possibly started by the previous program.
+    /// A child of this process, possibly started by the previous executable.
     guardian: Pid,
     /// False once the guardian is reaped or handed over.
     is_owned: bool,
@@ -76,7 +76,7 @@ impl Process {
         })
     }
 
-    /// Takes over a guardian that the previous program has started. Must be called within a runtime.
+    /// Takes over a guardian that the previous executable has started. Must be called within a runtime.
     pub(crate) fn adopt(guardian: Pid, socket: OwnedFd) -> io::Result<Self> {
         Ok(Self {
             link: Arc::new(Link::new(socket)?),
@@ -86,7 +86,7 @@ impl Process {
         })
     }
 
-    /// Leaves the guardian running for the next program, which has a duplicate of its socket.
+    /// Leaves the guardian running for the upgraded executable, which has a duplicate of its socket.
     pub(crate) fn release(mut self) {
         self.is_owned = false;
     }
@@ -170,7 +170,7 @@ fn kill_without_guardian(records: &RunRecords, run_id: RunId) {
     let give_up_at = Instant::now() + EXIT_TIMEOUT;
     let run_ids = BTreeSet::from([run_id]);
     loop {
-        match records.end_runs(&run_ids) {
+        match records.kill_runs(&run_ids) {
             Ok(0) => return,
             Ok(count) => {
                 tracing::info!(job = %run_id.job, count, "killed processes without their guardian");
@@ -198,7 +198,7 @@ impl Drop for Process {
     }
 }
 
-/// Reaps the children that the previous program left behind and did not hand over, such as idle guardians.
+/// Reaps the children that the previous executable left behind and did not hand over, such as idle guardians.
 pub(crate) fn reap_children_except(adopted: &BTreeSet<i32>) -> io::Result<()> {
     let own = rustix::process::getpid().as_raw_nonzero().get();
     for child in proc::all()?.into_iter().filter(|process| process.parent == own) {
@@ -226,8 +226,12 @@ fn reap_later(pid: Pid) {
 }
 
 /// Waits up to `limit` for all processes of a run to be gone, and returns whether they are. Stores the names
-/// of killed leftovers in `left`.
-pub(crate) async fn gone(process: &Process, limit: Duration, left: &mut Option<String>) -> bool {
+/// of killed leftovers in `leftovers`.
+pub(crate) async fn wait_until_gone(
+    process: &Process,
+    limit: Duration,
+    leftovers: &mut Option<String>,
+) -> bool {
     let until_gone = async {
         loop {
             match process.next_report().await {
@@ -239,8 +243,8 @@ pub(crate) async fn gone(process: &Process, limit: Duration, left: &mut Option<S
                     | Report::OutOfMemory
                     | Report::Unfenced(_),
                 ) => {}
-                Some(Report::Left(names)) => *left = Some(names),
-                Some(Report::Gone | Report::Spare) => return true,
+                Some(Report::Leftovers(names)) => *leftovers = Some(names),
+                Some(Report::Gone | Report::Reusable) => return true,
                 None => return false,
             }
         }
@@ -253,7 +257,7 @@ pub(crate) async fn gone(process: &Process, limit: Duration, left: &mut Option<S
 pub(crate) enum Descendants {
     Gone,
     /// The processes are gone, and the guardian can be reused.
-    Spare,
+    Reusable,
     /// The guardian is killing the processes.
     Ending,
     /// The guardian has not reported.
@@ -262,16 +266,16 @@ pub(crate) enum Descendants {
 
 /// Waits until the run's processes are gone or stuck in the kernel. Returns the names of those that outlived
 /// the first one and were killed.
-pub(crate) async fn clear(
+pub(crate) async fn clean_up(
     process: Process,
-    rest: Descendants,
+    descendants: Descendants,
     records: Arc<RunRecords>,
     run_id: RunId,
 ) -> Option<String> {
-    let mut left = None;
-    let is_gone = match rest {
-        Descendants::Gone | Descendants::Spare => true,
-        Descendants::Ending => gone(&process, EXIT_TIMEOUT, &mut left).await,
+    let mut leftovers = None;
+    let is_gone = match descendants {
+        Descendants::Gone | Descendants::Reusable => true,
+        Descendants::Ending => wait_until_gone(&process, EXIT_TIMEOUT, &mut leftovers).await,
         Descendants::Unknown => false,
     };
     if is_gone {
@@ -283,5 +287,5 @@ pub(crate) async fn clear(
         tokio::task::spawn_blocking(ending).await.ok();
         drop(process);
     }
-    left
+    leftovers
 }

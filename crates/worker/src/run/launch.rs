@@ -26,11 +26,11 @@ pub(crate) fn for_process(
     limits.processes =
         limits.processes.map(|count| count.saturating_add(threads_beside_run(account.as_ref())));
     let cgroup = cgroups.group(lease, &confinement);
-    let has_own_pids = match (confinement.private_pids, guardian.pid_namespace_error()) {
+    let has_pid_namespace = match (confinement.private_pids, guardian.pid_namespace_error()) {
         (Some(true), Some(why)) => {
             return Err(format!("cannot start \"{name}\" with private_pids: cannot {why}"));
         }
-        (wanted, missing_controllers) => wanted.unwrap_or(true) && missing_controllers.is_none(),
+        (wanted, error) => wanted.unwrap_or(true) && error.is_none(),
     };
     Ok(Launch {
         until: Boottime::now(),
@@ -42,8 +42,8 @@ pub(crate) fn for_process(
         account,
         limits,
         cgroup,
-        has_own_pids,
-        last_pid: if has_own_pids { proc::last_pid() } else { 0 },
+        has_pid_namespace,
+        last_pid: if has_pid_namespace { proc::last_pid() } else { 0 },
         container: None,
     })
 }

@@ -45,7 +45,7 @@ struct LeaseState {
     /// The deadline before the last renewal.
     previous: Option<Boottime>,
     /// When the lease expired, if it has.
-    lapsed_at: Option<Boottime>,
+    expired_at: Option<Boottime>,
     /// The newest lease ID that the cluster had granted at the time of the last reconnect.
     reconnected_at: LeaseId,
     runs: BTreeMap<RunId, Guardian>,
@@ -117,10 +117,10 @@ impl Lease {
     }
 
     /// Ends an expired lease, and kills the runs without a `disconnect_timeout`. Returns the expiry time.
-    pub(crate) fn lapse(&self) -> Boottime {
+    pub(crate) fn expire(&self) -> Boottime {
         let mut state = lock(&self.state);
-        state.lapse();
-        state.lapsed_at.unwrap_or_else(|| self.now())
+        state.expire();
+        state.expired_at.unwrap_or_else(|| self.now())
     }
 
     /// Resumes an expired lease with the deadline `until`. Returns false if that has passed too.
@@ -132,7 +132,7 @@ impl Lease {
         if until <= now {
             return false;
         }
-        (state.until, state.previous) = (Some(until), state.lapsed_at.take());
+        (state.until, state.previous) = (Some(until), state.expired_at.take());
         state.reconnected_at = state.reconnected_at.max(last_lease);
         self.arm(until);
         state.extend(until, now);
@@ -184,7 +184,7 @@ impl Lease {
     }
 
     /// Waits until the lease expires. Returns once per expiry. Cancel safe.
-    pub(crate) async fn lapsed(&self) {
+    pub(crate) async fn expired(&self) {
         loop {
             if self.fired().await && self.expire_if_due() {
                 return;
@@ -222,11 +222,11 @@ impl Lease {
     /// Ends the lease if its deadline has passed, and returns whether this call did so.
     fn expire_if_due(&self) -> bool {
         let mut state = lock(&self.state);
-        let expire_if_due = state.until.is_some_and(|until| until <= self.now());
-        if expire_if_due {
-            state.lapse();
+        let is_due = state.until.is_some_and(|until| until <= self.now());
+        if is_due {
+            state.expire();
         }
-        expire_if_due
+        is_due
     }
 
     /// Arms the timer. Call it with the lock held, so that the timer always has the latest deadline.
@@ -266,9 +266,9 @@ impl LeaseState {
         }
     }
 
-    fn lapse(&mut self) {
+    fn expire(&mut self) {
         let Some(until) = self.until.take() else { return };
-        self.lapsed_at = Some(until);
+        self.expired_at = Some(until);
         for run in self.runs.values().filter(|run| run.timeout.is_zero()) {
             run.link.send_order(&Order::Kill);
         }
@@ -325,7 +325,7 @@ mod tests {
         let (_guarded, _) = lease.guard(RUN_ID, &link, Duration::ZERO).unwrap();
         let end = soon(100);
         lease.renew(end);
-        lease.lapsed().await;
+        lease.expired().await;
         assert!(Boottime::now() >= end, "the lease expired early");
         lease.renew(soon(60_000));
         assert!(!lease.is_valid(), "an expired lease was revived");
@@ -347,14 +347,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_run_with_a_timeout_survives_a_lapse() {
+    async fn a_run_with_a_timeout_survives_lease_expiry() {
         let (lease, (link, guardian)) = (Lease::new().unwrap(), link());
         let (first, timeout) = (soon(500), Duration::from_hours(1));
         lease.begin(first);
         let (_guarded, until) = lease.guard(RUN_ID, &link, timeout).unwrap();
         assert_eq!(until, first.plus(timeout));
-        lease.lapsed().await;
-        assert_eq!((lease.lapse(), received_orders(&guardian)), (first, vec![]));
+        lease.expired().await;
+        assert_eq!((lease.expire(), received_orders(&guardian)), (first, vec![]));
         assert!(!lease.resume(first, LeaseId(7)), "a late answer revived the lease");
         let next = soon(60_000);
         assert!(lease.resume(next, LeaseId(7)));

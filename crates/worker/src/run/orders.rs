@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::handover::format::Reason;
 use crate::host::wait::sleep_until;
-use crate::output::pump::Lost;
+use crate::output::pump::LeaseLost;
 use crate::run::stop::{Due, Stop};
 
 /// The current orders of a run. An order is never withdrawn.
@@ -27,10 +27,10 @@ impl Orders {
     /// Applies these orders to `stop`.
     pub(crate) fn apply(&self, now: Instant, stop: &mut Stop) {
         if self.is_canceled {
-            stop.ask(now, Reason::Canceled);
+            stop.request(now, Reason::Canceled);
         }
         if let Some(limit) = self.end_by {
-            stop.ask(now, Reason::Shutdown);
+            stop.request(now, Reason::Shutdown);
             stop.limit(limit);
         }
     }
@@ -58,12 +58,12 @@ pub(crate) async fn until_stopped<T>(
     work: impl Future<Output = T>,
     stop: &mut Stop,
     orders: &mut watch::Receiver<Orders>,
-) -> Result<Option<T>, Lost> {
+) -> Result<Option<T>, LeaseLost> {
     tokio::pin!(work);
     let mut current = *orders.borrow_and_update();
     loop {
         if current.is_lost {
-            return Err(Lost);
+            return Err(LeaseLost);
         }
         let now = Instant::now();
         current.apply(now, stop);
@@ -83,12 +83,12 @@ pub(crate) async fn until_stopped<T>(
 pub(crate) async fn unless_lease_lost<T>(
     work: impl Future<Output = T>,
     orders: &mut watch::Receiver<Orders>,
-) -> Result<T, Lost> {
+) -> Result<T, LeaseLost> {
     tokio::pin!(work);
     loop {
         tokio::select! {
             done = &mut work => return Ok(done),
-            new = next(orders) => if new.is_lost { return Err(Lost) },
+            new = next(orders) => if new.is_lost { return Err(LeaseLost) },
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Parking: the agent asks runs to save their state and wait for a handover.
+//! Parking: before an in-place upgrade, the agent asks each run to save its state and pause.
 //!
 //! A parked run reads nothing from its guardian and its pipes, so its saved state stays exact. It keeps everything
 //! that it owns, and its guardian still receives renewals. If the handover is abandoned, the run just continues.
@@ -17,7 +17,7 @@ use crate::run::stop::Stop;
 pub(crate) struct Parking(watch::Sender<Option<mpsc::UnboundedSender<Parked>>>);
 
 /// A run's permission to park once.
-pub(crate) struct Ticket(mpsc::UnboundedSender<Parked>);
+pub(crate) struct ParkPermit(mpsc::UnboundedSender<Parked>);
 
 /// A run that waits for the agent's decision. Dropping this lets it continue.
 #[derive(Debug)]
@@ -25,33 +25,33 @@ pub(crate) struct Parked {
     pub(crate) lease: LeaseId,
     pub(crate) saved: io::Result<format::Run>,
     pub(crate) files: Files,
-    /// Tells the run that the next program owns it now.
+    /// Tells the run that the upgraded executable owns it now.
     pub(crate) release: oneshot::Sender<()>,
 }
 
 impl Parking {
     /// Asks all current and future runs to park, until the receiver is dropped. The channel holds at most one
     /// item per run.
-    pub(crate) fn ask(&self) -> mpsc::UnboundedReceiver<Parked> {
+    pub(crate) fn request(&self) -> mpsc::UnboundedReceiver<Parked> {
         let (sender, parked) = mpsc::unbounded_channel();
         self.0.send_replace(Some(sender));
         parked
     }
 
     /// Waits until runs are asked to park. Cancel safe.
-    pub(crate) async fn asked(&self) -> Ticket {
+    pub(crate) async fn requested(&self) -> ParkPermit {
         let mut requests = self.0.subscribe();
         loop {
             let sender = requests.borrow_and_update().clone();
             if let Some(sender) = sender.filter(|sender| !sender.is_closed()) {
-                return Ticket(sender);
+                return ParkPermit(sender);
             }
             requests.changed().await.expect("`self` holds the sender");
         }
     }
 }
 
-impl Ticket {
+impl ParkPermit {
     /// Saves a run and waits. Returns true if the run was handed over: the caller must then end without killing or
     /// removing anything.
     pub(crate) async fn park(

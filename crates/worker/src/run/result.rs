@@ -35,7 +35,7 @@ const LINK_EXTENSION: &str = "elsewhere";
 pub(crate) struct ResultFile {
     path: PathBuf,
     /// If the job runs as another user, that user's ID and the symlink to the file.
-    lent: Option<(u32, PathBuf)>,
+    other_user: Option<(u32, PathBuf)>,
 }
 
 impl ResultFile {
@@ -55,7 +55,7 @@ impl ResultFile {
             .and_then(|()| create(&path))
             .and_then(|file| fchown(file, Some(account.uid), Some(account.gid)))
             .ok();
-        Ok(Self { path, lent: Some((account.uid, link)) })
+        Ok(Self { path, other_user: Some((account.uid, link)) })
     }
 
     /// Creates a file to mount in a container. It is world-writable, because only the image knows its user.
@@ -73,15 +73,15 @@ impl ResultFile {
     }
 
     fn local(dir: &Path, lease: LeaseId) -> Self {
-        Self { path: dir.join(format!("{lease}.{LOCAL_EXTENSION}")), lent: None }
+        Self { path: dir.join(format!("{lease}.{LOCAL_EXTENSION}")), other_user: None }
     }
 
     pub(crate) fn save(&self) -> format::ResultFile {
-        format::ResultFile { path: self.path.clone(), lent: self.lent.clone() }
+        format::ResultFile { path: self.path.clone(), other_user: self.other_user.clone() }
     }
 
     pub(crate) fn restore(saved: format::ResultFile) -> Self {
-        Self { path: saved.path, lent: saved.lent }
+        Self { path: saved.path, other_user: saved.other_user }
     }
 
     pub(crate) fn path(&self) -> String {
@@ -103,10 +103,10 @@ impl ResultFile {
         if bytes > RESULT_FILE_BYTES_MAX {
             return Err(format!("has {bytes} bytes, more than {RESULT_FILE_BYTES_MAX}"));
         }
-        let (mut file, mut small) = (file.take(bytes), Vec::new());
+        let (mut file, mut inline) = (file.take(bytes), Vec::new());
         if usize::try_from(bytes).is_ok_and(|bytes| bytes <= RESULT_BYTES_MAX) {
-            file.read_to_end(&mut small).map_err(|error| format!("cannot be read: {error}"))?;
-            if let Ok(text) = str::from_utf8(&small) {
+            file.read_to_end(&mut inline).map_err(|error| format!("cannot be read: {error}"))?;
+            if let Ok(text) = str::from_utf8(&inline) {
                 return Ok(JobResult::Inline(text.into()));
             }
         }
@@ -117,26 +117,27 @@ impl ResultFile {
             ));
         };
         let path = dir.join(format!("{}-{}", run_id.job, run_id.lease));
-        store(small.as_slice().chain(file), dir, &path).map_err(|error| {
+        store(inline.as_slice().chain(file), dir, &path).map_err(|error| {
             fs::remove_file(&path).ok();
             format!("cannot be stored in {}: {error}", dir.display())
         })
     }
 
     fn open(&self) -> Result<(File, u64), String> {
-        let foreign = || {
+        let wrong_owner = || {
             format!("is not a regular file owned by the job's user: write directly to ${VARIABLE}")
         };
         // Opening a named pipe would block.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = match rustix::fs::open(&self.path, flags, Mode::empty()) {
             Ok(file) => File::from(file),
-            Err(rustix::io::Errno::LOOP) => return Err(foreign()),
+            Err(rustix::io::Errno::LOOP) => return Err(wrong_owner()),
             Err(error) => return Err(format!("cannot be read: {error}")),
         };
         let found = file.metadata().map_err(|error| format!("cannot be read: {error}"))?;
-        if !found.is_file() || self.lent.as_ref().is_some_and(|(uid, _)| *uid != found.uid()) {
-            return Err(foreign());
+        if !found.is_file() || self.other_user.as_ref().is_some_and(|(uid, _)| *uid != found.uid())
+        {
+            return Err(wrong_owner());
         }
         Ok((file, found.len()))
     }
@@ -145,7 +146,7 @@ impl ResultFile {
 impl Drop for ResultFile {
     fn drop(&mut self) {
         fs::remove_file(&self.path).ok();
-        if let Some((_, link)) = &self.lent {
+        if let Some((_, link)) = &self.other_user {
             fs::remove_file(link).ok();
         }
     }
@@ -154,11 +155,11 @@ impl Drop for ResultFile {
 /// Removes the result files that a killed worker left behind.
 pub(crate) fn remove_leftovers(dir: &Path) {
     for path in fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
-        let ending = path.extension().unwrap_or_default();
-        if ending == LINK_EXTENSION {
+        let extension = path.extension().unwrap_or_default();
+        if extension == LINK_EXTENSION {
             fs::read_link(&path).and_then(fs::remove_file).ok();
         }
-        if ending == LINK_EXTENSION || ending == LOCAL_EXTENSION {
+        if extension == LINK_EXTENSION || extension == LOCAL_EXTENSION {
             fs::remove_file(&path).ok();
         }
     }

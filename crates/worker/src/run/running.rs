@@ -1,4 +1,4 @@
-//! Saving a run for the next program, and continuing a run of the previous one.
+//! Saves and restores a running process or container across an in-place upgrade.
 
 use std::io;
 use std::time::Duration;
@@ -77,6 +77,12 @@ impl Guardian {
         let (guarded, until) = guarded.ok_or_else(|| io::Error::other("the lease has expired"))?;
         // The agent may have renewed the lease before this task started.
         process.link().send_order(&Order::Renew(until));
-        Ok(Self { process, run_id, has_own_pids: false, disconnect_timeout, _guarded: guarded })
+        Ok(Self {
+            process,
+            run_id,
+            has_pid_namespace: false,
+            disconnect_timeout,
+            _subscription: guarded,
+        })
     }
 }

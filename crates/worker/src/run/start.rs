@@ -18,11 +18,11 @@ pub(crate) struct Guardian {
     pub(crate) process: Process,
     /// The run ID of its record. For a warm process, that of its first job.
     pub(crate) run_id: RunId,
-    pub(crate) has_own_pids: bool,
+    pub(crate) has_pid_namespace: bool,
     /// The timeout that is added to the guardian's kill deadline. That deadline never moves earlier, so the
     /// guardian can be reused only for runs with the same timeout.
     pub(crate) disconnect_timeout: Duration,
-    pub(crate) _guarded: Subscription,
+    pub(crate) _subscription: Subscription,
 }
 
 /// The reason why a run did not start.
@@ -66,7 +66,7 @@ pub(crate) fn guard(
             launch
                 .container
                 .iter()
-                .try_for_each(|container_ref| records.contained(run_id, container_ref))
+                .try_for_each(|container_ref| records.record_container(run_id, container_ref))
         })
         .map_err(|error| failed("the worker cannot record the run", error))?;
     let process = failpoint!("worker::run::guardian")
@@ -75,7 +75,7 @@ pub(crate) fn guard(
         .map_err(|error| failed("cannot start the guardian process", error))?;
     // After a crash, this lets the worker find whatever the guardian has started.
     records
-        .guarded(run_id, process.guardian())
+        .record_guardian(run_id, process.guardian())
         .map_err(|error| failed("cannot record the guardian's PID", error))?;
     let (guarded, until) =
         lease.guard(run_id, process.link(), disconnect_timeout).ok_or(NotStarted::LeaseExpired)?;
@@ -88,16 +88,16 @@ pub(crate) fn guard(
     Ok(Guardian {
         process,
         run_id,
-        has_own_pids: launch.has_own_pids,
+        has_pid_namespace: launch.has_pid_namespace,
         disconnect_timeout,
-        _guarded: guarded,
+        _subscription: guarded,
     })
 }
 
 fn spare_or_new(context: &Context, launch: &Launch, timeout: Duration) -> io::Result<Process> {
     let fits = |spare: &Guardian| {
         launch.container.is_none()
-            && spare.has_own_pids == launch.has_own_pids
+            && spare.has_pid_namespace == launch.has_pid_namespace
             && spare.disconnect_timeout == timeout
             && spare.process.is_unchanged()
     };

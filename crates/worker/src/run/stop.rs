@@ -43,7 +43,7 @@ impl Stop {
     }
 
     /// Requests a stop. The first reason wins.
-    pub(crate) fn ask(&mut self, now: Instant, reason: Reason) {
+    pub(crate) fn request(&mut self, now: Instant, reason: Reason) {
         self.observe_deadline(now);
         if self.ending.is_none() {
             self.begin(now, reason);
@@ -88,7 +88,7 @@ impl Stop {
         }
     }
 
-    /// Saves the timers and the signals sent so far for the next program.
+    /// Saves the timers and the signals sent so far for the upgraded executable.
     pub(crate) fn save(&self) -> format::Stop {
         let ending = self.ending.as_ref().map(|ending| format::Ending {
             reason: ending.reason,
@@ -161,15 +161,15 @@ mod tests {
     fn the_first_stop_reason_wins() {
         let start = Instant::now();
         let mut canceled = Stop::new(start, Some(5 * SECOND), 3 * SECOND);
-        canceled.ask(start + SECOND, Reason::Canceled);
+        canceled.request(start + SECOND, Reason::Canceled);
         assert_eq!(canceled.cause(), ExitCause::Own, "no signal has been sent yet");
         assert_eq!(canceled.due(start + SECOND), Due::Terminate);
-        canceled.ask(start + 2 * SECOND, Reason::Shutdown);
+        canceled.request(start + 2 * SECOND, Reason::Shutdown);
         assert_eq!(canceled.due(start + 5 * SECOND), Due::Kill);
         assert_eq!(canceled.cause(), ExitCause::Canceled);
 
         let mut late = Stop::new(start, Some(5 * SECOND), 3 * SECOND);
-        late.ask(start + 6 * SECOND, Reason::Canceled);
+        late.request(start + 6 * SECOND, Reason::Canceled);
         assert_eq!(late.due(start + 6 * SECOND), Due::Terminate);
         assert_eq!(late.cause(), ExitCause::Deadline);
     }
@@ -178,7 +178,7 @@ mod tests {
     fn a_limit_only_shortens_the_stop_timeout() {
         let start = Instant::now();
         let mut stop = Stop::new(start, None, 60 * SECOND);
-        stop.ask(start, Reason::Shutdown);
+        stop.request(start, Reason::Shutdown);
         stop.limit(start + 2 * SECOND);
         stop.limit(start + 5 * SECOND);
         assert_eq!(stop.due(start), Due::Terminate);
@@ -198,7 +198,7 @@ mod tests {
         let start = Instant::now();
         let mut stop = Stop::new(start, Some(Duration::MAX), Duration::MAX);
         assert_eq!(stop.due(start), Due::Nothing(None));
-        stop.ask(start, Reason::Canceled);
+        stop.request(start, Reason::Canceled);
         assert_eq!(stop.due(start), Due::Terminate);
         assert_eq!(stop.due(start + 1_000_000 * SECOND), Due::Nothing(None));
     }

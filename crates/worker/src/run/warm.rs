@@ -16,13 +16,13 @@ use stint_guardian::wire::Order;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
-use super::handle::{Descendants, clear};
+use super::handle::{Descendants, clean_up};
 use super::start::Guardian;
 use super::{Context, Run};
 use crate::handover::Files;
-use crate::handover::format::{self, Turn};
+use crate::handover::format::{self, WarmState};
 use crate::host::orphans::RunRecords;
-use crate::limits::WARM_ANSWER_BYTES_MAX;
+use crate::limits::WARM_REPLY_BYTES_MAX;
 use crate::output::Pipes;
 use crate::run::handle::OrderSink as _;
 use crate::run::invocation::Invocation;
@@ -38,7 +38,7 @@ pub(crate) struct Warm {
     socket: UnixStream,
     unsent: Vec<u8>,
     received: Vec<u8>,
-    turn: Turn,
+    state: WarmState,
 }
 
 /// The state needed to give a warm process another job.
@@ -56,9 +56,9 @@ struct Reuse {
 /// Gives the job to an idle warm process of its action, if one matches.
 pub(crate) fn resume(run: &Run, invocation: &Invocation) -> Option<(Guardian, Warm, Pipes)> {
     loop {
-        let fits = |reuse: &Reuse| reuse.action_name == run.job.spec.action;
+        let is_same_action = |reuse: &Reuse| reuse.action_name == run.job.spec.action;
         let (guardian, mut warm) =
-            run.context.warm.take(|(_, warm)| warm.reuse.as_ref().is_some_and(fits))?;
+            run.context.warm.take(|(_, warm)| warm.reuse.as_ref().is_some_and(is_same_action))?;
         if let Some(reuse) = &mut warm.reuse
             && reuse.action == run.action
             && guardian.disconnect_timeout == super::disconnect_timeout(&run.attempt)
@@ -68,7 +68,7 @@ pub(crate) fn resume(run: &Run, invocation: &Invocation) -> Option<(Guardian, Wa
         {
             warm.unsent = reuse.next_job(invocation);
             warm.received.clear();
-            warm.turn = Turn::Working;
+            warm.state = WarmState::Working;
             guardian.process.link().send_order(&Order::Resume);
             return Some((guardian, warm, pipes));
         }
@@ -80,14 +80,14 @@ pub(crate) fn resume(run: &Run, invocation: &Invocation) -> Option<(Guardian, Wa
 /// a new epoch starts only when no records are left.
 pub(crate) fn end((guardian, warm): (Guardian, Warm)) {
     guardian.process.kill();
-    tokio::spawn(clear(guardian.process, Descendants::Ending, warm.records, guardian.run_id));
+    tokio::spawn(clean_up(guardian.process, Descendants::Ending, warm.records, guardian.run_id));
 }
 
 /// Returns the invocation without per-job variables. It still changes when a secret does.
 fn without_job_variables(invocation: &Invocation) -> Invocation {
-    let mut without_job_variables = invocation.clone();
-    without_job_variables.environment.retain(|name, _| !is_job_variable(name));
-    without_job_variables
+    let mut common = invocation.clone();
+    common.environment.retain(|name, _| !is_job_variable(name));
+    common
 }
 
 fn is_job_variable(variable: &str) -> bool {
@@ -132,14 +132,14 @@ impl Warm {
             socket: UnixStream::from_std(ours)?,
             unsent: Vec::new(),
             received: Vec::new(),
-            turn: Turn::Working,
+            state: WarmState::Working,
         };
         Ok((warm, theirs.into()))
     }
 
     pub(crate) fn save(&self, files: &mut Files) -> io::Result<format::Warm> {
         let (unsent, received) = (self.unsent.clone(), self.received.clone());
-        Ok(format::Warm { socket: files.add(&self.socket)?, unsent, received, turn: self.turn })
+        Ok(format::Warm { socket: files.add(&self.socket)?, unsent, received, state: self.state })
     }
 
     pub(crate) fn restore(
@@ -147,7 +147,7 @@ impl Warm {
         saved: format::Warm,
         files: &mut Files,
     ) -> io::Result<Self> {
-        let format::Warm { socket, unsent, received, turn } = saved;
+        let format::Warm { socket, unsent, received, state } = saved;
         let socket = UnixStream::from_std(files.take(socket)?.into())?;
         Ok(Self {
             reuse: None,
@@ -155,33 +155,33 @@ impl Warm {
             socket,
             unsent,
             received,
-            turn,
+            state,
         })
     }
 
     /// Waits for the job's exit code, or an error for an invalid reply. Waits forever if there is no reply or
     /// no warm process. Cancel safe.
-    pub(crate) async fn answer(warm: Option<&mut Self>) -> Result<u8, String> {
-        if let Some(warm) = warm.filter(|warm| warm.turn == Turn::Working) {
-            warm.turn = warm.exchange().await.unwrap_or(Turn::Deaf);
-            if warm.turn == Turn::Answered {
+    pub(crate) async fn reply(warm: Option<&mut Self>) -> Result<u8, String> {
+        if let Some(warm) = warm.filter(|warm| warm.state == WarmState::Working) {
+            warm.state = warm.exchange().await.unwrap_or(WarmState::ClosedUnread);
+            if warm.state == WarmState::Replied {
                 return warm.code();
             }
         }
         std::future::pending().await
     }
 
-    async fn exchange(&mut self) -> io::Result<Turn> {
+    async fn exchange(&mut self) -> io::Result<WarmState> {
         while !self.unsent.is_empty() {
             let count = self.socket.write(&self.unsent).await?;
             self.unsent.drain(..count);
         }
-        while !self.received.contains(&b'\n') && self.received.len() < WARM_ANSWER_BYTES_MAX {
+        while !self.received.contains(&b'\n') && self.received.len() < WARM_REPLY_BYTES_MAX {
             if self.socket.read_buf(&mut self.received).await? == 0 {
-                return Ok(Turn::Silent);
+                return Ok(WarmState::ClosedWithoutReply);
             }
         }
-        Ok(Turn::Answered)
+        Ok(WarmState::Replied)
     }
 
     fn code(&self) -> Result<u8, String> {
@@ -192,9 +192,9 @@ impl Warm {
     }
 
     /// Returns whether the process has finished its job and may run another.
-    pub(crate) fn takes_another(&self) -> bool {
+    pub(crate) fn can_run_another(&self) -> bool {
         let has_jobs_left = |reuse: &Reuse| reuse.jobs < reuse.action.reuse;
-        self.turn == Turn::Answered
+        self.state == WarmState::Replied
             && self.code().is_ok()
             && self.reuse.as_ref().is_some_and(has_jobs_left)
     }
@@ -202,7 +202,7 @@ impl Warm {
     /// Returns whether the process exited without reading its job, in which case its exit code is not the
     /// job's. The kernel reports an error when a socket is closed with unread data.
     pub(crate) fn has_missed_its_job(&self) -> bool {
-        self.turn == Turn::Deaf
+        self.state == WarmState::ClosedUnread
             || !self.unsent.is_empty()
             || matches!(socket_error(&self.socket), Ok(Err(_)))
     }

@@ -7,14 +7,14 @@ use stint_core::{Command, Declare, DeclaredChange, Job, Level, Refusal, Reply, S
 use stint_worker::{Accepts, Action, CommandLine, Config, Worker};
 
 use crate::harness::{
-    Node, TestCluster, eventually, finished, id, shell, spec, stop, submit, texts,
+    Node, TestCluster, eventually, finished, id, output_lines, shell, spec, stop, submit,
 };
 
 /// Declares an action that prints this text. Retries after leader changes and concurrent declarations.
 async fn declare(replica: &Replica, name: &str, output_text: &str) {
     let action = echo_action(output_text);
     let is_known = || async { replica.with_state(|s| s.level() >= Level::THIRD).then_some(()) };
-    eventually("the feature level", is_known).await;
+    eventually("the required feature level", is_known).await;
     eventually("the declaration commits", || async {
         replica.barrier().await.ok()?;
         let put = DeclaredChange::PutAction {
@@ -38,7 +38,7 @@ async fn declare(replica: &Replica, name: &str, output_text: &str) {
 
 fn echo_action(text: &str) -> Action {
     let elements = ["sh", "-c", &format!("echo {text}")].map(str::to_owned);
-    Action::new(CommandLine::parse(&elements).expect("a command"))
+    Action::new(CommandLine::parse(&elements).expect("invalid command"))
 }
 
 fn accepting(node: &Node) -> Config {
@@ -49,7 +49,7 @@ async fn output(replica: &Replica, name: &str) -> (Arc<Job>, Vec<String>) {
     let job = submit(replica, spec(name), 0).await;
     let job = finished(replica, job).await;
     assert_eq!(job.status, Status::Done, "{job:?}");
-    let output = texts(replica, &job).await;
+    let output = output_lines(replica, &job).await;
     (job, output)
 }
 
@@ -81,7 +81,7 @@ async fn a_local_action_shadows_a_declared_one() {
     assert!(warning.contains("take precedence here"), "{warning}");
 
     // Without the local action, the declared one runs in the same epoch.
-    worker.reloader().reload(accepting(&cluster.node)).expect("a configuration");
+    worker.reloader().reload(accepting(&cluster.node)).expect("the reload failed");
     let runs_declared =
         || async { (output(&cluster.replica, "report").await.1 == ["declared"]).then_some(()) };
     eventually("the declared one runs", runs_declared).await;
@@ -97,7 +97,7 @@ async fn only_accepting_workers_run_declared_actions() {
     }
     let start_worker = |n: usize, config| {
         Worker::start(stint_dispatch::Dispatcher::start(replicas[n].clone()).link(), config)
-            .expect("a worker")
+            .expect("cannot start the worker")
     };
     let workers = [
         start_worker(0, accepting(&nodes[0])),
@@ -108,7 +108,7 @@ async fn only_accepting_workers_run_declared_actions() {
         let text = format!("round-{round}");
         let other = &replicas[(round + 1) % 3];
         declare(&replicas[round % 3], "report", &text).await;
-        let next = id(u64::try_from(round % 3).expect("few") + 1);
+        let next = id(u64::try_from(round % 3).expect("the number is too large") + 1);
         // The transfer may fail. The next declaration finds the leader either way.
         drop(other.transfer_leader(&Origin::default(), next).await);
         let (job, output) = output(other, "report").await;

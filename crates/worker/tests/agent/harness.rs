@@ -24,7 +24,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 const CLUSTER: [u8; 16] = [5; 16];
 
 pub(crate) fn id(number: u64) -> WorkerId {
-    WorkerId::new(number).expect("a small number")
+    WorkerId::new(number).expect("invalid worker ID")
 }
 
 /// The directory and address of one replica, which survive its restarts.
@@ -49,7 +49,7 @@ impl Node {
         listeners
             .into_iter()
             .map(|(id, listener)| {
-                let dir = tempfile::tempdir().expect("a temporary directory");
+                let dir = tempfile::tempdir().expect("cannot create a directory");
                 let address = address(&listener);
                 (Self { dir, id, address, initial_members: initial_members.clone() }, listener)
             })
@@ -60,12 +60,12 @@ impl Node {
         let store_dir = self.dir.path().join("store");
         let identity = Identity { replica: self.id.get(), cluster: CLUSTER };
         // A stopped replica may still hold the lock.
-        let store = eventually("the store is free", || async {
+        let store = eventually("the store to be unlocked", || async {
             let store_dir = store_dir.clone();
             let opening = tokio::task::spawn_blocking(move || Store::open(&store_dir, identity));
-            match opening.await.expect("no panic") {
+            match opening.await.expect("the task panicked") {
                 Err(stint_storage::Error::Locked { .. }) => None,
-                opened => Some(opened.expect("a store")),
+                opened => Some(opened.expect("cannot open the store")),
             }
         })
         .await;
@@ -80,7 +80,7 @@ impl Node {
             timing: Timing { request: Duration::from_secs(2), ..Timing::default() },
             retention: stint_consensus::LogRetention::default(),
         };
-        Replica::start(config, store).await.expect("a replica")
+        Replica::start(config, store).await.expect("cannot start the replica")
     }
 
     /// Starts the replica again at its old address.
@@ -116,7 +116,7 @@ pub(crate) struct TestCluster {
 
 impl TestCluster {
     pub(crate) async fn new() -> Self {
-        let (node, listener) = Node::of_cluster(1).pop().expect("one node");
+        let (node, listener) = Node::of_cluster(1).pop().expect("no node");
         let replica = node.start(listener).await;
         Self { node, replica }
     }
@@ -130,14 +130,14 @@ impl TestCluster {
 
     pub(crate) fn start_worker(&self, config: Config) -> Worker {
         Worker::start(stint_dispatch::Dispatcher::start(self.replica.clone()).link(), config)
-            .expect("a worker")
+            .expect("cannot start the worker")
     }
 }
 
 /// Returns a shell action without a PID namespace, so that tests can find it by the PID that it prints.
 pub(crate) fn shell(script: &str) -> Action {
     let elements = ["sh", "-c", &script.replace('{', "{{").replace('}', "}}")];
-    let command = CommandLine::parse(&elements.map(str::to_owned)).expect("a command");
+    let command = CommandLine::parse(&elements.map(str::to_owned)).expect("invalid command");
     let mut action = Action::new(command);
     action.confinement.private_pids = Some(false);
     action
@@ -145,12 +145,14 @@ pub(crate) fn shell(script: &str) -> Action {
 
 pub(crate) fn action(elements: &[&str]) -> Action {
     let elements: Vec<_> = elements.iter().map(|&text| text.to_owned()).collect();
-    Action::new(CommandLine::parse(&elements).expect("a command"))
+    Action::new(CommandLine::parse(&elements).expect("invalid command"))
 }
 
 /// Shuts the worker down, with a timeout.
 pub(crate) async fn stop(worker: Worker) {
-    tokio::time::timeout(2 * TIMEOUT, worker.shutdown()).await.expect("the worker does not stop");
+    tokio::time::timeout(2 * TIMEOUT, worker.shutdown())
+        .await
+        .expect("the worker did not stop in time");
 }
 
 /// Returns a script that writes its PID to `file` and then runs `rest`.
@@ -160,8 +162,9 @@ pub(crate) fn with_pid_file(file: &Path, rest: &str) -> String {
 
 /// Waits for a replica's next events, grouped by log entry.
 pub(crate) async fn next(events: &mut Events) -> Vec<EntryEvents> {
-    let next = tokio::time::timeout(TIMEOUT, events.next()).await.expect("an event");
-    next.expect("none missed")
+    let next =
+        tokio::time::timeout(TIMEOUT, events.next()).await.expect("timed out waiting for an event");
+    next.expect("events were missed")
 }
 
 /// Returns a job specification with default settings.
@@ -180,7 +183,7 @@ pub(crate) fn capacity(pairs: &[(&str, u64)]) -> CapacityMap {
 }
 
 pub(crate) fn timeout(text: &str) -> Option<Timeout> {
-    Timeout::parse(text).expect("a duration")
+    Timeout::parse(text).expect("invalid duration")
 }
 
 /// Submits a job once a worker offers its action.
@@ -194,17 +197,23 @@ pub(crate) async fn submit(replica: &Replica, spec: JobSpec, retries: u32) -> Jo
     let policy = Policy::default();
     let retries = Some(retries);
     let job = NewJob { retries, policy, ..NewJob::new(id, id_sequence, spec) };
-    replica.propose(Command::Submit(job)).await.expect("a cluster").expect("no refusal");
+    replica
+        .propose(Command::Submit(job))
+        .await
+        .expect("the cluster is unavailable")
+        .expect("the command was refused");
     id
 }
 
 /// Waits until the job has finished.
 pub(crate) async fn finished(replica: &Replica, id: JobId) -> Arc<Job> {
-    job_when(replica, id, |job| matches!(job.status, Status::Done | Status::Error | Status::Cancel))
-        .await
+    wait_for_job(replica, id, |job| {
+        matches!(job.status, Status::Done | Status::Error | Status::Cancel)
+    })
+    .await
 }
 
-pub(crate) async fn job_when(
+pub(crate) async fn wait_for_job(
     replica: &Replica,
     id: JobId,
     predicate: impl Fn(&Job) -> bool,
@@ -212,7 +221,7 @@ pub(crate) async fn job_when(
     let deadline = Instant::now() + TIMEOUT;
     loop {
         // The read fails during an election.
-        let job = replica.job(id).await.map(|job| job.expect("the job"));
+        let job = replica.job(id).await.map(|job| job.expect("the job is missing"));
         if let Ok(job) = &job
             && predicate(job)
         {
@@ -224,21 +233,21 @@ pub(crate) async fn job_when(
 }
 
 /// Returns how the job's last attempt ended.
-pub(crate) fn end(job: &Job) -> AttemptEnd {
-    let attempt = job.attempts.last().expect("an attempt");
-    attempt.end.clone().expect("it has ended").1
+pub(crate) fn attempt_end(job: &Job) -> AttemptEnd {
+    let attempt = job.attempts.last().expect("the job has no attempt");
+    attempt.end.clone().expect("the attempt has not ended").1
 }
 
 /// Returns all lines of a job, checking that their numbers have no gap.
 pub(crate) async fn lines(replica: &Replica, job: &Job) -> Vec<Line> {
     let mut lines: Vec<Line> = Vec::new();
-    let count = usize::try_from(job.line_count).expect("few lines");
+    let count = usize::try_from(job.line_count).expect("too many lines");
     while lines.len() < count {
-        let first = u64::try_from(lines.len()).expect("few lines");
-        let page = replica.lines(job, first, 1_000).await.expect("lines");
+        let first = u64::try_from(lines.len()).expect("too many lines");
+        let page = replica.lines(job, first, 1_000).await.expect("cannot read the output");
         assert!(!page.is_empty(), "line {first} of {count} is missing");
         for (number, line) in page {
-            assert_eq!(number, u64::try_from(lines.len()).expect("few lines"));
+            assert_eq!(number, u64::try_from(lines.len()).expect("too many lines"));
             lines.push(line);
         }
     }
@@ -246,13 +255,13 @@ pub(crate) async fn lines(replica: &Replica, job: &Job) -> Vec<Line> {
 }
 
 /// Returns the job's stdout and notes. Stderr is left out, because shells report killed children there.
-pub(crate) async fn texts(replica: &Replica, job: &Job) -> Vec<String> {
+pub(crate) async fn output_lines(replica: &Replica, job: &Job) -> Vec<String> {
     let lines = lines(replica, job).await.into_iter();
     lines.filter(|line| line.stream != Stream::Err).map(|line| line.text).collect()
 }
 
 /// Waits until the file contains a PID, and returns it.
-pub(crate) async fn pid_in(file: &Path) -> Pid {
+pub(crate) async fn wait_for_pid(file: &Path) -> Pid {
     let read = || async {
         let text = std::fs::read_to_string(file).ok()?;
         Pid::from_raw(text.strip_suffix('\n')?.parse().ok()?)
@@ -261,16 +270,16 @@ pub(crate) async fn pid_in(file: &Path) -> Pid {
 }
 
 /// Returns whether the process exists and is not a zombie.
-pub(crate) fn runs(pid: Pid) -> bool {
+pub(crate) fn is_running(pid: Pid) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_nonzero()));
     let is_zombie = stat
         .is_ok_and(|text| text.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('Z')));
     !is_zombie && test_kill_process(pid).is_ok()
 }
 
-pub(crate) async fn gone(pid: Pid) {
+pub(crate) async fn wait_until_gone(pid: Pid) {
     let what = format!("process {} is gone", pid.as_raw_nonzero());
-    eventually(&what, || async { (!runs(pid)).then_some(()) }).await;
+    eventually(&what, || async { (!is_running(pid)).then_some(()) }).await;
 }
 
 /// Returns the host's total CPU and I/O stall time since boot, or zero without PSI. Subtracting its growth
@@ -305,9 +314,9 @@ pub(crate) async fn eventually<T, F: Future<Output = Option<T>>>(
 }
 
 fn listen() -> TcpListener {
-    TcpListener::bind("127.0.0.1:0").expect("a port")
+    TcpListener::bind("127.0.0.1:0").expect("cannot bind a port")
 }
 
 fn address(listener: &TcpListener) -> String {
-    listener.local_addr().expect("an address").to_string()
+    listener.local_addr().expect("no local address").to_string()
 }

@@ -9,82 +9,86 @@ use stint_core::{AttemptEnd, Command, JobId, JobSpec, Status};
 use stint_worker::{Action, Confinement};
 
 use crate::harness::{
-    TestCluster, end, eventually, finished, job_when, shell, spec, stalls, stop, submit, texts,
-    timeout,
+    TestCluster, attempt_end, eventually, finished, output_lines, shell, spec, stalls, stop,
+    submit, timeout, wait_for_job,
 };
 
 /// How a hostile job ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Ends {
+enum Outcome {
     /// It exits with this code.
-    With(i32),
+    Exits(i32),
     /// It runs until it is canceled.
     Canceled,
     /// The worker cannot observe its exit.
-    Unseen,
+    Unknown,
 }
 
-/// Each script prints "ready" after its setup. All of its processes have `$ZOO` in their environment or
+/// Each script prints "ready" after its setup. All of its processes have `$TEST_MARK` in their environment or
 /// command line.
-const HOSTILE_JOBS: &[(&str, Ends, &str)] = &[
+const HOSTILE_JOBS: &[(&str, Outcome, &str)] = &[
     (
         "it double-forks an orphan",
-        Ends::With(0),
-        r#"perl -e 'exit if fork; exit if fork; sleep 600' "$ZOO"; echo ready"#,
+        Outcome::Exits(0),
+        r#"perl -e 'exit if fork; exit if fork; sleep 600' "$TEST_MARK"; echo ready"#,
     ),
     (
         "it starts two nested sessions",
-        Ends::With(0),
-        r#"perl -MPOSIX -e 'for (1, 2) { exit if fork; POSIX::setsid() } sleep 600' "$ZOO"
+        Outcome::Exits(0),
+        r#"perl -MPOSIX -e 'for (1, 2) { exit if fork; POSIX::setsid() } sleep 600' "$TEST_MARK"
            echo ready"#,
     ),
     (
         "it leaves its group, its session and its environment",
-        Ends::With(7),
-        r#"(env -i PATH="$PATH" setsid sh -c 'trap "" TERM; while :; do sleep 1; done' "$ZOO" &)
+        Outcome::Exits(7),
+        r#"(env -i PATH="$PATH" setsid sh -c 'trap "" TERM; while :; do sleep 1; done' "$TEST_MARK" &)
            echo ready; exit 7"#,
     ),
     (
         "it ignores SIGTERM",
-        Ends::Canceled,
+        Outcome::Canceled,
         r#"trap "" TERM; echo ready; while :; do sleep 1; done"#,
     ),
     (
         "it is stopped",
-        Ends::Canceled,
+        Outcome::Canceled,
         r#"trap "" TERM; echo ready; kill -STOP $$; while :; do sleep 1; done"#,
     ),
-    ("it holds its output open after its exit", Ends::With(3), "sleep 600 & echo ready; exit 3"),
+    (
+        "it holds its output open after its exit",
+        Outcome::Exits(3),
+        "sleep 600 & echo ready; exit 3",
+    ),
     (
         "it closes its pipes",
-        Ends::Canceled,
+        Outcome::Canceled,
         r#"echo ready; exec >&- 2>&-; trap "" TERM; while :; do sleep 1; done"#,
     ),
     (
         "it changes its process group",
-        Ends::With(0),
-        r#"perl -e 'if (fork) { sleep 1; exit } setpgrp(0, 0); $SIG{TERM} = "IGNORE"; sleep 600 while 1' "$ZOO"
+        Outcome::Exits(0),
+        r#"perl -e 'if (fork) { sleep 1; exit } setpgrp(0, 0); $SIG{TERM} = "IGNORE"; sleep 600 while 1' "$TEST_MARK"
            echo ready"#,
     ),
     (
         "it exits while its grandchildren run",
-        Ends::With(0),
-        r#"for i in 1 2 3 4 5; do sh -c 'sleep 600 & sleep 600 & wait' "$ZOO" & done; echo ready"#,
+        Outcome::Exits(0),
+        r#"for i in 1 2 3 4 5; do sh -c 'sleep 600 & sleep 600 & wait' "$TEST_MARK" & done; echo ready"#,
     ),
     (
         "it keeps changing its PID by forking",
-        Ends::Canceled,
-        r#"perl -MPOSIX -e 'while (1) { exit if fork; POSIX::setsid(); select undef, undef, undef, 0.01 }' "$ZOO" &
+        Outcome::Canceled,
+        r#"perl -MPOSIX -e 'while (1) { exit if fork; POSIX::setsid(); select undef, undef, undef, 0.01 }' "$TEST_MARK" &
            echo ready; sleep 600"#,
     ),
     (
         "it kills its guardian",
-        Ends::Unseen,
+        Outcome::Unknown,
         "setsid sleep 600 & echo ready; kill -KILL $PPID; sleep 600",
     ),
     (
         "it stops its guardian",
-        Ends::Canceled,
+        Outcome::Canceled,
         r#"trap "" TERM; echo ready; kill -STOP $PPID; while :; do sleep 1; done"#,
     ),
 ];
@@ -94,7 +98,7 @@ const STOP_TIMEOUT: &str = "500ms";
 /// No orphan survives the stop timeout by more than this.
 const GRACE: Duration = Duration::from_secs(2);
 
-fn marked(mark: &str) -> BTreeSet<String> {
+fn find_marked(mark: &str) -> BTreeSet<String> {
     let carries = |pid: &str, file: &str| {
         fs::read(Path::new("/proc").join(pid).join(file)).is_ok_and(|bytes| {
             bytes.split(|byte| *byte == 0).any(|part| part.ends_with(mark.as_bytes()))
@@ -111,14 +115,14 @@ fn marked(mark: &str) -> BTreeSet<String> {
 /// Returns an action whose processes have `mark` in their environment.
 fn marked_action(script: &str, mark: &str) -> Action {
     let mut action = shell(script);
-    action.environment.insert("ZOO".to_owned(), mark.to_owned());
+    action.environment.insert("TEST_MARK".to_owned(), mark.to_owned());
     action.defaults.stop_timeout = timeout(STOP_TIMEOUT);
     action
 }
 
 async fn cancel(cluster: &TestCluster, job: JobId) {
     let answer = cluster.replica.propose(Command::Cancel { job }).await;
-    answer.expect("a cluster").expect("no refusal");
+    answer.expect("the cluster is unavailable").expect("the command was refused");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -143,45 +147,51 @@ async fn run_hostile_jobs(private_pids: Option<bool>) {
         config.actions.insert((*name).to_owned(), marked_action);
     }
     let worker = cluster.start_worker(config);
-    let stop_timeout = timeout(STOP_TIMEOUT).expect("a duration").span();
+    let stop_timeout = timeout(STOP_TIMEOUT).expect("invalid duration").span();
     let stop_timeout = Duration::from_millis(stop_timeout.as_ms());
-    for (name, ends, _) in HOSTILE_JOBS {
+    for (name, outcome, _) in HOSTILE_JOBS {
         // A guardian cannot be killed from inside its namespace.
-        let is_out_of_reach = *ends == Ends::Unseen && private_pids == Some(true);
-        let ends = if is_out_of_reach { &Ends::Canceled } else { ends };
+        let is_guardian_protected = *outcome == Outcome::Unknown && private_pids == Some(true);
+        let outcome = if is_guardian_protected { &Outcome::Canceled } else { outcome };
         let job = submit(&cluster.replica, spec(name), 0).await;
-        job_when(&cluster.replica, job, |job| job.line_count > 0 || job.status == Status::Error)
-            .await;
-        let (asked, stalled) = (Instant::now(), stalls());
-        if *ends == Ends::Canceled {
+        wait_for_job(&cluster.replica, job, |job| {
+            job.line_count > 0 || job.status == Status::Error
+        })
+        .await;
+        let (started, stalls_before) = (Instant::now(), stalls());
+        if *outcome == Outcome::Canceled {
             cancel(&cluster, job).await;
         }
         let job = finished(&cluster.replica, job).await;
-        let left = marked(&mark(name));
+        let left = find_marked(&mark(name));
         assert!(
             left.is_empty(),
             "{name}: finished, but {left:?} still run after {:?}",
-            asked.elapsed()
+            started.elapsed()
         );
-        let took = asked.elapsed().saturating_sub(stalls().saturating_sub(stalled));
+        let took = started.elapsed().saturating_sub(stalls().saturating_sub(stalls_before));
         assert!(took <= stop_timeout + GRACE, "{name}: took {took:?} to end");
-        match ends {
-            Ends::With(code) => assert_eq!(end(&job), AttemptEnd::Exited(*code), "{name}"),
-            Ends::Canceled => assert_eq!(end(&job), AttemptEnd::Canceled, "{name}"),
-            Ends::Unseen => {
-                let AttemptEnd::CouldNotStart(why) = end(&job) else { panic!("{name}: {job:?}") };
+        match outcome {
+            Outcome::Exits(code) => {
+                assert_eq!(attempt_end(&job), AttemptEnd::Exited(*code), "{name}");
+            }
+            Outcome::Canceled => assert_eq!(attempt_end(&job), AttemptEnd::Canceled, "{name}"),
+            Outcome::Unknown => {
+                let AttemptEnd::CouldNotStart(why) = attempt_end(&job) else {
+                    panic!("{name}: {job:?}")
+                };
                 assert!(why.contains("its guardian was killed"), "{name}: {why}");
             }
         }
-        let texts = texts(&cluster.replica, &job).await;
-        let (output, notes) = texts.split_at(1);
+        let output_lines = output_lines(&cluster.replica, &job).await;
+        let (output, notes) = output_lines.split_at(1);
         assert_eq!(output, ["ready"], "{name}");
         // Each job that exits on its own leaves processes, and its output must say so.
         let are_expected =
             notes.iter().all(|line| line.starts_with("killed processes that the job left"));
-        let is_due = matches!(ends, Ends::With(_));
+        let expects_note = matches!(outcome, Outcome::Exits(_));
         assert!(
-            are_expected && (notes.len() == 1 || !is_due && notes.is_empty()),
+            are_expected && (notes.len() == 1 || !expects_note && notes.is_empty()),
             "{name}: {notes:?}"
         );
     }
@@ -202,21 +212,28 @@ async fn a_fork_bomb_stays_within_its_limit() {
     config.actions.insert("bomb".to_owned(), bomb);
     let worker = cluster.start_worker(config);
     let job = submit(&cluster.replica, spec("bomb"), 0).await;
-    eventually("the bomb grows", || async { (marked(&mark).len() > LIMIT / 2).then_some(()) })
-        .await;
+    eventually("the fork bomb to grow", || async {
+        (find_marked(&mark).len() > LIMIT / 2).then_some(())
+    })
+    .await;
     cancel(&cluster, job).await;
-    let mut most = 0;
+    let mut peak = 0;
     let job = loop {
-        most = most.max(marked(&mark).len());
-        let job = cluster.replica.job(job).await.expect("a cluster").expect("the job");
+        peak = peak.max(find_marked(&mark).len());
+        let job = cluster
+            .replica
+            .job(job)
+            .await
+            .expect("the cluster is unavailable")
+            .expect("the job is missing");
         if job.status == Status::Cancel {
             break job;
         }
     };
-    // Without root and a cgroup, the limit also has room for the threads of these tests.
+    // Without root and a cgroup, the limit also allows for the threads of these tests.
     let allowance = if rustix::process::geteuid().is_root() { 0 } else { 512 };
-    assert!(most <= LIMIT + allowance, "{most} processes");
-    assert_eq!((end(&job), marked(&mark).len()), (AttemptEnd::Canceled, 0));
+    assert!(peak <= LIMIT + allowance, "{peak} processes");
+    assert_eq!((attempt_end(&job), find_marked(&mark).len()), (AttemptEnd::Canceled, 0));
     stop(worker).await;
 }
 
@@ -231,10 +248,10 @@ async fn a_gigabyte_line_is_truncated() {
     let worker = cluster.start_worker(config);
     let job = submit(&cluster.replica, spec("flood"), 0).await;
     let job = finished(&cluster.replica, job).await;
-    assert_eq!((end(&job), marked(&mark).len()), (AttemptEnd::Exited(0), 0));
-    let texts = texts(&cluster.replica, &job).await;
-    assert!(texts.iter().map(String::len).sum::<usize>() < 200_000);
-    let last = texts.last().map(String::as_str);
+    assert_eq!((attempt_end(&job), find_marked(&mark).len()), (AttemptEnd::Exited(0), 0));
+    let output_lines = output_lines(&cluster.replica, &job).await;
+    assert!(output_lines.iter().map(String::len).sum::<usize>() < 200_000);
+    let last = output_lines.last().map(String::as_str);
     assert_eq!(last, Some("the output has reached its limit of 100000 bytes; the rest is dropped"));
     stop(worker).await;
 }
@@ -259,19 +276,19 @@ async fn a_process_gets_its_actions_limits() {
     config.actions.insert("confined".to_owned(), confined);
     let worker = cluster.start_worker(config);
     let job = submit(&cluster.replica, spec("plain"), 0).await;
-    let plain = texts(&cluster.replica, &*finished(&cluster.replica, job).await).await;
+    let plain = output_lines(&cluster.replica, &*finished(&cluster.replica, job).await).await;
     let job = submit(&cluster.replica, spec("confined"), 0).await;
     let job = finished(&cluster.replica, job).await;
     let mut expected = plain.clone();
     if is_root {
         let nobody = std::process::Command::new("id").args(["-gn", "nobody"]).output();
-        let group = String::from_utf8(nobody.expect("id").stdout).expect("a name");
+        let group = String::from_utf8(nobody.expect("id").stdout).expect("invalid name");
         let group = group.trim().to_owned();
         expected[..3].clone_from_slice(&["nobody".to_owned(), group.clone(), group]);
     }
     expected[3..8].clone_from_slice(&["0027", "7", "33", "3", "4"].map(str::to_owned));
-    let texts = texts(&cluster.replica, &job).await;
-    assert_eq!(texts, expected, "{job:?}");
+    let output_lines = output_lines(&cluster.replica, &job).await;
+    assert_eq!(output_lines, expected, "{job:?}");
     assert!(plain.iter().any(|line| line == "1000"), "wrong oom_score_adj: {plain:?}");
     // The job does not inherit the guardian's blocked signals.
     let blocked = plain.iter().find(|line| line.starts_with("SigBlk")).map(String::as_str);
@@ -307,7 +324,7 @@ async fn an_unenforceable_limit_reports_its_reason() {
     {
         let job = submit(&cluster.replica, spec(name), 0).await;
         let job = finished(&cluster.replica, job).await;
-        let AttemptEnd::CouldNotStart(why) = end(&job) else { panic!("{job:?}") };
+        let AttemptEnd::CouldNotStart(why) = attempt_end(&job) else { panic!("{job:?}") };
         assert!(why.starts_with(expected), "{name}: {why}");
     }
     stop(worker).await;
@@ -324,12 +341,12 @@ async fn a_run_over_its_memory_limit_is_killed() {
     let spec = JobSpec { deadline: timeout("20s"), ..spec("hungry") };
     let job = submit(&cluster.replica, spec, 0).await;
     let job = finished(&cluster.replica, job).await;
-    // The kernel kills it, or its allocation fails if only its address space can be limited.
-    let end = end(&job);
+    // The kernel kills the job. Without a memory cgroup, its allocation fails instead.
+    let end = attempt_end(&job);
     assert!(matches!(end, AttemptEnd::Signaled(9) | AttemptEnd::Exited(1)), "{end:?}");
-    let texts = texts(&cluster.replica, &job).await;
-    let is_noted: Vec<_> = texts.iter().map(|line| line.contains("out of memory")).collect();
+    let output_lines = output_lines(&cluster.replica, &job).await;
+    let is_noted: Vec<_> = output_lines.iter().map(|line| line.contains("out of memory")).collect();
     let expected: &[bool] = if matches!(end, AttemptEnd::Signaled(9)) { &[true] } else { &[] };
-    assert_eq!(is_noted, expected, "{texts:?}");
+    assert_eq!(is_noted, expected, "{output_lines:?}");
     stop(worker).await;
 }

@@ -11,15 +11,15 @@ use stint_core::{AttemptEnd, Event, JobId, Status, WorkerStatus};
 use stint_worker::Error;
 
 use crate::harness::{
-    Node, TIMEOUT, TestCluster, eventually, finished, gone, job_when, next, pid_in, run_records,
-    runs, spec, stop, submit, texts, with_pid_file,
+    Node, TIMEOUT, TestCluster, eventually, finished, is_running, next, output_lines, run_records,
+    spec, stop, submit, wait_for_job, wait_for_pid, wait_until_gone, with_pid_file,
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failed_renewals_kill_jobs_until_the_worker_recovers() {
     let mut nodes = Node::of_cluster(2).into_iter();
-    let (node, listener) = nodes.next().expect("one");
-    let (other_node, other_listener) = nodes.next().expect("two");
+    let (node, listener) = nodes.next().expect("no first node");
+    let (other_node, other_listener) = nodes.next().expect("no second node");
     let (replica, other) = tokio::join!(node.start(listener), other_node.start(other_listener));
     let file = node.dir.path().join("pid");
     // The first run waits to be killed, the second one ends.
@@ -31,13 +31,13 @@ async fn failed_renewals_kill_jobs_until_the_worker_recovers() {
         stint_dispatch::Dispatcher::start(replica.clone()).link(),
         config,
     )
-    .expect("a worker");
+    .expect("cannot start the worker");
     let job = submit(&replica, spec("once"), 0).await;
-    let pid = pid_in(&file).await;
+    let pid = wait_for_pid(&file).await;
 
-    other.shutdown().await.expect("a shutdown");
+    other.shutdown().await.expect("the shutdown failed");
     drop(other);
-    gone(pid).await;
+    wait_until_gone(pid).await;
     let last_seen = replica.with_state(|state| state.job(job).map(|job| job.status));
     assert_eq!(last_seen, Some(Status::Running), "no commit without a quorum");
 
@@ -50,8 +50,8 @@ async fn failed_renewals_kill_jobs_until_the_worker_recovers() {
     let leases: Vec<_> = found.attempts.iter().map(|attempt| attempt.lease).collect();
     assert!(leases.is_sorted() && leases.first() < leases.last(), "{leases:?}");
     stop(worker).await;
-    replica.shutdown().await.expect("a shutdown");
-    other.shutdown().await.expect("a shutdown");
+    replica.shutdown().await.expect("the shutdown failed");
+    other.shutdown().await.expect("the shutdown failed");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -62,23 +62,23 @@ async fn an_expired_worker_starts_a_new_epoch() {
         format!("[ -e {0} ] && exit 0; {1}", file.display(), with_pid_file(&file, "sleep 600"));
     let worker = cluster.start_worker(cluster.node.config(&[("once", &script)]));
     let job = submit(&cluster.replica, spec("once"), 0).await;
-    let pid = pid_in(&file).await;
+    let pid = wait_for_pid(&file).await;
     let (id, epoch, renewal) = cluster.replica.with_state(|state| {
-        let worker = state.workers().next().expect("the worker");
+        let worker = state.workers().next().expect("the worker is missing");
         (worker.id, worker.epoch, worker.renewal)
     });
     // Expire the lease as the leader would. Retry, because the worker may renew meanwhile.
     for renewal in renewal.. {
         let expire = stint_core::Command::Expire { worker: id, epoch, renewal };
-        if cluster.replica.propose(expire).await.expect("a cluster").is_ok() {
+        if cluster.replica.propose(expire).await.expect("the cluster is unavailable").is_ok() {
             break;
         }
     }
-    gone(pid).await;
+    wait_until_gone(pid).await;
     let found = finished(&cluster.replica, job).await;
     assert_eq!((found.status, found.attempt_count), (Status::Done, 2));
     let worker_now = cluster.replica.with_state(|state| state.worker(id).cloned());
-    let worker_now = worker_now.expect("the worker");
+    let worker_now = worker_now.expect("the worker is missing");
     assert_eq!((worker_now.epoch.0, worker_now.status), (epoch.0 + 1, WorkerStatus::Running));
     stop(worker).await;
 }
@@ -87,16 +87,18 @@ async fn an_expired_worker_starts_a_new_epoch() {
 /// PID to `escaped`.
 fn spawn_leftover(cluster: &TestCluster, lease: u64, escaped: &Path) -> Child {
     let run_records = cluster.node.worker_dir().join("runs");
-    std::fs::create_dir_all(&run_records).expect("the records directory");
+    std::fs::create_dir_all(&run_records).expect("cannot create the records directory");
     let job = JobId::from_bytes([8; 16]);
     let script = format!(
         "trap '' TERM; (setsid sh -c '{}' > /dev/null 2>&1 &); sleep 600 & wait",
         with_pid_file(escaped, "exec sleep 600")
     );
-    let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").expect("a boot id");
+    let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id")
+        .expect("cannot read the boot ID");
     // The worker was killed before it recorded the PID.
-    let note = format!("job {job}\nboot {boot}");
-    std::fs::write(run_records.join(lease.to_string()), note).expect("a run record");
+    let record = format!("job {job}\nboot {boot}");
+    std::fs::write(run_records.join(lease.to_string()), record)
+        .expect("cannot access the run record");
     std::process::Command::new("sh")
         .args(["-c", &script])
         .env("STINT_LEASE", lease.to_string())
@@ -106,7 +108,7 @@ fn spawn_leftover(cluster: &TestCluster, lease: u64, escaped: &Path) -> Child {
         .stderr(Stdio::null())
         .process_group(0)
         .spawn()
-        .expect("a process")
+        .expect("cannot start the process")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -114,17 +116,17 @@ async fn leftovers_are_killed_before_registration() {
     let cluster = TestCluster::new().await;
     let file = cluster.node.dir.path().join("pid");
     let mut leftover = spawn_leftover(&cluster, 77, &file);
-    let (pid, escaped) = (Pid::from_child(&leftover), pid_in(&file).await);
+    let (pid, escaped) = (Pid::from_child(&leftover), wait_for_pid(&file).await);
 
     let mut events = cluster.replica.events(None);
     let worker = cluster.start_worker(cluster.node.config(&[]));
     let is_registered = |event: &Event| matches!(event, Event::WorkerChanged(_));
-    let is_it = |entry: &EntryEvents| entry.events.iter().any(is_registered);
-    while !next(&mut events).await.iter().any(is_it) {}
-    assert!(!runs(pid), "it registered while its leftover ran");
-    assert!(!runs(escaped), "it registered while an escaped process ran");
+    let has_registration = |entry: &EntryEvents| entry.events.iter().any(is_registered);
+    while !next(&mut events).await.iter().any(has_registration) {}
+    assert!(!is_running(pid), "registered while a leftover process was running");
+    assert!(!is_running(escaped), "registered while an escaped process was running");
     assert!(run_records(&cluster.node).is_empty());
-    leftover.wait().expect("its end");
+    leftover.wait().expect("no end was observed");
     stop(worker).await;
 }
 
@@ -135,15 +137,16 @@ async fn a_worker_stops_when_its_replica_does() {
     let worker =
         cluster.start_worker(cluster.node.config(&[("wait", &with_pid_file(&file, "sleep 600"))]));
     let job = submit(&cluster.replica, spec("wait"), 0).await;
-    job_when(&cluster.replica, job, |job| job.status == Status::Running).await;
-    let pid = pid_in(&file).await;
-    cluster.replica.shutdown().await.expect("a shutdown");
-    let failure = tokio::time::timeout(TIMEOUT, worker.failed()).await.expect("a failure");
+    wait_for_job(&cluster.replica, job, |job| job.status == Status::Running).await;
+    let pid = wait_for_pid(&file).await;
+    cluster.replica.shutdown().await.expect("the shutdown failed");
+    let failure =
+        tokio::time::timeout(TIMEOUT, worker.failed()).await.expect("the worker did not fail");
     assert!(
         matches!(failure, Error::Stopped(stint_worker_api::Error::ReplicaStopped)),
         "{failure}"
     );
-    assert!(!runs(pid));
+    assert!(!is_running(pid));
     assert!(run_records(&cluster.node).is_empty());
     stop(worker).await;
 }
@@ -151,14 +154,14 @@ async fn a_worker_stops_when_its_replica_does() {
 #[tokio::test(flavor = "multi_thread")]
 async fn shutdown_completes_without_a_leader() {
     let mut nodes = Node::of_cluster(2).into_iter();
-    let (node, listener) = nodes.next().expect("one");
+    let (node, listener) = nodes.next().expect("no first node");
     // The other member never starts, so there is no leader.
     let replica = node.start(listener).await;
     let worker = stint_worker::Worker::start(
         stint_dispatch::Dispatcher::start(replica.clone()).link(),
         node.config(&[]),
     )
-    .expect("a worker");
+    .expect("cannot start the worker");
     stop(worker).await;
     eventually("the replica stops too", || async { replica.shutdown().await.ok() }).await;
 }
@@ -166,12 +169,13 @@ async fn shutdown_completes_without_a_leader() {
 /// Returns a process's readable mappings: the header line, whether it is locked, and its total and resident
 /// size.
 fn mappings(pid: &str) -> Vec<(String, bool, (u64, u64))> {
-    let text = std::fs::read_to_string(format!("/proc/{pid}/smaps")).expect("its mappings");
+    let text =
+        std::fs::read_to_string(format!("/proc/{pid}/smaps")).expect("cannot read the mappings");
     let mut found: Vec<(String, bool, (u64, u64))> = Vec::new();
     for line in text.lines() {
         let mut words = line.split_ascii_whitespace();
         let (first, second) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-        let kib = || second.parse().expect("a size");
+        let kib = || second.parse().expect("invalid size");
         match (first, found.last_mut()) {
             ("Size:", Some(last)) => last.2.0 = kib(),
             ("Rss:", Some(last)) => last.2.1 = kib(),
@@ -180,8 +184,8 @@ fn mappings(pid: &str) -> Vec<(String, bool, (u64, u64))> {
             _ => {}
         }
     }
-    let is_its_own = |line: &str| line.contains(" r") && !line.contains("[v");
-    found.retain(|(line, ..)| is_its_own(line));
+    let is_lockable = |line: &str| line.contains(" r") && !line.contains("[v");
+    found.retain(|(line, ..)| is_lockable(line));
     found
 }
 
@@ -190,27 +194,31 @@ async fn a_guardian_is_locked_in_memory() {
     let script = "echo $PPID; grep VmLck /proc/$$/status; read wait < \"$0\"";
     let cluster = TestCluster::new().await;
     let pipe = cluster.node.dir.path().join("pipe");
-    let made = std::process::Command::new("mkfifo").arg(&pipe).status().expect("mkfifo");
-    assert!(made.success());
+    let status = std::process::Command::new("mkfifo").arg(&pipe).status().expect("mkfifo");
+    assert!(status.success());
     let script = script.replace("$0", &pipe.display().to_string());
     let worker = cluster.start_worker(cluster.node.config(&[("wait", &script)]));
     let job = submit(&cluster.replica, spec("wait"), 0).await;
-    let job = job_when(&cluster.replica, job, |job| job.line_count == 2).await;
-    let texts = texts(&cluster.replica, &job).await;
-    let [guardian, locked] = texts.as_slice() else { panic!("{texts:?}") };
+    let job = wait_for_job(&cluster.replica, job, |job| job.line_count == 2).await;
+    let output_lines = output_lines(&cluster.replica, &job).await;
+    let [guardian, locked] = output_lines.as_slice() else { panic!("{output_lines:?}") };
     assert!(locked.ends_with(" 0 kB"), "the job's program has {locked}");
     let mappings = mappings(guardian);
     assert!(mappings.iter().any(|(line, ..)| line.contains("guardian")), "{mappings:#?}");
     // Later allocations are anonymous memory and are not locked.
-    let heap = mappings.iter().position(|(line, ..)| line.contains("[heap]")).expect("a heap");
-    for (n, (line, is_kept, (size, there))) in mappings.into_iter().enumerate() {
+    let heap =
+        mappings.iter().position(|(line, ..)| line.contains("[heap]")).expect("no heap mapping");
+    for (n, (line, is_locked, (size, resident))) in mappings.into_iter().enumerate() {
         if n > heap && line.contains("[heap]") {
             continue;
         }
         let why = "is not locked in memory; if RLIMIT_MEMLOCK is below 8 MiB: ulimit -l 8192";
-        assert!(is_kept && there == size, "{there} of {size} KiB ({is_kept}) of {line} {why}");
+        assert!(
+            is_locked && resident == size,
+            "{resident} of {size} KiB ({is_locked}) of {line} {why}"
+        );
     }
-    std::fs::write(&pipe, "go\n").expect("a pipe");
+    std::fs::write(&pipe, "go\n").expect("cannot use the pipe");
     assert_eq!(finished(&cluster.replica, job.id).await.status, Status::Done);
     stop(worker).await;
 }

@@ -3,14 +3,16 @@
 use stint_core::{AttemptEnd, Status};
 
 use crate::harness::{
-    TestCluster, end, eventually, finished, job_when, run_records, shell, spec, stop, submit, texts,
+    TestCluster, attempt_end, eventually, finished, output_lines, run_records, shell, spec, stop,
+    submit, wait_for_job,
 };
 
 /// Reads the guardian's PID from the only run record.
 fn guardian(cluster: &TestCluster) -> Option<String> {
     let lease = run_records(&cluster.node).pop_first()?;
-    let note = std::fs::read_to_string(cluster.node.worker_dir().join("runs").join(lease)).ok()?;
-    let guardian = note.lines().find_map(|line| line.strip_prefix("guardian "))?;
+    let record =
+        std::fs::read_to_string(cluster.node.worker_dir().join("runs").join(lease)).ok()?;
+    let guardian = record.lines().find_map(|line| line.strip_prefix("guardian "))?;
     Some(guardian.split(' ').next()?.to_owned())
 }
 
@@ -32,10 +34,10 @@ async fn a_job_sees_only_its_own_processes() {
     let worker = cluster.start_worker(config);
     let job = submit(&cluster.replica, spec("look"), 0).await;
     let job = finished(&cluster.replica, job).await;
-    // Those are the guardian and the shell.
+    // The two visible processes are the guardian and the shell.
     let expected = ["2", "1", "run-guardian", "unseen", "seen"];
-    assert_eq!(texts(&cluster.replica, &job).await, expected);
-    assert_eq!(end(&job), AttemptEnd::Signaled(9));
+    assert_eq!(output_lines(&cluster.replica, &job).await, expected);
+    assert_eq!(attempt_end(&job), AttemptEnd::Signaled(9));
     stop(worker).await;
 }
 
@@ -57,17 +59,18 @@ async fn killing_the_guardian_kills_its_namespace() {
     config.actions.insert("wait".to_owned(), action);
     let worker = cluster.start_worker(config);
     let job = submit(&cluster.replica, spec("wait"), 0).await;
-    eventually("there is a pipe", || async { pipe.exists().then_some(()) }).await;
-    let held = std::fs::File::open(&pipe).expect("a pipe");
-    job_when(&cluster.replica, job, |job| job.line_count == 1).await;
-    let guardian = guardian(&cluster).expect("a run record");
+    eventually("the pipe to be created", || async { pipe.exists().then_some(()) }).await;
+    let reader = std::fs::File::open(&pipe).expect("cannot use the pipe");
+    wait_for_job(&cluster.replica, job, |job| job.line_count == 1).await;
+    let guardian = guardian(&cluster).expect("cannot access the run record");
     let killed = std::process::Command::new("kill").args(["-9", &guardian]).status();
     assert!(killed.expect("kill").success());
-    let read = tokio::task::spawn_blocking(move || std::io::read_to_string(held));
-    let read = tokio::time::timeout(crate::harness::TIMEOUT, read).await.expect("the run's end");
-    assert_eq!(read.expect("no panic").expect("a pipe"), "");
+    let read = tokio::task::spawn_blocking(move || std::io::read_to_string(reader));
+    let read =
+        tokio::time::timeout(crate::harness::TIMEOUT, read).await.expect("the run did not end");
+    assert_eq!(read.expect("the task panicked").expect("cannot use the pipe"), "");
     let job = finished(&cluster.replica, job).await;
-    let AttemptEnd::CouldNotStart(reason) = end(&job) else { panic!("{job:?}") };
+    let AttemptEnd::CouldNotStart(reason) = attempt_end(&job) else { panic!("{job:?}") };
     assert!(reason.contains("its guardian was killed"), "{reason}");
     assert_eq!(job.status, Status::Error);
     stop(worker).await;
@@ -92,9 +95,9 @@ async fn a_reused_guardian_leaks_no_mounts_or_output() {
     let run = || async {
         let id = submit(&cluster.replica, spec("mount"), 0).await;
         let job = finished(&cluster.replica, id).await;
-        let mut texts = texts(&cluster.replica, &job).await;
-        let guardian = texts.pop();
-        assert_eq!(texts, [format!("{id} 0")]);
+        let mut output_lines = output_lines(&cluster.replica, &job).await;
+        let guardian = output_lines.pop();
+        assert_eq!(output_lines, [format!("{id} 0")]);
         guardian
     };
     eventually("one guardian for two runs", || async {
@@ -113,15 +116,15 @@ fn has_no_children() -> bool {
 /// Returns the CPU time of this process's reaped descendants, in clock ticks.
 fn ticks_of_children() -> u64 {
     let stat = std::fs::read_to_string("/proc/self/stat").expect("/proc");
-    let (_, fields) = stat.rsplit_once(')').expect("a name");
-    let number = |field: &str| field.parse::<u64>().expect("a number");
+    let (_, fields) = stat.rsplit_once(')').expect("invalid name");
+    let number = |field: &str| field.parse::<u64>().expect("invalid number");
     fields.split_ascii_whitespace().skip(13).take(2).map(number).sum()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "figures: what a run of `true` costs with and without a namespace, in turns"]
+#[ignore = "benchmark: compares the CPU time of a run with and without a PID namespace"]
 async fn a_namespace_costs_less_than_half_a_run() {
-    const TURNS: u64 = 20;
+    const ROUNDS: u64 = 20;
     const RUNS: u64 = 20;
     const TICK_MS: u64 = 10;
     let cluster = TestCluster::new().await;
@@ -131,7 +134,7 @@ async fn a_namespace_costs_less_than_half_a_run() {
     config.actions.insert("private".to_owned(), private);
     let worker = cluster.start_worker(config);
     let mut ticks = [0, 0];
-    for _ in 0..TURNS {
+    for _ in 0..ROUNDS {
         for (ticks, action) in ticks.iter_mut().zip(["open", "private"]) {
             let before = ticks_of_children();
             for _ in 0..RUNS {
@@ -139,11 +142,11 @@ async fn a_namespace_costs_less_than_half_a_run() {
                 finished(&cluster.replica, job).await;
             }
             // An idle guardian's CPU time counts only after it has exited.
-            eventually("no guardian", || async { has_no_children().then_some(()) }).await;
+            eventually("all guardians to exit", || async { has_no_children().then_some(()) }).await;
             *ticks += ticks_of_children() - before;
         }
     }
-    let [open, private] = ticks.map(|ticks| ticks * TICK_MS * 1_000 / (TURNS * RUNS));
+    let [open, private] = ticks.map(|ticks| ticks * TICK_MS * 1_000 / (ROUNDS * RUNS));
     #[expect(clippy::print_stdout, reason = "the test reports measurements")]
     {
         println!("a run: {open} us of CPU time, with a namespace {private} us");

@@ -19,10 +19,10 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
 use crate::harness::{
-    TIMEOUT, TestCluster, eventually, finished, id, job_when, spec, submit, texts,
+    TIMEOUT, TestCluster, eventually, finished, id, output_lines, spec, submit, wait_for_job,
 };
 
-const INVITATION: &str = "come in";
+const INVITATION: &str = "test-invitation";
 
 /// A replica that remote workers can join. It has no worker of its own.
 struct RemoteCluster {
@@ -34,7 +34,7 @@ impl RemoteCluster {
     async fn new() -> Self {
         let cluster = TestCluster::new().await;
         let replica = &cluster.replica;
-        eventually("the feature level", || async {
+        eventually("the required feature level", || async {
             (replica.with_state(State::level) >= Level::FIFTH).then_some(())
         })
         .await;
@@ -47,11 +47,12 @@ impl RemoteCluster {
         replica
             .propose(Command::RemoteWorkers(Box::new(invite)))
             .await
-            .expect("a cluster")
-            .expect("no refusal");
-        let incoming =
-            TcpIncoming::bind(([127, 0, 0, 1], 0).into()).expect("a port").with_nodelay(Some(true));
-        let addresses = vec![incoming.local_addr().expect("an address").to_string()];
+            .expect("the cluster is unavailable")
+            .expect("the command was refused");
+        let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into())
+            .expect("cannot bind a port")
+            .with_nodelay(Some(true));
+        let addresses = vec![incoming.local_addr().expect("no local address").to_string()];
         let service = Dispatcher::start(replica.clone()).service();
         tokio::spawn(Server::builder().add_routes(service).serve_with_incoming(incoming));
         Self { cluster, route: Route { addresses, may_learn: Some(|_| false), ..Route::default() } }
@@ -74,7 +75,7 @@ impl RemoteCluster {
         let mut config = self.cluster.node.config(scripts);
         config.data_dir.push(number.to_string());
         config.ttl = Duration::from_mins(5);
-        Worker::start(self.link(number).await, config).expect("a worker")
+        Worker::start(self.link(number).await, config).expect("cannot start the worker")
     }
 
     /// Registers a passive worker that offers `noop` in epoch 1.
@@ -92,10 +93,10 @@ impl RemoteCluster {
         for command in
             [Command::Register(registration), Command::Confirm { worker, epoch: Epoch(1) }]
         {
-            let answer = eventually("an answer", || async {
+            let answer = eventually("a response to the proposal", || async {
                 link.cluster.propose(command.clone()).await.ok()
             });
-            answer.await.expect("no refusal");
+            answer.await.expect("the command was refused");
         }
         link
     }
@@ -113,7 +114,9 @@ fn received_updates(link: &mut Link) -> Vec<Update> {
 async fn ask_until_offered(link: &mut Link) {
     link.cluster.want(Want::Jobs);
     loop {
-        let update = tokio::time::timeout(TIMEOUT, link.updates.recv()).await.expect("an offer");
+        let update = tokio::time::timeout(TIMEOUT, link.updates.recv())
+            .await
+            .expect("timed out waiting for an offer");
         match update {
             Some(Update::Offered { .. }) => return,
             Some(Update::Resync { .. }) => link.cluster.want(Want::Jobs),
@@ -129,7 +132,7 @@ async fn a_remote_worker_cannot_modify_other_workers_jobs() {
     let replica = &remote.cluster.replica;
     let (mut other, _owner) = (remote.passive_worker(11).await, remote.worker(10, &[]).await);
     let job = submit(replica, spec("sleep"), 0).await;
-    let before = job_when(replica, job, |job| job.status == Status::Running).await;
+    let before = wait_for_job(replica, job, |job| job.status == Status::Running).await;
     let (lease, epoch) = (before.lease().unwrap(), Epoch(1));
     let as_worker = |worker| {
         let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
@@ -144,29 +147,29 @@ async fn a_remote_worker_cannot_modify_other_workers_jobs() {
             },
         ]
     };
-    let of_others = [
+    let for_other_workers = [
         Command::Leave { worker: id(10), epoch },
         Command::Renew(vec![(id(10), epoch)]),
         Command::Cancel { job },
     ];
-    for command in as_worker(id(10)).into_iter().chain(of_others) {
+    for command in as_worker(id(10)).into_iter().chain(for_other_workers) {
         let answer = other.cluster.propose(command).await;
         assert!(matches!(answer, Err(Error::Refused(_))), "{answer:?}");
     }
     for command in as_worker(id(11)) {
         let answer = other.cluster.propose(command).await.unwrap();
-        let is_void =
+        let is_rejected =
             matches!(&answer, Ok(Reply::Finished(each)) if each.iter().all(Result::is_err));
-        assert!(answer.is_err() || is_void, "{answer:?}");
+        assert!(answer.is_err() || is_rejected, "{answer:?}");
     }
     assert!(matches!(other.cluster.notification_context(job).await, Err(Error::Refused(_))));
     assert!(matches!(other.cluster.compact(job).await, Err(Error::Refused(_))));
     assert!(
         !received_updates(&mut other).iter().any(|update| matches!(update, Update::Claimed { .. }))
     );
-    let mut posing =
+    let mut impostor =
         connect(remote.route.clone(), Identity { worker: id(10), ..remote.identity(11) });
-    let update = tokio::time::timeout(TIMEOUT, posing.updates.recv()).await.unwrap();
+    let update = tokio::time::timeout(TIMEOUT, impostor.updates.recv()).await.unwrap();
     assert_eq!(update, Some(Update::Stopped(Error::Forgotten)));
     assert_eq!(replica.job(job).await.unwrap(), Some(before));
 }
@@ -199,15 +202,15 @@ async fn offers_rotate_past_a_frozen_worker() {
     let remote = RemoteCluster::new().await;
     let replica = &remote.cluster.replica;
     let mut frozen = remote.passive_worker(9).await;
-    let passed_on = submit(replica, spec("noop"), 0).await;
+    let job_for_frozen_worker = submit(replica, spec("noop"), 0).await;
     ask_until_offered(&mut frozen).await;
     let mut workers = Vec::new();
     for number in 10..40 {
         workers.push(remote.worker(number, &[]).await);
     }
     let are_ready = |state: &State| state.workers().all(|worker| worker.is_ready()).then_some(());
-    eventually("all are ready", || async { replica.with_state(are_ready) }).await;
-    assert_eq!(finished(replica, passed_on).await.status, Status::Done);
+    eventually("all workers to be ready", || async { replica.with_state(are_ready) }).await;
+    assert_eq!(finished(replica, job_for_frozen_worker).await.status, Status::Done);
     let (before, mut ran) = (remote.entries(), BTreeSet::new());
     for _ in 0..10 {
         ran.insert(finished(replica, submit(replica, spec("noop"), 0).await).await.worker);
@@ -228,7 +231,10 @@ async fn output_beyond_the_in_flight_limit_arrives() {
     }
     let expected: Vec<_> = (1..=1000).map(|number| format!("{number:0200}")).collect();
     for job in jobs {
-        assert!(texts(replica, &*finished(replica, job).await).await == expected, "job {job}");
+        assert!(
+            output_lines(replica, &*finished(replica, job).await).await == expected,
+            "job {job}"
+        );
     }
 }
 
@@ -251,10 +257,10 @@ async fn a_worker_may_be_only_one_version_ahead() {
         }
         request
     };
-    let words = format!("version {} is too new", version(2));
+    let expected = format!("version {} is too new", version(2));
     let refusal = client.join(request(version(2))).await.unwrap_err();
-    assert!(refusal.message().contains(&words), "{refusal}");
-    assert!(remote.cluster.replica.status().warnings.concat().contains(&words));
+    assert!(refusal.message().contains(&expected), "{refusal}");
+    assert!(remote.cluster.replica.status().warnings.concat().contains(&expected));
     client.join(request(version(1))).await.unwrap();
 }
 
@@ -272,7 +278,7 @@ async fn history_is_compacted_where_no_replica_has_a_worker() {
     };
     replica.propose(Command::PutSettings(change)).await.unwrap().unwrap();
     let compaction = finished(replica, submit(replica, spec(COMPACTION_ACTION), 0).await).await;
-    let output = texts(replica, &compaction).await.join("; ");
+    let output = output_lines(replica, &compaction).await.join("; ");
     assert!(output.starts_with("the settings keep at most 1 jobs; removed 1 jobs"), "{output}");
     assert_eq!(replica.job(old.id).await.unwrap(), None);
     assert!(replica.job(new.id).await.unwrap().is_some());

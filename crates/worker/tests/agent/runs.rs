@@ -5,8 +5,8 @@ use std::time::Duration;
 use stint_core::{AttemptEnd, Event, JobSpec, Status, Stream};
 
 use crate::harness::{
-    TestCluster, action, capacity, end, eventually, finished, job_when, lines, next, shell, spec,
-    spec_with, stop, submit, texts,
+    TestCluster, action, attempt_end, capacity, eventually, finished, lines, next, output_lines,
+    shell, spec, spec_with, stop, submit, wait_for_job,
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -16,7 +16,7 @@ async fn job_output_is_stored_line_by_line() {
     let job = submit(&cluster.replica, spec("talk"), 0).await;
     let job = finished(&cluster.replica, job).await;
     assert_eq!(job.status, Status::Done);
-    assert_eq!(end(&job), AttemptEnd::Exited(0));
+    assert_eq!(attempt_end(&job), AttemptEnd::Exited(0));
     // Order is kept within each stream, but not between them.
     let lines = lines(&cluster.replica, &job).await;
     let of = |stream| -> Vec<_> {
@@ -40,9 +40,9 @@ async fn a_process_gets_a_clean_environment() {
     let spec = spec_with("print", &[("who", "you; exit 9")]);
     let job = submit(&cluster.replica, spec, 0).await;
     let job = finished(&cluster.replica, job).await;
-    assert_eq!(end(&job), AttemptEnd::Exited(0));
-    let texts = texts(&cluster.replica, &job).await;
-    let attempt = job.attempts.last().expect("an attempt");
+    assert_eq!(attempt_end(&job), AttemptEnd::Exited(0));
+    let output_lines = output_lines(&cluster.replica, &job).await;
+    let attempt = job.attempts.last().expect("the job has no attempt");
     for expected in [
         "GREETING=hello".to_owned(),
         "STINT_ACTION=print".to_owned(),
@@ -54,10 +54,10 @@ async fn a_process_gets_a_clean_environment() {
         "/tmp".to_owned(),
         "<you; exit 9>".to_owned(),
     ] {
-        assert!(texts.contains(&expected), "{expected} is not in {texts:?}");
+        assert!(output_lines.contains(&expected), "{expected} is not in {output_lines:?}");
     }
     // The shell adds variables such as PWD, but none of the worker's are inherited.
-    assert!(!texts.iter().any(|text| text.starts_with("CARGO")), "{texts:?}");
+    assert!(!output_lines.iter().any(|text| text.starts_with("CARGO")), "{output_lines:?}");
     stop(worker).await;
 }
 
@@ -66,7 +66,7 @@ async fn a_failed_job_is_retried() {
     let (cluster, worker) = TestCluster::with(&[("fail", "exit 3"), ("die", "kill -9 $$")]).await;
     let first = submit(&cluster.replica, spec("fail"), 1).await;
     let first = finished(&cluster.replica, first).await;
-    assert_eq!((first.status, end(&first)), (Status::Error, AttemptEnd::Exited(3)));
+    assert_eq!((first.status, attempt_end(&first)), (Status::Error, AttemptEnd::Exited(3)));
     let filter = stint_core::Filter { action: Some("fail".into()), ..Default::default() };
     let all = stint_consensus::List { filter, limit: 10, ..Default::default() };
     let retry = eventually("the retry has finished", || async {
@@ -78,7 +78,7 @@ async fn a_failed_job_is_retried() {
 
     let killed = submit(&cluster.replica, spec("die"), 0).await;
     let killed = finished(&cluster.replica, killed).await;
-    assert_eq!((killed.status, end(&killed)), (Status::Error, AttemptEnd::Signaled(9)));
+    assert_eq!((killed.status, attempt_end(&killed)), (Status::Error, AttemptEnd::Signaled(9)));
     stop(worker).await;
 }
 
@@ -99,7 +99,7 @@ async fn a_failed_start_reports_its_reason() {
     ] {
         let job = submit(&cluster.replica, spec, 0).await;
         let job = finished(&cluster.replica, job).await;
-        let AttemptEnd::CouldNotStart(reason) = end(&job) else { panic!("{job:?}") };
+        let AttemptEnd::CouldNotStart(reason) = attempt_end(&job) else { panic!("{job:?}") };
         assert!(reason.starts_with(expected), "{reason}");
         assert_eq!(job.status, Status::Error);
     }
@@ -116,7 +116,7 @@ async fn built_in_actions_need_no_configuration() {
     ] {
         let job = submit(&cluster.replica, spec, 0).await;
         let job = finished(&cluster.replica, job).await;
-        assert_eq!((job.status, end(&job)), (status, expected));
+        assert_eq!((job.status, attempt_end(&job)), (status, expected));
     }
     stop(worker).await;
 }
@@ -136,12 +136,12 @@ async fn jobs_share_the_capacity_of_their_worker() {
     let mut spans = Vec::new();
     for job in jobs {
         let job = finished(&cluster.replica, job).await;
-        let attempt = job.attempts.last().expect("an attempt");
-        spans.push((attempt.started_at, attempt.end.as_ref().expect("its end").0));
+        let attempt = job.attempts.last().expect("the job has no attempt");
+        spans.push((attempt.started_at, attempt.end.as_ref().expect("no end was observed").0));
     }
     spans.sort();
     for pair in spans.windows(2) {
-        let [(_, end), (start, _)] = pair else { panic!("a window of two") };
+        let [(_, end), (start, _)] = pair else { panic!("expected a pair") };
         assert!(end <= start, "two ran at once: {spans:?}");
     }
     stop(worker).await;
@@ -165,7 +165,7 @@ async fn runs_max_limits_concurrent_runs() {
     }
     for job in jobs {
         let job = finished(&cluster.replica, job).await;
-        assert_eq!(end(&job), AttemptEnd::Exited(0));
+        assert_eq!(attempt_end(&job), AttemptEnd::Exited(0));
     }
     stop(worker).await;
 }
@@ -176,7 +176,10 @@ async fn a_chatty_job_loses_no_line() {
     let job = submit(&cluster.replica, spec("count"), 0).await;
     let job = finished(&cluster.replica, job).await;
     let expected: Vec<_> = (1..=20_000).map(|number| number.to_string()).collect();
-    assert!(texts(&cluster.replica, &job).await == expected, "lines are missing or out of order");
+    assert!(
+        output_lines(&cluster.replica, &job).await == expected,
+        "lines are missing or out of order"
+    );
     stop(worker).await;
 }
 
@@ -192,7 +195,7 @@ async fn excess_output_is_truncated_with_a_note() {
     let job = finished(&cluster.replica, job).await;
     assert_eq!(job.status, Status::Done);
     let note = "the output has reached its limit of 3 lines; the rest is dropped";
-    assert_eq!(texts(&cluster.replica, &job).await, ["1", "2", "3", note]);
+    assert_eq!(output_lines(&cluster.replica, &job).await, ["1", "2", "3", note]);
     stop(worker).await;
 }
 
@@ -224,12 +227,12 @@ async fn waiting_jobs_are_claimed_and_reported_in_batches() {
         ..spec(action)
     };
     let hold = submit(&cluster.replica, needs("hold", 100), 0).await;
-    job_when(&cluster.replica, hold, |job| job.status == Status::Running).await;
+    wait_for_job(&cluster.replica, hold, |job| job.status == Status::Running).await;
     for _ in 0..JOBS {
         submit(&cluster.replica, needs("noop", 1), 0).await;
     }
     let mut events = cluster.replica.events(None);
-    std::fs::write(&go, "").expect("a file");
+    std::fs::write(&go, "").expect("cannot write a file");
     let (mut claimed, mut ended) = (Vec::new(), Vec::new());
     while ended.iter().sum::<usize>() < 1 + JOBS {
         for entry in next(&mut events).await {

@@ -36,8 +36,10 @@ pub(super) fn program(directories: &[PathBuf], action: &Action) -> Result<PathBu
     let path = action.environment.get("PATH").map_or(PATH_DEFAULT, String::as_str);
     // Entries are compared as written: a link outside the allowed directories can change during the run.
     let is_trusted = |dir: &Path| {
-        let is_listed = is_allowed(dir) || directories.iter().any(|one| dir.starts_with(one));
-        is_plain(dir) && is_listed || SYSTEM_PATH.iter().any(|system| dir == Path::new(system))
+        let is_listed =
+            is_allowed(dir) || directories.iter().any(|listed_dir| dir.starts_with(listed_dir));
+        is_stable_path(dir) && is_listed
+            || SYSTEM_PATH.iter().any(|system| dir == Path::new(system))
     };
     if path.contains("{secret:") {
         return Err(
@@ -53,7 +55,7 @@ pub(super) fn program(directories: &[PathBuf], action: &Action) -> Result<PathBu
     }
     let program = find(action.command.program(), path)?;
     let shown = program.display();
-    if !is_plain(&program) {
+    if !is_stable_path(&program) {
         return Err(format!(
             "the program {shown} must be an absolute path without \"..\", and not in /proc or /dev/fd"
         ));
@@ -83,7 +85,7 @@ fn check_variables(environment: &BTreeMap<String, String>) -> Result<(), String>
 }
 
 /// Returns whether the path is absolute, has no `..`, and resolves the same way for the worker and the job.
-fn is_plain(path: &Path) -> bool {
+fn is_stable_path(path: &Path) -> bool {
     path.is_absolute()
         && !path.components().any(|part| part == Component::ParentDir)
         && !path.starts_with("/proc")

@@ -20,39 +20,39 @@ impl FromStr for Allowed {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || {
+        let invalid = || {
             format!(
                 "invalid destination \"{text}\": use a network like 10.0.0.0/8, an address like \
                  10.0.0.1, or a host and a port like hooks.internal:8080"
             )
         };
         if let Some((address, bits)) = text.split_once('/') {
-            let address: IpAddr = address.parse().map_err(|_| wrong())?;
-            let bits: u8 = bits.parse().map_err(|_| wrong())?;
-            return if bits <= width(address) {
+            let address: IpAddr = address.parse().map_err(|_| invalid())?;
+            let bits: u8 = bits.parse().map_err(|_| invalid())?;
+            return if bits <= address_bits(address) {
                 Ok(Self::Network(address, bits))
             } else {
-                Err(wrong())
+                Err(invalid())
             };
         }
         if let Ok(address) = text.parse::<IpAddr>() {
-            return Ok(Self::Network(address, width(address)));
+            return Ok(Self::Network(address, address_bits(address)));
         }
-        let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
+        let (host, port) = text.rsplit_once(':').ok_or_else(invalid)?;
         let is_host = !host.is_empty() && !host.contains(['/', '@', '?', '#', ' ']);
         match port.parse() {
             Ok(port) if is_host => Ok(Self::Host(host.to_ascii_lowercase(), port)),
-            Ok(_) | Err(_) => Err(wrong()),
+            Ok(_) | Err(_) => Err(invalid()),
         }
     }
 }
 
 impl Allowed {
-    fn has(&self, host: &str, address: SocketAddr) -> bool {
+    fn matches_target(&self, host: &str, address: SocketAddr) -> bool {
         match self {
             Self::Host(name, port) => *name == host && *port == address.port(),
             Self::Network(network, bits) => {
-                let shift = |of: IpAddr| u32::from(width(of) - bits.min(&width(of)));
+                let shift = |of: IpAddr| u32::from(address_bits(of) - bits.min(&address_bits(of)));
                 match (unmapped(*network), unmapped(address.ip())) {
                     (IpAddr::V4(a), IpAddr::V4(b)) => {
                         let shift = shift(*network);
@@ -69,13 +69,13 @@ impl Allowed {
     }
 }
 
-fn width(address: IpAddr) -> u8 {
+fn address_bits(address: IpAddr) -> u8 {
     if address.is_ipv4() { 32 } else { 128 }
 }
 
 /// Returns whether a webhook to `host`, in lowercase, may connect to `address`.
 pub(super) fn may_reach(allowed: &[Allowed], host: &str, address: SocketAddr) -> bool {
-    is_public(address.ip()) || allowed.iter().any(|one| one.has(host, address))
+    is_public(address.ip()) || allowed.iter().any(|entry| entry.matches_target(host, address))
 }
 
 /// Converts an IPv4-mapped IPv6 address to IPv4.
@@ -110,13 +110,13 @@ fn is_public_v4(address: Ipv4Addr) -> bool {
 fn is_public_v6(address: Ipv6Addr) -> bool {
     let bits = address.to_bits();
     // Extracts the IPv4 address that is followed by `after` bits.
-    let inner =
+    let embedded_v4 =
         |after: u32| Ipv4Addr::from_bits(u32::try_from((bits >> after) & 0xffff_ffff).unwrap_or(0));
     let [first, second, ..] = address.segments();
     match (first, second) {
         // NAT64 and 6to4 (RFC 6052, RFC 3056): the embedded IPv4 address decides.
-        (0x64, 0xff9b) => (bits >> 32) & ((1 << 64) - 1) == 0 && is_public_v4(inner(0)),
-        (0x2002, _) => is_public_v4(inner(80)),
+        (0x64, 0xff9b) => (bits >> 32) & ((1 << 64) - 1) == 0 && is_public_v4(embedded_v4(0)),
+        (0x2002, _) => is_public_v4(embedded_v4(80)),
         // Protocol assignments, including Teredo, and documentation ranges.
         (0x2001, 0..=0x1ff | 0xdb8) | (0x3fff, 0..=0xfff) => false,
         // Global unicast. Everything else is local, multicast or unassigned.
@@ -140,14 +140,14 @@ mod tests {
         {
             assert!(may_reach(&[], "host", at(address)), "{address}");
         }
-        let inside = "127.0.0.1 127.9.9.9 0.0.0.0 10.1.2.3 172.16.0.1 172.31.255.255 192.168.0.1 \
+        let internal = "127.0.0.1 127.9.9.9 0.0.0.0 10.1.2.3 172.16.0.1 172.31.255.255 192.168.0.1 \
                       169.254.169.254 100.64.0.1 192.0.0.192 198.18.0.1 224.0.0.1 \
                       239.255.255.255 255.255.255.255 240.0.0.1 192.0.2.1 198.51.100.1 \
                       203.0.113.1 192.88.99.1 :: ::1 ::ffff:127.0.0.1 ::ffff:10.0.0.1 \
                       ::ffff:169.254.169.254 ::127.0.0.1 fe80::1 fec0::1 fc00::1 fd00:ec2::254 \
                       ff02::1 2001:db8::1 2001::1 100::1 64:ff9b::a00:1 64:ff9b:1::1 \
                       2002:7f00:1::1 2002:a9fe:a9fe::1 4000::1";
-        for address in inside.split(' ') {
+        for address in internal.split(' ') {
             assert!(!may_reach(&[], "host", at(address)), "{address}");
         }
     }
@@ -157,7 +157,7 @@ mod tests {
         let allowed: Vec<Allowed> = ["10.0.0.0/8", "127.0.0.1", "Hooks.internal:80", "fd00::/8"]
             .map(|text| text.parse().unwrap())
             .into();
-        for (host, address, may) in [
+        for (host, address, is_allowed) in [
             ("x", "10.255.0.1", true),
             ("x", "::ffff:10.0.0.1", true),
             ("x", "11.0.0.1", true),
@@ -168,7 +168,7 @@ mod tests {
             ("hooks.internal", "192.168.7.7", true),
             ("other.internal", "192.168.7.7", false),
         ] {
-            assert_eq!(may_reach(&allowed, host, at(address)), may, "{host} {address}");
+            assert_eq!(may_reach(&allowed, host, at(address)), is_allowed, "{host} {address}");
         }
         let other_port = SocketAddr::new("192.168.7.7".parse().unwrap(), 81);
         assert!(!may_reach(&allowed, "hooks.internal", other_port));

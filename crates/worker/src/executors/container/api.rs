@@ -92,8 +92,8 @@ impl ResponseBody {
 pub(super) async fn with_timeout<T>(
     request: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    let late = |_| broken(format!("timed out after {} s", ENGINE_TIMEOUT.as_secs()));
-    tokio::time::timeout(ENGINE_TIMEOUT, Box::pin(request)).await.map_err(late)?
+    let timed_out = |_| broken(format!("timed out after {} s", ENGINE_TIMEOUT.as_secs()));
+    tokio::time::timeout(ENGINE_TIMEOUT, Box::pin(request)).await.map_err(timed_out)?
 }
 
 pub(super) fn text<'a>(value: &'a Value, pointer: &str) -> Option<&'a str> {

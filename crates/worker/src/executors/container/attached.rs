@@ -1,8 +1,8 @@
-//! Copying a container's output from the engine to the run's pipes.
+//! Copies a container's output from the engine to the run's pipes.
 //!
 //! Each frame has a stream byte, three zero bytes, a length and a payload. The request uses HTTP/1.0, so the
 //! response body is just a sequence of frames. No HTTP library holds any state, so the connection can be
-//! passed to the next program in an upgrade.
+//! passed to the upgraded executable in an upgrade.
 
 use std::collections::VecDeque;
 use std::io;
@@ -39,8 +39,12 @@ pub(super) struct Attached {
 }
 
 impl Attached {
-    /// Attaches to the container at `path`. Its standard output and error go to `ends`.
-    pub(super) async fn open(engine: &Path, path: &str, ends: [OwnedFd; 2]) -> io::Result<Self> {
+    /// Attaches to the container at `path`. Its standard output and error go to `write_ends`.
+    pub(super) async fn open(
+        engine: &Path,
+        path: &str,
+        write_ends: [OwnedFd; 2],
+    ) -> io::Result<Self> {
         let mut socket = UnixStream::connect(engine).await?;
         let request = format!(
             "POST {path}/attach?stream=1&stdout=1&stderr=1 HTTP/1.0\r\n\
@@ -59,11 +63,11 @@ impl Attached {
             let status = head.lines().next().unwrap_or_default();
             return Err(io::Error::other(format!("{status}: {}", body.trim())));
         }
-        Self::new(Some(socket), ends)
+        Self::new(Some(socket), write_ends)
     }
 
-    fn new(socket: Option<UnixStream>, ends: [OwnedFd; 2]) -> io::Result<Self> {
-        let [out, err] = ends.map(Sender::from_owned_fd);
+    fn new(socket: Option<UnixStream>, write_ends: [OwnedFd; 2]) -> io::Result<Self> {
+        let [out, err] = write_ends.map(Sender::from_owned_fd);
         Ok(Self {
             socket,
             pipes: [out?, err?],
@@ -77,8 +81,8 @@ impl Attached {
 
     /// Watches for the end of the container's first process.
     pub(super) fn watch(&mut self, first: Stat) {
-        let held = pidfd_open(first.pid, PidfdFlags::empty()).ok();
-        self.first = held.and_then(|held| watched(held).ok());
+        let pidfd = pidfd_open(first.pid, PidfdFlags::empty()).ok();
+        self.first = pidfd.and_then(|pidfd| watched(pidfd).ok());
     }
 
     /// Returns whether all output has been written.

@@ -15,7 +15,7 @@ use crate::host::proc::{self, Stat};
 
 /// A container that exists in the engine.
 #[derive(Debug, Clone)]
-pub(super) struct Created {
+pub(super) struct CreatedContainer {
     api: Api,
     path: String,
 }
@@ -27,7 +27,7 @@ pub(super) struct Exited {
     pub(super) is_out_of_memory: bool,
 }
 
-impl Created {
+impl CreatedContainer {
     pub(super) async fn new(plan: &Plan, progress: &mut Progress) -> Result<Self, String> {
         let name = &plan.container_ref.name;
         let request = Request::post(format!("/containers/create?name={name}"));
@@ -45,10 +45,10 @@ impl Created {
         Ok(Self { api: plan.api.clone(), path: format!("/containers/{name}") })
     }
 
-    /// Attaches before the container starts. Its stdout and stderr go to `ends`.
-    pub(super) async fn attach(&self, ends: [OwnedFd; 2]) -> Result<Attached, String> {
+    /// Attaches before the container starts. Its stdout and stderr go to `write_ends`.
+    pub(super) async fn attach(&self, write_ends: [OwnedFd; 2]) -> Result<Attached, String> {
         let attaching = async {
-            let attached = Attached::open(&self.api.0, &self.path, ends).await;
+            let attached = Attached::open(&self.api.0, &self.path, write_ends).await;
             attached.map_err(|error| Error::Broken(error.to_string()))
         };
         with_timeout(attaching)

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::api::{Api, Error, number, text, with_timeout};
 use super::plan::Plan;
-use crate::limits::PULL_PROGRESS_PAUSE;
+use crate::limits::PULL_PROGRESS_INTERVAL;
 use crate::output::lines_of;
 use crate::output::pump::{OutputSink, append_lines};
 use crate::run::Run;
@@ -38,13 +38,13 @@ impl Progress {
 /// Ensures that the engine has the image, following the pull policy.
 pub(super) async fn ensure_present(
     run: &Arc<Run>,
-    wanted: &Container,
+    spec: &Container,
     plan: &Plan,
     progress: &mut Progress,
 ) -> Result<(), String> {
-    let image = &wanted.image;
+    let image = &spec.image;
     let before = find(&plan.api, image).await?;
-    let id = match (wanted.pull, &before) {
+    let id = match (spec.pull, &before) {
         (Pull::Missing | Pull::Never, Some(id)) => id.clone(),
         (Pull::Never, None) => {
             return Err(format!(
@@ -53,11 +53,11 @@ pub(super) async fn ensure_present(
         }
         (Pull::Missing, None) | (Pull::Always, _) => {
             progress.write_note(&format!("pulling {image}")).await;
-            let cannot = |why: &str| format!("cannot pull {image}: {why}{}", hint(why));
-            pull(plan, image, progress).await.map_err(|error| cannot(&error.to_string()))?;
+            let pull_error = |why: &str| format!("cannot pull {image}: {why}{}", hint(why));
+            pull(plan, image, progress).await.map_err(|error| pull_error(&error.to_string()))?;
             let id = find(&plan.api, image)
                 .await?
-                .ok_or_else(|| cannot("the engine aborted the pull"))?;
+                .ok_or_else(|| pull_error("the engine aborted the pull"))?;
             progress.write_note(&format!("pulled {image}: {id}")).await;
             id
         }
@@ -88,8 +88,8 @@ async fn pull(plan: &Plan, image: &str, progress: &mut Progress) -> Result<(), E
     let mut response = with_timeout(plan.api.open(request, String::new())).await?;
     let (mut bytes, mut layers, mut report_at) = (Vec::new(), Layers::default(), Instant::now());
     while with_timeout(response.read(&mut bytes)).await? {
-        let whole = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-        for line in bytes.drain(..whole).as_slice().split(|byte| *byte == b'\n') {
+        let complete_bytes = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+        for line in bytes.drain(..complete_bytes).as_slice().split(|byte| *byte == b'\n') {
             let json: Value = serde_json::from_slice(line).unwrap_or_default();
             if let Some(why) = text(&json, "/errorDetail/message").or(text(&json, "/error")) {
                 return Err(Error::Refused(StatusCode::OK, why.to_owned()));
@@ -98,7 +98,7 @@ async fn pull(plan: &Plan, image: &str, progress: &mut Progress) -> Result<(), E
         }
         if !layers.0.is_empty() && report_at <= Instant::now() {
             progress.write_note(&format!("pulling {image}: {}", layers.summary())).await;
-            report_at = Instant::now() + PULL_PROGRESS_PAUSE;
+            report_at = Instant::now() + PULL_PROGRESS_INTERVAL;
         }
     }
     Ok(())
@@ -128,12 +128,12 @@ impl Layers {
 
 /// Returns a hint for a common error of engines and registries.
 fn hint(why: &str) -> &'static str {
-    let says = |words: &[&str]| words.iter().any(|word| why.contains(word));
-    if says(&["no space left"]) {
+    let mentions = |words: &[&str]| words.iter().any(|word| why.contains(word));
+    if mentions(&["no space left"]) {
         "; free up space on the engine's disk, or shorten worker.containers.keep_images"
-    } else if says(&["unauthorized", "denied", "no basic auth"]) {
+    } else if mentions(&["unauthorized", "denied", "no basic auth"]) {
         "; check the name of the image, and `credentials`"
-    } else if says(&["not found", "manifest unknown"]) {
+    } else if mentions(&["not found", "manifest unknown"]) {
         "; check the name and the tag of the image"
     } else {
         ""

@@ -29,9 +29,9 @@ pub(super) struct Plan {
 
 impl Plan {
     /// Resolves the container of a run. Reads the disk.
-    pub(super) fn new(run: &Run, wanted: &Container) -> Result<Self, String> {
+    pub(super) fn new(run: &Run, spec: &Container) -> Result<Self, String> {
         let Run { context, job, attempt, action, .. } = run;
-        let (socket, mut volumes) = context.containers.admit(wanted)?;
+        let (socket, mut volumes) = context.containers.admit(spec)?;
         let Invocation { name, arguments, mut environment, confinement, .. } = run.invocation()?;
         let result_file = ResultFile::for_container(&context.records.dir, attempt.lease)?;
         volumes.push(Volume {
@@ -56,7 +56,7 @@ impl Plan {
         let user: Vec<_> = confinement.user.iter().chain(&confinement.group).cloned().collect();
         let has_command = !action.command.is_image_default();
         let body = json!({
-            "Image": wanted.image,
+            "Image": spec.image,
             "Entrypoint": has_command.then_some([name]),
             "Cmd": has_command.then_some(arguments),
             "Env": environment,
@@ -68,12 +68,12 @@ impl Plan {
                 "stint.action": job.spec.action.as_str(),
                 "stint.owner": owner(run),
             },
-            "HostConfig": host_config(wanted, &volumes, &confinement),
+            "HostConfig": host_config(spec, &volumes, &confinement),
         });
-        let credentials = wanted
+        let credentials = spec
             .credentials
             .as_ref()
-            .map(|secret| credentials(run, secret, &wanted.image))
+            .map(|secret| credentials(run, secret, &spec.image))
             .transpose()?;
         let name = format!("stint-{}-{}", job.id, attempt.lease);
         Ok(Self {
@@ -92,7 +92,7 @@ pub(super) fn owner(run: &Run) -> String {
     format!("{}-{}", run.attempt.worker, run.context.records.key)
 }
 
-fn host_config(wanted: &Container, volumes: &[Volume], confinement: &Confinement) -> Value {
+fn host_config(spec: &Container, volumes: &[Volume], confinement: &Confinement) -> Value {
     let mount = |Volume { source, target, is_read_only }: &Volume| {
         let kind = if source.starts_with('/') { "bind" } else { "volume" };
         json!({ "Type": kind, "Source": source, "Target": target, "ReadOnly": is_read_only })
@@ -108,7 +108,7 @@ fn host_config(wanted: &Container, volumes: &[Volume], confinement: &Confinement
     json!({
         // As PID 1, the job's program would ignore SIGTERM by default.
         "Init": true,
-        "NetworkMode": wanted.network.as_deref().unwrap_or("none"),
+        "NetworkMode": spec.network.as_deref().unwrap_or("none"),
         "Mounts": volumes.iter().map(mount).collect::<Vec<_>>(),
         "Memory": confinement.memory_bytes,
         "MemorySwap": confinement.memory_bytes,

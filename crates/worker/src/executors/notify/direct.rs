@@ -38,7 +38,7 @@ impl DirectSender {
     pub async fn send(
         &self,
         sender: Arc<Sender>,
-        what: Notification,
+        notification: Notification,
         id: JobId,
         attempt: u32,
         cluster: [u8; 16],
@@ -46,12 +46,12 @@ impl DirectSender {
         let policy = SendPolicy::of(&self.0.borrow());
         let page_url = sender.page_url.as_deref().or(policy.page_url.as_deref());
         let cluster = Some(format!("{:032x}", u128::from_be_bytes(cluster)));
-        let message = Message { cluster, ..Message::new(id, what, "", page_url) };
+        let message = Message { cluster, ..Message::new(id, notification, "", page_url) };
         let deadline = Duration::from(sender.deadline());
         let ids = RequestIds { job: id, first: id, attempt };
         let sending = Box::pin(deliver(policy, sender, &message, ids, false));
-        let late = |_| Err(format!("the server did not respond within {deadline:?}"));
-        match timeout(deadline, sending).await.unwrap_or_else(late) {
+        let timed_out = |_| Err(format!("the server did not respond within {deadline:?}"));
+        match timeout(deadline, sending).await.unwrap_or_else(timed_out) {
             Ok(outcome) if outcome.is_success => Ok(()),
             Ok(outcome) => Err(NotSent { why: reason(&outcome), is_permanent: outcome.is_refused }),
             Err(why) => Err(NotSent { why, is_permanent: false }),

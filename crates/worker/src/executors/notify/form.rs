@@ -8,7 +8,7 @@ use stint_core::{Occasion, Subject};
 use stint_declare::{Encoding, Field, Form};
 
 use super::message::Message;
-use super::plain;
+use super::sanitize;
 use crate::config::secrets;
 use crate::limits::{NTFY_BYTES_MAX, SLACK_OUTPUT_BYTES_MAX, TEAMS_OUTPUT_BYTES_MAX};
 use crate::run::invocation::Secret;
@@ -23,7 +23,7 @@ impl Body {
     pub(super) fn of(form: &Form, message: &Message, secret: Secret<'_>) -> Result<Self, String> {
         let of_json = |value: Value| Self::new(value.to_string(), Encoding::Json);
         Ok(match form {
-            Form::Json => of_json(whole(message)),
+            Form::Json => of_json(all_fields(message)),
             Form::Slack => of_json(slack(message)),
             Form::Teams => of_json(teams(message)),
             Form::PagerDuty { routing_key } => {
@@ -32,8 +32,10 @@ impl Body {
             Form::Ntfy => ntfy(message),
             Form::Template(template) => {
                 let mut message = message.clone();
-                message.what.output = plain::defuse(&message.what.output);
-                message.what.detail = plain::defuse(&message.what.detail);
+                message.notification.output =
+                    sanitize::neutralize_markup(&message.notification.output);
+                message.notification.detail =
+                    sanitize::neutralize_markup(&message.notification.detail);
                 let text = template.fill(&|field| message.field(field), secret)?;
                 Self::new(text, template.encoding())
             }
@@ -46,7 +48,7 @@ impl Body {
     }
 }
 
-fn whole(message: &Message) -> Value {
+fn all_fields(message: &Message) -> Value {
     let field = |field| Some(message.field(field)).filter(|text| !text.is_empty());
     json!({
         "id": field(Field::Id),
@@ -58,13 +60,13 @@ fn whole(message: &Message) -> Value {
         "check": field(Field::Check),
         "at": field(Field::At),
         "job": field(Field::Job),
-        "exit_code": message.what.exit_code,
+        "exit_code": message.notification.exit_code,
         "detail": field(Field::Detail),
         "output": field(Field::Output),
         "link": field(Field::Link),
         "retry": field(Field::Retry),
-        "folded": message.what.folded,
-        "failing": message.what.is_failing,
+        "folded": message.notification.folded,
+        "failing": message.notification.is_failing,
         "host": field(Field::Host),
     })
 }
@@ -77,7 +79,7 @@ fn slack(message: &Message) -> Value {
     ];
     head.extend(message.link.iter().map(|url| json!({"type": "link", "url": url})));
     let mut parts = vec![json!({"type": "rich_text_section", "elements": head})];
-    let output = plain::tail(&message.what.output, SLACK_OUTPUT_BYTES_MAX);
+    let output = sanitize::last_lines(&message.notification.output, SLACK_OUTPUT_BYTES_MAX);
     if !output.is_empty() {
         let text = json!({"type": "text", "text": output});
         parts.push(json!({"type": "rich_text_preformatted", "elements": [text]}));
@@ -99,7 +101,7 @@ fn teams(message: &Message) -> Value {
         json!({"type": "RichTextBlock", "spacing": spacing, "inlines": [run]})
     };
     let mut body = vec![block(&message.title(), ("weight", "Bolder"), true)];
-    let output = plain::tail(&message.what.output, TEAMS_OUTPUT_BYTES_MAX);
+    let output = sanitize::last_lines(&message.notification.output, TEAMS_OUTPUT_BYTES_MAX);
     for (text, font) in [(message.facts().join("\n"), "Default"), (output, "Monospace")] {
         let lines = text.lines().filter(|line| !line.is_empty()).enumerate();
         body.extend(lines.map(|(i, line)| block(line, ("fontType", font), i == 0)));
@@ -128,7 +130,8 @@ fn pagerduty(message: &Message, routing_key: &str) -> Value {
     if resolves(message) {
         return json!({"routing_key": routing_key, "event_action": "resolve", "dedup_key": key});
     }
-    let lesser = if message.what.occasion == Occasion::Test { "info" } else { "warning" };
+    let other_severity =
+        if message.notification.occasion == Occasion::Test { "info" } else { "warning" };
     let open = |url| json!({"href": url, "text": "Open in stint"});
     json!({
         "routing_key": routing_key,
@@ -137,10 +140,10 @@ fn pagerduty(message: &Message, routing_key: &str) -> Value {
         "payload": {
             "summary": message.title(),
             "source": "stint",
-            "severity": if affects_health { "error" } else { lesser },
+            "severity": if affects_health { "error" } else { other_severity },
             "timestamp": message.field(Field::At),
             "class": message.field(Field::Event),
-            "custom_details": whole(message),
+            "custom_details": all_fields(message),
         },
         "links": message.link.iter().map(open).collect::<Vec<_>>(),
     })
@@ -148,14 +151,14 @@ fn pagerduty(message: &Message, routing_key: &str) -> Value {
 
 /// Returns whether a message closes the incident of its subject.
 pub(super) fn resolves(message: &Message) -> bool {
-    (message.is_failure() || message.is_success()) && !message.what.is_failing
+    (message.is_failure() || message.is_success()) && !message.notification.is_failing
 }
 
 /// Returns the incident key. Events that no recovery resolves get their own key, so that they cannot hide a
 /// failure. Names have no spaces, so keys are unambiguous.
 fn dedup_key(message: &Message, affects_health: bool) -> String {
-    let subject = match &message.what.subject {
-        _ if message.what.occasion == Occasion::Test => message.id.to_string(),
+    let subject = match &message.notification.subject {
+        _ if message.notification.occasion == Occasion::Test => message.id.to_string(),
         Subject::Action(name) => format!("action {name}"),
         Subject::Check(name) => format!("check {name}"),
         Subject::Condition(title) => format!("cluster {title}"),
@@ -163,14 +166,14 @@ fn dedup_key(message: &Message, affects_health: bool) -> String {
             format!("schedule {} {}", cron.action, cron.name.as_deref().unwrap_or_default())
         }
     };
-    let occasion = if affects_health { Occasion::Failure } else { message.what.occasion };
+    let occasion = if affects_health { Occasion::Failure } else { message.notification.occasion };
     // Two clusters may share a service, and have actions with the same name.
     let cluster = message.cluster.as_ref().map(|id| format!("{id} ")).unwrap_or_default();
     format!("stint {cluster}{} {}", occasion.name(), subject.trim_end())
 }
 
 fn ntfy(message: &Message) -> Body {
-    let (priority, tag) = match message.what.occasion {
+    let (priority, tag) = match message.notification.occasion {
         Occasion::Failure | Occasion::Missing => ("high", "rotating_light"),
         Occasion::Recovery | Occasion::Success | Occasion::Test => ("default", "white_check_mark"),
         Occasion::Late | Occasion::Slow | Occasion::Skipped | Occasion::WorkerLost => {

@@ -24,7 +24,7 @@ use super::note;
 use super::policy::Permit;
 use crate::config::webhooks::reachable;
 use crate::executors::webhook::Outcome;
-use crate::limits::{MAIL_CONNECT_MAX, MAIL_QUIT_MAX, MESSAGE_BYTES_MAX};
+use crate::limits::{MAIL_CONNECT_TIMEOUT, MAIL_QUIT_TIMEOUT, MESSAGE_BYTES_MAX};
 
 /// Why a mail was not sent.
 struct Failure {
@@ -39,37 +39,41 @@ impl From<String> for Failure {
     }
 }
 
-/// Sends a message. With `can_wait`, a deferred recipient fails the attempt instead of being skipped.
+/// Sends a message. With `can_retry`, a deferred recipient fails the attempt instead of being skipped.
 pub(super) async fn send(
     mail: &Mail,
     permit: &Permit,
     message: &Message,
-    can_wait: bool,
+    can_retry: bool,
 ) -> Outcome {
-    let of_server = |what: String| format!("mail server {}: {what}", mail.server());
+    let with_server = |text: String| format!("mail server {}: {text}", mail.server());
     let failed = |Failure { why, is_permanent }| Outcome {
         is_refused: is_permanent,
-        ..Outcome::failure(of_server(why))
+        ..Outcome::failure(with_server(why))
     };
     let mut session = match Session::open(mail, permit).await {
         Ok(session) => session,
         Err(failure) => return failed(failure),
     };
-    let sent = session.send(&build_mail(mail, message), can_wait).await;
+    let sent = session.send(&build_mail(mail, message), can_retry).await;
     // The result of `QUIT` does not affect the delivery.
-    tokio::time::timeout(MAIL_QUIT_MAX, session.connection.abort()).await.ok();
+    tokio::time::timeout(MAIL_QUIT_TIMEOUT, session.connection.abort()).await.ok();
     let (reply, refused) = match sent {
         Ok(sent) => sent,
         Err(failure) => return failed(failure),
     };
     // A test message fails on any rejected recipient, so that wrong addresses are noticed.
-    let is_success = refused.is_empty() || message.what.occasion != Occasion::Test;
+    let is_success = refused.is_empty() || message.notification.occasion != Occasion::Test;
     let mut lines = Vec::new();
     for Failure { why, .. } in refused {
-        tracing::warn!(notifier = message.what.notifier, why, "a mail recipient was rejected");
-        lines.push(Line { stream: Stream::Err, text: of_server(why) });
+        tracing::warn!(
+            notifier = message.notification.notifier,
+            why,
+            "a mail recipient was rejected"
+        );
+        lines.push(Line { stream: Stream::Err, text: with_server(why) });
     }
-    lines.push(note(of_server(reply)));
+    lines.push(note(with_server(reply)));
     Outcome { is_success, is_refused: false, wait: None, lines }
 }
 
@@ -84,15 +88,15 @@ impl<'a> Session<'a> {
     /// Connects with the configured TLS mode.
     async fn open(mail: &'a Mail, permit: &'a Permit) -> Result<Self, Failure> {
         let describe = |error: Error| permit.redact(&error.to_string(), &[]);
-        let addresses = reachable(&mail.host, mail.port, &permit.reach.allow).await?;
-        let tls = || tls(mail.host.clone(), permit.reach.ca.clone());
+        let addresses = reachable(&mail.host, mail.port, &permit.webhooks_config.allow).await?;
+        let tls = || tls(mail.host.clone(), permit.webhooks_config.ca.clone());
         let implicit = if mail.tls == MailTls::Implicit { Some(tls().await?) } else { None };
-        let hello = ClientId::Domain(domain(mail).to_owned());
-        let connect_timeout = Some(MAIL_CONNECT_MAX);
+        let client_id = ClientId::Domain(domain(mail).to_owned());
+        let connect_timeout = Some(MAIL_CONNECT_TIMEOUT);
         let connecting = AsyncSmtpConnection::connect_tokio1(
             &*addresses,
             connect_timeout,
-            &hello,
+            &client_id,
             implicit,
             None,
         );
@@ -108,7 +112,7 @@ impl<'a> Session<'a> {
                         .into(),
                 );
             }
-            let secured = connection.starttls(tls().await?, &hello).await;
+            let secured = connection.starttls(tls().await?, &client_id).await;
             secured.map_err(|error| format!("TLS handshake failed: {}", describe(error)))?;
         }
         Ok(Self { connection, mail, permit })
@@ -118,7 +122,7 @@ impl<'a> Session<'a> {
     async fn send(
         &mut self,
         bytes: &[u8],
-        can_wait: bool,
+        can_retry: bool,
     ) -> Result<(String, Vec<Failure>), Failure> {
         self.log_in().await?;
         let from = commands::Mail::new(Some(address(&self.mail.from)?), Vec::new());
@@ -129,16 +133,16 @@ impl<'a> Session<'a> {
             let reply =
                 self.connection.command(commands::Rcpt::new(address(to)?, Vec::new())).await;
             let is_final =
-                |error: &Error| error.is_permanent() || error.is_transient() && !can_wait;
-            let is_left_out = reply.as_ref().is_err_and(is_final);
+                |error: &Error| error.is_permanent() || error.is_transient() && !can_retry;
+            let is_skipped = reply.as_ref().is_err_and(is_final);
             match self.expect(&to.address, reply, &[250, 251, 252]) {
                 Ok(_) => {}
-                Err(why) if is_left_out => refused.push(why),
+                Err(why) if is_skipped => refused.push(why),
                 Err(why) => return Err(why),
             }
         }
         if refused.len() == self.mail.to.len() {
-            let is_permanent = refused.iter().all(|one| one.is_permanent);
+            let is_permanent = refused.iter().all(|recipient| recipient.is_permanent);
             return Err(Failure { is_permanent, ..refused.swap_remove(0) });
         }
         let reply = self.connection.command(commands::Data).await;
@@ -180,7 +184,7 @@ impl<'a> Session<'a> {
     /// Returns the redacted reply, or an error unless it has one of `codes`.
     fn expect(
         &self,
-        what: &str,
+        subject: &str,
         reply: Result<Response, Error>,
         codes: &[u16],
     ) -> Result<String, Failure> {
@@ -194,14 +198,16 @@ impl<'a> Session<'a> {
         if is_good {
             Ok(text)
         } else {
-            Err(Failure { why: format!("{what} was rejected: {text}"), is_permanent })
+            Err(Failure { why: format!("{subject} was rejected: {text}"), is_permanent })
         }
     }
 }
 
 /// Builds the mail, including its headers.
 pub(super) fn build_mail(mail: &Mail, message: &Message) -> Vec<u8> {
-    let named = |one: &Mailbox| HeaderAddress::new_address(one.name.clone(), one.address.clone());
+    let named = |recipient: &Mailbox| {
+        HeaderAddress::new_address(recipient.name.clone(), recipient.address.clone())
+    };
     let title = message.title();
     MessageBuilder::new()
         .message_id(format!("{}@{}", message.id, domain(mail)))
@@ -218,14 +224,14 @@ pub(super) fn build_mail(mail: &Mail, message: &Message) -> Vec<u8> {
 
 /// Loads CA certificates from a file.
 pub(super) fn load_ca(file: &Path) -> Result<Certificate, String> {
-    let wrong = |why: String| format!("the `ca` file {}: {why}", file.display());
+    let invalid = |why: String| format!("the `ca` file {}: {why}", file.display());
     // Reading a pipe could block forever.
     if !file.is_file() {
-        return Err(wrong("this worker has no such file".to_owned()));
+        return Err(invalid("this worker has no such file".to_owned()));
     }
     let pem = stint_text::read(file).and_then(|text| stint_text::pem(text.as_bytes()));
-    let pem = pem.map_err(|error| wrong(error.to_string()))?;
-    Certificate::from_pem(pem.as_bytes()).map_err(|error| wrong(error.to_string()))
+    let pem = pem.map_err(|error| invalid(error.to_string()))?;
+    Certificate::from_pem(pem.as_bytes()).map_err(|error| invalid(error.to_string()))
 }
 
 async fn tls(host: String, ca: Option<PathBuf>) -> Result<TlsParameters, String> {

@@ -4,7 +4,7 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use stint_core::{CronKey, JobId, Notification, Occasion, Parameters, Subject};
 use stint_declare::Field;
 
-use super::plain;
+use super::sanitize;
 use crate::limits::{MESSAGE_BYTES_MAX, MESSAGE_LINE_BYTES_MAX, MESSAGE_LINES_MAX};
 
 /// A notification with the details that the worker adds.
@@ -13,7 +13,7 @@ pub(super) struct Message {
     /// The message ID, which is the same for all attempts and retries.
     pub(super) id: JobId,
     /// The notification. Its `output` holds the job's last lines. Both `output` and `detail` are sanitized.
-    pub(super) what: Notification,
+    pub(super) notification: Notification,
     /// The link to the web page.
     pub(super) link: Option<String>,
     /// The cluster's ID, available from feature level 6.
@@ -21,26 +21,39 @@ pub(super) struct Message {
 }
 
 impl Message {
-    pub(super) fn new(id: JobId, what: Notification, output: &str, page_url: Option<&str>) -> Self {
-        let cleaned = |text: &str| plain::cut(&plain::line(text), MESSAGE_LINE_BYTES_MAX);
+    pub(super) fn new(
+        id: JobId,
+        notification: Notification,
+        output: &str,
+        page_url: Option<&str>,
+    ) -> Self {
+        let cleaned = |text: &str| {
+            sanitize::truncate_middle(&sanitize::single_line(text), MESSAGE_LINE_BYTES_MAX)
+        };
         let last = output.trim_end().lines().rev().take(MESSAGE_LINES_MAX.into());
         let mut lines: Vec<_> = last.map(cleaned).collect();
         lines.reverse();
-        let job = what.job.or((what.occasion == Occasion::Test).then_some(id));
+        let job = notification.job.or((notification.occasion == Occasion::Test).then_some(id));
         let path = job.map(|job| format!("jobs/{job}")).unwrap_or_default();
         let link = page_url.map(|page| format!("{page}/{path}"));
-        let (output, detail) = (lines.join("\n"), cleaned(&what.detail));
-        Self { id, what: Notification { detail, output, ..what }, link, cluster: None }
+        let (output, detail) = (lines.join("\n"), cleaned(&notification.detail));
+        Self {
+            id,
+            notification: Notification { detail, output, ..notification },
+            link,
+            cluster: None,
+        }
     }
 
     /// Drops the first lines of the output until it fits into `bytes_max`.
     pub(super) fn keep_output(&mut self, bytes_max: usize) {
-        self.what.output = plain::tail(&self.what.output, bytes_max);
+        self.notification.output = sanitize::last_lines(&self.notification.output, bytes_max);
     }
 
     /// Returns a one-line title. It contains no job output or client input.
     pub(super) fn title(&self) -> String {
-        let Notification { notifier, occasion, subject, exit_code, folded, .. } = &self.what;
+        let Notification { notifier, occasion, subject, exit_code, folded, .. } =
+            &self.notification;
         let name = match subject {
             Subject::Action(name) | Subject::Schedule(CronKey { action: name, name: None }) => {
                 name.to_string()
@@ -66,22 +79,22 @@ impl Message {
             (Occasion::Test, _) => format!("Test of the notifier {notifier}"),
         };
         let count = if *folded > 1 { format!(" (the last of {folded})") } else { String::new() };
-        let host = &self.what.host;
+        let host = &self.notification.host;
         let on = if host.is_empty() { String::new() } else { format!(" on {host}") };
         // A delayed or retried message must mention the current state, since it may be the last one received.
-        let since = match (self.what.is_failing, is_condition) {
+        let since = match (self.notification.is_failing, is_condition) {
             (false, true) if self.is_failure() => ", resolved since",
             (true, true) if self.is_success() => ", but it is back",
             (false, false) if self.is_failure() => ", and has recovered since",
             (true, false) if self.is_success() => ", but has failed again",
             _ => "",
         };
-        plain::line(&format!("{title}{on}{count}{since}"))
+        sanitize::single_line(&format!("{title}{on}{count}{since}"))
     }
 
     /// Returns a line such as `Action: backup` for each known detail.
     pub(super) fn facts(&self) -> Vec<String> {
-        let Notification { occasion, subject, detail, folded, is_failing, .. } = &self.what;
+        let Notification { occasion, subject, detail, folded, is_failing, .. } = &self.notification;
         let text_if = |condition: bool, text: &str| if condition { text } else { "" }.to_owned();
         let is_unnamed = matches!(subject, Subject::Schedule(CronKey { name: None, .. }));
         let exit_code = self.field(Field::ExitCode);
@@ -101,7 +114,7 @@ impl Message {
             ("Retry", self.field(Field::Retry)),
         ];
         let known = facts.into_iter().filter(|(_, value)| !value.is_empty());
-        known.map(|(name, value)| format!("{name}: {}", plain::line(&value))).collect()
+        known.map(|(name, value)| format!("{name}: {}", sanitize::single_line(&value))).collect()
     }
 
     /// Returns the body, cut to `bytes_max`. Output lines get a prefix, so that they cannot pose as details.
@@ -109,42 +122,45 @@ impl Message {
         let mut lines = self.facts();
         lines.extend(self.link.iter().map(|link| format!("Page: {link}")));
         let mut text = lines.join("\n");
-        if !self.what.output.is_empty() {
+        if !self.notification.output.is_empty() {
             text.push_str("\n\nLast lines of output:\n");
-            let marked: Vec<_> = self.what.output.lines().map(|line| format!("| {line}")).collect();
-            text += &plain::tail(&marked.join("\n"), bytes_max.saturating_sub(text.len()));
+            let marked: Vec<_> =
+                self.notification.output.lines().map(|line| format!("| {line}")).collect();
+            text += &sanitize::last_lines(&marked.join("\n"), bytes_max.saturating_sub(text.len()));
         }
-        plain::cut(&text, bytes_max)
+        sanitize::truncate_middle(&text, bytes_max)
     }
 
     /// Returns one field, or an empty string if it does not apply.
     pub(super) fn field(&self, field: Field) -> String {
-        let what = &self.what;
-        let (schedule, check) = match &what.subject {
+        let notification = &self.notification;
+        let (schedule, check) = match &notification.subject {
             Subject::Action(_) | Subject::Condition(_) => (None, None),
             Subject::Schedule(cron) => (cron.name.as_ref(), None),
             Subject::Check(name) => (None, Some(name)),
         };
-        let failed = what.job.filter(|_| what.occasion == Occasion::Failure);
+        let failed = notification.job.filter(|_| notification.occasion == Occasion::Failure);
         match field {
             Field::Id => self.id.to_string(),
-            Field::Notifier => what.notifier.clone(),
-            Field::Event => what.occasion.name().to_owned(),
+            Field::Notifier => notification.notifier.clone(),
+            Field::Event => notification.occasion.name().to_owned(),
             Field::Title => self.title(),
             Field::Text => self.text(MESSAGE_BYTES_MAX),
-            Field::Action => what.subject.action().unwrap_or_default().to_owned(),
+            Field::Action => notification.subject.action().unwrap_or_default().to_owned(),
             Field::Schedule => schedule.map(String::from).unwrap_or_default(),
             Field::Check => check.cloned().unwrap_or_default(),
             Field::At => self.at().to_rfc3339_opts(SecondsFormat::Millis, true),
-            Field::Job => what.job.map(|job| job.to_string()).unwrap_or_default(),
-            Field::ExitCode => what.exit_code.map(|code| code.to_string()).unwrap_or_default(),
-            Field::Detail => what.detail.clone(),
-            Field::Output => what.output.clone(),
+            Field::Job => notification.job.map(|job| job.to_string()).unwrap_or_default(),
+            Field::ExitCode => {
+                notification.exit_code.map(|code| code.to_string()).unwrap_or_default()
+            }
+            Field::Detail => notification.detail.clone(),
+            Field::Output => notification.output.clone(),
             Field::Link => self.link.clone().unwrap_or_default(),
             Field::Retry => failed.map(|job| format!("stint job retry {job}")).unwrap_or_default(),
-            Field::Folded => what.folded.to_string(),
-            Field::Failing => what.is_failing.to_string(),
-            Field::Host => what.host.clone(),
+            Field::Folded => notification.folded.to_string(),
+            Field::Failing => notification.is_failing.to_string(),
+            Field::Host => notification.host.clone(),
         }
     }
 
@@ -158,15 +174,15 @@ impl Message {
 
     /// Returns whether the message reports a problem that a later success resolves.
     pub(super) fn is_failure(&self) -> bool {
-        matches!(self.what.occasion, Occasion::Failure | Occasion::Missing)
+        matches!(self.notification.occasion, Occasion::Failure | Occasion::Missing)
     }
 
     pub(super) fn is_success(&self) -> bool {
-        matches!(self.what.occasion, Occasion::Recovery | Occasion::Success)
+        matches!(self.notification.occasion, Occasion::Recovery | Occasion::Success)
     }
 
     pub(super) fn at(&self) -> DateTime<Utc> {
-        let ms = i64::try_from(self.what.at.as_ms()).ok();
+        let ms = i64::try_from(self.notification.at.as_ms()).ok();
         ms.and_then(DateTime::from_timestamp_millis).unwrap_or_default()
     }
 }

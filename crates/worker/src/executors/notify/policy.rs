@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use stint_declare::{Destination, Sender};
 
-use super::{mail, plain, post};
+use super::{mail, post, sanitize};
 use crate::config::Config;
 use crate::config::accepts::{Accepts, Rule};
 use crate::config::secrets::{self, Secrets};
@@ -30,7 +30,7 @@ pub(crate) struct SendPolicy {
 /// The addresses and secrets that one message may use.
 pub(super) struct Permit {
     /// The allowed addresses and the trusted CA.
-    pub(super) reach: Arc<Webhooks>,
+    pub(super) webhooks_config: Arc<Webhooks>,
     secrets: BTreeMap<String, String>,
 }
 
@@ -61,17 +61,17 @@ impl SendPolicy {
                 "this worker sends no notifications: see `notifiers` in [worker]".to_owned()
             );
         }
-        let reach = self.reach(sender)?;
+        let webhooks_config = self.webhooks_config(sender)?;
         let named = sender.secrets().into_iter();
         let secrets = named.map(|name| Ok((name.to_owned(), self.secret(name)?)));
-        let permit = Permit { reach, secrets: secrets.collect::<Result<_, String>>()? };
+        let permit = Permit { webhooks_config, secrets: secrets.collect::<Result<_, String>>()? };
         if let Destination::Webhook(webhook) = &sender.destination {
             post::check(webhook, &permit)?;
         }
         Ok(permit)
     }
 
-    fn reach(&self, sender: &Sender) -> Result<Arc<Webhooks>, String> {
+    fn webhooks_config(&self, sender: &Sender) -> Result<Arc<Webhooks>, String> {
         let webhooks = &self.secrets.files;
         if self.accepts != Accepts::Everything {
             if sender.ca.is_some() && sender.ca != webhooks.ca {
@@ -91,8 +91,9 @@ impl SendPolicy {
     }
 
     fn secret(&self, name: &str) -> Result<String, String> {
-        let has_programs = matches!(self.accepts, Accepts::Only(Rule { directories: Some(_), .. }));
-        if has_programs && self.notifiers.is_none() {
+        let restricts_programs =
+            matches!(self.accepts, Accepts::Only(Rule { directories: Some(_), .. }));
+        if restricts_programs && self.notifiers.is_none() {
             return Err(format!(
                 "the notifier needs the secret \"{name}\"; a worker that restricts declared actions to listed \
                  directories gives secrets to notifiers only with `notifiers = true` in [worker]"
@@ -123,6 +124,6 @@ impl Permit {
         let mut hidden: Vec<_> = words.chain(whole).collect();
         hidden.sort_by_key(|text| std::cmp::Reverse(text.len()));
         let reply = hidden.iter().fold(reply.to_owned(), |reply, text| reply.replace(text, "***"));
-        plain::cut(&plain::line(&reply), REPLY_BYTES_MAX)
+        sanitize::truncate_middle(&sanitize::single_line(&reply), REPLY_BYTES_MAX)
     }
 }

@@ -17,7 +17,7 @@ const TEAMS_ERROR: &str = "Microsoft Teams endpoint returned HTTP error ";
 
 /// Checks that the URL and the headers are valid with their secrets filled in.
 pub(super) fn check(webhook: &Webhook, permit: &Permit) -> Result<(), String> {
-    place(webhook, permit)?;
+    parse_url(webhook, permit)?;
     headers(webhook, permit).map(drop)
 }
 
@@ -29,8 +29,9 @@ pub(super) async fn send(
 ) -> Result<Outcome, String> {
     let body = |message: &Message| Body::of(&webhook.form, message, &|name| permit.secret(name));
     let outcome = post(webhook, permit, body(message)?, ids).await?;
-    let is_paged = matches!(webhook.form, Form::PagerDuty { .. });
-    if !(outcome.is_success && is_paged && form::resolves(message) && message.cluster.is_some()) {
+    let is_pagerduty = matches!(webhook.form, Form::PagerDuty { .. });
+    if !(outcome.is_success && is_pagerduty && form::resolves(message) && message.cluster.is_some())
+    {
         return Ok(outcome);
     }
     // The incident may have been opened before keys had the cluster's id. PagerDuty drops an unmatched resolve.
@@ -50,14 +51,15 @@ async fn post(
     }
     let key = webhook.sign.as_deref().map(|name| permit.fill(name)).transpose()?;
     let key = key.as_ref().map(String::as_bytes);
-    let mut delivery = Delivery::new(place(webhook, permit)?, headers, body.text, key, ids)?;
+    let mut delivery = Delivery::new(parse_url(webhook, permit)?, headers, body.text, key, ids)?;
     let (shown, path) = origin_and_path(&webhook.url);
     shown.clone_into(&mut delivery.shown);
     let host = delivery.host.clone();
-    let mut outcome = exchange(delivery, Arc::clone(&permit.reach)).await.map_err(|why| {
-        let why = if shown.contains('{') { why.replace(&host, "***") } else { why };
-        format!("POST {shown}: {why}")
-    })?;
+    let mut outcome =
+        exchange(delivery, Arc::clone(&permit.webhooks_config)).await.map_err(|why| {
+            let why = if shown.contains('{') { why.replace(&host, "***") } else { why };
+            format!("POST {shown}: {why}")
+        })?;
     let reply = outcome.lines.extract_if(.., |line| line.stream == Stream::Out);
     let reply: Vec<_> = reply.map(|line| line.text).collect();
     if let Some((_, rest)) = reply.iter().find_map(|line| line.split_once(TEAMS_ERROR)) {
@@ -78,7 +80,7 @@ fn origin_and_path(url: &str) -> (&str, &str) {
     url.split_at(url.match_indices(['/', '?', '#']).nth(slashes).map_or(url.len(), |(at, _)| at))
 }
 
-fn place(webhook: &Webhook, permit: &Permit) -> Result<Url, String> {
+fn parse_url(webhook: &Webhook, permit: &Permit) -> Result<Url, String> {
     let (shown, _) = origin_and_path(&webhook.url);
     Url::of(permit.fill(&webhook.url)?.trim()).map_err(|why| format!("the URL {shown} {why}"))
 }

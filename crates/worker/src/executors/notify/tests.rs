@@ -12,14 +12,14 @@ const HARMLESS: &str = "<!channel> @all [a](b) ``` Bcc: x";
 
 fn message(occasion: Occasion, is_failing: bool, output: &str) -> Message {
     let cron = CronKey { action: "backup".into(), name: Some("nightly".into()) };
-    let what = Notification {
+    let notification = Notification {
         job: Some(JobId::from_bytes([0x11; 16])),
         exit_code: Some(3),
         detail: "exit code 3".to_owned(),
         is_failing,
         ..Notification::new(occasion, Subject::Schedule(cron), Timestamp::from_ms(86_400_000))
     };
-    Message::new(JobId::from_bytes([0x22; 16]), what, output, Some("https://s"))
+    Message::new(JobId::from_bytes([0x22; 16]), notification, output, Some("https://s"))
 }
 
 fn sender(keys: &str) -> Sender {
@@ -40,14 +40,14 @@ const PAGERDUTY: &str = "form = 'pagerduty', routing_key = '{secret:key}'";
 #[test]
 fn a_mail_has_all_details_of_a_failure() {
     let mut message = message(Occasion::Failure, true, HOSTILE);
-    message.what.folded = 7;
+    message.notification.folded = 7;
     let sender = Sender::parse("ops", "mail = { to = 'a@b.org', from = 'c@d.org', server = 'mx' }");
     let Destination::Mail(mail) = sender.unwrap().destination else { panic!("no mail") };
     let raw = String::from_utf8(mail::build_mail(&mail, &message)).unwrap().replace("\r\n", "\n");
     let (head, text) = raw.split_once("\n\n").unwrap();
     assert!(head.contains(&format!("Message-ID: <{}@d.org>", message.id)), "{head}");
     assert!(head.contains("text/plain") && !head.contains("Bcc"), "{head}");
-    let job = message.what.job.unwrap();
+    let job = message.notification.job.unwrap();
     let expected = format!(
         "backup (nightly) failed with exit code 3 (the last of 7)\n\n\
          Action: backup\nSchedule: nightly\nWhen: 1970-01-02 00:00:00 UTC\nExit code: 3\n\
@@ -61,12 +61,12 @@ fn a_mail_has_all_details_of_a_failure() {
 #[test]
 fn job_output_is_never_parsed_as_markup() {
     let message = message(Occasion::Failure, true, HOSTILE);
-    for (keys, place, kind) in [
+    for (keys, pointer, kind) in [
         ("form = 'slack'", "/blocks/0/elements/1/elements/0", "text"),
         ("form = 'teams'", "/attachments/0/content/body/7/inlines/0", "TextRun"),
     ] {
         let mut sent = json(keys, &message);
-        let element = sent.pointer_mut(place).unwrap().take();
+        let element = sent.pointer_mut(pointer).unwrap().take();
         assert_eq!((&element["type"], &element["text"]), (&kind.into(), &HARMLESS.into()));
         assert!(!sent.to_string().contains("channel"), "{sent}");
     }
@@ -82,20 +82,21 @@ fn long_output_is_cut_to_the_services_limit() {
     for line in ["\"".repeat(20_000), "\"".repeat(150), "€".repeat(7_000)] {
         let output = format!("{line}\n").repeat(60) + &line + "the end";
         let mut message = message(Occasion::Failure, true, &output);
-        message.what.detail = plain::cut(&line, crate::limits::MESSAGE_LINE_BYTES_MAX);
-        assert_eq!(message.what.output.lines().count(), 50);
-        for (keys, most) in [
+        message.notification.detail =
+            sanitize::truncate_middle(&line, crate::limits::MESSAGE_LINE_BYTES_MAX);
+        assert_eq!(message.notification.output.lines().count(), 50);
+        for (keys, bytes_max) in [
             ("form = 'ntfy'", 4_095),
             ("form = 'slack'", 10_000),
             ("form = 'teams'", 26_000),
             (PAGERDUTY, 512_000),
         ] {
             let sent = body(keys, &message);
-            assert!(sent.len() <= most, "{keys}: {}", sent.len());
+            assert!(sent.len() <= bytes_max, "{keys}: {}", sent.len());
             assert!(sent.contains("the end") && sent.contains("stint job retry"), "{keys}");
         }
         message.keep_output(0);
-        assert_eq!(message.what.output, "");
+        assert_eq!(message.notification.output, "");
     }
 }
 
@@ -135,7 +136,7 @@ fn notifiers_cannot_bypass_the_operators_policy() {
         let config = Config { accepts, notifiers, secrets_dir, ..Config::new("/".into()) };
         let decision = SendPolicy::of(&config).permit(&sender(keys)).map(|permit| {
             assert_eq!(permit.redact("no\n%2FT0K3N\\/abcd", &[]), "no %2F***\\/***");
-            if permit.reach.allow.is_empty() { "guarded" } else { "anywhere" }.to_owned()
+            if permit.webhooks_config.allow.is_empty() { "guarded" } else { "anywhere" }.to_owned()
         });
         let (Ok(decision) | Err(decision)) = decision;
         assert!(decision.contains(expected), "{expected}: {decision}");

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use stint_core::{Exit, ExitCause, JobResult};
-use stint_guardian::wire::{End, Ended};
+use stint_guardian::wire::{ProcessExit, Termination};
 use tokio::sync::watch;
 
-use super::watched::Watched;
+use super::supervisor::Supervisor;
 use crate::handover::Files;
 use crate::handover::format::{self, Background};
 use crate::host::service;
-use crate::run::handle::{Descendants, clear};
+use crate::run::handle::{Descendants, clean_up};
 use crate::run::orders::Orders;
-use crate::run::parking::Ticket;
+use crate::run::parking::ParkPermit;
 use crate::run::pool::Generation;
 use crate::run::stop::Stop;
 use crate::run::warm::{self, Warm};
@@ -26,7 +26,7 @@ const EVICTED: &str =
     "out of memory: the host was running out of memory, so the worker killed its largest job";
 
 /// A process that is running a job.
-pub(crate) struct Followed<'a> {
+pub(crate) struct ProcessRun<'a> {
     pub(crate) context: &'a Context,
     pub(crate) running: Running,
     pub(crate) warm: Option<Warm>,
@@ -36,18 +36,18 @@ pub(crate) struct Followed<'a> {
 
 /// The state of a run after its first process has exited, or a warm process has replied.
 struct Finished {
-    finish: RunOutcome,
+    outcome: RunOutcome,
     /// Whether the worker still holds the lease.
     has_lease: bool,
     /// Whether lease expiry killed the run.
-    is_lapsed: bool,
+    is_expired: bool,
     /// `None` for a warm process that waits for another job.
-    rest: Option<Descendants>,
+    descendants: Option<Descendants>,
     /// Whether the first process ended without any order from the worker.
-    is_undisturbed: bool,
+    ended_by_itself: bool,
 }
 
-impl Followed<'_> {
+impl ProcessRun<'_> {
     /// Returns when the process is gone or waits for another job, and its output is in the log. Returns `None` if
     /// the lease is lost or the run is handed over.
     pub(crate) async fn follow(
@@ -56,43 +56,45 @@ impl Followed<'_> {
         warm_generation: Generation,
         orders: &mut watch::Receiver<Orders>,
     ) -> Option<Exit> {
-        let Some(finished) = self.until_finished(orders).await else {
+        let Some(finished) = self.wait_until_finished(orders).await else {
             self.running.release();
             return None;
         };
         let Self { context, running, warm, stop, .. } = self;
         let Running { run_id: job_run_id, guardian, mut lines, result_file } = running;
         let (records, run_id) = (&context.records, guardian.run_id);
-        let (mut left, mut reusable) = (None, None);
+        let (mut leftovers, mut reusable) = (None, None);
         let out_of_memory = guardian.process.take_out_of_memory().then_some(OUT_OF_MEMORY);
         let is_evicted = context.roots.is_evicted(job_run_id.lease);
         let out_of_memory = is_evicted.then_some(EVICTED).or(out_of_memory);
-        match finished.rest {
+        match finished.descendants {
             None => reusable = warm.map(|warm| (guardian, warm)),
             // Reuse the guardian only if it got no orders, because one still in flight could hit the next
             // run.
-            Some(Descendants::Spare) if finished.is_undisturbed => {
+            Some(Descendants::Reusable) if finished.ended_by_itself => {
                 records.end(run_id.lease);
                 context.spare.put(spare_generation, guardian);
             }
-            Some(rest) => {
-                left =
-                    lines.during(clear(guardian.process, rest, Arc::clone(records), run_id)).await;
+            Some(descendants) => {
+                leftovers = lines
+                    .during(clean_up(guardian.process, descendants, Arc::clone(records), run_id))
+                    .await;
             }
         }
-        let left = left.map(|names| format!("killed processes that the job left running: {names}"));
+        let leftovers =
+            leftovers.map(|names| format!("killed processes that the job left running: {names}"));
         // A kill at lease expiry is not the job's result.
-        if !finished.has_lease || finished.is_lapsed {
+        if !finished.has_lease || finished.is_expired {
             return None;
         }
-        let mut exit = exit(finished.finish, &stop);
+        let mut exit = exit(finished.outcome, &stop);
         if let Some(reason) = out_of_memory {
             // A failed job's result is shown as its reason. A result that the job wrote itself takes
             // precedence.
             context.put_result(job_run_id.lease, JobResult::Inline(reason.into()));
         }
-        let cause = out_of_memory.map(str::to_owned).or_else(|| blame_sandbox(&mut exit));
-        let note = left.into_iter().chain(cause).reduce(|a, b| format!("{a}; {b}"));
+        let cause = out_of_memory.map(str::to_owned).or_else(|| sandbox_note(&mut exit));
+        let note = leftovers.into_iter().chain(cause).reduce(|a, b| format!("{a}; {b}"));
         let exit = conclude(context, job_run_id, exit, note, result_file, lines, orders).await;
         // Pool the warm process only now that its pipes are empty.
         match reusable {
@@ -107,100 +109,109 @@ impl Followed<'_> {
     }
 
     /// Waits for the first process and any background processes. Returns `None` if the run is handed over.
-    async fn until_finished(&mut self, orders: &mut watch::Receiver<Orders>) -> Option<Finished> {
-        let (has_lease, finish) = self.until_first_ends(orders).await?;
+    async fn wait_until_finished(
+        &mut self,
+        orders: &mut watch::Receiver<Orders>,
+    ) -> Option<Finished> {
+        let (has_lease, outcome) = self.wait_for_first_process(orders).await?;
         let lease = &self.context.lease;
-        let is_lapsed = finish.is_lapsed(lease);
-        let is_undisturbed = has_lease && self.stop.cause() == ExitCause::Own;
-        let mut finished = Finished { finish, has_lease, is_lapsed, rest: None, is_undisturbed };
-        let warm = self.warm.as_ref().filter(|_| is_undisturbed);
-        let is_missed = warm.is_some_and(Warm::has_missed_its_job);
-        let watched = Watched::of(self.context, &self.running.guardian);
-        if !(warm.is_some_and(Warm::takes_another) && watched.pause().await) {
+        let is_expired = outcome.is_expired(lease);
+        let ended_by_itself = has_lease && self.stop.cause() == ExitCause::Own;
+        let mut finished =
+            Finished { outcome, has_lease, is_expired, descendants: None, ended_by_itself };
+        let warm = self.warm.as_ref().filter(|_| ended_by_itself);
+        let has_missed_job = warm.is_some_and(Warm::has_missed_its_job);
+        let supervisor = Supervisor::of(self.context, &self.running.guardian);
+        if !(warm.is_some_and(Warm::can_run_another) && supervisor.pause().await) {
             // Closing its input tells a warm process to exit.
             self.warm = None;
-            let waits = self.background != Background::Kill && is_undisturbed && !is_lapsed;
-            let (has_lease, rest) = match finished.finish {
-                RunOutcome::Ended(end) if waits && !is_missed => {
-                    self.background = match end.how {
-                        Ended::Code(code) => Background::AfterCode(code),
-                        Ended::Signal(signal) => Background::AfterSignal(signal),
+            let waits = self.background != Background::Kill && ended_by_itself && !is_expired;
+            let (has_lease, descendants) = match finished.outcome {
+                RunOutcome::Ended(end) if waits && !has_missed_job => {
+                    self.background = match end.termination {
+                        Termination::Code(code) => Background::AfterCode(code),
+                        Termination::Signal(signal) => Background::AfterSignal(signal),
                     };
-                    let waited = self.until_background_ends(&mut finished.finish, orders).await?;
+                    let waited =
+                        self.wait_for_background_processes(&mut finished.outcome, orders).await?;
                     // The guardian does not report whether lease expiry killed the background processes.
-                    finished.is_lapsed = waited.1 != Descendants::Spare && lease.may_have_killed();
+                    finished.is_expired =
+                        waited.1 != Descendants::Reusable && lease.may_have_killed();
                     waited
                 }
                 RunOutcome::Ended(_) if has_lease => {
                     let lines = &mut self.running.lines;
                     let activity = lines.pump.output.activity();
-                    watched.wait_for_rest(&activity, &mut self.stop, orders, lines).await
+                    supervisor.wait_for_descendants(&activity, &mut self.stop, orders, lines).await
                 }
                 RunOutcome::Ended(_) | RunOutcome::Failed(_) => (has_lease, Descendants::Ending),
                 RunOutcome::Lost => (has_lease, Descendants::Unknown),
             };
-            (finished.has_lease, finished.rest) = (has_lease, Some(rest));
+            (finished.has_lease, finished.descendants) = (has_lease, Some(descendants));
         }
-        if is_missed {
+        if has_missed_job {
             let reason = "the warm process exited without reading this job";
-            finished.finish = RunOutcome::Failed(reason.to_owned());
+            finished.outcome = RunOutcome::Failed(reason.to_owned());
         }
         Some(finished)
     }
 
-    async fn until_first_ends(
+    async fn wait_for_first_process(
         &mut self,
         orders: &mut watch::Receiver<Orders>,
     ) -> Option<(bool, RunOutcome)> {
-        let how = loop {
+        let termination = loop {
             match self.background {
-                Background::AfterCode(code) => break Ended::Code(code),
-                Background::AfterSignal(signal) => break Ended::Signal(signal),
+                Background::AfterCode(code) => break Termination::Code(code),
+                Background::AfterSignal(signal) => break Termination::Signal(signal),
                 Background::Kill | Background::Wait => {}
             }
             let Running { guardian, lines, .. } = &mut self.running;
-            let watched = Watched::of(self.context, guardian);
-            match watched.supervise(self.warm.as_mut(), &mut self.stop, orders, lines).await {
+            let supervisor = Supervisor::of(self.context, guardian);
+            match supervisor.supervise(self.warm.as_mut(), &mut self.stop, orders, lines).await {
                 Ok(ended) => return Some(ended),
-                Err(ticket) => self.park(ticket).await?,
+                Err(permit) => self.park(permit).await?,
             }
         };
-        Some((true, RunOutcome::Ended(End { how, is_by_order: false, is_lapsed: false })))
+        Some((
+            true,
+            RunOutcome::Ended(ProcessExit { termination, was_signaled: false, is_expired: false }),
+        ))
     }
 
-    async fn until_background_ends(
+    async fn wait_for_background_processes(
         &mut self,
-        finish: &mut RunOutcome,
+        outcome: &mut RunOutcome,
         orders: &mut watch::Receiver<Orders>,
     ) -> Option<(bool, Descendants)> {
         loop {
             let Running { guardian, lines, .. } = &mut self.running;
-            let watched = Watched::of(self.context, guardian);
-            let ticket = tokio::select! {
+            let supervisor = Supervisor::of(self.context, guardian);
+            let permit = tokio::select! {
                 biased;
-                ticket = self.context.parking.asked() => ticket,
-                waited = watched.wait_for_background(finish, &mut self.stop, orders, lines) => {
+                permit = self.context.parking.requested() => permit,
+                waited = supervisor.wait_for_background(outcome, &mut self.stop, orders, lines) => {
                     return Some(waited);
                 }
             };
-            self.park(ticket).await?;
+            self.park(permit).await?;
         }
     }
 
     /// Saves the run and waits. Returns `None` if it is handed over.
-    async fn park(&mut self, ticket: Ticket) -> Option<()> {
+    async fn park(&mut self, permit: ParkPermit) -> Option<()> {
         let run_id = self.running.run_id;
         let save = |files: &mut Files| {
             let guarded = self.running.save(files)?;
             let warm = self.warm.as_ref().map(|warm| warm.save(files)).transpose()?;
             Ok(format::Work::Process { guarded, warm, background: self.background })
         };
-        (!ticket.park(run_id, &self.stop, save).await).then_some(())
+        (!permit.park(run_id, &self.stop, save).await).then_some(())
     }
 }
 
 /// Names the worker's sandbox in the reason of a job that could not start, or returns a note for one that failed.
-fn blame_sandbox(exit: &mut Exit) -> Option<String> {
+fn sandbox_note(exit: &mut Exit) -> Option<String> {
     if let ExitCause::CouldNotStart(reason) = &mut exit.cause {
         *reason = service::with_sandbox(std::mem::take(reason));
     }

@@ -13,10 +13,10 @@ use crate::limits::WEBHOOK_NEXT_ADDRESS_AFTER;
 
 /// Returns the first connection that is established, or the last error.
 pub(super) async fn connect_any(addresses: Vec<SocketAddr>) -> Result<TcpStream, String> {
-    let (mut left, mut attempts, mut failure) =
+    let (mut remaining, mut attempts, mut failure) =
         (addresses.into_iter(), JoinSet::new(), String::new());
     loop {
-        if let Some(address) = left.next() {
+        if let Some(address) = remaining.next() {
             attempts.spawn(async move {
                 TcpStream::connect(address).await.map_err(|error| format!("{address}: {error}"))
             });
@@ -28,7 +28,7 @@ pub(super) async fn connect_any(addresses: Vec<SocketAddr>) -> Result<TcpStream,
                 Some(Err(error)) => failure = error.to_string(),
                 None => return Err(failure),
             },
-            () = sleep(WEBHOOK_NEXT_ADDRESS_AFTER), if left.len() > 0 => {}
+            () = sleep(WEBHOOK_NEXT_ADDRESS_AFTER), if remaining.len() > 0 => {}
         }
     }
 }

@@ -53,26 +53,26 @@ impl Delivery {
     pub(super) fn of(job: &Job, run: &Attempt, webhooks: &Webhooks) -> Result<Self, String> {
         let none = Parameters::new();
         let parameters = job.spec.parameters.as_ref().unwrap_or(&none);
-        let given = |name: &str| parameters.get(name).filter(|v| !v.is_empty());
-        let url = given("url").ok_or("the parameter \"url\" is missing")?;
-        let place = Url::of(url).map_err(|why| format!("the parameter \"url\" {why}"))?;
-        let payload = given("payload").unwrap_or_default().to_owned();
-        let mut headers = custom_headers(given("headers").unwrap_or_default())?;
-        if let Some(content_type) = given("contentType") {
+        let parameter = |name: &str| parameters.get(name).filter(|v| !v.is_empty());
+        let url = parameter("url").ok_or("the parameter \"url\" is missing")?;
+        let parsed_url = Url::of(url).map_err(|why| format!("the parameter \"url\" {why}"))?;
+        let payload = parameter("payload").unwrap_or_default().to_owned();
+        let mut headers = custom_headers(parameter("headers").unwrap_or_default())?;
+        if let Some(content_type) = parameter("contentType") {
             headers.insert(CONTENT_TYPE, value("contentType", content_type)?);
         } else if !payload.is_empty() {
             // Some receivers reject an empty body with a JSON content type.
             let json = HeaderValue::from_static("application/json");
             headers.entry(CONTENT_TYPE).or_insert(json);
         }
-        let secret = given("secret").map(|name| {
+        let secret = parameter("secret").map(|name| {
             webhooks.secrets.get(name).map(Secret::bytes).ok_or_else(|| {
                 format!("the parameter \"secret\": this worker has no secret named \"{name}\"")
             })
         });
         let delivery =
-            Self::new(place, headers, payload, secret.transpose()?, RequestIds::of(job, run))?;
-        Ok(Self { timeout: timeout(given("timeout"))?, ..delivery })
+            Self::new(parsed_url, headers, payload, secret.transpose()?, RequestIds::of(job, run))?;
+        Ok(Self { timeout: timeout(parameter("timeout"))?, ..delivery })
     }
 
     /// Builds a request, adding the worker's standard headers.
@@ -163,9 +163,9 @@ fn timeout(text: Option<&str>) -> Result<Duration, String> {
     let parsed = parsed.map_err(|why| format!("the parameter \"timeout\": {why}"))?;
     let timeout = parsed.map_or(Duration::ZERO, |time| Duration::from(time.span()));
     if timeout.is_zero() || timeout > WEBHOOK_TIMEOUT_MAX {
-        let most = WEBHOOK_TIMEOUT_MAX.as_secs();
+        let max = WEBHOOK_TIMEOUT_MAX.as_secs();
         return Err(format!(
-            "the parameter \"timeout\" is {text}: it must be positive and at most {most}s"
+            "the parameter \"timeout\" is {text}: it must be positive and at most {max}s"
         ));
     }
     Ok(timeout)
@@ -175,19 +175,19 @@ fn timeout(text: Option<&str>) -> Result<Duration, String> {
 fn custom_headers(text: &str) -> Result<HeaderMap, String> {
     let mut headers = HeaderMap::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
-        let wrong = |why: &str| {
+        let invalid = |why: &str| {
             let shown: String = line.chars().take(64).collect();
             format!("the parameter \"headers\": {shown:?} {why}")
         };
         let (name, value) =
-            line.split_once(':').ok_or_else(|| wrong("is not in the form Name: value"))?;
+            line.split_once(':').ok_or_else(|| invalid("is not in the form Name: value"))?;
         let name: HeaderName =
-            name.trim().parse().map_err(|_| wrong("has an invalid header name"))?;
+            name.trim().parse().map_err(|_| invalid("has an invalid header name"))?;
         if is_reserved_header(name.as_str()) {
-            return Err(wrong("is a reserved header"));
+            return Err(invalid("is a reserved header"));
         }
         let value = HeaderValue::from_str(value.trim())
-            .map_err(|_| wrong("has an invalid header value"))?;
+            .map_err(|_| invalid("has an invalid header value"))?;
         if headers.len() >= WEBHOOK_HEADERS_MAX {
             return Err(format!(
                 "the parameter \"headers\" has more than {WEBHOOK_HEADERS_MAX} lines"
@@ -284,7 +284,7 @@ mod tests {
     #[test]
     fn invalid_parameters_are_explained() {
         let url = ("url", "https://a");
-        for (parameters, complaint) in [
+        for (parameters, expected) in [
             (&[][..], "\"url\" is missing"),
             (&[("url", "")], "\"url\" is missing"),
             (&[("url", "ftp://a")], "does not begin with https://"),
@@ -304,7 +304,7 @@ mod tests {
             (&[url, ("contentType", "a\nb")], "\"contentType\" is not a valid header value"),
         ] {
             let error = delivery(parameters).unwrap_err();
-            assert!(error.contains(complaint), "{complaint}: {error}");
+            assert!(error.contains(expected), "{expected}: {error}");
         }
         let many = "X: 1\n".repeat(WEBHOOK_HEADERS_MAX + 1);
         assert!(delivery(&[url, ("headers", &many)]).unwrap_err().contains("more than"));

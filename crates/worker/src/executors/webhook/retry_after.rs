@@ -11,12 +11,12 @@ use crate::limits::WEBHOOK_RETRY_AFTER_MAX;
 /// response's `Date` header, if there is one.
 pub(super) fn of(headers: &HeaderMap) -> Option<Duration> {
     let text = |name: HeaderName| headers.get(name)?.to_str().ok();
-    let asked = text(RETRY_AFTER)?.trim();
-    let wait = if asked.bytes().all(|byte| byte.is_ascii_digit()) && !asked.is_empty() {
+    let header = text(RETRY_AFTER)?.trim();
+    let wait = if header.bytes().all(|byte| byte.is_ascii_digit()) && !header.is_empty() {
         // A number that overflows is still a long delay.
-        Duration::from_secs(asked.parse().unwrap_or(u64::MAX))
+        Duration::from_secs(header.parse().unwrap_or(u64::MAX))
     } else {
-        let until = httpdate::parse_http_date(asked).ok()?;
+        let until = httpdate::parse_http_date(header).ok()?;
         let now = text(DATE).and_then(|date| httpdate::parse_http_date(date).ok());
         // A date in the past means no delay.
         until.duration_since(now.unwrap_or_else(SystemTime::now)).unwrap_or_default()
@@ -41,7 +41,7 @@ mod tests {
     fn retry_after_accepts_seconds_or_a_date() {
         assert_eq!(of(&HeaderMap::new()), None);
         let now = Some("Fri, 31 Dec 1999 23:59:00 GMT");
-        for (asked, expected) in [
+        for (header, expected) in [
             ("0", Some(0)),
             (" 120 ", Some(120)),
             ("3601", Some(3_600)),
@@ -55,7 +55,7 @@ mod tests {
             ("soon", None),
             ("", None),
         ] {
-            assert_eq!(wait(asked, now), expected, "{asked:?}");
+            assert_eq!(wait(header, now), expected, "{header:?}");
         }
         // Without a `Date` header, the local clock is used.
         assert_eq!(wait("Fri, 31 Dec 1999 23:59:59 GMT", None), Some(0));

@@ -12,8 +12,8 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::limits::{
-    EVICTION_BYTES_MAX, EVICTION_PART, EVICTION_PAUSE, FILL_BYTES_PER_MS, MEMORY_CHECK_PAUSE_MIN,
-    SAMPLE_PAUSE_MAX,
+    EVICTION_BYTES_MAX, EVICTION_DIVISOR, EVICTION_PAUSE, FILL_BYTES_PER_MS,
+    MEMORY_CHECK_PAUSE_MIN, SAMPLE_INTERVAL_MAX,
 };
 use super::roots::Roots;
 use super::sample::{Sampler, usage};
@@ -22,7 +22,7 @@ use super::sample::{Sampler, usage};
 pub(crate) fn start_eviction(sampler: Arc<Sampler>, roots: Weak<Roots>) {
     let watch = move || {
         while let Some(roots) = roots.upgrade() {
-            if roots.wait_for_any(SAMPLE_PAUSE_MAX) {
+            if roots.wait_for_any(SAMPLE_INTERVAL_MAX) {
                 thread::sleep(check(&sampler, &roots));
             }
         }
@@ -34,11 +34,11 @@ pub(crate) fn start_eviction(sampler: Arc<Sampler>, roots: Weak<Roots>) {
 
 /// Evicts a run if memory is low. Returns the time until the next check.
 fn check(sampler: &Sampler, roots: &Roots) -> Duration {
-    let Some(space) = sampler.memory() else { return SAMPLE_PAUSE_MAX };
-    let floor_bytes = (space.total_bytes / EVICTION_PART).min(EVICTION_BYTES_MAX);
+    let Some(space) = sampler.memory() else { return SAMPLE_INTERVAL_MAX };
+    let floor_bytes = (space.total_bytes / EVICTION_DIVISOR).min(EVICTION_BYTES_MAX);
     if let Some(spare_bytes) = space.free_bytes.checked_sub(floor_bytes) {
         let until_full = Duration::from_millis(spare_bytes / FILL_BYTES_PER_MS);
-        return until_full.clamp(MEMORY_CHECK_PAUSE_MIN, SAMPLE_PAUSE_MAX);
+        return until_full.clamp(MEMORY_CHECK_PAUSE_MIN, SAMPLE_INTERVAL_MAX);
     }
     if !sampler.can_swap(floor_bytes) {
         evict_largest(roots, floor_bytes);

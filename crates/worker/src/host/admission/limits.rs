@@ -60,16 +60,16 @@ pub(super) const PROBE_PAUSE_MAX: Duration = Duration::from_mins(1);
 pub(super) const MEMORY_PROBE_PAUSE: Duration = Duration::from_secs(10);
 
 /// A run whose processes cannot be seen counts as busy for this long.
-pub(super) const UNSEEN_START: Duration = Duration::from_secs(1);
+pub(super) const INVISIBLE_RUN_BUSY_TIME: Duration = Duration::from_secs(1);
 
 /// The minimum interval between samples, long enough for a job that sleeps to finish starting.
-pub(super) const SAMPLE_PAUSE_MIN: Duration = Duration::from_millis(10);
+pub(super) const SAMPLE_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 /// The maximum interval between samples of one run, unless the worker has a very large number of runs.
-pub(super) const SAMPLE_PAUSE_MAX: Duration = Duration::from_secs(1);
+pub(super) const SAMPLE_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// The sampling interval may grow by this much per run, so that thousands of idle runs are cheap to monitor.
-pub(super) const SAMPLE_PAUSE_PER_RUN: Duration = Duration::from_millis(4);
+pub(super) const SAMPLE_INTERVAL_PER_RUN: Duration = Duration::from_millis(4);
 
 /// The maximum number of processes and threads that one sample reads per run.
 pub(super) const SAMPLE_TASKS_MAX: usize = 512;
@@ -78,7 +78,7 @@ pub(super) const SAMPLE_TASKS_MAX: usize = 512;
 pub(super) const RUN_BYTES_MIN: u64 = 8 << 20;
 
 /// The divisor for the share of total memory that is reserved for the replica and the page cache.
-pub(super) const RESERVE_PART: u64 = 10;
+pub(super) const RESERVE_DIVISOR: u64 = 10;
 
 /// The maximum size of the memory reserve.
 pub(super) const RESERVE_BYTES_MAX: u64 = 4 << 30;
@@ -99,7 +99,7 @@ pub(super) const LAST_FIT_PAUSE: Duration = Duration::from_secs(2);
 
 /// The divisor for the share of total memory below which a run is evicted. The share is smaller than the
 /// reserve, so runs of the expected size are never evicted.
-pub(super) const EVICTION_PART: u64 = 16;
+pub(super) const EVICTION_DIVISOR: u64 = 16;
 
 /// No run is evicted while this much memory is available. It holds the program's code several times over.
 pub(super) const EVICTION_BYTES_MAX: u64 = 64 << 20;

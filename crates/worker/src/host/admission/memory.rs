@@ -10,15 +10,15 @@ use stint_core::{LeaseId, SATURATED_ACTIONS_MAX};
 use tokio::time::Instant;
 
 use super::limits::{
-    GROWTH_TIME, LAST_FIT_PAUSE, RESERVE_BYTES_MAX, RESERVE_PART, RESERVE_RUNS_MAX, RUN_BYTES_MIN,
-    SIZE_LIFETIME,
+    GROWTH_TIME, LAST_FIT_PAUSE, RESERVE_BYTES_MAX, RESERVE_DIVISOR, RESERVE_RUNS_MAX,
+    RUN_BYTES_MIN, SIZE_LIFETIME,
 };
-use crate::host::cgroup::Space;
+use crate::host::cgroup::MemorySpace;
 
 #[derive(Debug, Default)]
 pub(super) struct Memory {
     /// The last memory reading, or `None` while the worker is idle.
-    space: Option<Space>,
+    space: Option<MemorySpace>,
     sizes: BTreeMap<Arc<str>, Size>,
     runs: BTreeMap<LeaseId, Run>,
     started_at: Option<Instant>,
@@ -48,7 +48,7 @@ impl Memory {
         let Some(space) = self.uncommitted(now) else { return usize::MAX };
         let claimable = self.sizes.iter().filter(|(action, _)| !self.skipped.contains(&***action));
         let need = claimable.map(|(_, size)| size.bytes).fold(RUN_BYTES_MIN, u64::max);
-        let fitting = fitting(space, need);
+        let fitting = runs_that_fit(space, need);
         let is_settled = self.started_at.is_none_or(|at| now >= at + LAST_FIT_PAUSE);
         let slots = if is_settled { fitting.div_ceil(2) } else { fitting / 2 };
         usize::try_from(slots).unwrap_or(usize::MAX)
@@ -59,19 +59,19 @@ impl Memory {
     pub(super) fn oversized(&self, now: Instant) -> BTreeSet<String> {
         let Some(space) = self.uncommitted(now) else { return BTreeSet::new() };
         let mut all: Vec<_> =
-            self.sizes.iter().filter(|(_, size)| fitting(space, size.bytes) == 0).collect();
+            self.sizes.iter().filter(|(_, size)| runs_that_fit(space, size.bytes) == 0).collect();
         all.sort_by_key(|(_, size)| std::cmp::Reverse(size.bytes));
         all.iter().take(SATURATED_ACTIONS_MAX).map(|(action, _)| action.to_string()).collect()
     }
 
     /// Returns the last reading, minus the memory that recently started runs are still expected to allocate.
-    fn uncommitted(&self, now: Instant) -> Option<Space> {
+    fn uncommitted(&self, now: Instant) -> Option<MemorySpace> {
         let space = self.space?;
         let young = self.runs.values().filter(|run| now < run.started_at + GROWTH_TIME);
         let growth = young.filter_map(|run| {
             Some(self.sizes.get(&run.action)?.bytes.saturating_sub(run.peak_bytes))
         });
-        Some(Space { free_bytes: space.free_bytes.saturating_sub(growth.sum()), ..space })
+        Some(MemorySpace { free_bytes: space.free_bytes.saturating_sub(growth.sum()), ..space })
     }
 
     /// Returns whether there are no active or recent runs.
@@ -104,15 +104,15 @@ impl Memory {
         }
     }
 
-    pub(super) fn sampled(&mut self, space: Option<Space>, now: Instant) {
+    pub(super) fn sampled(&mut self, space: Option<MemorySpace>, now: Instant) {
         self.sizes.retain(|_, size| size.running > 0 || now < size.ended_at + SIZE_LIFETIME);
         self.space = space.filter(|_| !self.sizes.is_empty());
     }
 }
 
 /// Returns how many runs of this size fit without using the reserve.
-fn fitting(space: Space, bytes: u64) -> u64 {
+fn runs_that_fit(space: MemorySpace, bytes: u64) -> u64 {
     let bytes = bytes.max(RUN_BYTES_MIN);
-    let reserve = (space.total_bytes / RESERVE_PART).min(RESERVE_BYTES_MAX);
+    let reserve = (space.total_bytes / RESERVE_DIVISOR).min(RESERVE_BYTES_MAX);
     space.free_bytes.saturating_sub(reserve.min(bytes.saturating_mul(RESERVE_RUNS_MAX))) / bytes
 }

@@ -11,13 +11,13 @@ use super::limits::{
     CPU_PRESSURE_PERCENT, IO_PRESSURE_PERCENT, MEMORY_PRESSURE_PERCENT, SAMPLE_TASKS_MAX,
 };
 use super::roots::Roots;
-use crate::host::cgroup::{MemoryCgroups, Space};
+use crate::host::cgroup::{MemoryCgroups, MemorySpace};
 
 /// A load sample. Metrics that the kernel does not provide are absent.
 #[derive(Debug, Default)]
 pub(crate) struct Sample {
     pub(super) stalls: Option<Stalls>,
-    pub(super) memory: Option<Space>,
+    pub(super) memory: Option<MemorySpace>,
     pub(super) runs: Vec<(LeaseId, Option<Usage>)>,
 }
 
@@ -76,9 +76,9 @@ impl Sampler {
     }
 
     /// Returns the memory of the machine or of the worker's cgroup, whichever has less free.
-    pub(super) fn memory(&self) -> Option<Space> {
+    pub(super) fn memory(&self) -> Option<MemorySpace> {
         let [total_bytes, free_bytes] = read_meminfo(["MemTotal:", "MemAvailable:"])?;
-        Some(self.memory_cgroups.narrow(Space { total_bytes, free_bytes }))
+        Some(self.memory_cgroups.tightest(MemorySpace { total_bytes, free_bytes }))
     }
 
     /// Returns whether the kernel could free this much memory by swapping.

@@ -1,7 +1,7 @@
 //! Tests of the admission policy on a simulated machine.
 
 use super::*;
-use crate::host::cgroup::Space;
+use crate::host::cgroup::MemorySpace;
 
 const GIB: u64 = 1 << 30;
 const TICK: Duration = Duration::from_millis(10);
@@ -19,7 +19,7 @@ struct Machine {
     /// The resource that is under constant pressure.
     pressure: Option<Bottleneck>,
     /// Memory that other processes use.
-    foreign_bytes: u64,
+    other_bytes: u64,
 }
 
 impl Machine {
@@ -32,7 +32,7 @@ impl Machine {
             last_lease: 0,
             stalls: Stalls { at: now.into_std(), cpu: zero, memory: zero, io: zero },
             pressure: None,
-            foreign_bytes: 0,
+            other_bytes: 0,
         }
     }
 
@@ -58,11 +58,11 @@ impl Machine {
             Some(Bottleneck::Renewals) | None => {}
         }
         let used = self.runs.values().map(|usage| usage.resident_bytes).sum::<u64>();
-        let free_bytes = (32 * GIB).checked_sub(used + self.foreign_bytes).expect("out of memory");
+        let free_bytes = (32 * GIB).checked_sub(used + self.other_bytes).expect("out of memory");
         let due = self.admission.due_runs(self.now).into_iter();
         let sample = Sample {
             stalls: Some(self.stalls),
-            memory: Some(Space { total_bytes: 32 * GIB, free_bytes }),
+            memory: Some(MemorySpace { total_bytes: 32 * GIB, free_bytes }),
             runs: due.map(|lease| (lease, self.runs.get(&lease).copied())).collect(),
         };
         self.admission.sampled(sample, self.now);
@@ -150,7 +150,7 @@ fn large_runs_stop_before_memory_is_full() {
 #[test]
 fn a_host_without_free_memory_still_starts_jobs() {
     let mut machine = Machine::new(2);
-    machine.foreign_bytes = 32 * GIB;
+    machine.other_bytes = 32 * GIB;
     machine.run("a", SLEEPING, 2 * MEMORY_PROBE_PAUSE + Duration::from_secs(1));
     assert_eq!(machine.runs.len(), BUSY_MIN + 2);
 }

@@ -8,15 +8,15 @@ use std::path::Path;
 /// The attributes that systemd sets on a delegated cgroup. Only root can read the second.
 const ATTRIBUTES: [&str; 2] = ["user.delegate", "trusted.delegate"];
 
-/// Logs a warning if `own`, a writable v2 cgroup, belongs to a unit without `Delegate=`.
-pub(super) fn warn_if_missing(own: &Path) {
-    let Some(unit) = unit_of(own) else { return };
-    let is_marked =
+/// Logs a warning if `parent_cgroup`, a writable v2 cgroup, belongs to a unit without `Delegate=`.
+pub(super) fn warn_if_missing(parent_cgroup: &Path) {
+    let Some(unit) = unit_of(parent_cgroup) else { return };
+    let has_attribute =
         ATTRIBUTES.iter().any(|name| rustix::fs::getxattr(unit, *name, &mut [0_u8; 8][..]).is_ok());
     // The system's manager makes a cgroup writable for another user only by delegating it.
-    let was_handed_over =
+    let is_writable_by_delegation =
         !rustix::process::geteuid().is_root() && unit.parent().and_then(unit_of).is_none();
-    if !is_marked && !was_handed_over {
+    if !has_attribute && !is_writable_by_delegation {
         tracing::warn!(
             cgroup = %unit.display(),
             "this cgroup was not delegated, so systemd may lift the limits of jobs at any time: set \
@@ -27,7 +27,7 @@ pub(super) fn warn_if_missing(own: &Path) {
 
 /// Returns the cgroup of the innermost service or scope that contains `cgroup`.
 fn unit_of(cgroup: &Path) -> Option<&Path> {
-    cgroup
-        .ancestors()
-        .find(|dir| dir.extension().is_some_and(|it| it == "service" || it == "scope"))
+    cgroup.ancestors().find(|dir| {
+        dir.extension().is_some_and(|extension| extension == "service" || extension == "scope")
+    })
 }

@@ -12,12 +12,12 @@ const LIMIT_FILES: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_by
 pub fn memory_limit() -> Option<u64> {
     let mounts = Mounts::read().ok()?;
     let all = [mounts.unified(), mounts.controller("memory")];
-    all.into_iter().flatten().filter_map(|own| lowest_limit(&own)).min()
+    all.into_iter().flatten().filter_map(|parent_cgroup| lowest_limit(&parent_cgroup)).min()
 }
 
 /// A total amount of memory, and how much of it is free or reclaimable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Space {
+pub(crate) struct MemorySpace {
     pub(crate) total_bytes: u64,
     pub(crate) free_bytes: u64,
 }
@@ -28,14 +28,15 @@ pub(crate) struct MemoryCgroups(Vec<PathBuf>);
 
 impl MemoryCgroups {
     pub(crate) fn find() -> Self {
-        let own = Mounts::read().map(|mounts| [mounts.unified(), mounts.controller("memory")]);
-        let own: Vec<_> = own.into_iter().flatten().flatten().collect();
-        let all = own.iter().flat_map(|own| own.ancestors());
+        let parent_cgroup =
+            Mounts::read().map(|mounts| [mounts.unified(), mounts.controller("memory")]);
+        let parent_cgroup: Vec<_> = parent_cgroup.into_iter().flatten().flatten().collect();
+        let all = parent_cgroup.iter().flat_map(|parent_cgroup| parent_cgroup.ancestors());
         Self(all.filter(|dir| dir.join("memory.stat").exists()).map(Path::to_owned).collect())
     }
 
     /// Returns the memory of the machine or of a cgroup, whichever has less free.
-    pub(crate) fn narrow(&self, machine: Space) -> Space {
+    pub(crate) fn tightest(&self, machine: MemorySpace) -> MemorySpace {
         let limited = self.0.iter().filter_map(|dir| space_of(dir, machine.total_bytes));
         limited.chain([machine]).min_by_key(|space| space.free_bytes).unwrap_or(machine)
     }
@@ -53,7 +54,7 @@ impl MemoryCgroups {
 }
 
 /// Returns the memory of a cgroup whose limit is below `machine_bytes`. Its page cache counts as free.
-fn space_of(dir: &Path, machine_bytes: u64) -> Option<Space> {
+fn space_of(dir: &Path, machine_bytes: u64) -> Option<MemorySpace> {
     let number = |file: &str| number(dir, file);
     let limit = LIMIT_FILES.into_iter().filter_map(number).min();
     let total_bytes = limit.filter(|limit| *limit < machine_bytes)?;
@@ -65,7 +66,10 @@ fn space_of(dir: &Path, machine_bytes: u64) -> Option<Space> {
         value(&format!("total_{name}")).or_else(|| value(name))?.trim().parse::<u64>().ok()
     };
     let cache = bytes("active_file ")? + bytes("inactive_file ")?;
-    Some(Space { total_bytes, free_bytes: total_bytes.saturating_sub(used.saturating_sub(cache)) })
+    Some(MemorySpace {
+        total_bytes,
+        free_bytes: total_bytes.saturating_sub(used.saturating_sub(cache)),
+    })
 }
 
 fn number(dir: &Path, file: &str) -> Option<u64> {
@@ -73,8 +77,8 @@ fn number(dir: &Path, file: &str) -> Option<u64> {
 }
 
 /// Returns the lowest limit of a cgroup and its ancestors. Directories above the mount have no such files.
-fn lowest_limit(own: &Path) -> Option<u64> {
-    let all = own.ancestors().flat_map(|dir| LIMIT_FILES.map(|file| dir.join(file)));
+fn lowest_limit(parent_cgroup: &Path) -> Option<u64> {
+    let all = parent_cgroup.ancestors().flat_map(|dir| LIMIT_FILES.map(|file| dir.join(file)));
     all.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()
 }
 
@@ -91,17 +95,17 @@ mod tests {
             ("memory.limit_in_bytes", "memory.usage_in_bytes", version_1),
             ("memory.max", "memory.current", version_2),
         ] {
-            let dir = tempfile::tempdir().expect("a directory");
+            let dir = tempfile::tempdir().expect("cannot create a directory");
             for (file, text) in [(limit, "1000\n"), (usage, "900\n"), ("memory.stat", stat)] {
-                fs::write(dir.path().join(file), text).expect("a file");
+                fs::write(dir.path().join(file), text).expect("cannot write a file");
             }
             let cgroups = MemoryCgroups(vec![dir.path().to_owned()]);
-            let machine = |free_bytes| Space { total_bytes: 5_000, free_bytes };
+            let machine = |free_bytes| MemorySpace { total_bytes: 5_000, free_bytes };
             assert_eq!(
-                cgroups.narrow(machine(4_000)),
-                Space { total_bytes: 1_000, free_bytes: 400 }
+                cgroups.tightest(machine(4_000)),
+                MemorySpace { total_bytes: 1_000, free_bytes: 400 }
             );
-            assert_eq!(cgroups.narrow(machine(300)), machine(300));
+            assert_eq!(cgroups.tightest(machine(300)), machine(300));
         }
     }
 
@@ -111,11 +115,11 @@ mod tests {
             ("memory.memsw.limit_in_bytes", "memory.memsw.usage_in_bytes"),
             ("memory.swap.max", "memory.swap.current"),
         ] {
-            let dir = tempfile::tempdir().expect("a directory");
+            let dir = tempfile::tempdir().expect("cannot create a directory");
             let cgroups = MemoryCgroups(vec![dir.path().to_owned()]);
-            fs::write(dir.path().join(usage), "900\n").expect("a file");
+            fs::write(dir.path().join(usage), "900\n").expect("cannot write a file");
             for (text, can_swap) in [("max\n", true), ("1000\n", true), ("999\n", false)] {
-                fs::write(dir.path().join(limit), text).expect("a file");
+                fs::write(dir.path().join(limit), text).expect("cannot write a file");
                 assert_eq!(cgroups.can_swap(100), can_swap, "{limit}: {text}");
             }
         }
@@ -123,18 +127,18 @@ mod tests {
 
     #[test]
     fn the_lowest_ancestor_limit_applies() {
-        let root = tempfile::tempdir().expect("a directory");
-        let own = root.path().join("slice/service");
-        fs::create_dir_all(&own).expect("directories");
-        assert_eq!(lowest_limit(&own), None);
+        let root = tempfile::tempdir().expect("cannot create a directory");
+        let parent_cgroup = root.path().join("slice/service");
+        fs::create_dir_all(&parent_cgroup).expect("cannot create directories");
+        assert_eq!(lowest_limit(&parent_cgroup), None);
         for (file, text, expected) in [
             ("slice/service/memory.max", "max\n", None),
             ("slice/memory.high", "1000\n", Some(1000)),
             ("slice/service/memory.max", "2000\n", Some(1000)),
             ("slice/service/memory.limit_in_bytes", "500\n", Some(500)),
         ] {
-            fs::write(root.path().join(file), text).expect("a file");
-            assert_eq!(lowest_limit(&own), expected, "{file}: {text}");
+            fs::write(root.path().join(file), text).expect("cannot write a file");
+            assert_eq!(lowest_limit(&parent_cgroup), expected, "{file}: {text}");
         }
     }
 }

@@ -15,14 +15,14 @@ pub(super) struct Mounts {
     /// `/proc/self/mountinfo`
     mounts: String,
     /// `/proc/self/cgroup`
-    own: String,
+    memberships: String,
 }
 
 impl Mounts {
     pub(super) fn read() -> io::Result<Self> {
         Ok(Self {
             mounts: fs::read_to_string("/proc/self/mountinfo")?,
-            own: fs::read_to_string("/proc/self/cgroup")?,
+            memberships: fs::read_to_string("/proc/self/cgroup")?,
         })
     }
 
@@ -38,8 +38,12 @@ impl Mounts {
         })
     }
 
-    fn find(&self, controller: &str, is_it: impl Fn(&str, &str) -> bool) -> Option<PathBuf> {
-        let path = self.own.lines().find_map(|line| {
+    fn find(
+        &self,
+        controller: &str,
+        is_wanted_mount: impl Fn(&str, &str) -> bool,
+    ) -> Option<PathBuf> {
+        let path = self.memberships.lines().find_map(|line| {
             // number:controllers:path
             let (_, rest) = line.split_once(':')?;
             let (controllers, path) = rest.split_once(':')?;
@@ -47,19 +51,22 @@ impl Mounts {
         })?;
         self.mounts.lines().find_map(|line| {
             // id parent device root point options... - kind source options
-            let (place, rest) = line.split_once(" - ")?;
-            let mut place = place.split(' ').skip(3);
-            let (root, point) = (place.next()?, place.next()?);
+            let (fields, rest) = line.split_once(" - ")?;
+            let mut fields = fields.split(' ').skip(3);
+            let (root, point) = (fields.next()?, fields.next()?);
             let mut rest = rest.split(' ');
             let (kind, _source, options) = (rest.next()?, rest.next()?, rest.next()?);
-            let below = Path::new(path).strip_prefix(root).ok().filter(|_| is_it(kind, options))?;
-            Some(Path::new(point).join(started_in(below)))
+            let below = Path::new(path)
+                .strip_prefix(root)
+                .ok()
+                .filter(|_| is_wanted_mount(kind, options))?;
+            Some(Path::new(point).join(original_cgroup(below)))
         })
     }
 }
 
 /// Strips `stint-*/replica` from the path, in case a worker has already moved this process.
-fn started_in(path: &Path) -> &Path {
+fn original_cgroup(path: &Path) -> &Path {
     let is_moved = path.file_name().is_some_and(|name| name == REPLICA);
     let dir = path.parent().filter(|_| is_moved);
     let is_ours = |dir: &&Path| {
@@ -73,8 +80,8 @@ fn started_in(path: &Path) -> &Path {
 mod tests {
     use super::*;
 
-    fn mounts(mounts: &str, own: &str) -> Mounts {
-        Mounts { mounts: mounts.to_owned(), own: own.to_owned() }
+    fn mounts(mounts: &str, memberships: &str) -> Mounts {
+        Mounts { mounts: mounts.to_owned(), memberships: memberships.to_owned() }
     }
 
     #[test]
@@ -125,7 +132,7 @@ mod tests {
             ("replica", "replica"),
             ("", ""),
         ] {
-            assert_eq!(started_in(Path::new(now)), Path::new(started), "{now}");
+            assert_eq!(original_cgroup(Path::new(now)), Path::new(started), "{now}");
         }
     }
 }

@@ -19,9 +19,9 @@ const MEMORY_LOW: &str = "256M";
 /// The cgroup v1 weight for nice 0. Each nice level changes it by a factor of 5/4.
 const DEFAULT_SHARES: u64 = 1_024;
 
-/// Prioritizes two sibling v2 cgroups. The worker also gets the `memory.min` of `own`, the cgroup that it was
+/// Prioritizes two sibling v2 cgroups. The worker also gets the `memory.min` of `parent_cgroup`, the cgroup that it was
 /// started in. Controllers that were not delegated have no control files.
-pub(super) fn protect(own: &Path, worker: &Path, guardians: &Path) {
+pub(super) fn protect(parent_cgroup: &Path, worker: &Path, guardians: &Path) {
     let set = |dir: &Path, file: &str, value: &str| {
         if let Err(error) = fs::write(dir.join(file), value) {
             tracing::debug!(dir = %dir.display(), file, %error, "cannot set a cgroup priority");
@@ -36,7 +36,7 @@ pub(super) fn protect(own: &Path, worker: &Path, guardians: &Path) {
     // A cgroup's protection is capped by its parent's.
     let Some(parent) = worker.parent() else { return };
     set(parent, "memory.low", MEMORY_LOW);
-    if let Ok(granted) = fs::read_to_string(own.join("memory.min")) {
+    if let Ok(granted) = fs::read_to_string(parent_cgroup.join("memory.min")) {
         set(parent, "memory.min", &granted);
         set(worker, "memory.min", &granted);
     }

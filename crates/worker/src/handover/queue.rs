@@ -25,8 +25,8 @@ const CONTROL_BYTES: usize = rustix::cmsg_space!(ScmRights(PACKET_FILES_MAX));
 
 /// A queue of sections, each with a state and its descriptors.
 #[derive(Debug)]
-pub struct Parcel {
-    /// `None` in the program that has inherited the parcel.
+pub struct HandoverQueue {
+    /// `None` in the program that has inherited the queue.
     sender: Option<OwnedFd>,
     receiver: OwnedFd,
 }
@@ -35,19 +35,19 @@ pub struct Parcel {
 #[derive(Debug, Default)]
 pub struct Files(VecDeque<Option<OwnedFd>>);
 
-impl Parcel {
-    /// Creates an empty parcel.
+impl HandoverQueue {
+    /// Creates an empty queue.
     pub fn new() -> io::Result<Self> {
         let (sender, receiver) = wire::pair()?;
         Ok(Self { sender: Some(sender), receiver })
     }
 
-    /// Opens the parcel whose [`Parcel::socket`] this program has inherited.
+    /// Opens the queue whose [`HandoverQueue::socket`] this program has inherited.
     pub fn open(socket: OwnedFd) -> Self {
         Self { sender: None, receiver: socket }
     }
 
-    /// Returns the socket that the next program must inherit.
+    /// Returns the socket that the upgraded executable must inherit.
     pub fn socket(&self) -> BorrowedFd<'_> {
         self.receiver.as_fd()
     }

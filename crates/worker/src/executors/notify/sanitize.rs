@@ -6,7 +6,7 @@ const ESCAPE: char = '\u{1b}';
 const ELLIPSIS: &str = "…";
 
 /// Returns the text as one line, without color codes, control characters or bidirectional overrides.
-pub(super) fn line(text: &str) -> String {
+pub(super) fn single_line(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
@@ -26,7 +26,7 @@ pub(super) fn line(text: &str) -> String {
 }
 
 /// Truncates to `bytes_max` by removing the middle, since the cause of an error is often at the end.
-pub(super) fn cut(text: &str, bytes_max: usize) -> String {
+pub(super) fn truncate_middle(text: &str, bytes_max: usize) -> String {
     if text.len() <= bytes_max {
         return text.to_owned();
     }
@@ -37,24 +37,24 @@ pub(super) fn cut(text: &str, bytes_max: usize) -> String {
 }
 
 /// Returns the last lines that fit into `bytes_max`, or a truncated last line if none does.
-pub(super) fn tail(text: &str, bytes_max: usize) -> String {
+pub(super) fn last_lines(text: &str, bytes_max: usize) -> String {
     let mut rest = text;
     while let Some((_, later)) = rest.split_once('\n').filter(|_| rest.len() > bytes_max) {
         rest = later;
     }
-    cut(rest, bytes_max)
+    truncate_middle(rest, bytes_max)
 }
 
-/// Defuses text for a chat with unknown markup. A zero-width space breaks up mentions, tags and link targets.
+/// Makes text safe for a chat service with unknown markup. A zero-width space breaks up mentions, tags and link targets.
 /// Backticks, which could close a code span, become apostrophes.
-pub(super) fn defuse(text: &str) -> String {
-    let mut defuse = String::with_capacity(text.len());
+pub(super) fn neutralize_markup(text: &str) -> String {
+    let mut safe = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
-            '`' => defuse.push('\''),
-            '@' | '<' | ']' => defuse.extend([c, '\u{200b}']),
-            c => defuse.push(c),
+            '`' => safe.push('\''),
+            '@' | '<' | ']' => safe.extend([c, '\u{200b}']),
+            c => safe.push(c),
         }
     }
-    defuse
+    safe
 }

@@ -15,7 +15,7 @@ use crate::host::{account, service};
 
 /// A checker that caches lookups, so that each user and secret is read once per round of checks.
 #[derive(Debug)]
-pub(crate) struct Abilities {
+pub(crate) struct RequirementChecker {
     /// Whether runs are simulated, in which case they have no requirements.
     is_simulated: bool,
     can_switch_user: bool,
@@ -35,7 +35,7 @@ pub(crate) struct Verdict {
     pub(crate) may_change: bool,
 }
 
-impl Abilities {
+impl RequirementChecker {
     pub(crate) fn new(config: &Config, program: &Program) -> Self {
         Self {
             is_simulated: config.runner.is_some(),

@@ -28,14 +28,14 @@ const OOM_SCORE: &str = "1000";
 pub(crate) fn spawn(launch: &Launch) -> io::Result<(OwnedFd, Pid)> {
     let (ours, theirs) = wire::pair()?;
     let guardian = getpid();
-    let Fork::Parent(number) = fork()? else {
+    let Fork::Parent(child_pid) = fork()? else {
         drop(ours);
         let reason = exec_job(launch, guardian);
         // Ignore errors: if the guardian is gone, nothing reads the reason.
         wire::send_packet(&theirs, &Report::Failed(reason).encode(), true).ok();
         std::process::exit(1);
     };
-    let pid = Pid::from_raw(number).ok_or(io::ErrorKind::InvalidData)?;
+    let pid = Pid::from_raw(child_pid).ok_or(io::ErrorKind::InvalidData)?;
     // The child makes the same call, so the group can be killed from here on regardless of which runs first.
     setpgid(Some(pid), Some(pid)).ok();
     // Close the run's pipes, so that their reader does not wait for the guardian.
@@ -60,7 +60,7 @@ fn prepare(launch: &Launch, guardian: Pid) -> Result<Command, String> {
     launch.cgroup.join().map_err(|error| format!("cannot join the cgroup: {error}"))?;
     // Raising the score needs no privilege, so this fails only without `/proc`.
     fs::write("/proc/self/oom_score_adj", OOM_SCORE).ok();
-    limit(launch.limits)?;
+    apply_limits(launch.limits)?;
     if let Some(account) = &launch.account {
         switch_user(account)
             .map_err(|error| format!("cannot become {}: {error}", account.label))?;
@@ -88,7 +88,7 @@ fn prepare(launch: &Launch, guardian: Pid) -> Result<Command, String> {
     Ok(command)
 }
 
-fn limit(limits: Limits) -> Result<(), String> {
+fn apply_limits(limits: Limits) -> Result<(), String> {
     let Limits { umask: mask, nice, address_space: _, processes, cpu_seconds, open_files } = limits;
     if let Some(mask) = mask.and_then(|mask| u32::try_from(mask).ok()) {
         umask(Mode::from_raw_mode(mask));

@@ -12,9 +12,9 @@ use crate::host::account;
 use crate::host::path::find;
 use crate::limits::PATH_DEFAULT;
 
-mod abilities;
+mod checker;
 
-pub(crate) use abilities::{Abilities, Verdict};
+pub(crate) use checker::{RequirementChecker, Verdict};
 
 /// The number of bytes that the kernel reads from a script to find its interpreter.
 const FIRST_LINE_BYTES: u64 = 256;
@@ -28,7 +28,7 @@ pub fn obstacles(action: &Action) -> Vec<(&'static str, String)> {
         return Vec::new();
     }
     let dir = action.working_dir.as_deref().unwrap_or(Path::new("/"));
-    let is_there = !is_missing(dir) && !dir.is_file();
+    let dir_exists = !is_missing(dir) && !dir.is_file();
     let no_dir = || ("working_dir", format!("directory not found: {}", dir.display()));
     let path = action.environment.get("PATH").map_or(PATH_DEFAULT, String::as_str);
     let program = find(action.command.program(), path)
@@ -36,7 +36,7 @@ pub fn obstacles(action: &Action) -> Vec<(&'static str, String)> {
         .map_err(|why| ("command", why));
     let key = if action.confinement.user.is_some() { "user" } else { "group" };
     let account = account::resolve(&action.confinement).map_err(|why| (key, why));
-    let obstacles = [is_there.then_some(()).ok_or_else(no_dir), program, account.map(|_| ())];
+    let obstacles = [dir_exists.then_some(()).ok_or_else(no_dir), program, account.map(|_| ())];
     obstacles.into_iter().filter_map(Result::err).collect()
 }
 
@@ -144,8 +144,9 @@ mod tests {
                 if expected.is_empty() { found.is_empty() } else { found.contains(expected) };
             assert!(is_right, "{text:?}: {found}");
             // The same script, by a path relative to the working directory.
-            let beside = missing("./script", |action| action.working_dir = Some(dir.path().into()));
-            assert_eq!(beside.is_empty(), expected.is_empty(), "{text:?}: {beside}");
+            let relative =
+                missing("./script", |action| action.working_dir = Some(dir.path().into()));
+            assert_eq!(relative.is_empty(), expected.is_empty(), "{text:?}: {relative}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Supervises an active run: sends its signals and handles its guardian's reports.
 
 use stint_core::ExitCause;
-use stint_guardian::wire::{End, Ended, Order, Report};
+use stint_guardian::wire::{Order, ProcessExit, Report, Termination};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -10,41 +10,41 @@ use crate::host::proc::RunId;
 use crate::host::wait::sleep_until;
 use crate::limits::{DESCENDANTS_IDLE_TIMEOUT, DESCENDANTS_TIMEOUT, EXIT_TIMEOUT, KILL_TIMEOUT};
 use crate::output::Activity;
-use crate::output::pump::Lost;
+use crate::output::pump::LeaseLost;
 use crate::run::handle::{Descendants, OrderSink as _, Process};
 use crate::run::orders::{self, Orders};
-use crate::run::parking::{Parking, Ticket};
+use crate::run::parking::{ParkPermit, Parking};
 use crate::run::start::Guardian;
 use crate::run::stop::{Due, Stop};
 use crate::run::warm::Warm;
 use crate::run::{Context, Lines, RunOutcome};
 
 /// The supervisor of an active run.
-pub(super) struct Watched<'a> {
+pub(super) struct Supervisor<'a> {
     process: &'a Process,
     records: &'a RunRecords,
     parking: &'a Parking,
     run_id: RunId,
 }
 
-impl<'a> Watched<'a> {
+impl<'a> Supervisor<'a> {
     pub(super) fn of(context: &'a Context, guardian: &'a Guardian) -> Self {
         let Context { records, parking, .. } = context;
         Self { process: &guardian.process, records, parking, run_id: guardian.run_id }
     }
 
     /// Sends signals as they become due, until the first process exits. Returns whether the lease is still
-    /// held, and the outcome. Returns a ticket instead if the run is asked to park.
+    /// held, and the outcome. Returns a permit instead if the run is asked to park.
     pub(super) async fn supervise(
         &self,
         mut warm: Option<&mut Warm>,
         stop: &mut Stop,
         orders: &mut watch::Receiver<Orders>,
         lines: &mut Lines,
-    ) -> Result<(bool, RunOutcome), Ticket> {
+    ) -> Result<(bool, RunOutcome), ParkPermit> {
         let mut has_lease = true;
         // The deadline for the guardian to carry out a kill.
-        let mut dead_by = None;
+        let mut kill_deadline = None;
         loop {
             let until = match stop.due(Instant::now()) {
                 Due::Nothing(until) => until,
@@ -53,19 +53,19 @@ impl<'a> Watched<'a> {
                     continue;
                 }
                 Due::Kill => {
-                    self.kill(&mut dead_by);
+                    self.kill(&mut kill_deadline);
                     continue;
                 }
             };
             tokio::select! {
                 biased;
-                answer = Warm::answer(warm.as_deref_mut()) => {
-                    return Ok((has_lease, self.answered(answer, stop)));
+                reply = Warm::reply(warm.as_deref_mut()) => {
+                    return Ok((has_lease, self.outcome_of_reply(reply, stop)));
                 }
-                report = self.process.next_report() => if let Some(finish) = self.finish(report) {
-                    return Ok((has_lease, finish));
+                report = self.process.next_report() => if let Some(outcome) = self.handle_report(report) {
+                    return Ok((has_lease, outcome));
                 },
-                () = sleep_until(dead_by), if dead_by.is_some() => {
+                () = sleep_until(kill_deadline), if kill_deadline.is_some() => {
                     let job = self.run_id.job;
                     tracing::warn!(%job, "a guardian is unresponsive; killing its run directly");
                     return Ok((has_lease, RunOutcome::Lost));
@@ -74,13 +74,13 @@ impl<'a> Watched<'a> {
                     new.apply(Instant::now(), stop);
                     if new.is_lost {
                         has_lease = false;
-                        self.kill(&mut dead_by);
+                        self.kill(&mut kill_deadline);
                     }
                 }
-                ticket = self.parking.asked(), if dead_by.is_none() => return Err(ticket),
-                Lost = lines.lost() => {
+                permit = self.parking.requested(), if kill_deadline.is_none() => return Err(permit),
+                LeaseLost = lines.lost() => {
                     has_lease = false;
-                    self.kill(&mut dead_by);
+                    self.kill(&mut kill_deadline);
                 }
                 () = sleep_until(until) => {}
             }
@@ -90,7 +90,7 @@ impl<'a> Watched<'a> {
     /// Lets the remaining processes flush their output after the first has exited. They are killed once they
     /// are briefly silent or the run must stop. Returns whether the lease is still held. Most runs leave none
     /// and return at once.
-    pub(super) async fn wait_for_rest(
+    pub(super) async fn wait_for_descendants(
         &self,
         activity: &Activity,
         stop: &mut Stop,
@@ -119,7 +119,7 @@ impl<'a> Watched<'a> {
                 biased;
                 report = self.process.next_report() => match report {
                     Some(Report::Gone) => return (true, Descendants::Gone),
-                    Some(Report::Spare) => return (true, Descendants::Spare),
+                    Some(Report::Reusable) => return (true, Descendants::Reusable),
                     None => return (true, Descendants::Unknown),
                     Some(_) => {}
                 },
@@ -127,7 +127,7 @@ impl<'a> Watched<'a> {
                     has_lease = !new.is_lost;
                     break;
                 }
-                Lost = lines.lost() => {
+                LeaseLost = lines.lost() => {
                     has_lease = false;
                     break;
                 }
@@ -139,11 +139,11 @@ impl<'a> Watched<'a> {
     }
 
     /// Waits for the run's background processes to exit. A deadline, a cancellation or a lost lease kills
-    /// them immediately. Returns whether the lease is still held, and updates `finish` if they had to be
+    /// them immediately. Returns whether the lease is still held, and updates `outcome` if they had to be
     /// killed.
     pub(super) async fn wait_for_background(
         &self,
-        finish: &mut RunOutcome,
+        outcome: &mut RunOutcome,
         stop: &mut Stop,
         orders: &mut watch::Receiver<Orders>,
         lines: &mut Lines,
@@ -152,7 +152,7 @@ impl<'a> Watched<'a> {
             loop {
                 match self.process.next_report().await {
                     Some(Report::Gone) => return Descendants::Gone,
-                    Some(Report::Spare) => return Descendants::Spare,
+                    Some(Report::Reusable) => return Descendants::Reusable,
                     None => return Descendants::Unknown,
                     Some(_) => {}
                 }
@@ -161,16 +161,16 @@ impl<'a> Watched<'a> {
         let waited = tokio::select! {
             biased;
             waited = orders::until_stopped(gone, stop, orders) => waited,
-            Lost = lines.lost() => Err(Lost),
+            LeaseLost = lines.lost() => Err(LeaseLost),
         };
-        if let Ok(Some(rest)) = waited {
-            if rest == Descendants::Unknown {
-                *finish = RunOutcome::Lost;
+        if let Ok(Some(descendants)) = waited {
+            if descendants == Descendants::Unknown {
+                *outcome = RunOutcome::Lost;
             }
-            return (true, rest);
+            return (true, descendants);
         }
-        if let RunOutcome::Ended(end) = finish {
-            end.is_by_order = true;
+        if let RunOutcome::Ended(end) = outcome {
+            end.was_signaled = true;
         }
         self.process.kill();
         (waited.is_ok(), Descendants::Ending)
@@ -179,29 +179,29 @@ impl<'a> Watched<'a> {
     /// Pauses a warm process until its next job, and returns whether that succeeded.
     pub(super) async fn pause(&self) -> bool {
         self.process.link().send_order(&Order::Pause);
-        let answer = async {
+        let reply = async {
             loop {
                 let report = self.process.next_report().await;
                 if let Some(Report::Paused(is_paused)) = report {
                     return is_paused;
                 }
-                if self.finish(report).is_some() {
+                if self.handle_report(report).is_some() {
                     return false;
                 }
             }
         };
-        tokio::time::timeout(EXIT_TIMEOUT, answer).await.unwrap_or(false)
+        tokio::time::timeout(EXIT_TIMEOUT, reply).await.unwrap_or(false)
     }
 
     /// Converts a warm process's reply to an outcome.
-    fn answered(&self, answer: Result<u8, String>, stop: &Stop) -> RunOutcome {
-        match answer {
+    fn outcome_of_reply(&self, reply: Result<u8, String>, stop: &Stop) -> RunOutcome {
+        match reply {
             Ok(code) => {
-                let is_by_order = stop.cause() != ExitCause::Own;
-                RunOutcome::Ended(End {
-                    how: Ended::Code(code.into()),
-                    is_by_order,
-                    is_lapsed: false,
+                let was_signaled = stop.cause() != ExitCause::Own;
+                RunOutcome::Ended(ProcessExit {
+                    termination: Termination::Code(code.into()),
+                    was_signaled,
+                    is_expired: false,
                 })
             }
             Err(reason) => {
@@ -211,17 +211,18 @@ impl<'a> Watched<'a> {
         }
     }
 
-    fn kill(&self, dead_by: &mut Option<Instant>) {
+    fn kill(&self, kill_deadline: &mut Option<Instant>) {
         self.process.kill();
-        dead_by.get_or_insert_with(|| Instant::now() + KILL_TIMEOUT);
+        kill_deadline.get_or_insert_with(|| Instant::now() + KILL_TIMEOUT);
     }
 
     /// Handles a report, and returns the outcome if it ends the run.
-    fn finish(&self, report: Option<Report>) -> Option<RunOutcome> {
+    fn handle_report(&self, report: Option<Report>) -> Option<RunOutcome> {
         match report {
             Some(Report::Started(pid)) => {
-                let noted = pid.map_or(Ok(()), |pid| self.records.started(self.run_id, pid));
-                if let Err(error) = noted {
+                let recorded =
+                    pid.map_or(Ok(()), |pid| self.records.record_leader(self.run_id, pid));
+                if let Err(error) = recorded {
                     // The process can still be found by its guardian and its run ID.
                     tracing::warn!(job = %self.run_id.job, %error, "cannot record a run's PID");
                 }
@@ -230,9 +231,12 @@ impl<'a> Watched<'a> {
             Some(Report::Failed(reason)) => Some(RunOutcome::Failed(reason)),
             Some(Report::Ended(end)) => Some(RunOutcome::Ended(end)),
             Some(
-                Report::Left(_) | Report::Paused(_) | Report::OutOfMemory | Report::Unfenced(_),
+                Report::Leftovers(_)
+                | Report::Paused(_)
+                | Report::OutOfMemory
+                | Report::Unfenced(_),
             ) => None,
-            Some(Report::Gone | Report::Spare) | None => Some(RunOutcome::Lost),
+            Some(Report::Gone | Report::Reusable) | None => Some(RunOutcome::Lost),
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::wire::{self, Order, Report};
 use crate::{memory, pids};
 
 /// The resources that a guardian needs before it starts a run.
-pub(crate) struct Prepared {
+pub(crate) struct Resources {
     pub(crate) kill_timer: KillTimer,
     /// The mount namespace to return to, if the run gets its own.
     pub(crate) mounts: Option<pids::Mounts>,
@@ -28,7 +28,7 @@ pub(crate) struct Prepared {
     pub(crate) signals: SignalFd,
 }
 
-/// Receives the next launch and its lease deadline, or `None` if the worker withdraws. The run's standard
+/// Receives the next launch and its lease deadline, or `None` if the worker cancels it. The run's standard
 /// streams replace those of this process. A reused guardian passes its kill timer, which must be renewed
 /// while it waits.
 pub(crate) fn receive_launch(
@@ -47,15 +47,15 @@ pub(crate) fn receive_launch(
                     kill_timer.renew(later);
                 }
             }
-            Some(Order::Pause | Order::Resume | Order::Hold(..)) => {}
+            Some(Order::Pause | Order::Resume | Order::WatchContainer(..)) => {}
             Some(Order::Start) => break,
             Some(Order::Terminate | Order::Kill) | None => return Ok(None),
         }
     }
     let launch =
         Launch::decode(&bytes).ok_or("the worker sent an invalid launch, which is a bug")?;
-    for (file, put) in files.into_iter().zip([dup2_stdout, dup2_stderr, dup2_stdin]) {
-        put(file)
+    for (file, redirect) in files.into_iter().zip([dup2_stdout, dup2_stderr, dup2_stdin]) {
+        redirect(file)
             .map_err(|error| format!("the guardian cannot set up its standard streams: {error}"))?;
     }
     let until = until.map_or(launch.until, |until| until.max(launch.until));
@@ -64,21 +64,21 @@ pub(crate) fn receive_launch(
 
 /// Performs the setup steps without a run, and reports those that this host does not permit. The worker uses
 /// this as a probe at startup.
-pub(crate) fn probe(control: &OwnedFd, is_small: bool) -> ExitCode {
+pub(crate) fn probe(control: &OwnedFd, is_dedicated: bool) -> ExitCode {
     if let Err(reason) = pids::enter(Boottime::now().plus(LAUNCH_TIMEOUT), 1) {
         wire::send_packet(control, &Report::Failed(reason).encode(), false).ok();
     }
-    let is_locked = is_small && memory::lock();
+    let is_locked = is_dedicated && memory::lock();
     if is_locked { ExitCode::SUCCESS } else { ExitCode::from(memory::NOT_LOCKED) }
 }
 
 /// Prepares a run. With a PID namespace this forks: the child is the guardian, and the parent returns `None`
 /// after the child has exited.
-pub(crate) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Prepared>, String> {
-    let cannot = |what: &str, error: io::Error| format!("{what}: {error}");
+pub(crate) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Resources>, String> {
+    let describe = |what: &str, error: io::Error| format!("{what}: {error}");
     // Detach from terminal signals. With a namespace only its first process starts a session, because each
-    // `setsid` costs a turn of the scheduler.
-    if launch.has_own_pids {
+    // `setsid` makes the process wait for the CPU scheduler again.
+    if launch.has_pid_namespace {
         rustix::process::setpgid(None, None).ok();
     } else {
         rustix::process::setsid().ok();
@@ -87,26 +87,26 @@ pub(crate) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Prepare
     for signal in [Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP] {
         blocked.add(signal);
     }
-    blocked.thread_block().map_err(|error| cannot("block signals", error.into()))?;
-    launch.cgroup.create().map_err(|error| cannot("create a cgroup", error))?;
-    let mounts = launch.has_own_pids.then(pids::Mounts::of_this_process).flatten();
-    let kill_timer = if launch.has_own_pids {
+    blocked.thread_block().map_err(|error| describe("block signals", error.into()))?;
+    launch.cgroup.create().map_err(|error| describe("create a cgroup", error))?;
+    let mounts = launch.has_pid_namespace.then(pids::Mounts::of_this_process).flatten();
+    let kill_timer = if launch.has_pid_namespace {
         pids::enter(until, launch.last_pid)?
     } else {
         Some(KillTimer::waking(until)?)
     };
     let Some(kill_timer) = kill_timer else { return Ok(None) };
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))
-        .map_err(|error| cannot("become a subreaper", error.into()))?;
+        .map_err(|error| describe("become a subreaper", error.into()))?;
     let signals = SignalFd::with_flags(&blocked, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
-        .map_err(|error| cannot("create a signalfd", error.into()))?;
+        .map_err(|error| describe("create a signalfd", error.into()))?;
     let timer = timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC)
         .and_then(|timer| until.arm(&timer).map(|()| timer))
-        .map_err(|error| cannot("set a timer", error.into()))?;
-    Ok(Some(Prepared { kill_timer, mounts, timer, signals }))
+        .map_err(|error| describe("set a timer", error.into()))?;
+    Ok(Some(Resources { kill_timer, mounts, timer, signals }))
 }
 
-impl Prepared {
+impl Resources {
     /// Moves the lease deadline to `until`.
     pub(crate) fn renew(&mut self, until: Boottime) {
         until.arm(&self.timer).ok();
@@ -114,7 +114,7 @@ impl Prepared {
     }
 
     /// Leaves the mount namespace of a finished run, and returns whether the guardian can be reused.
-    pub(crate) fn leave(&self) -> bool {
+    pub(crate) fn leave_mounts(&self) -> bool {
         !self.kill_timer.is_in_parent() || self.mounts.as_ref().is_some_and(pids::Mounts::restore)
     }
 

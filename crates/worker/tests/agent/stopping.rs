@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 use stint_core::{AttemptEnd, Command, JobId, JobSpec, Status, WorkerStatus};
 
 use crate::harness::{
-    TestCluster, end, eventually, finished, gone, id, job_when, pid_in, run_records, runs, spec,
-    stop, submit, texts, timeout, with_pid_file,
+    TestCluster, attempt_end, eventually, finished, id, is_running, output_lines, run_records,
+    spec, stop, submit, timeout, wait_for_job, wait_for_pid, wait_until_gone, with_pid_file,
 };
 
 async fn cancel(cluster: &TestCluster, job: JobId) {
     let answer = cluster.replica.propose(Command::Cancel { job }).await;
-    answer.expect("a cluster").expect("no refusal");
+    answer.expect("the cluster is unavailable").expect("the command was refused");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -22,15 +22,15 @@ async fn a_canceled_job_is_stopped() {
         cluster.start_worker(cluster.node.config(&[("wait", &with_pid_file(&file, "sleep 600"))]));
     for action in ["wait", "sleep"] {
         let job = submit(&cluster.replica, spec(action), 3).await;
-        job_when(&cluster.replica, job, |job| job.status == Status::Running).await;
+        wait_for_job(&cluster.replica, job, |job| job.status == Status::Running).await;
         if action == "wait" {
-            pid_in(&file).await;
+            wait_for_pid(&file).await;
         }
         cancel(&cluster, job).await;
         let job = finished(&cluster.replica, job).await;
-        assert_eq!((job.status, end(&job)), (Status::Cancel, AttemptEnd::Canceled));
+        assert_eq!((job.status, attempt_end(&job)), (Status::Cancel, AttemptEnd::Canceled));
     }
-    gone(pid_in(&file).await).await;
+    wait_until_gone(wait_for_pid(&file).await).await;
     stop(worker).await;
 }
 
@@ -41,8 +41,8 @@ async fn a_job_can_handle_sigterm_at_its_deadline() {
     let spec = JobSpec { deadline: timeout("3s"), ..spec("wait") };
     let job = submit(&cluster.replica, spec, 0).await;
     let job = finished(&cluster.replica, job).await;
-    assert_eq!((job.status, end(&job)), (Status::Error, AttemptEnd::DeadlineExceeded));
-    assert_eq!(texts(&cluster.replica, &job).await, ["up", "obeyed"]);
+    assert_eq!((job.status, attempt_end(&job)), (Status::Error, AttemptEnd::DeadlineExceeded));
+    assert_eq!(output_lines(&cluster.replica, &job).await, ["up", "obeyed"]);
     stop(worker).await;
 }
 
@@ -52,14 +52,14 @@ async fn a_job_that_ignores_sigterm_is_killed() {
     let (cluster, worker) = TestCluster::with(&[("stubborn", script)]).await;
     let spec = JobSpec { stop_timeout: timeout("3s"), ..spec("stubborn") };
     let job = submit(&cluster.replica, spec, 0).await;
-    job_when(&cluster.replica, job, |job| job.line_count == 1).await;
-    let asked = Instant::now();
+    wait_for_job(&cluster.replica, job, |job| job.line_count == 1).await;
+    let canceled_at = Instant::now();
     cancel(&cluster, job).await;
     let job = finished(&cluster.replica, job).await;
-    let took = asked.elapsed();
+    let took = canceled_at.elapsed();
     assert!(took >= Duration::from_secs(3), "killed before its stop timeout, after {took:?}");
-    assert_eq!((job.status, end(&job)), (Status::Cancel, AttemptEnd::Canceled));
-    assert_eq!(texts(&cluster.replica, &job).await, ["up", "no"]);
+    assert_eq!((job.status, attempt_end(&job)), (Status::Cancel, AttemptEnd::Canceled));
+    assert_eq!(output_lines(&cluster.replica, &job).await, ["up", "no"]);
     stop(worker).await;
 }
 
@@ -73,14 +73,14 @@ async fn a_job_finishes_while_its_pipe_is_held_open() {
     );
     let worker = cluster.start_worker(cluster.node.config(&[("talk", &script)]));
     let job = submit(&cluster.replica, spec("talk"), 0).await;
-    let pid = pid_in(&file).await.as_raw_nonzero();
+    let pid = wait_for_pid(&file).await.as_raw_nonzero();
     // This process is not part of the run, so it is not killed.
     let held = std::fs::OpenOptions::new().write(true).open(format!("/proc/{pid}/fd/1"));
-    let held = held.expect("its standard output");
-    std::fs::write(&go, "").expect("a file");
+    let held = held.expect("cannot open the job's standard output");
+    std::fs::write(&go, "").expect("cannot write a file");
     let job = finished(&cluster.replica, job).await;
-    assert_eq!(end(&job), AttemptEnd::Exited(4));
-    assert_eq!(texts(&cluster.replica, &job).await, ["after"]);
+    assert_eq!(attempt_end(&job), AttemptEnd::Exited(4));
+    assert_eq!(output_lines(&cluster.replica, &job).await, ["after"]);
     drop(held);
     stop(worker).await;
 }
@@ -96,10 +96,10 @@ async fn a_fully_detached_process_dies_with_its_job() {
     );
     let worker = cluster.start_worker(cluster.node.config(&[("fork", &script)]));
     let job = submit(&cluster.replica, spec("fork"), 0).await;
-    let escaped = pid_in(&file).await;
+    let escaped = wait_for_pid(&file).await;
     let job = finished(&cluster.replica, job).await;
-    assert_eq!(end(&job), AttemptEnd::Exited(0));
-    assert!(!runs(escaped), "a process outlived the job");
+    assert_eq!(attempt_end(&job), AttemptEnd::Exited(0));
+    assert!(!is_running(escaped), "a process outlived the job");
     assert!(run_records(&cluster.node).is_empty());
     stop(worker).await;
 }
@@ -109,20 +109,20 @@ async fn a_run_is_killed_when_its_guardian_dies() {
     let cluster = TestCluster::new().await;
     let dir = cluster.node.dir.path();
     let (escaped, leader) = (dir.join("escaped"), dir.join("leader"));
-    // Its guardian is its parent.
+    // The job's parent process is its guardian.
     let script = format!(
         "setsid sh -c '{}' & while [ ! -e {} ]; do sleep 0.01; done; kill -9 $PPID; {}",
         with_pid_file(&escaped, "exec sleep 600"),
         escaped.display(),
         with_pid_file(&leader, "sleep 600"),
     );
-    let worker = cluster.start_worker(cluster.node.config(&[("murder", &script)]));
-    let job = submit(&cluster.replica, spec("murder"), 0).await;
+    let worker = cluster.start_worker(cluster.node.config(&[("kill-guardian", &script)]));
+    let job = submit(&cluster.replica, spec("kill-guardian"), 0).await;
     let job = finished(&cluster.replica, job).await;
-    let AttemptEnd::CouldNotStart(reason) = end(&job) else { panic!("{job:?}") };
+    let AttemptEnd::CouldNotStart(reason) = attempt_end(&job) else { panic!("{job:?}") };
     assert!(reason.contains("its guardian was killed"), "{reason}");
-    gone(pid_in(&escaped).await).await;
-    eventually("the record is gone", || async {
+    wait_until_gone(wait_for_pid(&escaped).await).await;
+    eventually("the run record to be removed", || async {
         run_records(&cluster.node).is_empty().then_some(())
     })
     .await;
@@ -137,12 +137,12 @@ async fn a_stopped_guardian_does_not_block_cancellation() {
     let worker = cluster.start_worker(cluster.node.config(&[("stop", &script)]));
     let spec = JobSpec { stop_timeout: timeout("200ms"), ..spec("stop") };
     let job = submit(&cluster.replica, spec, 0).await;
-    let pid = pid_in(&file).await;
+    let pid = wait_for_pid(&file).await;
     cancel(&cluster, job).await;
     let job = finished(&cluster.replica, job).await;
-    assert_eq!((job.status, end(&job)), (Status::Cancel, AttemptEnd::Canceled));
-    assert!(!runs(pid));
-    eventually("the record is gone", || async {
+    assert_eq!((job.status, attempt_end(&job)), (Status::Cancel, AttemptEnd::Canceled));
+    assert!(!is_running(pid));
+    eventually("the run record to be removed", || async {
         run_records(&cluster.node).is_empty().then_some(())
     })
     .await;
@@ -166,10 +166,10 @@ async fn forked_processes_do_not_outlive_the_job() {
     let worker = cluster.start_worker(cluster.node.config(&[("fork", &script)]));
     let job = submit(&cluster.replica, spec("fork"), 0).await;
     let job = finished(&cluster.replica, job).await;
-    assert_eq!(end(&job), AttemptEnd::Exited(0));
-    gone(pid_in(&member).await).await;
-    gone(pid_in(&escaped).await).await;
-    eventually("the record is gone", || async {
+    assert_eq!(attempt_end(&job), AttemptEnd::Exited(0));
+    wait_until_gone(wait_for_pid(&member).await).await;
+    wait_until_gone(wait_for_pid(&escaped).await).await;
+    eventually("the run record to be removed", || async {
         run_records(&cluster.node).is_empty().then_some(())
     })
     .await;
@@ -184,13 +184,21 @@ async fn shutdown_stops_and_reports_running_jobs() {
         + &with_pid_file(&file, "while :; do sleep 0.01; done");
     let worker = cluster.start_worker(cluster.node.config(&[("wait", &script)]));
     let job = submit(&cluster.replica, spec("wait"), 0).await;
-    let pid = pid_in(&file).await;
+    let pid = wait_for_pid(&file).await;
     stop(worker).await;
-    assert!(!runs(pid));
+    assert!(!is_running(pid));
     assert!(run_records(&cluster.node).is_empty());
-    let found = cluster.replica.job(job).await.expect("a cluster").expect("the job");
-    assert_eq!((found.status, end(&found)), (Status::WorkerShutdown, AttemptEnd::WorkerShutdown));
-    assert_eq!(texts(&cluster.replica, &found).await, ["bye"]);
+    let found = cluster
+        .replica
+        .job(job)
+        .await
+        .expect("the cluster is unavailable")
+        .expect("the job is missing");
+    assert_eq!(
+        (found.status, attempt_end(&found)),
+        (Status::WorkerShutdown, AttemptEnd::WorkerShutdown)
+    );
+    assert_eq!(output_lines(&cluster.replica, &found).await, ["bye"]);
     let status =
         cluster.replica.with_state(|state| state.worker(id(1)).map(|worker| worker.status));
     assert_eq!(status, Some(WorkerStatus::Shutdown));
@@ -199,7 +207,7 @@ async fn shutdown_stops_and_reports_running_jobs() {
     let worker = cluster.start_worker(cluster.node.config(&[("wait", "echo again")]));
     let found = finished(&cluster.replica, job).await;
     assert_eq!((found.status, found.attempt_count), (Status::Done, 2));
-    assert_eq!(texts(&cluster.replica, &found).await, ["bye", "again"]);
+    assert_eq!(output_lines(&cluster.replica, &found).await, ["bye", "again"]);
     stop(worker).await;
 }
 
@@ -214,11 +222,16 @@ async fn shutdown_respects_the_drain_limit() {
     let worker = cluster.start_worker(config);
     let spec = JobSpec { stop_timeout: timeout("10m"), ..spec("stubborn") };
     let job = submit(&cluster.replica, spec, 0).await;
-    let pid = pid_in(&file).await;
+    let pid = wait_for_pid(&file).await;
     // The job's stop timeout is far longer than the timeout of `stop`.
     stop(worker).await;
-    assert!(!runs(pid));
-    let found = cluster.replica.job(job).await.expect("a cluster").expect("the job");
+    assert!(!is_running(pid));
+    let found = cluster
+        .replica
+        .job(job)
+        .await
+        .expect("the cluster is unavailable")
+        .expect("the job is missing");
     assert_eq!(found.status, Status::WorkerShutdown);
 }
 
@@ -229,9 +242,9 @@ async fn dropping_a_worker_kills_its_processes() {
     let worker =
         cluster.start_worker(cluster.node.config(&[("wait", &with_pid_file(&file, "sleep 600"))]));
     submit(&cluster.replica, spec("wait"), 0).await;
-    let pid = pid_in(&file).await;
+    let pid = wait_for_pid(&file).await;
     drop(worker);
-    gone(pid).await;
+    wait_until_gone(pid).await;
 }
 
 /// Returns the contents of `/proc/PID/cgroup`.
@@ -250,23 +263,25 @@ async fn a_run_and_its_guardian_have_separate_cgroups() {
     let script = format!("echo $PPID; {}", with_pid_file(&file, "sleep 600"));
     let worker = cluster.start_worker(cluster.node.config(&[("wait", &script)]));
     let job = submit(&cluster.replica, spec("wait"), 0).await;
-    let pid = pid_in(&file).await.as_raw_nonzero().to_string();
-    let running = job_when(&cluster.replica, job, |job| job.line_count == 1).await;
-    let guardian = texts(&cluster.replica, &running).await.remove(0);
+    let pid = wait_for_pid(&file).await.as_raw_nonzero().to_string();
+    let running = wait_for_job(&cluster.replica, job, |job| job.line_count == 1).await;
+    let guardian = output_lines(&cluster.replica, &running).await.remove(0);
     let unified = |pid: &str| {
         let text = cgroups(pid);
         text.lines().find_map(|line| line.strip_prefix("0::")).unwrap_or_default().to_owned()
     };
-    let lease = running.lease().expect("a lease");
+    let lease = running.lease().expect("the job has no lease");
     let (of_run, of_guardian) = (unified(&pid), unified(&guardian));
-    let key = of_run.strip_suffix(&format!("/{lease}")).expect("it is named by its lease");
+    let key =
+        of_run.strip_suffix(&format!("/{lease}")).expect("the cgroup is not named after the lease");
     assert_eq!(of_guardian, format!("{key}/guardians"));
     cancel(&cluster, job).await;
     finished(&cluster.replica, job).await;
     stop(worker).await;
-    let mounts = std::fs::read_to_string("/proc/mounts").expect("mounts");
-    let mount = mounts.lines().find(|line| line.contains(" cgroup2 ")).expect("cgroup2");
-    let root = mount.split(' ').nth(1).expect("a mount point");
+    let mounts = std::fs::read_to_string("/proc/mounts").expect("cannot read the mounts");
+    let mount =
+        mounts.lines().find(|line| line.contains(" cgroup2 ")).expect("cgroup2 is not mounted");
+    let root = mount.split(' ').nth(1).expect("no mount point");
     let left = std::path::Path::new(root).join(key.trim_start_matches('/'));
     assert!(!left.join(lease.to_string()).exists(), "{left:?} is left");
 }
@@ -278,14 +293,14 @@ async fn a_guardian_uses_little_memory() {
     for _ in 0..3 {
         let job = submit(&cluster.replica, spec("look"), 0).await;
         let job = finished(&cluster.replica, job).await;
-        let texts = texts(&cluster.replica, &job).await;
+        let output_lines = output_lines(&cluster.replica, &job).await;
         let kilobytes = |line: &String| -> u64 {
             let words: Vec<_> = line.split_ascii_whitespace().collect();
-            words[1].parse().expect("a number")
+            words[1].parse().expect("invalid number")
         };
-        let sizes: Vec<_> = texts.iter().map(kilobytes).collect();
-        let &[all, own] = sizes.as_slice() else { panic!("{texts:?}") };
-        assert!(all < 6 * 1024 && own < 512, "{texts:?}");
+        let sizes: Vec<_> = output_lines.iter().map(kilobytes).collect();
+        let &[peak, anonymous] = sizes.as_slice() else { panic!("{output_lines:?}") };
+        assert!(peak < 6 * 1024 && anonymous < 512, "{output_lines:?}");
     }
     stop(worker).await;
 }

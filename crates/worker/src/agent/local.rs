@@ -7,11 +7,11 @@ use stint_core::limits::REFUSED_ACTIONS_BYTES_MAX;
 use stint_declare::Action;
 
 use crate::config::containers::Containers;
-use crate::feasible::Abilities;
+use crate::requirements::RequirementChecker;
 
 /// The result of checking the worker's local actions.
 #[derive(Debug, Default)]
-pub(super) struct OwnVerdicts {
+pub(super) struct LocalVerdicts {
     /// The actions that this worker cannot run, with the reasons. Actions beyond the size limit are omitted,
     /// so their jobs are claimed and fail.
     pub(super) unable: BTreeMap<String, String>,
@@ -19,21 +19,22 @@ pub(super) struct OwnVerdicts {
     pub(super) may_change: bool,
 }
 
-impl OwnVerdicts {
+impl LocalVerdicts {
     /// Checks the actions. Reads files and the user database.
     pub(super) fn check(
         actions: &BTreeMap<String, Arc<Action>>,
-        abilities: &mut Abilities,
+        checker: &mut RequirementChecker,
         containers: &Containers,
     ) -> Self {
         let (mut found, mut free_bytes) = (Self::default(), REFUSED_ACTIONS_BYTES_MAX);
         for (name, action) in actions {
-            let verdict = abilities.check(action);
+            let verdict = checker.check(action);
             found.may_change |= verdict.may_change;
             // A container action without an engine is a configuration error, so let its jobs fail with a
             // hint.
-            let unfenced = containers.socket.as_ref().and_then(|_| containers.offers(action).err());
-            if let Some(reason) = unfenced.or(verdict.obstacle)
+            let container_obstacle =
+                containers.socket.as_ref().and_then(|_| containers.check_available(action).err());
+            if let Some(reason) = container_obstacle.or(verdict.obstacle)
                 && let Some(rest) = free_bytes.checked_sub(name.len() + reason.len())
             {
                 free_bytes = rest;
