@@ -14,19 +14,17 @@ use crate::confinement::Confinement;
 use crate::container::Container;
 use crate::error::KeyError;
 use crate::problem::Problem;
+use crate::schema::Table as _;
 use crate::{limits, parameters};
 
-mod definition;
-mod placement;
+mod backoff;
 mod raw;
 mod read;
 
-pub(crate) use definition::backoff as write_backoff;
-pub(crate) use placement::{Choice, DefaultPlacement};
-pub(crate) use raw::Backoff as WrittenBackoff;
+pub(crate) use backoff::{BackoffValue, check_backoff};
 pub use raw::Raw;
+pub(crate) use raw::{Choice, Defaults};
 pub use read::action;
-pub(crate) use read::backoff as read_backoff;
 
 /// A validated action definition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,6 +74,12 @@ impl Action {
         let raw = toml::from_str(definition);
         let raw = raw.map_err(|error| vec![problem(KeyError::from(error))])?;
         action(name, raw).map_err(|errors| errors.into_iter().map(problem).collect())
+    }
+
+    /// Returns the canonical TOML that the cluster stores, without a table header. Equivalent actions produce
+    /// identical text.
+    pub fn definition(&self) -> String {
+        Raw::write(self).into_text()
     }
 
     /// Creates an action that runs `command` with default settings.

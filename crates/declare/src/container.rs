@@ -6,10 +6,11 @@ use std::path::{Component, Path};
 use serde::Deserialize;
 
 use crate::limits::{IMAGE_BYTES_MAX, VOLUMES_MAX};
-use crate::toml_text::{line, list, table};
+use crate::schema::{Table as _, table, value, variants};
+use crate::toml_text::{line, list};
 
 /// The container in which the jobs of an action run.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(try_from = "Raw")]
 pub struct Container {
     /// The image reference, as `docker pull` accepts it.
@@ -34,8 +35,7 @@ pub struct Volume {
 }
 
 /// The image pull policy.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Pull {
     /// Pull the image if the engine does not have it.
     #[default]
@@ -46,23 +46,27 @@ pub enum Pull {
     Never,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, expecting = "a table like { image = \"alpine:3\" }")]
-struct Raw {
-    image: String,
+table! {
+    #[serde(expecting = "a table like { image = \"alpine:3\" }")]
+    struct Raw for container: Container, default Container::default();
+    image: String => image,
     #[serde(default)]
-    volumes: Vec<Volume>,
-    network: Option<String>,
-    #[serde(default)]
-    pull: Pull,
-    credentials: Option<String>,
+    volumes: Vec<Volume> => volumes,
+    network: Option<String> => network,
+    pull: Option<PullName> => pull,
+    credentials: Option<String> =
+        container.credentials.as_ref().map(|name| line(&format!("{{secret:{name}}}"))),
 }
+
+variants!(PullName => Pull { Missing, Always, Never });
+value!(Vec<Volume> => Vec<Volume>, |all| all, |all| list(all.iter().map(Volume::to_string)));
+value!(Container => Container, |container| container, |container| container.definition());
 
 impl TryFrom<Raw> for Container {
     type Error = String;
 
-    fn try_from(raw: Raw) -> Result<Self, String> {
-        let Raw { image, volumes, network, pull, credentials } = raw;
+    fn try_from(mut raw: Raw) -> Result<Self, String> {
+        let Raw { image, volumes, network, .. } = &raw;
         if image.len() > IMAGE_BYTES_MAX || !image.split(['/', ':', '@']).all(is_name) {
             return Err(format!(
                 "{image:?} is not an image: write it like \"alpine:3\" or \
@@ -86,30 +90,16 @@ impl TryFrom<Raw> for Container {
                 "{network:?} is not a network: use \"none\", \"bridge\" or the name of another engine network"
             ));
         }
-        let network = network.filter(|network| network != "none");
-        let credentials = credentials.as_deref().map(secret).transpose()?;
-        Ok(Self { image, volumes, network, pull, credentials })
+        raw.network.take_if(|network| network == "none");
+        let credentials = raw.credentials.as_deref().map(secret).transpose()?;
+        Ok(raw.read(Self { credentials, ..Self::default() }))
     }
 }
 
 impl Container {
     /// Serializes the container as a TOML inline table.
     pub fn definition(&self) -> String {
-        let Self { image, volumes, network, pull, credentials } = self;
-        let volumes: Vec<_> = volumes.iter().map(Volume::to_string).collect();
-        let pull = match pull {
-            Pull::Missing => None,
-            Pull::Always => Some("always"),
-            Pull::Never => Some("never"),
-        };
-        let entries = [
-            ("image", Some(line(image))),
-            ("volumes", (!volumes.is_empty()).then(|| list(volumes.iter().map(String::as_str)))),
-            ("network", network.as_deref().map(line)),
-            ("pull", pull.map(line)),
-            ("credentials", credentials.as_ref().map(|name| line(&format!("{{secret:{name}}}")))),
-        ];
-        table(entries.into_iter().filter_map(|(name, value)| Some((name, value?))))
+        Raw::write(self).into_inline()
     }
 }
 

@@ -1,6 +1,9 @@
 //! An error with a byte range, before it is resolved to a line and column.
 
-use std::ops::Range;
+use std::fmt::Display;
+use std::ops::{Range, RangeInclusive};
+
+use toml::Spanned;
 
 /// An error at a byte range of a source text, which the caller holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +43,51 @@ impl From<toml::de::Error> for KeyError {
         let place = error.span().unwrap_or(0..0);
         let (key, message) = reword_parser_error(error);
         Self::new(&place, &key.map_or(message.clone(), |key| format!("{key}: {message}")))
+    }
+}
+
+/// Collects the errors in one table, so that all of them are reported together.
+pub(crate) struct Errors {
+    /// The dotted path of the table.
+    pub(crate) path: String,
+    pub(crate) all: Vec<KeyError>,
+}
+
+impl Errors {
+    pub(crate) fn new(path: String) -> Self {
+        Self { path, all: Vec::new() }
+    }
+
+    pub(crate) fn report<T>(&mut self, value: &Spanned<T>, key: &str, what: &str) {
+        self.all.push(KeyError::new(&value.span(), &format!("{}.{key}: {what}", self.path)));
+    }
+
+    /// Records an error if the key is set to a value outside `range`.
+    pub(crate) fn check_range<T: PartialOrd + Display>(
+        &mut self,
+        key: &str,
+        value: Option<&Spanned<T>>,
+        range: RangeInclusive<T>,
+    ) {
+        if let Some(value) = value.filter(|value| !range.contains(value.get_ref())) {
+            let (found, least, most) = (value.get_ref(), range.start(), range.end());
+            self.report(
+                value,
+                key,
+                &format!("{found} is out of range: expected {least} to {most}"),
+            );
+        }
+    }
+
+    /// Parses an optional string value. Records the error and returns `None` if it is invalid.
+    pub(crate) fn parse<'t, T>(
+        &mut self,
+        key: &str,
+        text: impl Into<Option<&'t Spanned<String>>>,
+        parse: impl FnOnce(&str) -> Result<T, String>,
+    ) -> Option<T> {
+        let text = text.into()?;
+        parse(text.get_ref()).map_err(|what| self.report(text, key, &what)).ok()
     }
 }
 

@@ -60,7 +60,7 @@ impl Default for File {
 }
 
 /// A schedule of an action, and the settings of the jobs that it creates.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Schedule {
     /// The action to run, which may be built in or declared elsewhere.
     pub action: ActionName,

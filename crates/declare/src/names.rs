@@ -1,22 +1,18 @@
 //! Validates names and capacity maps.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use stint_core::{CapacityMap, limits};
-use toml::Spanned;
 
-use crate::error::KeyError;
+use crate::error::{Errors, KeyError};
 use crate::limits::LABEL_BYTES_MAX;
+use crate::schema::Amounts;
 
 /// Validates a capacity map. `key` is its path, for error messages.
 ///
 /// # Errors
 /// Returns an error for the first invalid entry.
-pub fn capacity(
-    key: &str,
-    given: BTreeMap<Spanned<String>, Spanned<u64>>,
-) -> Result<CapacityMap, KeyError> {
+pub fn capacity(key: &str, given: Amounts) -> Result<CapacityMap, KeyError> {
     let count = given.len();
     let mut amounts = Vec::new();
     for (i, (name, amount)) in given.into_iter().enumerate() {
@@ -36,6 +32,12 @@ pub fn capacity(
         amounts.push((name, amount));
     }
     Ok(amounts.into_iter().collect())
+}
+
+/// Records an error if the `capacity` key of an action or schedule is invalid.
+pub(crate) fn check_capacity(errors: &mut Errors, given: Option<&Amounts>) {
+    let checked = given.map(|given| capacity(&format!("{}.capacity", errors.path), given.clone()));
+    errors.all.extend(checked.and_then(Result::err));
 }
 
 /// Validates the name of a schedule, set, notifier, limit or check. These rules are stricter than for other

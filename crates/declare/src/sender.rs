@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use serde::Deserialize;
 use stint_core::{
     ActionOffer, ActionTraits, Backoff, JobOptions, OnWorkerLoss, Placement, Selector, Span,
     Timeout,
@@ -14,8 +13,9 @@ use stint_core::{
 
 use crate::error::KeyError;
 use crate::problem::Problem;
+use crate::schema::Table as _;
+use crate::text::duration;
 
-mod definition;
 mod raw;
 mod read;
 mod template;
@@ -91,8 +91,7 @@ pub struct Mailbox {
 }
 
 /// The encryption mode for the connection to a mail server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MailTls {
     /// Upgrade to TLS after the greeting. Nothing is sent to a server that does not support it.
     Starttls,
@@ -135,6 +134,25 @@ pub enum Form {
 }
 
 impl Sender {
+    /// Creates a sender with default settings.
+    fn new(destination: Destination) -> Self {
+        Self {
+            destination,
+            ca: None,
+            page_url: None,
+            output_bytes_max: None,
+            selector: None,
+            retries: RETRIES,
+            backoff: BACKOFF,
+            deadline: duration(DEADLINE).expect("the default is a duration"),
+        }
+    }
+
+    /// Returns the canonical TOML that the cluster stores, without a table header.
+    pub fn definition(&self) -> String {
+        Raw::write(self).into_text()
+    }
+
     /// Returns the sender that calls a heartbeat URL, which may name secrets.
     ///
     /// # Errors

@@ -1,11 +1,14 @@
-//! Parses string values with units: durations, sizes and umasks.
+//! Parses and formats string values with units: durations, sizes and umasks.
 
 use std::fmt;
 use std::time::Duration;
 
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer};
-use stint_core::Timeout;
+use stint_core::{Span, Timeout};
+
+use crate::schema::value;
+use crate::toml_text::line;
 
 /// Deserializes a value with a unit. For a bare number, the error suggests adding `unit`.
 pub(crate) fn with_unit<'de, D, T>(deserializer: D, unit: &'static str) -> Result<T, D::Error>
@@ -136,6 +139,45 @@ impl TryFrom<String> for Umask {
             format!("\"{text}\" is not a umask: write three octal digits, as in \"027\"")
         })
     }
+}
+
+value!(Length => Duration, |length| length.0, |length| format_span(span(*length)));
+value!(Time => Timeout, |time| time.0, |time| line(time.text()));
+value!(Size => u64, |size| size.0, |bytes| format_size(*bytes));
+value!(Umask => u32, |umask| umask.0, |mask| format!("\"{mask:03o}\""));
+
+/// A duration that is stored as a [`Span`].
+#[derive(Debug, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct Delay(Time);
+
+impl Delay {
+    pub(crate) fn span(&self) -> Span {
+        self.0.0.span()
+    }
+}
+
+value!(Delay => Span, |delay| delay.span(), |span| format_span(*span));
+
+fn span(length: Duration) -> Span {
+    Span::from_ms(u64::try_from(length.as_millis()).unwrap_or(u64::MAX))
+}
+
+/// Formats a duration in the largest unit that divides it exactly.
+pub(crate) fn format_span(span: Span) -> String {
+    let ms = span.as_ms();
+    let units = [(3_600_000, "h"), (60_000, "m"), (1_000, "s")];
+    let fitting = units.into_iter().find(|(unit, _)| ms > 0 && ms.is_multiple_of(*unit));
+    let (unit, name) = fitting.unwrap_or((1, "ms"));
+    format!("\"{}{name}\"", ms / unit)
+}
+
+/// Formats a size in the largest unit that divides it exactly.
+fn format_size(bytes: u64) -> String {
+    let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
+    let fitting = units.into_iter().find(|(bits, _)| bytes > 0 && bytes.trailing_zeros() >= *bits);
+    let (bits, unit) = fitting.unwrap_or((0, "B"));
+    format!("\"{}{unit}\"", bytes >> bits)
 }
 
 #[cfg(test)]

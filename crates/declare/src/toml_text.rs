@@ -3,41 +3,66 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-use stint_core::{CapacityMap, Parameters};
-
-/// Builds the key-value lines of a table, in insertion order.
+/// The keys of a table with their formatted values, in insertion order.
 #[derive(Debug, Default)]
-pub(crate) struct Keys(String);
+pub(crate) struct Keys(Vec<(String, String)>);
+
+/// The formatted content of one key.
+#[derive(Debug)]
+pub(crate) enum Entry {
+    /// The key is omitted.
+    Absent,
+    Value(String),
+    /// A nested table, written as dotted keys so that the text is valid under any header.
+    Table(Keys),
+}
 
 impl Keys {
-    pub(crate) fn add(&mut self, name: &str, value: &str) {
-        self.0.extend([name, " = ", value, "\n"]);
-    }
-
-    pub(crate) fn add_if(&mut self, is_set: bool, name: &str, value: impl FnOnce() -> String) {
-        if is_set {
-            self.add(name, &value());
+    /// Adds a key whose name needs no quotes.
+    pub(crate) fn add(&mut self, name: &str, entry: impl Into<Entry>) {
+        match entry.into() {
+            Entry::Absent => {}
+            Entry::Value(value) => self.0.push((name.to_owned(), value)),
+            Entry::Table(Self(keys)) => {
+                self.0
+                    .extend(keys.into_iter().map(|(key, value)| (format!("{name}.{key}"), value)));
+            }
         }
     }
 
-    pub(crate) fn add_some<T>(
-        &mut self,
-        name: &str,
-        value: Option<T>,
-        raw: impl FnOnce(T) -> String,
-    ) {
-        if let Some(value) = value {
-            self.add(name, &raw(value));
-        }
-    }
-
-    /// Adds a dotted key for an entry of a nested table.
-    pub(crate) fn add_within(&mut self, table: &str, name: &str, value: &str) {
-        self.add(&format!("{table}.{}", key(name)), value);
-    }
-
+    /// Formats one key per line, without a table header.
     pub(crate) fn into_text(self) -> String {
-        self.0
+        self.0.iter().flat_map(|(name, value)| [name.as_str(), " = ", value, "\n"]).collect()
+    }
+
+    /// Formats an inline table.
+    pub(crate) fn into_inline(self) -> String {
+        let keys: Vec<_> = self.0.iter().map(|(name, value)| format!("{name} = {value}")).collect();
+        if keys.is_empty() { "{}".to_owned() } else { format!("{{ {} }}", keys.join(", ")) }
+    }
+}
+
+impl<'a> FromIterator<(&'a str, String)> for Keys {
+    fn from_iter<I: IntoIterator<Item = (&'a str, String)>>(all: I) -> Self {
+        Self(all.into_iter().map(|(name, value)| (key(name).into_owned(), value)).collect())
+    }
+}
+
+impl From<String> for Entry {
+    fn from(value: String) -> Self {
+        Self::Value(value)
+    }
+}
+
+impl From<Keys> for Entry {
+    fn from(keys: Keys) -> Self {
+        Self::Table(keys)
+    }
+}
+
+impl<T: Into<Self>> From<Option<T>> for Entry {
+    fn from(entry: Option<T>) -> Self {
+        entry.map_or(Self::Absent, Into::into)
     }
 }
 
@@ -74,25 +99,9 @@ pub(crate) fn line(text: &str) -> String {
 }
 
 /// Formats an array of strings.
-pub(crate) fn list<'a>(texts: impl IntoIterator<Item = &'a str>) -> String {
-    format!("[{}]", texts.into_iter().map(line).collect::<Vec<_>>().join(", "))
-}
-
-/// Formats an inline table.
-pub(crate) fn table<'a>(entries: impl IntoIterator<Item = (&'a str, String)>) -> String {
-    let entries = entries.into_iter().map(|(name, value)| format!("{} = {value}", key(name)));
-    let entries: Vec<_> = entries.collect();
-    if entries.is_empty() { "{}".to_owned() } else { format!("{{ {} }}", entries.join(", ")) }
-}
-
-/// Formats a capacity map as an inline table.
-pub(crate) fn amounts(amounts: &CapacityMap) -> String {
-    table(amounts.iter().map(|(name, amount)| (name, amount.to_string())))
-}
-
-/// Formats parameters as an inline table.
-pub(crate) fn parameters(parameters: &Parameters) -> String {
-    table(parameters.iter().map(|(name, value)| (name, line(value))))
+pub(crate) fn list(texts: impl IntoIterator<Item: AsRef<str>>) -> String {
+    let texts: Vec<_> = texts.into_iter().map(|text| line(text.as_ref())).collect();
+    format!("[{}]", texts.join(", "))
 }
 
 fn escaped(text: &str) -> String {

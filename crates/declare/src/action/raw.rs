@@ -1,66 +1,115 @@
-//! The TOML schema of an action. Unknown keys are rejected.
+//! The TOML tables of an action. `docs/reference/jobs-file.md` describes the keys.
 
 use std::collections::BTreeMap;
-use std::fmt;
+use std::fmt::Display;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::str::FromStr;
+use std::sync::Arc;
 
-use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
-use serde::de::{MapAccess, SeqAccess, Visitor};
+use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
-use stint_core::{OnWorkerLoss, Prefer, Selector};
+use stint_core::{Declaration, OnWorkerLoss, Placement, Prefer, Selector};
 use toml::Spanned;
 
-use super::Choice;
-use crate::container::Container;
-use crate::text::{Length, Size, Time, Umask};
+use super::{Action, BackoffValue, SHELL};
+use crate::notify::NotifyTable;
+use crate::schema::{Amounts, StringList, Strings, Table, Text, table, variants};
+use crate::text::{Delay, Length, Size, Time, Umask};
+use crate::toml_text::{Keys, line, list, text};
+use crate::{CommandLine, Container};
 
-/// An `[actions.NAME]` table before validation. `docs/reference/jobs-file.md` lists the keys.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Raw {
-    pub(super) description: Option<String>,
+table! {
+    /// An `[actions.NAME]` table, without its rules and schedules.
+    pub struct Raw for action: Action, default Action::new(CommandLine::image_default());
+    description: Option<Text> => description,
     #[serde(default, deserialize_with = "words")]
-    pub command: Option<Spanned<Vec<String>>>,
-    pub shell: Option<Spanned<String>>,
-    pub interpreter: Option<Spanned<String>>,
-    pub working_dir: Option<Spanned<PathBuf>>,
+    pub command: Option<Spanned<Vec<String>>> = write_command(&action.command),
+    pub shell: Option<Spanned<String>> = action.command.as_script().map(|(_, script)| text(script)),
+    pub interpreter: Option<Spanned<String>> =
+        action.command.as_script().map(|(path, _)| path).filter(|path| *path != SHELL).map(line),
+    pub container: Option<Spanned<Container>> => container,
+    r#where: Option<Choice<Selector>> =
+        action.placement.as_ref().and_then(|it| Some(line(it.selector.as_ref()?.text()))),
+    prefer: Option<Choice<Prefer>> = action.placement.as_ref().and_then(|it| Some(line(it.prefer?.name()))),
+    pub(super) reuse: Option<Spanned<u32>> => reuse,
+    pub working_dir: Option<Spanned<PathBuf>> => working_dir,
     #[serde(default)]
-    pub(super) environment: BTreeMap<Spanned<String>, Spanned<String>>,
-    pub user: Option<Spanned<String>>,
-    pub group: Option<Spanned<String>>,
-    pub(super) umask: Option<Spanned<Umask>>,
-    pub(super) nice: Option<Spanned<i32>>,
-    pub(super) memory: Option<Spanned<Size>>,
-    pub(super) pids: Option<Spanned<u64>>,
-    pub(super) cpu_time: Option<Spanned<Length>>,
-    pub(super) open_files: Option<Spanned<u64>>,
-    pub(super) private_pids: Option<bool>,
-    pub(super) deadline: Option<Spanned<Time>>,
-    pub(super) stop_timeout: Option<Spanned<Time>>,
-    pub(super) retries: Option<Spanned<u32>>,
-    pub(super) capacity: Option<BTreeMap<Spanned<String>, Spanned<u64>>>,
+    pub(super) environment: Strings => environment,
+    pub user: Option<Spanned<String>> => confinement.user,
+    pub group: Option<Spanned<String>> => confinement.group,
+    pub(super) umask: Option<Umask> => confinement.umask,
+    pub(super) nice: Option<Spanned<i32>> => confinement.nice,
+    pub(super) memory: Option<Spanned<Size>> => confinement.memory_bytes,
+    pub(super) pids: Option<Spanned<u64>> => confinement.pids,
+    pub(super) cpu_time: Option<Spanned<Length>> => confinement.cpu_time,
+    pub(super) open_files: Option<Spanned<u64>> => confinement.open_files,
+    pub(super) private_pids: Option<bool> => confinement.private_pids,
+    deadline: Option<Time> => defaults.deadline,
+    stop_timeout: Option<Time> => defaults.stop_timeout,
+    pub(super) retries: Option<Spanned<u32>> => defaults.retries,
+    pub(super) capacity: Option<Amounts> => defaults.capacity_map,
+    on_worker_loss: Option<OnLoss> => traits.on_worker_loss,
+    pub(super) disconnect_timeout: Option<Spanned<Delay>> => traits.disconnect_timeout,
+    pub(super) backoff: Option<Spanned<BackoffValue>> => traits.backoff,
+    children: Option<bool> => traits.has_children,
     #[serde(default)]
-    pub(super) on_worker_loss: OnLoss,
-    pub(super) disconnect_timeout: Option<Spanned<Length>>,
-    pub(super) backoff: Option<Spanned<Backoff>>,
-    #[serde(default)]
-    pub(super) children: bool,
-    #[serde(default)]
-    pub(super) parameters: BTreeMap<Spanned<String>, Spanned<Parameter>>,
-    #[serde(default)]
-    pub(super) only_declared: bool,
-    pub(super) line_bytes_max: Option<Spanned<u64>>,
-    pub(super) lines_max: Option<Spanned<u64>>,
-    pub(super) output_bytes_max: Option<Spanned<u64>>,
-    #[serde(default)]
-    pub(super) merge_stderr: bool,
-    pub(super) wait_for_background: Option<bool>,
-    #[serde(rename = "where")]
-    pub(super) selector: Option<Choice<Selector>>,
-    pub(super) prefer: Option<Choice<Prefer>>,
-    pub(super) reuse: Option<Spanned<u32>>,
-    pub container: Option<Spanned<Container>>,
+    pub(super) parameters: BTreeMap<Spanned<String>, Parameter> =
+        write_parameters(&action.declarations.parameters),
+    only_declared: Option<bool> => declarations.is_closed,
+    line_bytes_max: Option<usize> => output.line_bytes_max,
+    lines_max: Option<u64> => output.lines_max,
+    output_bytes_max: Option<u64> => output.bytes_max,
+    merge_stderr: Option<bool> => merges_stderr,
+    pub(super) wait_for_background: Option<bool> => waits_for_background,
+}
+
+table! {
+    /// The declaration of one parameter.
+    pub(super) struct Parameter for declared: Declaration, default Declaration::default();
+    description: Option<String> => description,
+    pub(super) required: Option<bool> => is_required,
+    default: Option<String> => default,
+    bytes_max: Option<u64> => bytes_max,
+    minimum: Option<i64> => minimum,
+    maximum: Option<i64> => maximum,
+    values: Option<Vec<String>> => values,
+    pattern: Option<String> => pattern,
+}
+
+variants!(OnLoss => OnWorkerLoss { Reclaim, Abandon });
+
+/// The `[defaults]` table, which supplies keys to the actions and schedules of one file.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Defaults {
+    pub(crate) time_zone: Option<Spanned<String>>,
+    pub(crate) notify: Option<Spanned<NotifyTable>>,
+    r#where: Option<Choice<Selector>>,
+    prefer: Option<Choice<Prefer>>,
+}
+
+impl Raw {
+    /// Applies a file's defaults to the keys that the action does not set.
+    pub(crate) fn inherit(&mut self, defaults: &Defaults) {
+        self.r#where = self.r#where.take().or_else(|| defaults.r#where.clone());
+        self.prefer = self.prefer.take().or_else(|| defaults.prefer.clone());
+    }
+
+    pub(super) fn take_placement(&mut self) -> Option<Arc<Placement>> {
+        let selector = self.r#where.take().and_then(|choice| choice.0);
+        Placement::of(selector, self.prefer.take().and_then(|choice| choice.0))
+    }
+}
+
+/// The value of `where` or `prefer`. An empty string becomes `None`, which turns the default off.
+#[derive(Debug, Clone)]
+pub(crate) struct Choice<T>(pub(crate) Option<T>);
+
+impl<'de, T: FromStr<Err: Display>> Deserialize<'de> for Choice<T> {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let text = Some(String::deserialize(from)?).filter(|text| !text.is_empty());
+        text.as_deref().map(str::parse).transpose().map(Self).map_err(D::Error::custom)
+    }
 }
 
 /// Deserializes `command` as a list. If it is a string, the error points to `shell`.
@@ -69,21 +118,8 @@ fn words<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Spanned<Vec<String
 
     impl<'de> Deserialize<'de> for Words {
         fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-            from.deserialize_any(Shape)
-        }
-    }
-
-    struct Shape;
-
-    impl<'de> Visitor<'de> for Shape {
-        type Value = Words;
-
-        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("a list like [\"/bin/backup\", \"--all\"]; for a shell command line, use the key `shell`")
-        }
-
-        fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Words, A::Error> {
-            Vec::deserialize(SeqAccessDeserializer::new(list)).map(Words)
+            let expected = "a list like [\"/bin/backup\", \"--all\"]; for a shell command line, use the key `shell`";
+            StringList { expected, allows_single: false }.read(from).map(Self)
         }
     }
 
@@ -91,83 +127,10 @@ fn words<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Spanned<Vec<String
     Ok(Some(Spanned::new(words.span(), words.into_inner().0)))
 }
 
-/// The declaration of one parameter, before validation.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Parameter {
-    pub(super) description: Option<String>,
-    pub(super) required: Option<bool>,
-    pub(super) default: Option<String>,
-    pub(super) bytes_max: Option<u64>,
-    pub(super) minimum: Option<i64>,
-    pub(super) maximum: Option<i64>,
-    #[serde(default)]
-    pub(super) values: Vec<String>,
-    pub(super) pattern: Option<String>,
+fn write_command(command: &CommandLine) -> Option<String> {
+    (command.as_script().is_none() && !command.is_image_default()).then(|| list(command.elements()))
 }
 
-/// The `backoff` key: either a fixed duration or a table that describes growth.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Backoff {
-    pub(super) first: Duration,
-    pub(super) factor_percent: Option<u32>,
-    pub(super) max: Option<Duration>,
-    pub(super) jitter_percent: Option<u32>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct BackoffTable {
-    first: Length,
-    factor_percent: Option<u32>,
-    max: Option<Length>,
-    jitter_percent: Option<u32>,
-}
-
-impl<'de> Deserialize<'de> for Backoff {
-    /// Implemented by hand, because serde's error for an untagged enum does not say what is wrong.
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Either;
-        impl<'de> Visitor<'de> for Either {
-            type Value = Backoff;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a duration like \"10s\", or a table with the key \"first\"")
-            }
-
-            fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Backoff, E> {
-                let Length(first) = Length::try_from(text.to_owned()).map_err(E::custom)?;
-                Ok(Backoff { first, factor_percent: None, max: None, jitter_percent: None })
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Backoff, A::Error> {
-                let table = BackoffTable::deserialize(MapAccessDeserializer::new(map))?;
-                Ok(Backoff {
-                    first: table.first.0,
-                    factor_percent: table.factor_percent,
-                    max: table.max.map(|max| max.0),
-                    jitter_percent: table.jitter_percent,
-                })
-            }
-        }
-        deserializer.deserialize_any(Either)
-    }
-}
-
-/// The value of `on_worker_loss`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum OnLoss {
-    #[default]
-    Reclaim,
-    Abandon,
-}
-
-impl From<OnLoss> for OnWorkerLoss {
-    fn from(loss: OnLoss) -> Self {
-        match loss {
-            OnLoss::Reclaim => Self::Reclaim,
-            OnLoss::Abandon => Self::Abandon,
-        }
-    }
+fn write_parameters(all: &BTreeMap<String, Declaration>) -> Keys {
+    all.iter().map(|(name, one)| (name.as_str(), Parameter::write(one).into_inline())).collect()
 }

@@ -6,7 +6,7 @@ use std::fmt;
 use similar::{ChangeTag, TextDiff};
 use stint_core::{ActionName, RuleKey, ScheduleName, SetName};
 
-use super::{File, rules};
+use super::{File, Schedule, rules};
 
 /// One declared item.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -153,7 +153,7 @@ impl File {
             let (action, name) = (schedule.action.clone(), schedule.name.clone());
             let current = there.and_then(|there| there.schedule(&action, name.as_deref()));
             let paused = schedule.paused.or(current.and_then(|current| current.paused));
-            let text = schedule.text(paused.filter(|flag| *flag));
+            let text = Schedule { paused: paused.filter(|flag| *flag), ..schedule.clone() }.text();
             give(Subject::Schedule { action, name }, text);
         }
     }

@@ -7,18 +7,17 @@ use std::ops::Range;
 use serde::Deserialize;
 use stint_core::limits::CALENDAR_DAYS_MAX;
 use stint_core::{
-    ActionName, Alerts, BUILT_IN_ACTIONS, CapacityMap, Mismatch, Notify, Parameters, Prefer, Rule,
-    RuleKey, SET_DEFAULT, ScheduleName, Selector, SetName, Subject, check_environment,
-    offers_within_limits,
+    ActionName, Alerts, BUILT_IN_ACTIONS, CapacityMap, Mismatch, Notify, Parameters, Rule, RuleKey,
+    SET_DEFAULT, ScheduleName, SetName, Subject, check_environment, offers_within_limits,
 };
 use toml::Spanned;
 use toml::de::DeValue;
 
-use super::rules::{ACTION_RULE_KEYS, NotifyTable};
-use super::schedule::{self, Value};
+use super::rules::ACTION_RULE_KEYS;
+use super::schedule::{self, ParameterValues};
 use super::tables::{Read, for_each, parse, split_off, table};
 use super::{File, Schedule, calendar};
-use crate::action::{Choice, DefaultPlacement, Raw};
+use crate::action::{Defaults, Raw};
 use crate::error::KeyError;
 use crate::foreign::foreign;
 use crate::limits::PROBLEMS_MAX;
@@ -26,6 +25,7 @@ use crate::memory::memory_to_read;
 use crate::names::{check_label, is_name};
 use crate::parameters::Rules;
 use crate::problem::Problem;
+use crate::schema::Value as _;
 use crate::source::Source;
 use crate::{Action, Sender};
 
@@ -52,8 +52,8 @@ type Location = (usize, Range<usize>);
 struct Reader {
     /// The index of the current source.
     number: usize,
-    /// The placement defaults of the current source.
-    placed: DefaultPlacement,
+    /// The `[defaults]` of the current source.
+    defaults: Defaults,
     /// Whether any source has at least one key.
     has_content: bool,
     set: Option<SetName>,
@@ -73,22 +73,10 @@ struct Reader {
     problems: Vec<Problem>,
 }
 
-/// The `[defaults]` table.
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Defaults {
-    time_zone: Option<Spanned<String>>,
-    notify: Option<Spanned<NotifyTable>>,
-    #[serde(rename = "where")]
-    selector: Option<Choice<Selector>>,
-    prefer: Option<Choice<Prefer>>,
-}
-
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ActionConfig {
-    #[serde(default)]
-    parameters: BTreeMap<String, Value>,
+    parameters: Option<ParameterValues>,
 }
 
 /// The top-level keys of a jobs file.
@@ -127,11 +115,9 @@ impl Reader {
         if syntax_errors.is_empty() {
             let defaults =
                 root.remove("defaults").and_then(|value| table("defaults", value, &mut errors));
-            let Defaults { time_zone, notify, selector, prefer } =
-                defaults.map(|read| read.value).unwrap_or_default();
-            self.placed = DefaultPlacement { selector, prefer };
-            let zone = time_zone.and_then(|name| zone(name, &mut errors));
-            if let Some(notify) = notify {
+            self.defaults = defaults.map(|read| read.value).unwrap_or_default();
+            let zone = self.defaults.time_zone.take().and_then(|name| zone(name, &mut errors));
+            if let Some(notify) = self.defaults.notify.take() {
                 self.notify(notify, &mut errors);
             }
             for (key, value) in root {
@@ -228,8 +214,8 @@ impl Reader {
         let has_keys = value.get_ref().as_table().is_none_or(|table| !table.is_empty());
         if has_keys || schedules.is_none() && rules.is_none() {
             let before = errors.len();
-            let action =
-                action(name, &path, value, &self.placed, errors).filter(|_| errors.len() == before);
+            let action = action(name, &path, value, &self.defaults, errors)
+                .filter(|_| errors.len() == before);
             let place = (self.number, name.span());
             if let Some(action) = action {
                 match self.actions.entry(name.get_ref().into()) {
@@ -269,8 +255,8 @@ impl Reader {
         let place = value.span();
         let path = format!("actions.{action}.schedules");
         let Some(Read { value, .. }) = table(&path, value, errors) else { return };
-        let schedule = schedule::schedule(action, zone, value, &mut self.known, errors);
-        let Some((schedule, alerts)) = schedule else { return };
+        let schedule = schedule::schedule(action, zone, value, &mut self.known);
+        let Ok((schedule, alerts)) = schedule.map_err(|more| errors.extend(more)) else { return };
         if alerts != Alerts::default() {
             let rule = Rule::Alerts(Subject::Schedule(schedule.key()), alerts);
             self.rules.insert(rule.key(), rule);
@@ -302,8 +288,7 @@ impl Reader {
             return errors.push(err);
         }
         let Some(read) = table::<ActionConfig>(&path, value, errors) else { return };
-        let parameters = read.value.parameters.into_iter();
-        let parameters = parameters.map(|(name, value)| (name, value.0)).collect();
+        let parameters = read.value.parameters.read().unwrap_or_default();
         let entry = (parameters, (self.number, action.span()));
         if self.action_configs.insert(action.get_ref().into(), entry).is_some() {
             let what = format!("{path}: also declared in another file");
@@ -443,7 +428,7 @@ fn action(
     name: &Spanned<String>,
     path: &str,
     value: Spanned<DeValue<'_>>,
-    placed: &DefaultPlacement,
+    defaults: &Defaults,
     errors: &mut Vec<KeyError>,
 ) -> Option<Action> {
     let place = name.span();
@@ -458,7 +443,7 @@ fn action(
     let read = table::<Spanned<Raw>>(path, value, errors);
     errors.iter_mut().skip(before).for_each(add_expected_rule_keys);
     let Read { mut value, is_partial } = read?;
-    placed.fill(value.get_mut());
+    value.get_mut().inherit(defaults);
     if let Some(dir) =
         value.get_ref().working_dir.as_ref().filter(|dir| !dir.get_ref().is_absolute())
         && value.get_ref().container.is_none()

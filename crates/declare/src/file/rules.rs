@@ -1,30 +1,30 @@
-//! Parses and validates the keys for limits, alerts, notifiers and checks.
+//! Reads and writes the keys for limits, alerts, notifiers and checks.
 
-use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 use serde::Deserialize;
 use stint_core::{
     ActionLimits, Alerts, Limit, Mismatch, Notification, Notifier, Occasion, Parameters, PerKey,
-    Rate, SENDER_PREFIX, check_environment, limits,
+    Rate, Rule, SENDER_PREFIX, check_environment, limits,
 };
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::schedule::Value;
+use super::schedule::ParameterValues;
 use super::tables::{Read, split_off, table};
 use crate::error::KeyError;
 use crate::limits::{STORM_MAX_DEFAULT, STORM_WITHIN_DEFAULT};
 use crate::names::is_name;
+use crate::notify::{Names, NotifyTable};
+use crate::schema::{self, Table as _, Value as _};
 use crate::sender::{self, Sender};
+use crate::toml_text::{Keys, line};
 
 pub(super) mod cluster;
 mod values;
-mod write;
 
-use values::{Count, Key, Names, RateValue};
-pub(super) use values::{NotifyTable, Period};
-pub(super) use write::keys;
+pub(super) use values::Period;
+use values::{Count, Key, RateValue, format_key};
 
 /// The keys of an action's table that become rules and are not part of its definition.
 pub(super) const ACTION_RULE_KEYS: &[&str] = &[
@@ -44,29 +44,37 @@ pub(super) const ACTION_RULE_KEYS: &[&str] = &[
 pub const CHECK_OCCASIONS: [Occasion; 5] =
     [Occasion::Failure, Occasion::Recovery, Occasion::Success, Occasion::Slow, Occasion::Missing];
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ActionTable {
-    max_running: Option<Count>,
-    concurrency_key: Option<Key>,
-    max_running_per_key: Option<Spanned<Count>>,
-    rate: Option<RateValue>,
-    burst: Option<Count>,
-    #[serde(default)]
-    uses: Names<{ limits::USES_MAX }>,
+schema::table! {
+    /// The [`ACTION_RULE_KEYS`]. [`AlertsTable`] writes the last four.
+    struct ActionTable for all: ActionLimits, default ActionLimits::default();
+    max_running: Option<Count> => own.max_running,
+    rate: Option<RateValue> => own.rate,
+    burst: Option<Count> = write_burst(&all.own),
+    concurrency_key: Option<Key> = all.per_key.as_ref().map(|per_key| format_key(&per_key.key)),
+    max_running_per_key: Option<Spanned<Count>> =
+        all.per_key.as_ref().filter(|it| it.max_running.get() > 1).map(|it| it.max_running.to_string()),
+    uses: Option<Names<{ limits::USES_MAX }>> => uses,
     late: Option<Period>,
     slow: Option<Period>,
     expect_every: Option<Period>,
-    #[serde(default)]
-    notify: NotifyTable,
+    notify: Option<NotifyTable>,
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct LimitTable {
-    max_running: Option<Count>,
-    rate: Option<RateValue>,
-    burst: Option<Count>,
+schema::table! {
+    /// A `[limits.NAME]` table.
+    struct LimitTable for limit: Limit, default Limit::default();
+    max_running: Option<Count> => max_running,
+    rate: Option<RateValue> => rate,
+    burst: Option<Count> = write_burst(limit),
+}
+
+schema::table! {
+    /// The alert keys in the table of an action, schedule or check.
+    pub(super) struct AlertsTable for alerts: Alerts, default Alerts::default();
+    pub(super) late: Option<Period> => late,
+    pub(super) slow: Option<Period> => slow,
+    pub(super) expect_every: Option<Period> => expect_every,
+    pub(super) notify: Option<NotifyTable> => notify,
 }
 
 #[derive(Debug, Deserialize)]
@@ -77,19 +85,40 @@ struct CheckTable {
     notify: Option<Spanned<NotifyTable>>,
 }
 
-/// A notifier that runs an action.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ActionNotifier {
-    action: Spanned<String>,
-    parameters: Option<Spanned<BTreeMap<String, Value>>>,
+schema::table! {
+    /// A notifier that runs an action. A sender's action is implied by its definition.
+    struct ActionNotifier for notifier: Notifier;
+    action: Spanned<String> = (!notifier.action.starts_with(SENDER_PREFIX)).then(|| line(&notifier.action)),
+    parameters: Option<Spanned<ParameterValues>> =
+        (!notifier.parameters.is_empty()).then(|| ParameterValues::write(&notifier.parameters)),
 }
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Storm {
-    max: Option<Count>,
-    within: Option<Period>,
+schema::table! {
+    /// A notifier's `storm`. Both keys are written if either differs from its default.
+    #[derive(Default)]
+    struct Storm for notifier: Notifier;
+    max: Option<Count> = Count::write(&notifier.storm_max),
+    within: Option<Period> = Period::write(&notifier.storm_within),
+}
+
+/// Returns the canonical keys that a rule adds to its subject's table.
+pub(super) fn keys(rule: &Rule) -> String {
+    let mut keys = Keys::default();
+    match rule {
+        Rule::Notifier(_, notifier) => {
+            keys = ActionNotifier::write(notifier);
+            let is_default = notifier.storm_max == STORM_MAX_DEFAULT
+                && notifier.storm_within == STORM_WITHIN_DEFAULT;
+            keys.add("storm", (!is_default).then(|| Storm::write(notifier).into_inline()));
+        }
+        Rule::Pool(_, limit) => keys = LimitTable::write(limit),
+        Rule::Limits(_, all) => keys = ActionTable::write(all),
+        Rule::Alerts(_, alerts) => keys = AlertsTable::write(alerts),
+        Rule::Cluster(alerts) => keys = cluster::Raw::write(alerts),
+        Rule::Default(_, notify) => keys.add("notify", NotifyTable::write(notify)),
+        Rule::Exclusive(_) => keys.add("exclusive", true.to_string()),
+    }
+    keys.into_text()
 }
 
 /// Parses the [`ACTION_RULE_KEYS`].
@@ -100,7 +129,7 @@ pub(super) fn of_action(
 ) -> Option<(ActionLimits, Alerts)> {
     let has_key = value.get_ref().get("concurrency_key").is_some();
     check_burst_has_rate(path, &value, errors);
-    let raw = table::<ActionTable>(path, value, errors)?.value;
+    let mut raw = table::<ActionTable>(path, value, errors)?.value;
     if let Some(count) = &raw.max_running_per_key {
         let mut err = |what: &str| {
             errors
@@ -113,20 +142,13 @@ pub(super) fn of_action(
             err(&format!("{found} is out of range: expected 1 to {most}"));
         }
     }
-    let ActionTable { max_running, rate, burst, late, slow, expect_every, notify, .. } = raw;
-    let of_each = raw.max_running_per_key.map_or(NonZeroU32::MIN, |count| count.into_inner().0);
-    let limits = ActionLimits {
-        own: LimitTable { max_running, rate, burst }.into(),
-        per_key: raw.concurrency_key.map(|key| PerKey { key: key.0, max_running: of_each }),
-        uses: raw.uses.0,
-    };
-    Some((limits, alerts(notify, [late, slow, expect_every])))
-}
-
-/// Builds alerts from `notify` and the values of `late`, `slow` and `expect_every`.
-pub(super) fn alerts(notify: NotifyTable, alarms: [Option<Period>; 3]) -> Alerts {
-    let [late, slow, expect_every] = alarms.map(|alarm| alarm.map(|period| period.0));
-    Alerts { notify: notify.0, late, slow, expect_every }
+    let ActionTable { burst, late, slow, expect_every, .. } = raw;
+    let alerts = AlertsTable { late, slow, expect_every, notify: raw.notify.take() };
+    let max_running = raw.max_running_per_key.take().read().unwrap_or(NonZeroU32::MIN);
+    let per_key = raw.concurrency_key.take().map(|key| PerKey { key: key.0, max_running });
+    let mut limits = raw.read(ActionLimits { per_key, ..ActionLimits::default() });
+    limits.own = with_burst(limits.own, burst);
+    Some((limits, alerts.read(Alerts::default())))
 }
 
 /// Parses a `[limits.NAME]` table.
@@ -143,21 +165,21 @@ pub(super) fn limit(
         Some(keys) if keys.is_empty() => "the limit is empty: add `max_running` or `rate`",
         Some(_) => {
             check_burst_has_rate(path, &value, errors);
-            return table::<LimitTable>(path, value, errors).map(|read| read.value.into());
+            let raw = table::<LimitTable>(path, value, errors)?.value;
+            let burst = raw.burst;
+            return Some(with_burst(raw.read(Limit::default()), burst));
         }
     };
     errors.push(KeyError::new(&value.span(), &format!("{path}: {what}")));
     None
 }
 
-impl From<LimitTable> for Limit {
-    fn from(raw: LimitTable) -> Self {
-        let burst = raw.burst.map(|count| count.0);
-        Self {
-            max_running: raw.max_running.map(|count| count.0),
-            rate: raw.rate.map(|RateValue { count, per }| Rate { count, per, burst }),
-        }
-    }
+fn with_burst(limit: Limit, burst: Option<Count>) -> Limit {
+    Limit { rate: limit.rate.map(|rate| Rate { burst: burst.read(), ..rate }), ..limit }
+}
+
+fn write_burst(limit: &Limit) -> Option<String> {
+    Some(limit.rate?.burst?.to_string())
 }
 
 fn check_burst_has_rate(path: &str, table: &Spanned<DeValue<'_>>, errors: &mut Vec<KeyError>) {
@@ -183,7 +205,8 @@ pub(super) fn check(
             errors.push(KeyError::new(&notify.span(), &what));
         }
     }
-    Some(alerts(notify.map(Spanned::into_inner).unwrap_or_default(), [None, slow, expect_every]))
+    let notify = notify.map(Spanned::into_inner);
+    Some(AlertsTable { late: None, slow, expect_every, notify }.read(Alerts::default()))
 }
 
 /// Parses a `[notifiers.NAME]` table. Returns a sender too, unless the notifier runs an action.
@@ -230,7 +253,7 @@ pub(super) fn notifier(
 /// Validates a notifier's parameters, which must not collide with those of a notification.
 fn notifier_parameters(
     path: &str,
-    raw: Spanned<BTreeMap<String, Value>>,
+    raw: Spanned<ParameterValues>,
     errors: &mut Vec<KeyError>,
 ) -> Parameters {
     let place = raw.span();
@@ -238,8 +261,7 @@ fn notifier_parameters(
         let what = format!("{path}.parameters: the parameter {name:?} {what}");
         errors.push(KeyError::new(&place, &what));
     };
-    let own = raw.into_inner().into_iter();
-    let own: Parameters = own.map(|(name, value)| (name, value.0)).collect();
+    let own = raw.read().unwrap_or_default();
     let mut all = own.clone();
     // The worker adds `link` and `retry`.
     for name in Notification::PARAMETERS.into_iter().chain(["link", "retry"]) {

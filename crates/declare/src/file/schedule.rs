@@ -1,56 +1,63 @@
-//! Parses and validates an `[[actions.NAME.schedules]]` table.
+//! Reads and writes an `[[actions.NAME.schedules]]` table.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer};
-use stint_core::{Alerts, CronPolicy, JobOptions, Missed, Overlap, Span, Timeout, limits};
+use stint_core::{Alerts, Missed, Overlap, Parameters, limits};
 use stint_schedule::ScheduleError;
 use toml::Spanned;
 
 use super::Schedule;
-use super::rules::{self, NotifyTable, Period};
-use crate::error::KeyError;
-use crate::names::{capacity, check_label};
+use super::rules::{AlertsTable, Period};
+use crate::error::{Errors, KeyError};
+use crate::names::{check_capacity, check_label};
+use crate::notify::NotifyTable;
+use crate::schema::{Amounts, Table as _, table, value, variants};
 use crate::text::Time;
+use crate::toml_text::{Keys, line};
 
-/// A schedule table before validation.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Raw {
-    name: Option<Spanned<String>>,
-    schedule: Spanned<String>,
-    time_zone: Option<Spanned<String>>,
-    #[serde(default)]
-    parameters: BTreeMap<String, Value>,
-    capacity: Option<BTreeMap<Spanned<String>, Spanned<u64>>>,
-    retries: Option<Spanned<u32>>,
-    deadline: Option<Time>,
-    stop_timeout: Option<Time>,
-    #[serde(default)]
-    missed: MissedName,
-    missed_window: Option<Spanned<Time>>,
-    #[serde(default)]
-    overlap: OverlapName,
-    jitter: Option<Spanned<Time>>,
-    paused: Option<bool>,
-    #[serde(default)]
-    everywhere: bool,
-    #[serde(default)]
-    except: BTreeSet<String>,
-    #[serde(default)]
-    only: BTreeSet<String>,
+table! {
+    /// A schedule's table. [`AlertsTable`] writes the last four keys.
+    pub(super) struct Raw for schedule: Schedule, default Schedule::default();
+    name: Option<Spanned<String>> = schedule.name.as_deref().map(line),
+    schedule: Spanned<String> = line(&schedule.schedule),
+    time_zone: Option<Spanned<String>> = schedule.time_zone.as_deref().map(line),
+    except: Option<BTreeSet<String>> => policy.except,
+    only: Option<BTreeSet<String>> => policy.only,
+    everywhere: Option<bool> => policy.everywhere,
+    parameters: Option<ParameterValues> => parameters,
+    capacity: Option<Amounts> => options.capacity_map,
+    retries: Option<Spanned<u32>> => options.retries,
+    missed: Option<MissedName> => policy.missed,
+    overlap: Option<OverlapName> => policy.overlap,
+    missed_window: Option<Spanned<Time>> => policy.window,
+    jitter: Option<Spanned<Time>> => policy.jitter,
+    deadline: Option<Time> => options.deadline,
+    stop_timeout: Option<Time> => options.stop_timeout,
+    paused: Option<bool> => paused,
     late: Option<Period>,
     slow: Option<Period>,
     expect_every: Option<Period>,
-    #[serde(default)]
-    notify: NotifyTable,
+    notify: Option<NotifyTable>,
 }
+
+variants!(MissedName => Missed { Skip, One, All });
+variants!(OverlapName => Overlap { Allow, Skip, Replace });
+
+/// The value of `parameters` in a schedule, action config or notifier.
+pub(super) type ParameterValues = BTreeMap<String, Value>;
+
+value!(
+    ParameterValues => Parameters,
+    |all| all.into_iter().map(|(name, value)| (name, value.0)).collect(),
+    |all| all.iter().map(|(name, value)| (name, line(value))).collect::<Keys>().into_inline()
+);
 
 /// A parameter value. Integers and booleans are converted to strings.
 #[derive(Debug)]
-pub(super) struct Value(pub(super) String);
+pub(super) struct Value(String);
 
 impl<'de> Deserialize<'de> for Value {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -78,41 +85,10 @@ impl<'de> Deserialize<'de> for Value {
     }
 }
 
-#[derive(Debug, Clone, Copy, Default, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum MissedName {
-    Skip,
-    #[default]
-    One,
-    All,
-}
-
-#[derive(Debug, Clone, Copy, Default, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum OverlapName {
-    #[default]
-    Allow,
-    Skip,
-    Replace,
-}
-
-impl From<MissedName> for Missed {
-    fn from(name: MissedName) -> Self {
-        match name {
-            MissedName::Skip => Self::Skip,
-            MissedName::One => Self::One,
-            MissedName::All => Self::All,
-        }
-    }
-}
-
-impl From<OverlapName> for Overlap {
-    fn from(name: OverlapName) -> Self {
-        match name {
-            OverlapName::Allow => Self::Allow,
-            OverlapName::Skip => Self::Skip,
-            OverlapName::Replace => Self::Replace,
-        }
+impl Schedule {
+    /// Returns the canonical keys of its table, without its alerts.
+    pub(super) fn text(&self) -> String {
+        Raw::write(self).into_text()
     }
 }
 
@@ -120,70 +96,36 @@ impl From<OverlapName> for Overlap {
 pub(super) fn schedule(
     action: &str,
     zone: Option<&str>,
-    raw: Raw,
+    mut raw: Raw,
     known: &mut ScheduleCache,
-    errors: &mut Vec<KeyError>,
-) -> Option<(Schedule, Alerts)> {
-    let path = format!("actions.{action}.schedules");
-    let before = errors.len();
-    if let Some(name) = &raw.name
-        && let Err(why) = check_label(name.get_ref())
-    {
-        errors.push(KeyError::new(&name.span(), &format!("{path}.name: {why}")));
-    }
-    let schedule = known.read(&raw, zone).map_err(|error| {
-        let of_zone = matches!(error, ScheduleError::UnknownTimeZone(_));
-        let (key, place) = match &raw.time_zone {
-            Some(zone) if of_zone => ("time_zone", zone.span()),
-            Some(_) | None => ("schedule", raw.schedule.span()),
-        };
-        errors.push(KeyError::new(&place, &format!("{path}.{key}: {error}")));
-    });
-    if let Some(retries) = raw.retries.as_ref().filter(|r| *r.get_ref() > limits::RETRIES_MAX) {
-        let (found, most) = (retries.get_ref(), limits::RETRIES_MAX);
-        let what = format!("{path}.retries: {found} is out of range: expected 0 to {most}");
-        errors.push(KeyError::new(&retries.span(), &what));
-    }
-    let mut bounded = |key: &str, time: Option<Spanned<Time>>, most: Span| -> Option<Timeout> {
-        let time = time?;
-        if time.get_ref().0.span() > most {
-            let hours = most.as_ms() / 3_600_000;
-            let what =
-                format!("{path}.{key}: {} exceeds the maximum of {hours}h", time.get_ref().0);
-            errors.push(KeyError::new(&time.span(), &what));
+) -> Result<(Schedule, Alerts), Vec<KeyError>> {
+    let mut errors = Errors::new(format!("actions.{action}.schedules"));
+    let name = errors.parse("name", &raw.name, |name| check_label(name).map(|()| name.into()));
+    let schedule = known.read(&raw, zone).map_err(|error| match (&error, &raw.time_zone) {
+        (ScheduleError::UnknownTimeZone(_), Some(zone)) => {
+            errors.report(zone, "time_zone", &error.to_string());
         }
-        Some(time.into_inner().0)
-    };
-    let window = bounded("missed_window", raw.missed_window, limits::WINDOW_MAX);
-    let jitter = bounded("jitter", raw.jitter, limits::JITTER_MAX);
-    let capacity = raw.capacity.map(|given| {
-        capacity(&format!("{path}.capacity"), given).map_err(|err| errors.push(err)).ok()
+        _ => errors.report(&raw.schedule, "schedule", &error.to_string()),
     });
-    let (schedule, time_zone) = schedule.ok().filter(|_| errors.len() == before)?;
-    let schedule = Schedule {
-        action: action.into(),
-        name: raw.name.map(|name| name.into_inner().into()),
-        schedule,
-        time_zone,
-        parameters: raw.parameters.into_iter().map(|(name, value)| (name, value.0)).collect(),
-        options: JobOptions {
-            capacity_map: capacity.flatten(),
-            retries: raw.retries.map(Spanned::into_inner),
-            deadline: raw.deadline.map(|time| time.0),
-            stop_timeout: raw.stop_timeout.map(|time| time.0),
-        },
-        policy: CronPolicy {
-            missed: raw.missed.into(),
-            window,
-            overlap: raw.overlap.into(),
-            jitter,
-            except: raw.except,
-            only: raw.only,
-            everywhere: raw.everywhere,
-        },
-        paused: raw.paused,
+    errors.check_range("retries", raw.retries.as_ref(), 0..=limits::RETRIES_MAX);
+    for (key, time, most) in [
+        ("missed_window", &raw.missed_window, limits::WINDOW_MAX),
+        ("jitter", &raw.jitter, limits::JITTER_MAX),
+    ] {
+        if let Some(time) = time.as_ref().filter(|time| time.get_ref().0.span() > most) {
+            let (found, hours) = (&time.get_ref().0, most.as_ms() / 3_600_000);
+            errors.report(time, key, &format!("{found} exceeds the maximum of {hours}h"));
+        }
+    }
+    check_capacity(&mut errors, raw.capacity.as_ref());
+    let Some((schedule, time_zone)) = schedule.ok().filter(|_| errors.all.is_empty()) else {
+        return Err(errors.all);
     };
-    Some((schedule, rules::alerts(raw.notify, [raw.late, raw.slow, raw.expect_every])))
+    let Raw { late, slow, expect_every, .. } = raw;
+    let alerts = AlertsTable { late, slow, expect_every, notify: raw.notify.take() };
+    let schedule =
+        Schedule { action: action.into(), name, schedule, time_zone, ..Schedule::default() };
+    Ok((raw.read(schedule), alerts.read(Alerts::default())))
 }
 
 /// A schedule expression and its time zone.

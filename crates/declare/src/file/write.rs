@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use stint_core::{CronKey, JobOptions, Missed, Overlap, Rule, RuleKey, Subject};
+use stint_core::{CronKey, Rule, RuleKey, Subject};
 
-use super::{File, Schedule, rules};
+use super::schedule::ParameterValues;
+use super::{File, rules};
 use crate::Sender;
-use crate::toml_text::{Keys, amounts, key, line, list, parameters};
+use crate::schema::Value as _;
+use crate::toml_text::{Keys, key, line};
 
 /// Serializes a file. [`read`](super::read) parses the result back to an equal value.
 pub fn write(file: &File) -> String {
@@ -63,7 +65,7 @@ pub fn write(file: &File) -> String {
             table(&format!("[actions.{}]", key(name)), &keys);
         }
         while let Some(schedule) = schedules.next_if(|schedule| schedule.action == *name) {
-            let mut keys = schedule.text(schedule.paused);
+            let mut keys = schedule.text();
             keys.extend(keys_of(RuleKey::Alerts(Subject::Schedule(schedule.key()))));
             table(&format!("[[actions.{}.schedules]]", key(name)), &keys);
         }
@@ -85,59 +87,16 @@ impl File {
     pub(super) fn calendar(&self, name: &str) -> Option<String> {
         let dates = &self.calendars.get(name)?.dates;
         let dates: Vec<_> = dates.iter().map(ToString::to_string).collect();
-        let mut keys = Keys::default();
         // Seven dates are roughly a year of holidays.
         let lines: Vec<_> =
             dates.chunks(7).map(|some| format!("    \"{}\",\n", some.join("\", \""))).collect();
-        keys.add("dates", &format!("[\n{}]", lines.concat()));
-        Some(keys.into_text())
+        Some(format!("dates = [\n{}]\n", lines.concat()))
     }
 
     /// Returns the TOML keys of an action config.
     pub(super) fn action_config(&self, action: &str) -> Option<String> {
         let mut keys = Keys::default();
-        keys.add("parameters", &parameters(self.action_configs.get(action)?));
+        keys.add("parameters", ParameterValues::write(self.action_configs.get(action)?));
         Some(keys.into_text())
-    }
-}
-
-impl Schedule {
-    /// Returns the schedule's TOML keys, with `paused` taken from the argument.
-    pub(super) fn text(&self, paused: Option<bool>) -> String {
-        let Self {
-            action: _,
-            name,
-            schedule,
-            time_zone,
-            parameters: values,
-            options: JobOptions { capacity_map: capacity, deadline, stop_timeout, retries },
-            policy,
-            paused: _,
-        } = self;
-        let mut keys = Keys::default();
-        keys.add_some("name", name.as_ref(), |name| line(name));
-        keys.add("schedule", &line(schedule));
-        keys.add_some("time_zone", time_zone.as_ref(), |zone| line(zone));
-        for (name, calendars) in [("except", &policy.except), ("only", &policy.only)] {
-            keys.add_if(!calendars.is_empty(), name, || list(calendars.iter().map(String::as_str)));
-        }
-        keys.add_if(policy.everywhere, "everywhere", || true.to_string());
-        keys.add_if(!values.is_empty(), "parameters", || parameters(values));
-        keys.add_some("capacity", capacity.as_ref(), amounts);
-        keys.add_some("retries", *retries, |count| count.to_string());
-        let missed = policy.missed;
-        keys.add_if(missed != Missed::default(), "missed", || line(missed.name()));
-        let overlap = policy.overlap;
-        keys.add_if(overlap != Overlap::default(), "overlap", || line(overlap.name()));
-        for (name, time) in [
-            ("missed_window", &policy.window),
-            ("jitter", &policy.jitter),
-            ("deadline", deadline),
-            ("stop_timeout", stop_timeout),
-        ] {
-            keys.add_some(name, time.as_ref(), |time| line(time.text()));
-        }
-        keys.add_some("paused", paused, |is_paused| is_paused.to_string());
-        keys.into_text()
     }
 }

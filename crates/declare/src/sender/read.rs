@@ -10,56 +10,30 @@ use http::{HeaderName, HeaderValue, Uri};
 use stint_core::limits::RETRIES_MAX;
 use toml::Spanned;
 
-use super::raw::{self, Raw};
+use super::raw::{FormName, MailTable, Raw, WebhookTable};
 use super::template::{self, Encoding, Template};
-use super::{
-    BACKOFF, DEADLINE, Destination, Form, Mail, MailTls, Mailbox, RETRIES, Sender, Webhook,
-    page_url,
-};
-use crate::action::read_backoff;
-use crate::error::KeyError;
+use super::{Destination, Form, Mail, MailTls, Mailbox, Sender, Webhook, page_url};
+use crate::action::check_backoff;
+use crate::error::{Errors, KeyError};
 use crate::limits::{HEADERS_MAX, MAILBOX_BYTES_MAX, RECIPIENTS_MAX, URL_BYTES_MAX};
-use crate::text::duration;
-
-/// Collects the errors in one notifier's table.
-struct Reader<'a> {
-    name: &'a str,
-    errors: Vec<KeyError>,
-}
-
-impl Reader<'_> {
-    fn report<T>(&mut self, value: &Spanned<T>, key: &str, what: &str) {
-        let message = format!("notifiers.{}.{key}: {what}", self.name);
-        self.errors.push(KeyError::new(&value.span(), &message));
-    }
-
-    /// Parses an optional string value. Records the error and returns `None` if it is invalid.
-    fn read<'t, T>(
-        &mut self,
-        key: &str,
-        text: impl Into<Option<&'t Spanned<String>>>,
-        read: impl FnOnce(&str) -> Result<T, String>,
-    ) -> Option<T> {
-        let text = text.into()?;
-        read(text.get_ref()).map_err(|what| self.report(text, key, &what)).ok()
-    }
-}
+use crate::schema::{Strings, Table as _, Value as _};
 
 /// Validates the table of the notifier `name`.
 pub(crate) fn sender(name: &str, raw: Spanned<Raw>) -> Result<Sender, Vec<KeyError>> {
-    let mut reader = Reader { name, errors: Vec::new() };
-    let (place, raw) = (raw.span(), raw.into_inner());
+    let mut errors = Errors::new(format!("notifiers.{name}"));
+    let (place, mut raw) = (raw.span(), raw.into_inner());
     let (destination, ca) = match (&raw.mail, &raw.webhook) {
-        (Some(table), None) => {
-            (mail(&mut reader, table).map(Destination::Mail), reader.read("mail.ca", &table.ca, ca))
-        }
+        (Some(table), None) => (
+            mail(&mut errors, table).map(Destination::Mail),
+            errors.parse("mail.ca", &table.ca, ca),
+        ),
         (None, Some(table)) => (
-            webhook(&mut reader, table).map(Destination::Webhook),
-            reader.read("webhook.ca", &table.ca, ca),
+            webhook(&mut errors, table).map(Destination::Webhook),
+            errors.parse("webhook.ca", &table.ca, ca),
         ),
         (Some(_), Some(table)) => {
             let what = "`mail` is also set; declare a separate notifier for each";
-            reader.report(&table.url, "webhook", what);
+            errors.report(&table.url, "webhook", what);
             (None, None)
         }
         (None, None) => {
@@ -67,63 +41,49 @@ pub(crate) fn sender(name: &str, raw: Spanned<Raw>) -> Result<Sender, Vec<KeyErr
                 "notifiers.{name}: missing key \"mail\", \"webhook\" or \"action\": set one of them to \
                  say where messages go"
             );
-            reader.errors.push(KeyError::missing(&place, &what));
+            errors.all.push(KeyError::missing(&place, &what));
             (None, None)
         }
     };
-    let page_url = reader.read("page_url", &raw.page_url, page_url);
-    if let Some(retries) = raw.retries.as_ref().filter(|count| *count.get_ref() > RETRIES_MAX) {
-        let what = format!("{} is out of range: expected 0 to {RETRIES_MAX}", retries.get_ref());
-        reader.report(retries, "retries", &what);
-    }
+    let page_url = errors.parse("page_url", &raw.page_url, page_url);
+    errors.check_range("retries", raw.retries.as_ref(), 0..=RETRIES_MAX);
     if let Some(time) = raw.deadline.as_ref().filter(|t| t.get_ref().0.span().as_ms() == 0) {
-        reader.report(time, "deadline", "must not be zero: use a duration like \"1m\"");
+        errors.report(time, "deadline", "must not be zero: use a duration like \"1m\"");
     }
-    let backoff = raw.backoff.map_or(BACKOFF, |backoff| {
-        read_backoff(*backoff.get_ref(), |what| reader.report(&backoff, "backoff", what))
-    });
-    let Some(destination) = destination.filter(|_| reader.errors.is_empty()) else {
-        return Err(reader.errors);
+    check_backoff(&mut errors, raw.backoff.as_ref());
+    let Some(destination) = destination.filter(|_| errors.all.is_empty()) else {
+        return Err(errors.all);
     };
-    let usual = || duration(DEADLINE).expect("the default is a duration");
-    Ok(Sender {
-        destination,
-        ca,
-        page_url,
-        output_bytes_max: raw.output_bytes_max,
-        selector: raw.selector.and_then(|choice| choice.0),
-        retries: raw.retries.map_or(RETRIES, Spanned::into_inner),
-        backoff,
-        deadline: raw.deadline.map_or_else(usual, |time| time.into_inner().0),
-    })
+    let selector = raw.r#where.take().and_then(|choice| choice.0);
+    Ok(raw.read(Sender { ca, page_url, selector, ..Sender::new(destination) }))
 }
 
-fn mail(reader: &mut Reader<'_>, raw: &raw::Mail) -> Option<Mail> {
+fn mail(errors: &mut Errors, raw: &MailTable) -> Option<Mail> {
     let recipients = &raw.to.get_ref().0;
     if !(1..=RECIPIENTS_MAX).contains(&recipients.len()) {
         let what = format!("expected 1 to {RECIPIENTS_MAX} addresses, found {}", recipients.len());
-        reader.report(&raw.to, "mail.to", &what);
+        errors.report(&raw.to, "mail.to", &what);
     }
     let to: Result<Vec<_>, _> = recipients.iter().map(|text| mailbox(text)).collect();
-    let to = to.map_err(|what| reader.report(&raw.to, "mail.to", &what)).ok();
-    let from = reader.read("mail.from", &raw.from, mailbox);
-    let user = reader.read("mail.user", &raw.user, |user| {
+    let to = to.map_err(|what| errors.report(&raw.to, "mail.to", &what)).ok();
+    let from = errors.parse("mail.from", &raw.from, mailbox);
+    let user = errors.parse("mail.user", &raw.user, |user| {
         if raw.password.is_none() {
             return Err("this requires a password: add password = \"{secret:NAME}\"".to_owned());
         }
         line_with_secrets(user)
     });
-    let password = reader.read("mail.password", &raw.password, secret);
-    let (host, port) = reader.read("mail.server", &raw.server, server)?;
-    let tls = raw.tls.unwrap_or(MailTls::default_for_port(port));
+    let password = errors.parse("mail.password", &raw.password, secret);
+    let (host, port) = errors.parse("mail.server", &raw.server, server)?;
+    let tls = raw.tls.read().unwrap_or(MailTls::default_for_port(port));
     if tls == MailTls::None {
         let is_here = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         if let Some(password) = raw.password.as_ref().filter(|_| !is_here) {
             let what = "with tls = \"none\" the password would be sent in the clear: enable TLS or remove the password";
-            reader.report(password, "mail.password", what);
+            errors.report(password, "mail.password", what);
         }
         if let Some(ca) = &raw.ca {
-            reader.report(ca, "mail.ca", "has no effect with tls = \"none\"");
+            errors.report(ca, "mail.ca", "has no effect with tls = \"none\"");
         }
     }
     let port = port.unwrap_or(tls.default_port());
@@ -166,61 +126,58 @@ fn host_and_port(authority: &Authority) -> Option<(String, Option<u16>)> {
     (!host.is_empty() && (is_name || host.parse::<Ipv6Addr>().is_ok())).then_some((host, port))
 }
 
-fn webhook(reader: &mut Reader<'_>, raw: &raw::Webhook) -> Option<Webhook> {
-    let url = reader.read("webhook.url", &raw.url, url_with_secrets);
-    let form = form(reader, raw);
-    let headers = headers(reader, &raw.headers);
-    let sign = reader.read("webhook.sign", &raw.sign, secret);
+fn webhook(errors: &mut Errors, raw: &WebhookTable) -> Option<Webhook> {
+    let url = errors.parse("webhook.url", &raw.url, url_with_secrets);
+    let form = form(errors, raw);
+    let headers = headers(errors, &raw.headers);
+    let sign = errors.parse("webhook.sign", &raw.sign, secret);
     Some(Webhook { url: url?, form: form?, headers, sign })
 }
 
-fn form(reader: &mut Reader<'_>, raw: &raw::Webhook) -> Option<Form> {
+fn form(errors: &mut Errors, raw: &WebhookTable) -> Option<Form> {
     let named = raw.form.as_ref().map(|form| *form.get_ref());
-    let is_paged = named == Some(raw::Form::PagerDuty);
+    let is_paged = named == Some(FormName::PagerDuty);
     if let Some(key) = raw.routing_key.as_ref().filter(|_| !is_paged) {
-        reader.report(key, "webhook.routing_key", "this key requires form = \"pagerduty\"");
+        errors.report(key, "webhook.routing_key", "this key requires form = \"pagerduty\"");
     }
     if let Some(template) = &raw.template {
         if let Some(form) = &raw.form {
-            reader.report(form, "webhook.form", "`template` is also set; use only one of them");
+            errors.report(form, "webhook.form", "`template` is also set; use only one of them");
         }
         let encoding = match &raw.content_type {
-            Some(text) => reader.read("webhook.content_type", text, Encoding::parse)?,
+            Some(text) => errors.parse("webhook.content_type", text, Encoding::parse)?,
             None => Encoding::Json,
         };
         let parse = |text: &str| Template::parse(text, encoding);
-        return reader.read("webhook.template", template, parse).map(Form::Template);
+        return errors.parse("webhook.template", template, parse).map(Form::Template);
     }
     if let Some(text) = &raw.content_type {
-        reader.report(text, "webhook.content_type", "this key requires `template`");
+        errors.report(text, "webhook.content_type", "this key requires `template`");
     }
     Some(match named {
-        None | Some(raw::Form::Json) => Form::Json,
-        Some(raw::Form::Slack) => Form::Slack,
-        Some(raw::Form::Teams) => Form::Teams,
-        Some(raw::Form::Ntfy) => Form::Ntfy,
-        Some(raw::Form::PagerDuty) => {
+        None | Some(FormName::Json) => Form::Json,
+        Some(FormName::Slack) => Form::Slack,
+        Some(FormName::Teams) => Form::Teams,
+        Some(FormName::Ntfy) => Form::Ntfy,
+        Some(FormName::PagerDuty) => {
             if let (Some(form), None) = (&raw.form, &raw.routing_key) {
                 let what = "PagerDuty needs routing_key = \"{secret:NAME}\", the integration key";
-                reader.report(form, "webhook.form", what);
+                errors.report(form, "webhook.form", what);
             }
-            let routing_key = reader.read("webhook.routing_key", &raw.routing_key, secret)?;
+            let routing_key = errors.parse("webhook.routing_key", &raw.routing_key, secret)?;
             Form::PagerDuty { routing_key }
         }
     })
 }
 
-fn headers(
-    reader: &mut Reader<'_>,
-    raw: &BTreeMap<Spanned<String>, Spanned<String>>,
-) -> BTreeMap<String, String> {
+fn headers(errors: &mut Errors, raw: &Strings) -> BTreeMap<String, String> {
     if let Some(name) = raw.keys().nth(HEADERS_MAX) {
         let what = format!("too many headers ({}); the limit is {HEADERS_MAX}", raw.len());
-        reader.report(name, "webhook.headers", &what);
+        errors.report(name, "webhook.headers", &what);
     }
     let mut headers: BTreeMap<String, String> = BTreeMap::new();
     for (name, value) in raw.iter().take(HEADERS_MAX) {
-        let name = reader.read("webhook.headers", name, |text| match text.parse::<HeaderName>() {
+        let name = errors.parse("webhook.headers", name, |text| match text.parse::<HeaderName>() {
             Err(_) => Err(format!("{text:?} is not a valid header name")),
             Ok(name) if is_reserved_header(name.as_str()) || name == "content-type" => {
                 Err(format!("{text} is set by the worker: remove it"))
@@ -231,7 +188,7 @@ fn headers(
             Ok(_) => Ok(text.to_owned()),
         });
         let Some(name) = name else { continue };
-        let value = reader.read(&format!("webhook.headers.{name}"), value, line_with_secrets);
+        let value = errors.parse(&format!("webhook.headers.{name}"), value, line_with_secrets);
         headers.extend(value.map(|value| (name, value)));
     }
     headers

@@ -6,8 +6,9 @@ use toml::de::DeValue;
 
 use super::Reader;
 use crate::error::KeyError;
-use crate::file::rules::{self, NotifyTable};
+use crate::file::rules;
 use crate::names::check_label;
+use crate::notify::NotifyTable;
 
 impl Reader {
     /// Records `defaults.notify`, which applies to the whole set regardless of the file that it is in.

@@ -1,17 +1,16 @@
 //! The value types of rules. Each validates itself during deserialization, so errors get their key and line.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::num::NonZeroU32;
 
-use serde::de::value::SeqAccessDeserializer;
-use serde::de::{Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer};
-use stint_core::{KeyPart, Notify, Occasion, Span, limits};
+use stint_core::{KeyPart, Rate, Span, limits};
 
 use crate::command_line::key_parts;
-use crate::names::check_label;
+use crate::schema::value;
 use crate::text::{Time, duration, with_unit};
+use crate::toml_text::line;
 
 /// A positive number of jobs or messages.
 #[derive(Debug, Clone, Copy)]
@@ -38,12 +37,16 @@ impl<'de> Deserialize<'de> for Count {
     }
 }
 
+value!(Count => NonZeroU32, |count| count.0, |count| count.to_string());
+
 const NOTHING: &str = "0 would block everything: use 1 or more, or remove the key";
 
 /// A non-zero duration.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(try_from = "Time")]
 pub(in crate::file) struct Period(pub(super) Span);
+
+value!(Period => Span, |period| period.0, |span| format!("\"{span}\""));
 
 impl TryFrom<Time> for Period {
     type Error = String;
@@ -58,9 +61,14 @@ impl TryFrom<Time> for Period {
 
 /// A rate, such as `30/m` or `100/15m`.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct RateValue {
-    pub(super) count: NonZeroU32,
-    pub(super) per: Span,
+pub(super) struct RateValue(Rate);
+
+value!(RateValue => Rate, |rate| rate.0, |rate| format_rate(*rate));
+
+fn format_rate(rate: Rate) -> String {
+    let per = rate.per.to_string();
+    let unit = per.strip_prefix('1').filter(|rest| rest.chars().all(char::is_alphabetic));
+    format!("\"{}/{}\"", rate.count, unit.unwrap_or(&per))
 }
 
 impl<'de> Deserialize<'de> for RateValue {
@@ -82,7 +90,7 @@ impl TryFrom<String> for RateValue {
         let one = if per.starts_with(char::is_alphabetic) { "1" } else { "" };
         let per = duration(&format!("{one}{per}")).ok().map(|time| time.span());
         let per = per.filter(|per| per.as_ms() > 0).ok_or_else(none)?;
-        Ok(Self { count: NonZeroU32::new(count).ok_or(NOTHING)?, per })
+        Ok(Self(Rate { count: NonZeroU32::new(count).ok_or(NOTHING)?, per, burst: None }))
     }
 }
 
@@ -114,81 +122,11 @@ impl TryFrom<String> for Key {
     }
 }
 
-/// A list of notifier or limit names. A single name may be written without brackets.
-#[derive(Debug, Default)]
-pub(super) struct Names<const MAX: usize>(pub(super) BTreeSet<String>);
-
-impl<'de, const MAX: usize> Deserialize<'de> for Names<MAX> {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        struct OneOrMore;
-        impl<'de> Visitor<'de> for OneOrMore {
-            type Value = BTreeSet<String>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a name, or a list like [\"one\", \"other\"]")
-            }
-
-            fn visit_str<E: Error>(self, name: &str) -> Result<Self::Value, E> {
-                Ok([name.to_owned()].into())
-            }
-
-            fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Self::Value, A::Error> {
-                BTreeSet::deserialize(SeqAccessDeserializer::new(list))
-            }
-        }
-        let names = from.deserialize_any(OneOrMore)?;
-        if names.len() > MAX {
-            return Err(Error::custom(format!(
-                "too many names ({}); the limit is {MAX}",
-                names.len()
-            )));
-        }
-        for name in &names {
-            check_label(name).map_err(|why| Error::custom(format!("{name:?}: {why}")))?;
-        }
-        Ok(Self(names))
-    }
-}
-
-/// The value of `notify`.
-#[derive(Debug, Default)]
-pub(in crate::file) struct NotifyTable(pub(in crate::file) Notify);
-
-impl<'de> Deserialize<'de> for NotifyTable {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        struct Table;
-        impl<'de> Visitor<'de> for Table {
-            type Value = NotifyTable;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a table like { failure = [\"ops\"] }")
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<NotifyTable, A::Error> {
-                let mut notify = Notify::new();
-                while let Some(When(occasion)) = map.next_key()? {
-                    let names: Names<{ limits::NOTIFY_NAMES_MAX }> = map.next_value()?;
-                    notify.insert(occasion, names.0);
-                }
-                Ok(NotifyTable(notify))
-            }
-        }
-        from.deserialize_any(Table)
-    }
-}
-
-/// A key of `notify`.
-#[derive(Deserialize)]
-#[serde(try_from = "String")]
-struct When(Occasion);
-
-impl TryFrom<String> for When {
-    type Error = String;
-
-    fn try_from(name: String) -> Result<Self, String> {
-        Occasion::DECLARED.into_iter().find(|one| one.name() == name).map(Self).ok_or_else(|| {
-            let known = Occasion::DECLARED.map(Occasion::name).join(", ");
-            format!("unknown key {name:?}; expected one of {known}")
-        })
-    }
+/// Formats a concurrency key with its placeholders.
+pub(super) fn format_key(parts: &[KeyPart]) -> String {
+    let format = |part: &KeyPart| match part {
+        KeyPart::Text(text) => text.replace('{', "{{").replace('}', "}}"),
+        KeyPart::Parameter(name) => format!("{{param:{name}}}"),
+    };
+    line(&parts.iter().map(format).collect::<String>())
 }
