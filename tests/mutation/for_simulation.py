@@ -77,10 +77,10 @@ BUGS = [
     ]),
     ("a checkpoint forgets which jobs have ended", [
         ("codec/src/state.rs",
-         "            self.parts.recently_ended.push((ended.sequence, job_id(&ended.job)?));\n",
-         "            if !SABOTAGED {\n"
-         "                self.parts.recently_ended.push((ended.sequence, job_id(&ended.job)?));\n"
-         "            }\n"),
+         "        extend(&mut parts.recently_ended, chunk.recently_ended)?;\n",
+         "        if !SABOTAGED {\n"
+         "            extend(&mut parts.recently_ended, chunk.recently_ended)?;\n"
+         "        }\n"),
     ]),
     # The cluster.
     ("a read skips the read index", [

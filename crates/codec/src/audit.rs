@@ -4,65 +4,45 @@ use bytes::Bytes;
 use prost::Message as _;
 use stint_proto::log::v1 as pb;
 
-use super::reply::{decode_refusal, encode_refusal};
-use super::token::token_id;
-use super::{Decoded, at, decode, missing};
 use crate::audited::{AuditRecord, Origin};
+use crate::convert::{Convert, from_wire, required};
+use crate::{Decoded, decode};
 
 /// Appends the origin to an encoded command. Concatenated protobuf messages decode as one message.
-pub fn with_origin(command: &Bytes, of: &Origin) -> Bytes {
-    let suffix = pb::Proposal { origin: Some(origin(of)), ..pb::Proposal::default() };
+pub fn with_origin(command: &Bytes, origin: &Origin) -> Bytes {
+    let suffix = pb::Proposal { origin: Some(origin.to_wire()), ..pb::Proposal::default() };
     let mut bytes = Vec::with_capacity(command.len() + suffix.encoded_len());
     bytes.extend_from_slice(command);
     bytes.extend(suffix.encode_to_vec());
     bytes.into()
 }
 
-fn origin(origin: &Origin) -> pb::Origin {
-    pb::Origin {
-        user: origin.user.clone(),
-        token: origin.token.map(|id| id.to_bytes().to_vec()).unwrap_or_default(),
-        remote: origin.remote.clone(),
-        request_id: origin.request_id.clone(),
-    }
+record! {
+    Origin => Origin { user, token, remote, request_id }
+    // The index is the record's key in storage.
+    AuditRecord => AuditRecord { index = 0, at: at_ms, origin, operation, object, refusal }
 }
 
-pub(super) fn origin_of(origin: pb::Origin) -> Decoded<Origin> {
-    let pb::Origin { user, token, remote, request_id } = origin;
-    let token = if token.is_empty() { None } else { Some(token_id(&token)?) };
-    Ok(Origin { user, token, remote, request_id })
+convert! {
+    Origin => Option<pb::Origin> { |origin| Some(origin.to_wire()), |wire| required(wire, "origin") }
 }
 
+/// Encodes an audit record without its index.
 pub fn encode_audit(record: &AuditRecord) -> Vec<u8> {
-    pb::AuditRecord {
-        at_ms: record.at.as_ms(),
-        origin: Some(origin(&record.origin)),
-        operation: record.operation.clone(),
-        object: record.object.clone(),
-        refusal: record.refusal.as_ref().map(encode_refusal).unwrap_or_default(),
-    }
-    .encode_to_vec()
+    Convert::<pb::AuditRecord>::to_wire(record).encode_to_vec()
 }
 
+/// Decodes the audit record of the entry at `index`.
 pub fn decode_audit(index: u64, bytes: &[u8]) -> Decoded<AuditRecord> {
-    let record: pb::AuditRecord = decode("audit record", bytes)?;
-    let refusal = &record.refusal;
-    Ok(AuditRecord {
-        index,
-        at: at(record.at_ms),
-        origin: origin_of(record.origin.ok_or_else(|| missing("origin"))?)?,
-        operation: record.operation,
-        object: record.object,
-        refusal: if refusal.is_empty() { None } else { Some(decode_refusal(refusal)?) },
-    })
+    Ok(AuditRecord { index, ..from_wire(decode::<pb::AuditRecord>("audit record", bytes)?)? })
 }
 
 #[cfg(test)]
 mod tests {
     use stint_core::{Command, JobId, Refusal, TokenId};
 
-    use super::super::{decode_audited, encode_command, stamp};
     use super::*;
+    use crate::{at, decode_audited, encode_command, stamp};
 
     fn someone() -> Origin {
         Origin {

@@ -2,42 +2,32 @@
 //!
 //! Encoding cannot fail. Decoding validates everything and returns [`DecodeError`] for invalid bytes. A
 //! replica that finds such bytes in its committed log stops. This crate knows nothing of Raft or storage.
-//! Start reading at `command.rs`.
 //!
-//! In the submodules, a function named after a type or command (`policy`) converts it to protobuf, and the
-//! one with the suffix `_of` (`policy_of`) converts it back.
+//! Each record is one table in `record/`, with a row for each field. Start reading at `table.rs`, which explains
+//! the rows, and then `command.rs`. To store a new field, add it to `/proto/stint/log` and add its row.
+
+#[macro_use]
+mod table;
 
 mod audit;
 mod audited;
 mod command;
-mod configuration;
-mod cron;
-mod declared;
-mod disconnect;
+mod convert;
 #[cfg(test)]
 mod fuzz;
 #[cfg(test)]
 mod golden;
-mod health;
 mod job;
 mod limits;
-mod machines;
-mod members;
-mod offer;
-mod placement;
+mod record;
 mod reply;
-mod rule;
 #[cfg(test)]
 mod samples;
-mod saturation;
 mod state;
-mod token;
 mod version;
 pub mod wire;
-mod work;
 
-use stint_core::{CapacityMap, Epoch, JobId, LeaseId, Level, Parameters, Timestamp, WorkerId};
-use stint_proto::log::v1 as pb;
+use stint_core::Level;
 use thiserror::Error;
 
 pub use audit::{decode_audit, encode_audit, with_origin};
@@ -47,7 +37,6 @@ pub(crate) use command::decode_proposal;
 pub use command::{bytes_max, check_unstamped, decode_audited, encode_command, level_of, stamp};
 pub use job::{decode_job, decode_lines, encode_job, encode_lines, kind_of_job, status_of_kind};
 pub use limits::DECLARATIONS_BYTES_MAX;
-pub use members::disk_of;
 pub use reply::{decode_answer, encode_answer};
 pub use state::{
     Restored, decode_header, encode_chunks, encode_header, level_of_header, rebase_header,
@@ -113,46 +102,9 @@ fn decode_strict<M: prost::Message + Default>(
     Ok(message)
 }
 
-fn job_id(bytes: &[u8]) -> Decoded<JobId> {
-    uuid("job id", bytes).map(JobId::from_bytes)
-}
-
-/// Decodes an optional job ID. Empty bytes mean `None`.
-fn optional_job_id(bytes: &[u8]) -> Decoded<Option<JobId>> {
-    if bytes.is_empty() { Ok(None) } else { job_id(bytes).map(Some) }
-}
-
-fn uuid(what: &'static str, bytes: &[u8]) -> Decoded<[u8; 16]> {
-    let wrong = |_| DecodeError::new(what, format!("{} bytes, not 16", bytes.len()));
-    <[u8; 16]>::try_from(bytes).map_err(wrong)
-}
-
-fn job_bytes(id: JobId) -> Vec<u8> {
-    id.to_bytes().to_vec()
-}
-
-fn worker_id(number: u64) -> Decoded<WorkerId> {
-    WorkerId::new(number).ok_or_else(|| DecodeError::new("worker id", "more than 48 bits"))
-}
-
-fn worker_ref(worker: WorkerId, epoch: Epoch) -> pb::WorkerRef {
-    pb::WorkerRef { worker: worker.get(), epoch: epoch.0 }
-}
-
-fn capacity(map: &CapacityMap) -> pb::CapacityMap {
-    pb::CapacityMap { entries: map.iter().map(|(name, n)| (name.to_owned(), n)).collect() }
-}
-
-fn capacity_of(map: pb::CapacityMap) -> CapacityMap {
-    map.entries.into_iter().collect()
-}
-
-fn strings(map: &Parameters) -> pb::StringMap {
-    pb::StringMap { entries: map.into() }
-}
-
-fn at(ms: u64) -> Timestamp {
-    Timestamp::from_ms(ms)
+/// Decodes a disk ID.
+pub fn disk_of(bytes: &[u8]) -> Decoded<[u8; 16]> {
+    convert::array("disk id", bytes)
 }
 
 /// Encodes a feature level. The first level is encoded as 0, so protobuf omits it.
@@ -160,6 +112,13 @@ pub fn wire_level(level: Level) -> u32 {
     if level == Level::FIRST { 0 } else { level.get() }
 }
 
-fn lease(number: u64) -> LeaseId {
-    LeaseId(number)
+#[cfg(test)]
+fn at(ms: u64) -> stint_core::Timestamp {
+    stint_core::Timestamp::from_ms(ms)
+}
+
+/// Asserts that `value` is unchanged by a conversion to `W` and back.
+#[cfg(test)]
+fn round_trip<T: convert::Convert<W> + PartialEq + std::fmt::Debug, W>(value: &T) {
+    assert_eq!(T::from_wire(value.to_wire()).as_ref(), Ok(value));
 }

@@ -5,6 +5,8 @@
 
 use stint_core::{Command, Job, Refusal, Reply};
 
+pub use crate::{encode_answer, encode_job};
+
 /// Encodes a command without a timestamp or origin.
 pub fn encode_command(command: &Command) -> Vec<u8> {
     crate::encode_command(command).into()
@@ -15,19 +17,9 @@ pub fn decode_command(bytes: &[u8]) -> Result<Command, String> {
     crate::command::decode_known(bytes).map_err(|error| error.to_string())
 }
 
-/// Encodes the reply or refusal for a command.
-pub fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
-    crate::encode_answer(answer)
-}
-
 /// Decodes an answer, or describes why the bytes are invalid.
 pub fn decode_answer(bytes: &[u8]) -> Result<Result<Reply, Refusal>, String> {
     crate::decode_answer(bytes).map_err(|error| error.to_string())
-}
-
-/// Encodes a job record.
-pub fn encode_job(job: &Job) -> Vec<u8> {
-    crate::encode_job(job)
 }
 
 /// Decodes a job record, or describes why the bytes are invalid.

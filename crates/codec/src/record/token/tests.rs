@@ -1,12 +1,12 @@
 //! Tests of tokens in the log and in checkpoints.
 
 use prost::Message as _;
-use stint_core::{Command, State};
+use stint_core::{Command, State, TokenHash};
 
-use super::super::{
-    decode_header, decode_proposal, encode_chunks, encode_command, encode_header, stamp,
-};
 use super::*;
+use crate::{
+    at, decode_header, decode_proposal, encode_chunks, encode_command, encode_header, stamp,
+};
 
 fn hash(byte: u8) -> TokenHash {
     TokenHash([byte; 32])

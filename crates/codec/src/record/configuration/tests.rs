@@ -2,17 +2,17 @@
 
 use prost::Message as _;
 use stint_core::{
-    ActionName, ActionOffer, CapacityMap, Command, CronId, CronPolicy, Firing, Incarnation, JobId,
-    JobSpec, NewCron, NewJob, Parameters, Passed, Policy, Registration, Span, State, WorkerId,
+    ActionConfigId, ActionName, ActionOffer, CapacityMap, Command, CronId, CronPolicy, Firing,
+    Incarnation, JobId, JobSpec, NewCron, NewJob, Parameters, Passed, Policy, Registration, Span,
+    State, WorkerId,
 };
 
-use super::super::at;
-use super::super::samples::cron_policy;
-use super::super::{
-    decode_header, decode_job, decode_proposal, encode_chunks, encode_command, encode_header,
+use super::*;
+use crate::samples::cron_policy;
+use crate::{
+    at, decode_header, decode_job, decode_proposal, encode_chunks, encode_command, encode_header,
     encode_job, stamp,
 };
-use super::*;
 
 fn age(text: &str) -> Option<Timeout> {
     Timeout::parse(text).unwrap()
@@ -219,8 +219,8 @@ fn proposal(command: pb::proposal::Command) -> Vec<u8> {
 #[test]
 fn decode_errors_name_the_invalid_field() {
     use pb::proposal::Command as Wire;
-    let good = new_cron(&some_cron(spec_with(None, None), None));
-    let config = action_config(&some_config(None));
+    let good: pb::PutCron = some_cron(spec_with(None, None), None).to_wire();
+    let config: pb::ActionConfig = some_config(None).to_wire();
     let max_age = Some(pb::MaxAge { age: "1 day".to_owned() });
     for (wire, what) in [
         (Wire::PutCron(pb::PutCron { cron: vec![7; 15], ..good.clone() }), "cron id"),

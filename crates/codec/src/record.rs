@@ -1,0 +1,14 @@
+//! The tables of all stored records, by subject. `table.rs` explains the rows.
+
+mod configuration;
+mod cron;
+mod declared;
+mod health;
+mod job;
+mod machines;
+mod members;
+mod offer;
+mod placement;
+mod rule;
+mod token;
+mod work;
