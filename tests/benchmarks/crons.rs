@@ -1,8 +1,8 @@
 //! Measures cron tick latency, tick throughput and the cost of idle crons.
 
+use std::duration::Duration;
 use std::fmt::Write as _;
 use std::thread;
-use std::time::Duration;
 
 use chrono::{DateTime, Timelike as _, Utc};
 use serde_json::json;
@@ -26,7 +26,7 @@ fn with_actions(count: usize) -> Cluster {
         text
     };
     let all_fit = count <= ACTIONS_PER_WORKER;
-    let own = move |i: usize| {
+    let worker_actions = move |i: usize| {
         if all_fit {
             return actions(0..count);
         }
@@ -35,7 +35,7 @@ fn with_actions(count: usize) -> Cluster {
     };
     assert!(count <= 3 * ACTIONS_PER_WORKER, "too many actions for three workers");
     let mut cluster = Cluster::prepare(&Options::default());
-    (0..3).for_each(|i| cluster.append_config(i, &own(i)));
+    (0..3).for_each(|i| cluster.append_config(i, &worker_actions(i)));
     cluster.spawn_all();
     cluster
 }
@@ -63,14 +63,14 @@ fn first_ms(event: &TickEvent) -> u64 {
 }
 
 /// Returns the sorted delays of the ticks, and asserts that each tick created a job.
-fn lateness(ticks: &[TickEvent]) -> Vec<u64> {
-    let late = |event: &TickEvent| {
+fn tick_delays(ticks: &[TickEvent]) -> Vec<u64> {
+    let delay = |event: &TickEvent| {
         assert!(matches!(event.record.fate, TickOutcome::Fired(_)), "{event:?}");
         event.record.at.as_ms() - event.record.first.as_ms()
     };
-    let mut all: Vec<_> = ticks.iter().map(late).collect();
-    all.sort_unstable();
-    all
+    let mut delays: Vec<_> = ticks.iter().map(delay).collect();
+    delays.sort_unstable();
+    delays
 }
 
 #[test]
@@ -91,15 +91,15 @@ fn tick_latency_in_a_healthy_cluster() {
     let is_measured = |event: &TickEvent| (from_ms..to_ms).contains(&first_ms(event));
     let ticks: Vec<_> = recorder.events().into_iter().filter(is_measured).collect();
     recorder.stop();
-    let late = lateness(&ticks);
+    let delays = tick_delays(&ticks);
     print(&format!(
         "{count} crons firing every second, {} ticks: delay p50 {} ms, p99 {} ms, max {} ms",
-        late.len(),
-        percentile(&late, 50),
-        percentile(&late, 99),
-        percentile(&late, 100)
+        delays.len(),
+        percentile(&delays, 50),
+        percentile(&delays, 99),
+        percentile(&delays, 100)
     ));
-    assert!(late.len() >= count, "{} ticks", late.len());
+    assert!(delays.len() >= count, "{} ticks", delays.len());
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn throughput_of_crons_due_in_the_same_second() {
     let recorder = TickRecorder::watch(&cluster.addresses());
     // Creating the crons is slow on some machines, so schedule their common tick for after they all exist.
     create_crons(&cluster, count, "0 0 0 1 1 *");
-    let due = DateTime::<Utc>::from(std::time::SystemTime::now());
+    let due = DateTime::<Utc>::from(std::duration::SystemTime::now());
     let due = due + chrono::Duration::seconds(5 + i64::try_from(count).expect("out of range") / 50);
     create_crons(
         &cluster,
@@ -122,12 +122,12 @@ fn throughput_of_crons_due_in_the_same_second() {
         if ticks.len() == count { Ok(ticks) } else { Err(ticks.len()) }
     });
     recorder.stop();
-    let late = lateness(&ticks);
-    let in_time = late.iter().filter(|ms| **ms < 1_000).count();
+    let delays = tick_delays(&ticks);
+    let in_time = delays.iter().filter(|ms| **ms < 1_000).count();
     print(&format!(
         "{count} crons due in the same second: {in_time} fired within it; delay p50 {} ms, max {} ms",
-        percentile(&late, 50),
-        percentile(&late, 100)
+        percentile(&delays, 50),
+        percentile(&delays, 100)
     ));
 }
 
@@ -136,23 +136,23 @@ fn throughput_of_crons_due_in_the_same_second() {
 fn cpu_cost_of_idle_crons() {
     let (count, seconds) = (size("IDLE", 1_000), size("SECONDS", 10));
     let cluster = with_actions(count);
-    let time = Duration::from_secs(u64::try_from(seconds).expect("out of range"));
+    let duration = Duration::from_secs(u64::try_from(seconds).expect("out of range"));
     // Measure twice, because some work is left over right after startup or after creating the crons.
-    let costs = || {
+    let sample_cpu = || {
         [(); 2].map(|()| {
             let before = cpu_ms(&cluster);
-            thread::sleep(time);
+            thread::sleep(duration);
             cpu_ms(&cluster) - before
         })
     };
-    let without = costs();
+    let without_crons = sample_cpu();
     create_crons(&cluster, count, "0 0 0 1 1 *");
-    let with = costs();
+    let with_crons = sample_cpu();
     let crons = cluster.get(0, "/metrics").expect("request failed").body;
     assert!(crons.contains(&format!("stint_crons {count}")), "some crons are missing");
     print(&format!(
-        "CPU time of three idle replicas in {seconds} s, twice: {without:?} ms, with {count} crons \
-         {with:?} ms; ratio of the second samples {} %",
-        with[1] * 100 / without[1].max(1)
+        "CPU time of three idle replicas in {seconds} s, twice: {without_crons:?} ms, with {count} crons \
+         {with_crons:?} ms; ratio of the second samples {} %",
+        with_crons[1] * 100 / without_crons[1].max(1)
     ));
 }

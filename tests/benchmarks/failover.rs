@@ -12,13 +12,13 @@ const KILLED_P50: Duration = Duration::from_millis(1_200);
 const KILLED_P99: Duration = Duration::from_secs(3);
 
 /// Target for the interruption during a planned leadership transfer.
-const PLANNED: Duration = Duration::from_millis(100);
+const TRANSFER_MAX: Duration = Duration::from_millis(100);
 
 /// A leader change counts as complete once this many jobs were accepted after it.
 const ACCEPTED_AFTER_CHANGE: usize = 20;
 
 /// Waits until the cluster is healthy and replica `i` is ready.
-fn settle(cluster: &Cluster, i: usize) {
+fn wait_for_recovery(cluster: &Cluster, i: usize) {
     cluster.wait_until_healthy();
     cluster.wait_until_ready(i);
 }
@@ -37,11 +37,11 @@ fn longest_gap_since(load: &Load, since: Instant) -> Duration {
     wait_for("jobs to be accepted again", || {
         let accepted = load.accepted();
         let accepted_since = accepted.iter().filter(|job| job.at > now).count();
-        let all = accepted.iter().map(|job| job.at);
+        let times = accepted.iter().map(|job| job.at);
         if accepted_since < ACCEPTED_AFTER_CHANGE {
             Err(accepted_since)
         } else {
-            Ok(longest_gap(since, all))
+            Ok(longest_gap(since, times))
         }
     })
 }
@@ -74,7 +74,7 @@ fn downtime_when_the_leader_is_killed() {
         cluster.kill(leader);
         gaps.push(longest_gap_since(&clients, since));
         cluster.spawn(leader);
-        settle(&cluster, leader);
+        wait_for_recovery(&cluster, leader);
     }
     let (p50, p99) = report_gaps("kill -9 of the leader", gaps);
     assert_all_done(&cluster, &clients.stop());
@@ -101,15 +101,15 @@ fn downtime_during_a_leadership_transfer() {
         assert_eq!(cluster.stop(leader), Some(0), "{}", cluster.log_tail(leader));
         stopped.push(longest_gap_since(&clients, since));
         cluster.spawn(leader);
-        settle(&cluster, leader);
+        wait_for_recovery(&cluster, leader);
     }
     let (_, transferred) = report_gaps("transfer-leader", transferred);
     let (_, stopped) = report_gaps("SIGTERM of the leader", stopped);
     assert_all_done(&cluster, &clients.stop());
     if enforces_targets() {
         assert!(
-            transferred < PLANNED && stopped < PLANNED,
-            "named {transferred:?}, stopped {stopped:?}"
+            transferred < TRANSFER_MAX && stopped < TRANSFER_MAX,
+            "transfer-leader {transferred:?}, SIGTERM {stopped:?}"
         );
     }
 }

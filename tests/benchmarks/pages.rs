@@ -42,8 +42,8 @@ fn job_list_page_latency() {
     for (name, filter) in filters(&first, &last) {
         for paging in [Paging::First, Paging::After, Paging::Start(1_000), Paging::Start(START_MAX)]
         {
-            let (times, jobs) = time_pages(&client, &filter, paging, page_count);
-            let (p50, p99) = (percentile(&times, 50), percentile(&times, 99));
+            let (latencies, jobs) = time_pages(&client, &filter, paging, page_count);
+            let (p50, p99) = (percentile(&latencies, 50), percentile(&latencies, 99));
             let ms = |us: u64| Duration::from_micros(us).as_secs_f64() * 1e3;
             print(&format!("| {name} | {paging} | {:.2} | {:.2} | {jobs} |", ms(p50), ms(p99)));
             if Duration::from_micros(p99) >= LATENCY_TARGET {
@@ -80,7 +80,7 @@ impl std::fmt::Display for Paging {
 /// The ID and submission time of one of the varied jobs.
 struct SampleJob {
     id: String,
-    at: String,
+    scheduled_at: String,
 }
 
 /// Submits jobs that differ in every field that can be filtered on.
@@ -97,7 +97,7 @@ fn submit_varied(cluster: &Cluster, client: &KeepAliveClient) -> SampleJob {
         newest = response.json();
     }
     let text = |name: &str| newest[name].as_str().expect("not a string").to_owned();
-    let sample = SampleJob { id: text("id"), at: text("scheduledAt") };
+    let sample = SampleJob { id: text("id"), scheduled_at: text("scheduledAt") };
     let status = if (VARIED_JOBS - 1).is_multiple_of(3) { "error" } else { "done" };
     cluster.wait_for_status(0, &sample.id, status);
     sample
@@ -106,7 +106,7 @@ fn submit_varied(cluster: &Cluster, client: &KeepAliveClient) -> SampleJob {
 /// Returns every list filter on its own, and some combinations.
 fn filters(first: &SampleJob, last: &SampleJob) -> Vec<(&'static str, String)> {
     let worker = "000000000001";
-    let (since, until) = (&first.at, &last.at);
+    let (since, until) = (&first.scheduled_at, &last.scheduled_at);
     let filters = [
         ("none", String::new()),
         ("`action`", "action=noop".to_owned()),
@@ -148,12 +148,12 @@ fn time_pages(
 ) -> (Vec<u64>, usize) {
     let start =
         if let Paging::Start(start) = paging { format!("&start={start}") } else { String::new() };
-    let (mut times, mut jobs, mut after) = (Vec::new(), 0, String::new());
+    let (mut latencies, mut jobs, mut after) = (Vec::new(), 0, String::new());
     for _ in 0..count {
         let path = format!("/api/v0/jobs?limit=100&{filter}{start}{after}");
         let began = Instant::now();
         let response = client.get(&path);
-        times.push(u64::try_from(began.elapsed().as_micros()).expect("out of range"));
+        latencies.push(u64::try_from(began.elapsed().as_micros()).expect("out of range"));
         assert_eq!(response.status, 200, "{path}: {response:?}");
         let page = response.json();
         jobs = page["jobs"].as_array().expect("no jobs").len();
@@ -162,6 +162,6 @@ fn time_pages(
             after = next.map(|next| format!("&after={next}")).unwrap_or_default();
         }
     }
-    times.sort_unstable();
-    (times, jobs)
+    latencies.sort_unstable();
+    (latencies, jobs)
 }

@@ -19,7 +19,7 @@ use crate::support::{Cluster, Options, print, wait_for};
 const CLIENTS: usize = 32;
 
 /// The protocols alternate, so that background noise on the machine affects both equally.
-const TURNS: usize = 3;
+const ROUNDS: usize = 3;
 
 /// Memory limit in KiB for 1,000 log followers on one replica. The target applies to release builds; idle
 /// tasks are several times larger in a debug build.
@@ -30,33 +30,33 @@ const FOLLOWERS_KIB_MAX: u64 = 1024 * if cfg!(debug_assertions) { 150 } else { 5
 fn submission_rate_per_protocol() {
     let cluster = Cluster::start(&Options::default());
     let address = cluster.replicas[cluster.leader()].address.clone();
-    let turn = Duration::from_secs(size("SECONDS", 3).try_into().expect("invalid number")) / 3;
+    let duration = Duration::from_secs(size("SECONDS", 3).try_into().expect("invalid number")) / 3;
     let (mut json, mut grpc) = (0.0, 0.0);
-    for _ in 0..TURNS {
-        grpc += rate(turn, |should_stop, count| by_grpc(&address, should_stop, count));
-        json += rate(turn, |should_stop, count| by_json(&address, should_stop, count));
+    for _ in 0..ROUNDS {
+        grpc += rate(duration, |should_stop, count| submit_with_grpc(&address, should_stop, count));
+        json += rate(duration, |should_stop, count| submit_with_json(&address, should_stop, count));
     }
-    let turns = f64::from(u8::try_from(TURNS).expect("out of range"));
+    let rounds = f64::from(u8::try_from(ROUNDS).expect("out of range"));
     let ratio = json / grpc;
     print(&format!(
         "{CLIENTS} connections: {:.0} submissions/s by JSON, {:.0}/s by gRPC: {ratio:.2} times",
-        json / turns,
-        grpc / turns
+        json / rounds,
+        grpc / rounds
     ));
     if enforces_targets() {
         assert!(ratio >= 0.5, "{ratio:.2}");
     }
 }
 
-/// Runs `work` for the duration `turn` and returns its count per second.
-fn rate(turn: Duration, work: impl FnOnce(&Arc<AtomicBool>, &Arc<AtomicU64>)) -> f64 {
+/// Runs `work` for the duration `duration` and returns its count per second.
+fn rate(duration: Duration, work: impl FnOnce(&Arc<AtomicBool>, &Arc<AtomicU64>)) -> f64 {
     let (should_stop, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let began = Instant::now();
     thread::scope(|scope| {
-        let ends = Arc::clone(&should_stop);
+        let stop_flag = Arc::clone(&should_stop);
         scope.spawn(move || {
-            thread::sleep(turn);
-            ends.store(true, Ordering::Relaxed);
+            thread::sleep(duration);
+            stop_flag.store(true, Ordering::Relaxed);
         });
         work(&should_stop, &count);
     });
@@ -64,7 +64,7 @@ fn rate(turn: Duration, work: impl FnOnce(&Arc<AtomicBool>, &Arc<AtomicU64>)) ->
     f64::from(count) / began.elapsed().as_secs_f64()
 }
 
-fn by_json(address: &str, should_stop: &AtomicBool, count: &AtomicU64) {
+fn submit_with_json(address: &str, should_stop: &AtomicBool, count: &AtomicU64) {
     thread::scope(|scope| {
         for _ in 0..CLIENTS {
             scope.spawn(|| {
@@ -79,7 +79,7 @@ fn by_json(address: &str, should_stop: &AtomicBool, count: &AtomicU64) {
     });
 }
 
-fn by_grpc(address: &str, should_stop: &Arc<AtomicBool>, count: &Arc<AtomicU64>) {
+fn submit_with_grpc(address: &str, should_stop: &Arc<AtomicBool>, count: &Arc<AtomicU64>) {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     runtime.expect("no runtime").block_on(async {
         let mut clients = JoinSet::new();
@@ -95,8 +95,8 @@ fn by_grpc(address: &str, should_stop: &Arc<AtomicBool>, count: &Arc<AtomicU64>)
                 }
             });
         }
-        while let Some(ended) = clients.join_next().await {
-            ended.expect("client failed");
+        while let Some(result) = clients.join_next().await {
+            result.expect("client failed");
         }
     });
 }
@@ -106,24 +106,24 @@ fn by_grpc(address: &str, should_stop: &Arc<AtomicBool>, count: &Arc<AtomicU64>)
 fn memory_cost_of_idle_log_followers() {
     let cluster = Cluster::start(&Options::default());
     let follower = (cluster.leader() + 1) % 3;
-    let later = cluster.submit(0, r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#);
+    let future_job = cluster.submit(0, r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#);
     let address = &cluster.replicas[follower].address;
-    let path = format!("/api/v0/jobs/{later}/logs?stream=true");
+    let path = format!("/api/v0/jobs/{future_job}/logs?stream=true");
     // Exclude the one-time allocations of the first follower.
     let first = follow(address, &path);
     let before = resident_kib(cluster.pid(follower));
     let count = size("FOLLOWERS", 1_000);
-    let held: Vec<_> = (0..count).map(|_| follow(address, &path)).collect();
+    let streams: Vec<_> = (0..count).map(|_| follow(address, &path)).collect();
     let after = resident_kib(cluster.pid(follower));
-    let taken = after.saturating_sub(before);
-    let each = taken / u64::try_from(count).expect("out of range").max(1);
-    print(&format!("{count} idle followers: {taken} KiB more, {each} each"));
-    assert!(taken < FOLLOWERS_KIB_MAX, "{taken} KiB, from {before} to {after}");
+    let growth = after.saturating_sub(before);
+    let per_stream = growth / u64::try_from(count).expect("out of range").max(1);
+    print(&format!("{count} idle followers: {growth} KiB more, {per_stream} each"));
+    assert!(growth < FOLLOWERS_KIB_MAX, "{growth} KiB, from {before} to {after}");
 
     // Check that the streams are live: cancelling the job ends them.
-    let response = cluster.post(follower, &format!("/api/v0/jobs/{later}/cancel"), "");
+    let response = cluster.post(follower, &format!("/api/v0/jobs/{future_job}/cancel"), "");
     assert_eq!(response.expect("request failed").status, 204);
-    for mut stream in held.into_iter().chain([first]) {
+    for mut stream in streams.into_iter().chain([first]) {
         let mut rest = String::new();
         stream.read_to_string(&mut rest).expect("I/O error");
         assert!(rest.ends_with("0\r\n\r\n"), "{rest}");

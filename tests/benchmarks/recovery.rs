@@ -18,7 +18,7 @@ const CATCH_UP_TARGET: Duration = Duration::from_mins(1);
 const TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Delay between two submissions of the background load.
-const PACE: Duration = Duration::from_millis(20);
+const SUBMIT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Above this count, entries are generated the fastest way: by submitting jobs and deleting them before they
 /// run.
@@ -49,8 +49,8 @@ fn restart_and_catch_up_times() {
     print(&format!("ready {stopped:?} after a stop, {killed:?} after kill -9"));
 
     cluster.kill(follower);
-    let away = size("MISSED_ENTRIES", 3_000);
-    let missed = commit_entries(&cluster, away);
+    let entries = size("MISSED_ENTRIES", 3_000);
+    let missed = commit_entries(&cluster, entries);
     let caught_up = time_until_caught_up(&mut cluster, follower);
     print(&format!("caught up in {caught_up:?} after missing {missed} entries"));
     if enforces_targets() {
@@ -122,7 +122,7 @@ fn time_until_caught_up(cluster: &mut Cluster, i: usize) -> Duration {
                 let response =
                     http::post(&address, "/api/v0/jobs", FUTURE_JOB).expect("request failed");
                 assert_eq!(response.status, 202, "{response:?}");
-                thread::sleep(PACE);
+                thread::sleep(SUBMIT_INTERVAL);
             }
         });
         let _stop_load = StopOnDrop(&should_stop);

@@ -20,12 +20,16 @@ const TIMEOUT: Duration = Duration::from_mins(30);
 /// Returns each replica's disk usage in MiB, excluding the Raft log.
 fn disk_usage_mib(cluster: &Cluster) -> Vec<u64> {
     fn blocks(path: &Path) -> u64 {
-        let own = fs::symlink_metadata(path).map_or(0, |metadata| metadata.blocks());
-        let below = fs::read_dir(path).into_iter().flatten().flatten();
-        own + below.map(|entry| blocks(&entry.path())).sum::<u64>()
+        let size = fs::symlink_metadata(path).map_or(0, |metadata| metadata.blocks());
+        let children = fs::read_dir(path).into_iter().flatten().flatten();
+        size + children.map(|entry| blocks(&entry.path())).sum::<u64>()
     }
-    let of = |dir: &Path| blocks(&dir.join("state.redb")) + blocks(&dir.join("output"));
-    cluster.replicas.iter().map(|one| of(&one.data_dir) * 512 / (1 << 20)).collect()
+    let data_blocks = |dir: &Path| blocks(&dir.join("state.redb")) + blocks(&dir.join("output"));
+    cluster
+        .replicas
+        .iter()
+        .map(|replica| data_blocks(&replica.data_dir) * 512 / (1 << 20))
+        .collect()
 }
 
 #[test]
@@ -35,7 +39,7 @@ fn compaction_space_savings_and_latency_cost() {
     let seconds = if jobs > 100_000 { "10" } else { "2" };
     let cluster = Cluster::start(&Options::default());
     let jobs = fill(&cluster, jobs);
-    let alone = bench(&cluster, &["submit", "--clients", "16", "--seconds", seconds]);
+    let baseline = bench(&cluster, &["submit", "--clients", "16", "--seconds", seconds]);
     let before = disk_usage_mib(&cluster);
     let settings = json!({ "jobHistoryCompactionEnabled": true, "jobHistoryToKeep": keep });
     let path = "/api/v0/meta/settings";
@@ -50,16 +54,16 @@ fn compaction_space_savings_and_latency_cost() {
     }
     let lines = cluster.get_json(0, &format!("/api/v0/jobs/{id}/logs"));
     print(&format!("{jobs} jobs done; {}", lines[1]["data"]));
-    print(&format!("submissions of 16 clients alone: {}", summary(&alone)));
-    for one in &concurrent {
-        print(&format!("during the compaction: {}", summary(one)));
+    print(&format!("submissions of 16 clients alone: {}", summary(&baseline)));
+    for figures in &concurrent {
+        print(&format!("during the compaction: {}", summary(figures)));
     }
     let removed = jobs - keep;
     if removed >= 2 * REWRITE_THRESHOLD {
-        let end = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT;
         let is_rewritten = |i| cluster.log(i).contains("rewrote the state file");
         while !(0..3).all(is_rewritten) {
-            assert!(Instant::now() < end, "disk space was not reclaimed");
+            assert!(Instant::now() < deadline, "disk space was not reclaimed");
             thread::sleep(Duration::from_secs(1));
         }
     }
@@ -69,11 +73,11 @@ fn compaction_space_savings_and_latency_cost() {
     ));
     // The jobs submitted during the compaction were deleted again, and their tombstones are counted
     // separately.
-    let left = wait_for("a list", || {
+    let excess = wait_for("a list", || {
         let path = format!("/api/v0/jobs?action=noop&start={keep}&limit=1");
         Ok::<_, String>(cluster.get(1, &path)?.json()["jobs"].clone())
     });
-    assert_eq!(left, json!([]), "more than {keep} are left");
+    assert_eq!(excess, json!([]), "more than {keep} are left");
 }
 
 fn summary(bench: &Value) -> String {

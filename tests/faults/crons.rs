@@ -3,15 +3,15 @@
 //! and given wrong clocks. An independent library then computes the due ticks, and each must match either one
 //! job that left a trace file or one skip record.
 
+mod checks;
 mod clocks;
 mod command;
-pub(crate) mod counted;
+pub(crate) mod counters;
 mod faults;
 pub(crate) mod plan;
 pub(crate) mod recorder;
-mod verdict;
 
-use std::time::{Duration, Instant};
+use std::duration::{Duration, Instant};
 
 use crate::support::cluster::{Cluster, Options};
 use crate::support::load::{Clients, Load, longest_gap};
@@ -31,7 +31,7 @@ fn each_tick_is_accounted_for_when_leaders_are_killed() {
     check(Duration::from_secs(20), false);
 }
 
-fn check(time: Duration, with_all_faults: bool) {
+fn check(duration: Duration, with_all_faults: bool) {
     let out = tempfile::TempDir::new().expect("no temp dir");
     let crons = plan::crons();
     let mut cluster = Cluster::start(&Options {
@@ -41,32 +41,37 @@ fn check(time: Duration, with_all_faults: bool) {
         ..Options::default()
     });
     let recorder = recorder::TickRecorder::watch(&cluster.addresses());
-    let mut put: Vec<_> = crons.iter().map(|cron| cron.put(&cluster)).collect();
+    let mut created: Vec<_> = crons.iter().map(|cron| cron.put(&cluster)).collect();
     // Repeat a put, as a client does after a lost response. It changes nothing, although the cron has already
     // ticked.
     wait_for("a tick", || {
-        recorder.events().iter().any(|event| event.action == put[0].action).then_some(()).ok_or(())
+        recorder
+            .events()
+            .iter()
+            .any(|event| event.action == created[0].action)
+            .then_some(())
+            .ok_or(())
     });
-    put[0] = crons[0].put(&cluster);
+    created[0] = crons[0].put(&cluster);
     // Measure the downtime caused by leader kills at the same time.
     let addresses = cluster.endpoints();
     let (began, mut load) = (
         Instant::now(),
         Load::start(addresses, Clients { tolerate_errors: true, ..Clients::default() }),
     );
-    faults::inject(&mut cluster, time, with_all_faults);
+    faults::inject(&mut cluster, duration, with_all_faults);
     let longest = longest_gap(began, load.stop().iter().map(|job| job.at));
-    let verdict = verdict::verify(&cluster, &put, recorder, out.path(), 0);
+    let summary = checks::verify(&cluster, &created, recorder, out.path(), 0);
     if !with_all_faults {
-        let late = Duration::from_millis(verdict.late_ms.last().copied().unwrap_or(0));
+        let late = Duration::from_millis(summary.late_ms.last().copied().unwrap_or(0));
         assert!(
             late <= longest + Duration::from_secs(1),
             "a tick was decided {late:?} late, but the longest downtime was {longest:?}"
         );
     }
     if with_all_faults {
-        let has_seen = |what| (0..3).any(|i| cluster.log(i).contains(what));
-        assert!(has_seen("differs from cluster time"), "no clock skew was detected");
-        assert!(has_seen("a peer cannot be reached"), "no partition was detected");
+        let was_logged = |message| (0..3).any(|i| cluster.log(i).contains(message));
+        assert!(was_logged("differs from cluster time"), "no clock skew was detected");
+        assert!(was_logged("a peer cannot be reached"), "no partition was detected");
     }
 }

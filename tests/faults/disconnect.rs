@@ -6,7 +6,7 @@ mod waiting;
 
 use serde_json::{Value, json};
 
-use crate::faults::fencing::beats::Beats;
+use crate::faults::fencing::heartbeats::Heartbeats;
 use crate::support::remote::RemoteWorker;
 use crate::support::{Cluster, Options};
 
@@ -16,10 +16,15 @@ fn cluster(replicas: usize) -> Cluster {
 }
 
 /// Starts a remote worker with this label, a short lease, and the action `beat` with these extra keys.
-fn beating(cluster: &Cluster, beats: &Beats, label: &str, keys: &str) -> RemoteWorker {
+fn heartbeat_worker(
+    cluster: &Cluster,
+    heartbeats: &Heartbeats,
+    label: &str,
+    keys: &str,
+) -> RemoteWorker {
     let worker =
         format!("[worker]\nlease_ttl = '3s'\ndeclared_actions = true\nlabels.{label} = ''\n");
-    RemoteWorker::new(cluster, &(worker + &beats.action() + keys)).start(cluster)
+    RemoteWorker::new(cluster, &(worker + &heartbeats.action() + keys)).start(cluster)
 }
 
 fn submit(cluster: &Cluster, job: &Value) -> String {
@@ -27,9 +32,9 @@ fn submit(cluster: &Cluster, job: &Value) -> String {
 }
 
 /// Submits a `beat` job for the workers that match, and waits until it runs.
-fn start_beat(cluster: &Cluster, beats: &Beats, selector: &str) -> String {
+fn start_heartbeat_job(cluster: &Cluster, heartbeats: &Heartbeats, selector: &str) -> String {
     let id = submit(cluster, &json!({"action": "beat", "where": selector}));
-    beats.wait_for(&id);
+    heartbeats.wait_for(&id);
     id
 }
 

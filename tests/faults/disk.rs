@@ -59,33 +59,32 @@ impl DiskCluster {
         let mut cluster = Cluster::prepare(&options);
         let disks: Vec<_> = (0..count).map(|_| Disk::new()).collect();
         for (replica, disk) in cluster.replicas.iter_mut().zip(&disks) {
-            let there = disk.mount.join("data");
-            move_to(&replica.data_dir, &there);
+            let data_dir = disk.mount.join("data");
+            move_to(&replica.data_dir, &data_dir);
             let config = fs::read_to_string(&replica.config).expect("config I/O failed");
-            let (from, to) = (replica.data_dir.display(), there.display());
+            let (from, to) = (replica.data_dir.display(), data_dir.display());
             let config = config.replace(&format!("\"{from}\""), &format!("\"{to}\""));
             fs::write(&replica.config, config).expect("config I/O failed");
-            replica.data_dir = there;
+            replica.data_dir = data_dir;
         }
         Self { cluster, disks }
     }
 
     /// Submits a job through this replica and waits until it is done.
-    fn assert_runs_job(&self, through: usize) {
-        let job =
-            self.cluster.post_until(through, "/api/v0/jobs", r#"{"action":"say"}"#, 202).json();
-        self.cluster.wait_for_status(through, text(&job["id"]), "done");
+    fn assert_runs_job(&self, via: usize) {
+        let job = self.cluster.post_until(via, "/api/v0/jobs", r#"{"action":"say"}"#, 202).json();
+        self.cluster.wait_for_status(via, text(&job["id"]), "done");
     }
 
     fn status(&self, i: usize) -> Result<Value, String> {
         Ok(self.cluster.get(i, "/api/v0/meta/cluster_status")?.json())
     }
 
-    /// Waits until the replica's warnings contain `words`.
-    fn wait_for_warning(&self, i: usize, words: &str) {
-        wait_for(&format!("replica {i} to warn: {words}"), || {
+    /// Waits until the replica's warnings contain `expected`.
+    fn wait_for_warning(&self, i: usize, expected: &str) {
+        wait_for(&format!("replica {i} to warn: {expected}"), || {
             let status = self.status(i)?;
-            if status["warnings"].to_string().contains(words) {
+            if status["warnings"].to_string().contains(expected) {
                 Ok(())
             } else {
                 Err(status.to_string())

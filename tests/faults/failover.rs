@@ -25,15 +25,15 @@ fn watch(addresses: &[String], from: u64) -> Watch {
 }
 
 /// Collects events until `count` jobs have ended.
-async fn until_ended(watch: &mut Watch, count: usize) -> Vec<v0::WatchResponse> {
-    let mut seen: Vec<v0::WatchResponse> = Vec::new();
+async fn collect_until_ended(watch: &mut Watch, count: usize) -> Vec<v0::WatchResponse> {
+    let mut received: Vec<v0::WatchResponse> = Vec::new();
     let mut ended = 0;
     while ended < count {
         let next = timeout(TIMEOUT, watch.next()).await;
-        let event = next.unwrap_or_else(|_| panic!("{ended} of {count} jobs ended: {seen:?}"));
+        let event = next.unwrap_or_else(|_| panic!("{ended} of {count} jobs ended: {received:?}"));
         let event = event.expect("request failed");
         ended += usize::from(event.kind == "job_ended");
-        seen.extend(Some(event).filter(|event| event.kind != "bookmark"));
+        received.extend(Some(event).filter(|event| event.kind != "bookmark"));
     }
-    seen
+    received
 }

@@ -23,16 +23,16 @@ use driver::Driver;
 fn names_in_code() -> Vec<String> {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates");
     let mut names = Vec::new();
-    let mut left = vec![crates];
-    while let Some(dir) = left.pop() {
+    let mut unvisited = vec![crates];
+    while let Some(dir) = unvisited.pop() {
         for entry in fs::read_dir(&dir).expect("I/O error") {
             let path = entry.expect("I/O error").path();
             if path.is_dir() && !path.ends_with("failpoint") {
-                left.push(path);
+                unvisited.push(path);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
                 let text = fs::read_to_string(&path).expect("I/O error");
-                let found = text.split("failpoint!(\"").skip(1);
-                names.extend(found.filter_map(|rest| Some(rest.split_once('"')?.0.to_owned())));
+                let calls = text.split("failpoint!(\"").skip(1);
+                names.extend(calls.filter_map(|rest| Some(rest.split_once('"')?.0.to_owned())));
             }
         }
     }
@@ -77,9 +77,9 @@ fn names_in(program: &Path) -> BTreeSet<String> {
         Command::new("grep").env("LC_ALL", "C").args(["-aohE", &names]).arg(program).output();
     let grep = grep.expect("grep failed");
     assert!(grep.stderr.is_empty(), "{grep:?}");
-    let found = String::from_utf8_lossy(&grep.stdout);
-    assert!(!found.is_empty(), "the search found no symbols at all in {}", program.display());
-    found.lines().filter(|name| !name.starts_with("stint_")).map(str::to_owned).collect()
+    let matches = String::from_utf8_lossy(&grep.stdout);
+    assert!(!matches.is_empty(), "the search found no symbols at all in {}", program.display());
+    matches.lines().filter(|name| !name.starts_with("stint_")).map(str::to_owned).collect()
 }
 
 #[test]
@@ -90,9 +90,9 @@ fn normal_build_has_no_failpoints() {
 #[test]
 #[ignore = "needs the program from tests/integration/upgrade/build"]
 fn failpoint_build_has_all_failpoints() {
-    let found = names_in(&next_level_program());
+    let names = names_in(&next_level_program());
     for name in names_in_list() {
-        assert!(found.contains(name), "{name} is not in the program with failpoints");
+        assert!(names.contains(name), "{name} is not in the program with failpoints");
     }
 }
 
@@ -113,7 +113,7 @@ fn exercise_all(group: Group) {
         driver.exercise(failpoint);
         driver.assert_runs_jobs();
     }
-    load::end(load, &driver.cluster);
+    load::stop_and_check(load, &driver.cluster);
 }
 
 fn failpoints_of(group: Group) -> impl Iterator<Item = &'static Failpoint> {
@@ -145,7 +145,7 @@ fn consensus_failures_lose_nothing() {
 #[test]
 #[ignore = "needs the program from tests/integration/upgrade/build"]
 fn worker_and_gateway_failures_lose_nothing() {
-    exercise_all(Group::Edge);
+    exercise_all(Group::WorkerAndGateway);
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn failed_restore_or_join_leaves_no_partial_replica() {
 #[ignore = "needs the program from tests/integration/upgrade/build"]
 fn compaction_failures_stop_no_replica() {
     let mut driver = Driver::start(options());
-    for failpoint in failpoints_of(Group::Sweep) {
+    for failpoint in failpoints_of(Group::Compaction) {
         driver.exercise(failpoint);
         driver.assert_runs_jobs();
     }

@@ -6,11 +6,11 @@
 
 mod call_log;
 mod cell;
+mod checks;
 mod deployment;
 mod injection;
 mod load;
 mod matrix;
-mod verdict;
 
 use std::fmt::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -21,7 +21,7 @@ use std::time::Instant;
 use crate::support::{number, print};
 
 use self::cell::CellRunner;
-use self::matrix::{Cell, FAULTS, SUBSET, TARGETS, name_of, named, skip_reason};
+use self::matrix::{Cell, FAULTS, SUBSET, TARGETS, cell_by_name, name_of, skip_reason};
 
 /// Number of clusters that run in parallel.
 const CLUSTERS: usize = 2;
@@ -48,15 +48,15 @@ fn invariants_hold_under_every_fault() {
     assert_eq!(results.len(), cells.len(), "some cells did not run");
 }
 
-/// Returns the cells that `STINT_NEMESIS` selects: `all`, a list of names, or by default the subset for CI.
+/// Returns the cells that `STINT_NEMESIS` selects: `all_cells`, a list of names, or by default the subset for CI.
 fn selected_cells() -> Vec<Cell> {
-    let all = || FAULTS.into_iter().flat_map(|fault| TARGETS.map(|target| (fault, target)));
+    let all_cells = || FAULTS.into_iter().flat_map(|fault| TARGETS.map(|target| (fault, target)));
     match std::env::var("STINT_NEMESIS").as_deref() {
         Err(_) => SUBSET.to_vec(),
-        Ok("all") => all().filter(|cell| skip_reason(*cell).is_none()).collect(),
+        Ok("all") => all_cells().filter(|cell| skip_reason(*cell).is_none()).collect(),
         Ok(names) => names
             .split(',')
-            .map(|name| named(name).unwrap_or_else(|| panic!("unknown cell {name}")))
+            .map(|name| cell_by_name(name).unwrap_or_else(|| panic!("unknown cell {name}")))
             .inspect(|cell| assert_eq!(skip_reason(*cell), None, "{}", name_of(*cell)))
             .collect(),
     }
@@ -78,11 +78,11 @@ fn run_cells(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, resu
             let text = panic.downcast_ref::<String>().cloned();
             text.unwrap_or_else(|| "unknown panic".to_owned())
         });
-        let took = began.elapsed().as_secs();
+        let elapsed = began.elapsed().as_secs();
         match &result {
-            Ok(found) => print(&format!("{name} passed: {found}; seed {seed}, {took} s")),
-            Err(why) => print(&format!(
-                "{name} FAILED after {took} s: {why}\n  to repeat: STINT_NEMESIS={name} \
+            Ok(summary) => print(&format!("{name} passed: {summary}; seed {seed}, {elapsed} s")),
+            Err(reason) => print(&format!(
+                "{name} FAILED after {elapsed} s: {reason}\n  to repeat: STINT_NEMESIS={name} \
                  STINT_NEMESIS_SEED={seed} STINT_NEMESIS_PAUSE_MS={}",
                 load::pause().as_millis()
             )),
@@ -96,8 +96,8 @@ fn run_cells(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, resu
 
 /// Renders the results as a table.
 fn table(results: &[(Cell, Result<String, String>)]) -> String {
-    let of = |cell: Cell| {
-        let result = results.iter().find(|(of, _)| *of == cell).map(|(_, result)| result);
+    let status_of = |cell: Cell| {
+        let result = results.iter().find(|(other, _)| *other == cell).map(|(_, result)| result);
         match (skip_reason(cell), result) {
             (Some(_), _) => "-",
             (None, None) => "",
@@ -106,16 +106,16 @@ fn table(results: &[(Cell, Result<String, String>)]) -> String {
         }
     };
     let mut text = String::from(
-        "\n| | leader | follower | majority | all | worker | machine |\n|---|---|---|---|---|---|---|\n",
+        "\n| | leader | follower | majority | all | worker | remote |\n|---|---|---|---|---|---|---|\n",
     );
     for fault in FAULTS {
-        let row = TARGETS.map(|target| of((fault, target)));
+        let row = TARGETS.map(|target| status_of((fault, target)));
         writeln!(text, "| {fault} | {} |", row.join(" | ")).expect("format failed");
     }
-    let all = FAULTS.iter().flat_map(|fault| TARGETS.map(|target| (*fault, target)));
-    for cell in all {
-        if let Some(why) = skip_reason(cell) {
-            writeln!(text, "{}: {why}", name_of(cell)).expect("format failed");
+    let all_cells = FAULTS.iter().flat_map(|fault| TARGETS.map(|target| (*fault, target)));
+    for cell in all_cells {
+        if let Some(reason) = skip_reason(cell) {
+            writeln!(text, "{}: {reason}", name_of(cell)).expect("format failed");
         }
     }
     text

@@ -5,7 +5,7 @@
 //! The test then kills the processes, checks and mounts the file systems, and restarts the replicas on what
 //! is left. Needs root, loop devices, `mkfs.ext4` and `perl`.
 
-mod ledger;
+mod expectations;
 mod setup;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -55,9 +55,9 @@ fn simultaneous_power_loss_loses_no_accepted_job() {
         }
     };
     thread::scope(|scope| {
-        let all: Vec<_> = (0..PARALLEL_CLUSTERS).map(|_| scope.spawn(run_clusters)).collect();
-        for one in all {
-            one.join().expect("thread panicked");
+        let threads: Vec<_> = (0..PARALLEL_CLUSTERS).map(|_| scope.spawn(run_clusters)).collect();
+        for handle in threads {
+            handle.join().expect("thread panicked");
         }
     });
     let (cuts, disk_faults) = (cuts.into_inner(), disk_faults.into_inner());
@@ -93,15 +93,15 @@ fn run_cluster(seed: usize) -> Counts {
             setup.replace_failed_replica();
             setup.check(&mut rng, false);
         }
-        let after = match number {
+        let delay_ms = match number {
             0 => 50 + rng.below(1_500),
             _ => 50 + rng.below(800),
         };
-        thread::sleep(Duration::from_millis(after));
-        let took = setup.cut();
-        counts.cuts += usize::from(took <= CUT_SPREAD_MAX);
+        thread::sleep(Duration::from_millis(delay_ms));
+        let spread = setup.cut();
+        counts.cuts += usize::from(spread <= CUT_SPREAD_MAX);
         print(&format!(
-            "seed {seed}, cut {number}: {after} ms after {}, within {took:?}, {} jobs accepted",
+            "seed {seed}, cut {number}: {delay_ms} ms after {}, within {spread:?}, {} jobs accepted",
             if is_early { "the start" } else { "the last check" },
             setup.accepted()
         ));

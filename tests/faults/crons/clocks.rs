@@ -3,22 +3,22 @@
 
 use serde_json::{Value, json};
 
-use super::counted::{check_counters, ticks_of};
+use super::counters::{check_counters, ticks_of};
 use super::plan;
 use super::recorder::TickRecorder;
-use super::{faults, verdict};
+use super::{checks, faults};
 use crate::support::records::{now_ms, unix_ms};
 use crate::support::{Cluster, Options, wait_for};
 
 /// Size of the jump in seconds, chosen so that cluster time can be seen to stand still and then resume.
-const AHEAD: i64 = 35;
+const JUMP_SECONDS: i64 = 35;
 
 /// Maximum number of missed ticks that a cron catches up on.
 const CAUGHT_UP_MAX: u64 = 1_000;
 
-fn set_clocks(cluster: &Cluster, replicas: [usize; 2], off_seconds: i64) {
+fn set_clocks(cluster: &Cluster, replicas: [usize; 2], offset_seconds: i64) {
     for i in replicas {
-        cluster.hosts().set_clock(i, off_seconds);
+        cluster.hosts().set_clock(i, offset_seconds);
     }
 }
 
@@ -32,7 +32,7 @@ fn wait_for_log_time(recorder: &TickRecorder, at_ms: u64) {
 
 #[test]
 #[ignore = "takes 90 s; needs root, libfaketime and iproute2; run by .ci/run"]
-fn each_tick_is_accounted_for_when_most_clocks_jump() {
+fn each_tick_is_accounted_for_when_a_majority_of_clocks_jump() {
     let out = tempfile::TempDir::new().expect("no temp dir");
     let crons = plan::crons();
     let mut cluster = Cluster::start(&Options {
@@ -42,11 +42,11 @@ fn each_tick_is_accounted_for_when_most_clocks_jump() {
         ..Options::default()
     });
     let recorder = TickRecorder::watch(&cluster.addresses());
-    let put: Vec<_> = crons.iter().map(|cron| cron.put(&cluster)).collect();
+    let created: Vec<_> = crons.iter().map(|cron| cron.put(&cluster)).collect();
     faults::sleep_seconds(4);
 
-    set_clocks(&cluster, [0, 1], AHEAD);
-    let ahead_ms = u64::try_from(AHEAD * 1_000).expect("out of range");
+    set_clocks(&cluster, [0, 1], JUMP_SECONDS);
+    let ahead_ms = u64::try_from(JUMP_SECONDS * 1_000).expect("out of range");
     wait_for_log_time(&recorder, now_ms() + ahead_ms);
     faults::sleep_seconds(4);
     set_clocks(&cluster, [0, 1], 0);
@@ -56,7 +56,7 @@ fn each_tick_is_accounted_for_when_most_clocks_jump() {
         || recorder.events().iter().map(|event| event.record.at.as_ms()).max().unwrap_or(0);
     let peak_ms = latest();
     // Now set a majority behind and change the leader. Cluster time must stand still, never go back.
-    set_clocks(&cluster, [1, 2], -AHEAD);
+    set_clocks(&cluster, [1, 2], -JUMP_SECONDS);
     let leader = cluster.leader();
     cluster.kill(leader);
     faults::sleep_seconds(4);
@@ -67,10 +67,10 @@ fn each_tick_is_accounted_for_when_most_clocks_jump() {
     assert!(latest_ms <= end_ms, "cluster time advanced to {latest_ms}, beyond {end_ms}");
     wait_for_log_time(&recorder, peak_ms + 5_000);
 
-    let verdict = verdict::verify(&cluster, &put, recorder, out.path(), ahead_ms + 1_000);
-    assert!(verdict.skipped.contains_key("missed"), "{:?}", verdict.skipped);
-    let has_seen = |what| (0..3).any(|i| cluster.log(i).contains(what));
-    assert!(has_seen("differs from cluster time"), "no clock skew was detected");
+    let summary = checks::verify(&cluster, &created, recorder, out.path(), ahead_ms + 1_000);
+    assert!(summary.skipped.contains_key("missed"), "{:?}", summary.skipped);
+    let was_logged = |message| (0..3).any(|i| cluster.log(i).contains(message));
+    assert!(was_logged("differs from cluster time"), "no clock skew was detected");
 }
 
 fn cron(cluster: &Cluster, name: &str) -> Value {
@@ -98,12 +98,12 @@ fn ticks_lost_to_a_clock_jump_follow_the_missed_policy() {
         if all.iter().all(|fired| *fired >= Some(2)) { Ok(()) } else { Err(all) }
     });
     // Two hours have more ticks than the catch-up limit.
-    let leap_seconds = 7_200;
-    set_clocks(&cluster, [1, 2], leap_seconds);
-    let leap = u64::try_from(leap_seconds).expect("out of range");
-    let after_ms = now_ms() + leap * 1_000;
+    let jump_seconds = 7_200;
+    set_clocks(&cluster, [1, 2], jump_seconds);
+    let jump = u64::try_from(jump_seconds).expect("out of range");
+    let after_ms = now_ms() + jump * 1_000;
     for name in names {
-        wait_for(&format!("{name}: ticks after the leap"), || {
+        wait_for(&format!("{name}: ticks after the jump"), || {
             let cron = cron(&cluster, name);
             let last = cron["lastTick"].as_str().map(unix_ms);
             if last >= Some(after_ms) { Ok(()) } else { Err(cron) }
@@ -119,7 +119,7 @@ fn ticks_lost_to_a_clock_jump_follow_the_missed_policy() {
         let ticks = ticks_of(&cluster, &cron).expect("no list");
         let first = ticks.first().copied().expect("no job");
         assert_eq!(check_counters(&cron, first, &ticks), Ok(()), "{cron}");
-        let in_leap = cron["skipped"][reason].as_u64().unwrap_or(0) + caught_up;
-        assert!(in_leap + 60 >= leap, "only {in_leap} ticks were missed: {cron}");
+        let missed = cron["skipped"][reason].as_u64().unwrap_or(0) + caught_up;
+        assert!(missed + 60 >= jump, "only {missed} ticks were missed: {cron}");
     }
 }

@@ -10,42 +10,42 @@ use crate::support::{Cluster, Options, wait_for};
 const ACTIONS: &str =
     "[actions.say]\ncommand = [\"sh\", \"-c\", \"echo said; exit $1\", \"--\", \"{param:CODE}\"]\n";
 
-/// Runs a command on a terminal and types `answer`. Returns the terminal's output and the exit code.
-fn run_on_terminal(args: &[&str], response: &str) -> (String, Option<i32>) {
+/// Runs a command on a terminal and types `input`. Returns the terminal's output and the exit code.
+fn run_on_terminal(args: &[&str], input: &str) -> (String, Option<i32>) {
     let (mut pty, pts) = pty_process::blocking::open().expect("no pty");
     let mut child = Command::new(STINT).args(args).spawn(pts).expect("spawn failed");
-    pty.write_all(response.as_bytes()).expect("I/O error");
-    let mut shown = Vec::new();
+    pty.write_all(input.as_bytes()).expect("I/O error");
+    let mut output = Vec::new();
     // Reading fails when the last process closes the terminal.
-    drop(pty.read_to_end(&mut shown));
+    drop(pty.read_to_end(&mut output));
     let code = child.wait().expect("wait failed").code();
-    (String::from_utf8_lossy(&shown).into_owned(), code)
+    (String::from_utf8_lossy(&output).into_owned(), code)
 }
 
 #[test]
 fn changing_a_cron_prompts_only_on_a_terminal() {
     let cluster = Cluster::start(&Options::one_replica());
     let addresses = cluster.addresses();
-    let with = |args: &[&'static str]| [&["--address", addresses.as_str()], args].concat();
-    let schedule = || stint(&with(&["cron", "get", "noop"])).out;
-    let first = stint(&with(&["cron", "set", "noop", "0 3 * * *", "--overlap", "skip"]));
+    let with_address = |args: &[&'static str]| [&["--address", addresses.as_str()], args].concat();
+    let schedule = || stint(&with_address(&["cron", "get", "noop"])).out;
+    let first = stint(&with_address(&["cron", "set", "noop", "0 3 * * *", "--overlap", "skip"]));
     assert_eq!((first.code, first.err.as_str()), (Some(0), ""), "{first:?}");
 
-    let change = with(&["cron", "set", "noop", "0 4 * * *"]);
-    let (shown, code) = run_on_terminal(&change, "no\n");
-    assert!(shown.contains("overlap: skip becomes allow"), "{shown}");
-    assert_eq!(code, Some(1), "{shown}");
+    let change = with_address(&["cron", "set", "noop", "0 4 * * *"]);
+    let (output, code) = run_on_terminal(&change, "no\n");
+    assert!(output.contains("overlap: skip becomes allow"), "{output}");
+    assert_eq!(code, Some(1), "{output}");
     assert!(schedule().contains("0 3 * * *"), "{}", schedule());
-    let (shown, code) = run_on_terminal(&change, "yes\n");
-    assert_eq!(code, Some(0), "{shown}");
+    let (output, code) = run_on_terminal(&change, "yes\n");
+    assert_eq!(code, Some(0), "{output}");
     assert!(schedule().contains("0 4 * * *"), "{}", schedule());
     // An unchanged cron needs no confirmation.
-    let (shown, code) = run_on_terminal(&change, "");
-    assert!(shown.contains("this cron already"), "{shown}");
-    assert_eq!(code, Some(0), "{shown}");
+    let (output, code) = run_on_terminal(&change, "");
+    assert!(output.contains("this cron already"), "{output}");
+    assert_eq!(code, Some(0), "{output}");
 
-    let script =
-        stint(&with(&["cron", "set", "noop", "0 5 * * *", "--tz", "Asia/Tokyo"])).assert_code(0);
+    let script = stint(&with_address(&["cron", "set", "noop", "0 5 * * *", "--tz", "Asia/Tokyo"]))
+        .assert_code(0);
     assert!(script.err.contains("schedule: 0 4 * * * becomes 0 5 * * *"), "{script:?}");
     assert!(script.err.contains("time zone: UTC becomes Asia/Tokyo"), "{script:?}");
 }
@@ -57,12 +57,15 @@ fn crons_show_the_status_of_their_last_run() {
     for (code, status) in [("0", "done"), ("3", "error")] {
         let parameter = format!("CODE={code}");
         run(&["cron", "set", "say", "* * * * * *", "-p", &parameter]);
-        for call in ["list", "get", "history"] {
+        for subcommand in ["list", "get", "history"] {
             wait_for("a finished run", || {
-                let args =
-                    if call == "list" { vec!["cron", call] } else { vec!["cron", call, "say"] };
-                let shown = run(&args);
-                if shown.contains(status) { Ok(()) } else { Err(shown) }
+                let args = if subcommand == "list" {
+                    vec!["cron", subcommand]
+                } else {
+                    vec!["cron", subcommand, "say"]
+                };
+                let output = run(&args);
+                if output.contains(status) { Ok(()) } else { Err(output) }
             });
         }
     }

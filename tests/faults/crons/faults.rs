@@ -1,7 +1,7 @@
 //! Injects faults into one replica at a time. The exception is clock skew, which may overlap with the death
 //! of another replica.
 
-use std::time::{Duration, Instant};
+use std::duration::{Duration, Instant};
 
 use crate::support::cluster::Cluster;
 
@@ -9,11 +9,11 @@ use crate::support::cluster::Cluster;
 const ROUND: Duration = Duration::from_secs(15);
 
 /// Injects faults for the given time, then waits until the cluster is healthy.
-pub(crate) fn inject(cluster: &mut Cluster, time: Duration, with_all_faults: bool) {
-    let end = Instant::now() + time;
+pub(crate) fn inject(cluster: &mut Cluster, duration: Duration, with_all_faults: bool) {
+    let deadline = Instant::now() + duration;
     let count = cluster.replicas.len();
     let mut round = 0;
-    while Instant::now() < end {
+    while Instant::now() < deadline {
         let next = Instant::now() + ROUND;
         let leader = cluster.leader();
         cluster.kill(leader);
@@ -22,28 +22,28 @@ pub(crate) fn inject(cluster: &mut Cluster, time: Duration, with_all_faults: boo
         sleep_seconds(3);
         if with_all_faults {
             cluster.hosts().set_clock(round % count, 0);
-            let other = (leader + round) % count;
+            let victim = (leader + round) % count;
             match round % 4 {
                 0 => {
-                    cluster.hosts().disconnect(other);
+                    cluster.hosts().disconnect(victim);
                     sleep_seconds(4);
-                    cluster.hosts().reconnect(other);
+                    cluster.hosts().reconnect(victim);
                 }
                 1 => {
-                    cluster.stop(other);
+                    cluster.stop(victim);
                     sleep_seconds(1);
-                    cluster.spawn(other);
+                    cluster.spawn(victim);
                 }
                 2 => {
-                    cluster.pause(other);
+                    cluster.pause(victim);
                     sleep_seconds(4);
-                    cluster.resume(other);
+                    cluster.resume(victim);
                 }
-                _ => cluster.kill(other),
+                _ => cluster.kill(victim),
             }
             if round % 4 == 3 {
                 sleep_seconds(1);
-                cluster.spawn(other);
+                cluster.spawn(victim);
             }
             // The skew lasts into the next round, which starts by killing the leader, possibly this replica.
             round += 1;

@@ -11,7 +11,7 @@ use stint_checkers::TickSequence;
 use stint_core::Timestamp;
 use stint_schedule::Zone;
 
-use super::counted::{decided, put};
+use super::counters::{decided, put};
 use crate::support::cluster::Cluster;
 use crate::support::records::unix_ms;
 
@@ -25,7 +25,7 @@ pub(crate) struct Cron {
     overlap: &'static str,
     jitter_ms: u64,
     /// Duration of each job in seconds.
-    runs_for: u32,
+    run_seconds: u32,
 }
 
 /// A cron that the cluster has accepted.
@@ -59,25 +59,25 @@ pub(crate) fn crons() -> Vec<Cron> {
         .chain(["* * * * *".to_owned(), "*/2 * * * *".to_owned()])
         .collect();
     assert_eq!(schedules.len(), 50);
-    let of = |(n, schedule): (usize, String)| Cron {
+    let make_cron = |(n, schedule): (usize, String)| Cron {
         action: format!("c{n:02}"),
         zone: if schedule.starts_with('@') { None } else { zones.get(n % 7).copied() },
         missed: ["one", "all", "skip"][n % 3],
         window_ms: [10_000, 2_000, 60_000, 0][n / 3 % 4],
         overlap: ["allow", "allow", "skip", "replace"][n % 4],
         jitter_ms: if (10..20).contains(&n) { 3_000 } else { 0 },
-        runs_for: if n % 8 == 7 { 12 } else { 0 },
+        run_seconds: if n % 8 == 7 { 12 } else { 0 },
         schedule,
     };
-    schedules.into_iter().enumerate().map(of).collect()
+    schedules.into_iter().enumerate().map(make_cron).collect()
 }
 
 /// Renders the actions as TOML. Each run appends its start time to a file named after its job.
 pub(crate) fn actions(crons: &[Cron], out: &Path) -> String {
     let mut text = String::new();
     for cron in crons {
-        let (action, out, time) = (&cron.action, out.display(), cron.runs_for);
-        let trace = format!("date +%s%3N >> {out}/$STINT_ACTION.$STINT_JOB_ID; sleep {time}");
+        let (action, out, seconds) = (&cron.action, out.display(), cron.run_seconds);
+        let trace = format!("date +%s%3N >> {out}/$STINT_ACTION.$STINT_JOB_ID; sleep {seconds}");
         writeln!(
             text,
             "[actions.{action}]\ncommand = [\"/bin/sh\", \"-c\", \"{trace}\"]\n\
@@ -119,9 +119,9 @@ impl Cron {
         let cron = parser.parse(&self.schedule).expect("croner rejects the schedule");
         let zone = Zone::named(self.zone.unwrap_or("UTC")).expect("unknown time zone");
         // Find the last tick that jitter can delay to `next_ms`.
-        let mut tick = next_of(&cron, &zone, next_ms - self.jitter_ms - 1);
+        let mut tick = next_tick(&cron, &zone, next_ms - self.jitter_ms - 1);
         loop {
-            let later = next_of(&cron, &zone, tick);
+            let later = next_tick(&cron, &zone, tick);
             if later > next_ms {
                 return (Ticks::Expression(Box::new(cron), zone), tick);
             }
@@ -144,8 +144,8 @@ impl CreatedCron {
     /// Returns all ticks that were due by `end_ms`.
     pub(crate) fn due(&self, end_ms: u64) -> BTreeSet<u64> {
         let after = |tick: &u64| Some(self.ticks.after(*tick));
-        let all = std::iter::successors(Some(self.first_ms), after);
-        all.take_while(|tick| tick + self.delay_ms <= end_ms).collect()
+        let ticks = std::iter::successors(Some(self.first_ms), after);
+        ticks.take_while(|tick| tick + self.delay_ms <= end_ms).collect()
     }
 }
 
@@ -153,7 +153,7 @@ impl Ticks {
     fn after(&self, tick_ms: u64) -> u64 {
         match self {
             Self::Every(ms) => tick_ms + ms,
-            Self::Expression(cron, zone) => next_of(cron, zone, tick_ms),
+            Self::Expression(cron, zone) => next_tick(cron, zone, tick_ms),
         }
     }
 
@@ -169,7 +169,7 @@ impl Ticks {
     }
 }
 
-fn next_of(cron: &croner::Cron, zone: &Zone, after_ms: u64) -> u64 {
+fn next_tick(cron: &croner::Cron, zone: &Zone, after_ms: u64) -> u64 {
     let next = cron.find_next_occurrence(&at(zone, after_ms), false).expect("no next run");
     u64::try_from(next.timestamp_millis()).expect("time out of range")
 }

@@ -79,9 +79,9 @@ fn under_load(cluster: &Cluster, work: impl FnOnce()) -> Vec<String> {
 #[test]
 fn backup_under_load_restores_completely() {
     let mut old = Cluster::start(&options());
-    let mut kept = populate(&old);
+    let mut expected = populate(&old);
     let file = old.dir().join("stint.backup");
-    kept.accepted = under_load(&old, || back_up(&old, &file));
+    expected.accepted = under_load(&old, || back_up(&old, &file));
     let taken_at = backup_info(&file)["at"].as_str().expect("invalid time").to_owned();
     for i in 0..3 {
         old.kill(i);
@@ -90,31 +90,31 @@ fn backup_under_load_restores_completely() {
     let mut new = Cluster::prepare(&Options { backup: Some(file), ..options() });
     new.admin.clone_from(&old.admin);
     // Wait, so that the cron misses some ticks.
-    let late = SystemTime::now() + Duration::from_secs(3);
+    let resume_at = SystemTime::now() + Duration::from_secs(3);
     wait_for("three more seconds", || match SystemTime::now() {
-        now if now >= late => Ok(()),
+        now if now >= resume_at => Ok(()),
         now => Err(now),
     });
-    let begun_at = now();
+    let started_at = now();
     new.spawn_all();
-    for (job, lines) in &kept.finished {
+    for (job, lines) in &expected.finished {
         let id = job["id"].as_str().expect("no ID");
         assert_eq!((&new.job(2, id), &logs(&new, id)), (job, lines));
     }
-    let waiting = kept.waiting["id"].as_str().expect("no ID");
-    assert_eq!(new.job(1, waiting), kept.waiting);
-    for id in &kept.accepted {
+    let waiting = expected.waiting["id"].as_str().expect("no ID");
+    assert_eq!(new.job(1, waiting), expected.waiting);
+    for id in &expected.accepted {
         new.wait_for_status(0, id, "done");
     }
-    assert_eq!(new.get_json(0, "/api/v0/meta/settings"), kept.settings);
+    assert_eq!(new.get_json(0, "/api/v0/meta/settings"), expected.settings);
     let configs = new.get_json(0, "/api/v0/action_configs");
     assert_eq!(configs["actionConfigs"][0]["parameters"]["COLOUR"], "blue", "{configs}");
-    assert_run_restarts(&new, &kept.running);
-    assert_one_catch_up_job(&new, &taken_at, &begun_at);
+    assert_run_restarts(&new, &expected.running);
+    assert_one_catch_up_job(&new, &taken_at, &started_at);
     assert_restore_audited(&new);
     assert_old_watch_rejected(&new);
-    assert_survives_restart(&mut new, &kept);
-    assert_replica_can_join(&mut new, &kept);
+    assert_survives_restart(&mut new, &expected);
+    assert_replica_can_join(&mut new, &expected);
 }
 
 /// Asserts that the old run is lost, and that the job runs again under a lease that the old cluster cannot
@@ -124,29 +124,29 @@ fn assert_run_restarts(new: &Cluster, (id, lease): &(String, u64)) {
     let attempts = &job["attempts"];
     assert_eq!(attempts[0]["end"], "worker_dead", "{job}");
     assert_eq!(attempts[0]["lease"], *lease, "{job}");
-    let again = attempts[1]["lease"].as_u64().expect("no lease");
-    assert!(again > lease + (1 << 40), "lease {again} after {lease}");
+    let new_lease = attempts[1]["lease"].as_u64().expect("no lease");
+    assert!(new_lease > lease + (1 << 40), "lease {new_lease} after {lease}");
 }
 
 /// By default, a cron creates one job for all its missed ticks.
-fn assert_one_catch_up_job(new: &Cluster, taken_at: &str, begun_at: &str) {
+fn assert_one_catch_up_job(new: &Cluster, taken_at: &str, started_at: &str) {
     let ticks = wait_for("ticks of the new cluster", || {
         let jobs = new.get_json(0, "/api/v0/jobs?action=say&limit=1000");
         let jobs = jobs["jobs"].as_array().cloned().unwrap_or_default();
         let ticks = jobs.iter().filter_map(|job| Some(job.get("cronTick")?.as_str()?.to_owned()));
         let ticks: Vec<_> = ticks.collect();
-        if ticks.iter().any(|tick| tick.as_str() > begun_at) { Ok(ticks) } else { Err(ticks) }
+        if ticks.iter().any(|tick| tick.as_str() > started_at) { Ok(ticks) } else { Err(ticks) }
     });
-    let missed = ticks.iter().filter(|at| at.as_str() > taken_at && at.as_str() < begun_at);
+    let missed = ticks.iter().filter(|at| at.as_str() > taken_at && at.as_str() < started_at);
     let missed: Vec<_> = missed.collect();
-    assert!(missed.len() <= 1, "{missed:?} between {taken_at} and {begun_at}, of {ticks:?}");
+    assert!(missed.len() <= 1, "{missed:?} between {taken_at} and {started_at}, of {ticks:?}");
 }
 
 fn assert_restore_audited(new: &Cluster) {
     let audit = new.get_json(0, "/api/v0/audit?limit=100");
     let records = audit["records"].as_array().expect("no records");
-    let refound = records.iter().find(|record| record["operation"] == "Refound");
-    assert_eq!(refound.expect("no audit record")["requestID"], "restore", "{audit}");
+    let restore = records.iter().find(|record| record["operation"] == "Refound");
+    assert_eq!(restore.expect("no audit record")["requestID"], "restore", "{audit}");
     assert!(records.iter().any(|record| record["operation"] == "PutCron"), "{audit}");
 }
 
@@ -160,18 +160,18 @@ fn assert_old_watch_rejected(new: &Cluster) {
     );
 }
 
-fn assert_survives_restart(new: &mut Cluster, kept: &Expected) {
+fn assert_survives_restart(new: &mut Cluster, expected: &Expected) {
     new.restart_all();
-    let (job, lines) = &kept.finished[4];
+    let (job, lines) = &expected.finished[4];
     let id = job["id"].as_str().expect("no ID");
     assert_eq!((&new.job(0, id), &logs(new, id)), (job, lines));
 }
 
 /// A joining replica receives everything, including output from before the backup.
-fn assert_replica_can_join(new: &mut Cluster, kept: &Expected) {
+fn assert_replica_can_join(new: &mut Cluster, expected: &Expected) {
     // Setting `backup` selects the restored cluster's ID.
     let joined = new.add_replica(1, 4, &Options { backup: Some(PathBuf::new()), ..options() });
-    let (job, lines) = &kept.finished[4];
+    let (job, lines) = &expected.finished[4];
     let id = job["id"].as_str().expect("no ID");
     let path = format!("/api/v0/jobs/{id}/logs");
     let replicated = new.get_json(joined, &path);
@@ -206,7 +206,7 @@ fn only_admins_can_back_up_over_either_protocol() {
         let bytes = std::fs::read(file).expect("I/O error");
         let secret = cluster.admin.as_deref().expect("no token").as_bytes();
         assert!(
-            !bytes.windows(secret.len()).any(|some| some == secret),
+            !bytes.windows(secret.len()).any(|window| window == secret),
             "the backup contains a token secret"
         );
     }

@@ -19,7 +19,7 @@ fn backup() -> (Cluster, PathBuf, PathBuf) {
 }
 
 /// Asserts that a restore fails without creating a data directory, and returns its stderr.
-fn refused(config: &Path, file: &Path) -> String {
+fn assert_restore_fails(config: &Path, file: &Path) -> String {
     let run = stint(&["restore", "--config", path(config), path(file)]).assert_code(1);
     assert!(!config.with_file_name("new").join("format.toml").exists(), "{run:?}");
     run.err
@@ -28,29 +28,29 @@ fn refused(config: &Path, file: &Path) -> String {
 #[test]
 fn damaged_or_newer_backup_is_rejected_before_writing() {
     let (cluster, file, config) = backup();
-    let whole = fs::read(&file).expect("I/O error");
-    let other = cluster.dir().join("other");
-    let mut flipped = whole.clone();
-    let middle = whole.len() / 2;
+    let intact = fs::read(&file).expect("I/O error");
+    let damaged_file = cluster.dir().join("other");
+    let mut flipped = intact.clone();
+    let middle = intact.len() / 2;
     flipped[middle] ^= 1;
     let mut newer = b"STINTBAK\x63\0\0\0".to_vec();
     // Give the header for format 99 a valid checksum, so that only the format is wrong.
     newer.extend_from_slice(&crc32fast::hash(&newer).to_le_bytes());
-    newer.extend_from_slice(&whole[16..]);
-    for (bytes, words) in [
+    newer.extend_from_slice(&intact[16..]);
+    for (bytes, expected) in [
         (flipped, "does not match its checksum"),
-        (whole[..whole.len() - 1].to_vec(), "truncated"),
-        (whole[..middle].to_vec(), "truncated"),
+        (intact[..intact.len() - 1].to_vec(), "truncated"),
+        (intact[..middle].to_vec(), "truncated"),
         (newer, "format 99, newer than 1"),
         (b"no backup at all".to_vec(), "is not a stint backup"),
     ] {
-        fs::write(&other, bytes).expect("I/O error");
-        let output = refused(&config, &other);
-        assert!(output.contains(words), "{output}");
+        fs::write(&damaged_file, bytes).expect("I/O error");
+        let stderr = assert_restore_fails(&config, &damaged_file);
+        assert!(stderr.contains(expected), "{stderr}");
         assert!(!config.with_file_name("new").exists(), "no directory should be created");
     }
-    let output = refused(&config, &cluster.dir().join("nowhere"));
-    assert!(output.contains("No such file"), "{output}");
+    let stderr = assert_restore_fails(&config, &cluster.dir().join("nowhere"));
+    assert!(stderr.contains("No such file"), "{stderr}");
 }
 
 #[test]
@@ -59,21 +59,21 @@ fn restore_rejects_a_used_directory_or_the_old_id() {
     let dir = config.with_file_name("new");
     fs::create_dir(&dir).expect("I/O error");
     fs::write(dir.join("notes.txt"), "mine").expect("I/O error");
-    let output = refused(&config, &file);
-    assert!(output.contains("not empty") && output.contains("notes.txt"), "{output}");
+    let stderr = assert_restore_fails(&config, &file);
+    assert!(stderr.contains("not empty") && stderr.contains("notes.txt"), "{stderr}");
     fs::remove_file(dir.join("notes.txt")).expect("I/O error");
 
-    let same = fs::read_to_string(&config).expect("config I/O failed");
-    let same = same.replace(RESTORED_CLUSTER_ID, CLUSTER_ID);
-    let same_config = cluster.dir().join("same.toml");
-    fs::write(&same_config, same).expect("config I/O failed");
-    let output = refused(&same_config, &file);
-    assert!(output.contains("put a new id"), "{output}");
+    let old_id = fs::read_to_string(&config).expect("config I/O failed");
+    let old_id = old_id.replace(RESTORED_CLUSTER_ID, CLUSTER_ID);
+    let old_id_config = cluster.dir().join("same.toml");
+    fs::write(&old_id_config, old_id).expect("config I/O failed");
+    let stderr = assert_restore_fails(&old_id_config, &file);
+    assert!(stderr.contains("put a new id"), "{stderr}");
 
     // An empty directory is accepted, because it may be a mount point.
     stint(&["restore", "--config", path(&config), path(&file)]).assert_code(0);
-    let output = stint(&["restore", "--config", path(&config), path(&file)]).err;
-    assert!(output.contains("not empty"), "{output}");
+    let stderr = stint(&["restore", "--config", path(&config), path(&file)]).err;
+    assert!(stderr.contains("not empty"), "{stderr}");
 }
 
 #[test]

@@ -52,8 +52,8 @@ fn backup_and_restore_use_bounded_memory() {
     let timeout = TIMEOUT * u32::try_from(1 + size_mib / 100).expect("out of range");
     let address = &cluster.replicas[0].address;
     let began = Instant::now();
-    let taking = start(&["backup", "--address", address, path(&file)]);
-    let (client_mib, replica_mib) = peak_memory(taking, Some(cluster.pid(0)), timeout);
+    let backup_process = start(&["backup", "--address", address, path(&file)]);
+    let (client_mib, replica_mib) = peak_memory(backup_process, Some(cluster.pid(0)), timeout);
     let bytes = fs::metadata(&file).expect("I/O error").len();
     eprintln!(
         "backed up {} MiB in {:?}; peak memory in MiB: client {client_mib}, replica {replica_mib}, up from \
@@ -70,8 +70,8 @@ fn backup_and_restore_use_bounded_memory() {
 
     let config = cluster.restore_config(&cluster.dir().join("restored"));
     let began = Instant::now();
-    let restoring = start(&["restore", "--config", path(&config), path(&file)]);
-    let (restore_mib, _) = peak_memory(restoring, None, timeout);
+    let restore_process = start(&["restore", "--config", path(&config), path(&file)]);
+    let (restore_mib, _) = peak_memory(restore_process, None, timeout);
     eprintln!("restored in {:?}, with at most {restore_mib} MiB", began.elapsed());
     assert!(restore_mib < ABOVE_IDLE_MIB, "the restore used {restore_mib} MiB");
 

@@ -45,8 +45,8 @@ fn lone_survivor_continues_only_after_a_repair() {
         assert!(run.out.contains("What may be lost"), "{run:?}");
         assert!(run.err.contains("nothing was changed"), "{run:?}");
     }
-    let again = stint(&["repair", "--look", "--config", path(&config)]);
-    assert_eq!(last_entry(&again.out), last, "{again:?}");
+    let inspected_again = stint(&["repair", "--look", "--config", path(&config)]);
+    assert_eq!(last_entry(&inspected_again.out), last, "{inspected_again:?}");
 
     // The other surviving replica is behind.
     let other = cluster.replicas[1].config.clone();
@@ -87,11 +87,11 @@ fn lone_survivor_continues_only_after_a_repair() {
     cluster.job(0, &job);
 
     // New replicas join with the original cluster ID. After that, the cluster can lose the survivor.
-    let one = cluster.add_replica(0, 4, &options());
-    let other = cluster.add_replica(one, 5, &options());
+    let joined = cluster.add_replica(0, 4, &options());
+    let other = cluster.add_replica(joined, 5, &options());
     cluster.kill(0);
     cluster.wait_for_status(other, &done, "done");
-    let job = cluster.submit(one, r#"{"action":"say"}"#);
+    let job = cluster.submit(joined, r#"{"action":"say"}"#);
     cluster.wait_for_status(other, &job, "done");
 }
 
@@ -119,11 +119,11 @@ fn repair_restarts_runs_under_fresh_leases() {
     let repair = ["repair", "--config", path(&config), "--confirm", &last, "--copy-to"];
     // The copy's destination must exist and be outside the data directory.
     let inside = cluster.replicas[0].data_dir.join("output");
-    for (destination, why) in
+    for (destination, expected) in
         [(inside, "inside the data directory"), (PathBuf::from("/not/there"), "No such")]
     {
         let run = stint(&[&repair[..], &[path(&destination)]].concat()).assert_code(1);
-        assert!(run.err.contains(why) && run.err.contains("nothing was changed"), "{run:?}");
+        assert!(run.err.contains(expected) && run.err.contains("nothing was changed"), "{run:?}");
     }
     let destination = tempfile::tempdir().expect("no temp dir");
     stint(&[&repair[..], &[path(destination.path())]].concat()).assert_code(0);
@@ -137,6 +137,6 @@ fn repair_restarts_runs_under_fresh_leases() {
         if job["status"] == "running" && job["attempt"] == 2 { Ok(job) } else { Err(job) }
     });
     assert_eq!(job["attempts"][0]["end"], "worker_dead", "{job}");
-    let again = job["attempts"][1]["lease"].as_u64().expect("no lease");
-    assert!(again > lease + (1 << 40), "lease {again} after {lease}");
+    let new_lease = job["attempts"][1]["lease"].as_u64().expect("no lease");
+    assert!(new_lease > lease + (1 << 40), "lease {new_lease} after {lease}");
 }

@@ -27,10 +27,10 @@ fn copy_disk(cluster: &mut Cluster, i: usize) -> PathBuf {
 fn jobs_survive_a_disk_rollback_and_a_leader_loss() {
     let mut cluster = Cluster::start(&options());
     let leader = cluster.leader();
-    let (victim, away) = ((leader + 1) % 3, (leader + 2) % 3);
+    let (victim, lagging) = ((leader + 1) % 3, (leader + 2) % 3);
     let old_copy = copy_disk(&mut cluster, victim);
     assert_eq!(cluster.leader(), leader, "the leader should not have changed");
-    cluster.kill(away);
+    cluster.kill(lagging);
     let jobs: Vec<_> = (0..20).map(|_| cluster.submit(leader, r#"{"action":"say"}"#)).collect();
     for job in &jobs {
         cluster.wait_for_status(victim, job, "done");
@@ -49,9 +49,9 @@ fn jobs_survive_a_disk_rollback_and_a_leader_loss() {
     );
 
     cluster.kill(leader);
-    cluster.spawn(away);
+    cluster.spawn(lagging);
     for job in &jobs {
-        for i in [victim, away] {
+        for i in [victim, lagging] {
             cluster.wait_for_status(i, job, "done");
         }
     }
@@ -61,31 +61,31 @@ fn jobs_survive_a_disk_rollback_and_a_leader_loss() {
 
 #[test]
 fn cloned_replica_exits_with_an_error() {
-    run_copy(&options());
+    assert_clone_exits(&options());
 }
 
 #[test]
 fn cloned_tls_replica_exits_with_an_error() {
-    run_copy(&Options { tls: true, ..options() });
+    assert_clone_exits(&Options { tls: true, ..options() });
 }
 
 /// Simulates cloning a replica's machine to another address.
-fn run_copy(options: &Options) {
+fn assert_clone_exits(options: &Options) {
     let mut cluster = Cluster::start(options);
     let original = (cluster.leader() + 1) % 3;
     let old_copy = copy_disk(&mut cluster, original);
     let replica = &cluster.replicas[original];
     let host = replica.address.strip_suffix(":7400").expect("no port");
-    let elsewhere = format!("{host}9");
+    let clone_host = format!("{host}9");
     let config = fs::read_to_string(&replica.config).expect("config I/O failed");
-    let (own, members) = config.split_once("[[cluster.members]]").expect("no members");
-    let own = own.replace(host, &elsewhere);
+    let (header, members) = config.split_once("[[cluster.members]]").expect("no members");
+    let header = header.replace(host, &clone_host);
     let quoted = |dir| format!("{:?}", path(dir));
-    let own = own.replace(&quoted(&replica.data_dir), &quoted(&old_copy));
+    let header = header.replace(&quoted(&replica.data_dir), &quoted(&old_copy));
     let file = cluster.dir().join("twin.toml");
-    fs::write(&file, format!("{own}[[cluster.members]]{members}")).expect("I/O error");
+    fs::write(&file, format!("{header}[[cluster.members]]{members}")).expect("I/O error");
 
-    let mut twin = Command::new(STINT)
+    let mut clone = Command::new(STINT)
         .args(["serve", "--stop-on-stdin-eof", "--config", path(&file)])
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
@@ -93,12 +93,12 @@ fn run_copy(options: &Options) {
         .spawn()
         .expect("spawn failed");
     let id = replica.id.clone();
-    let stdin = twin.stdin.take();
-    let ended = twin.wait_with_output().expect("wait failed");
+    let stdin = clone.stdin.take();
+    let exit = clone.wait_with_output().expect("wait failed");
     drop(stdin);
-    let output = String::from_utf8_lossy(&ended.stderr).into_owned();
-    assert!(!ended.status.success(), "{output}");
-    assert!(output.contains(&format!("replica {id} runs twice")), "{output}");
+    let stderr = String::from_utf8_lossy(&exit.stderr).into_owned();
+    assert!(!exit.status.success(), "{stderr}");
+    assert!(stderr.contains(&format!("replica {id} runs twice")), "{stderr}");
     cluster.run_job(original, r#"{"action":"say"}"#);
     assert!(!cluster.reap_if_exited(original), "{}", cluster.log(original));
 }

@@ -24,14 +24,14 @@ fn damaged_state_is_repaired_from_peers() {
         }
         cluster.spawn(i);
         assert_eq!(cluster.wait_for_exit(i), Some(1), "{}", cluster.log_tail(i));
-        let output = cluster.log_tail(i);
+        let log = cluster.log_tail(i);
         let id = cluster.replicas[i].id.clone();
-        let words = format!(
+        let advice = format!(
             "Stop replica {id} if it is running, run `stint repair --from-peers \
              --config FILE`, then start it again"
         );
-        assert!(output.contains("state.redb") && output.contains(&words), "{output}");
-        let meanwhile = cluster.submit(other, r#"{"action":"say"}"#);
+        assert!(log.contains("state.redb") && log.contains(&advice), "{log}");
+        let job_during_outage = cluster.submit(other, r#"{"action":"say"}"#);
 
         let config = cluster.replicas[i].config.clone();
         let run = stint(&["repair", "--from-peers", "--config", path(&config)]).assert_code(0);
@@ -39,9 +39,9 @@ fn damaged_state_is_repaired_from_peers() {
         cluster.spawn(i);
         cluster.wait_until_healthy();
         assert_eq!(cluster.job(i, &finished), cluster.job(other, &finished));
-        let lines = |at: usize| cluster.get(at, &logs).expect("request failed").body;
+        let lines = |replica: usize| cluster.get(replica, &logs).expect("request failed").body;
         assert_eq!(lines(i), lines(other));
-        cluster.wait_for_status(i, &meanwhile, "done");
+        cluster.wait_for_status(i, &job_during_outage, "done");
         let members = cluster.members(i).expect("request failed");
         assert_eq!(members.len(), 3, "the replica should keep its identity: {members:?}");
         cluster.make_leader(other, i);

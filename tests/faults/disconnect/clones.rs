@@ -4,8 +4,8 @@ use std::fs;
 
 use rustix::process::Signal;
 
-use super::{assert_first_attempt, beating, cluster, start_beat};
-use crate::faults::fencing::beats::Beats;
+use super::{assert_first_attempt, cluster, heartbeat_worker, start_heartbeat_job};
+use crate::faults::fencing::heartbeats::Heartbeats;
 use crate::support::Cluster;
 use crate::support::cluster::path;
 use crate::support::remote::RemoteWorker;
@@ -25,19 +25,19 @@ fn clone_of(original: &RemoteWorker, cluster: &Cluster) -> RemoteWorker {
 #[test]
 fn a_clone_waits_for_the_lease_of_an_unreachable_original() {
     let cluster = cluster(1);
-    let beats = Beats::new(cluster.dir());
-    let original = beating(&cluster, &beats, "a", "");
-    let id = start_beat(&cluster, &beats, "a");
+    let heartbeats = Heartbeats::new(cluster.dir());
+    let original = heartbeat_worker(&cluster, &heartbeats, "a", "");
+    let id = start_heartbeat_job(&cluster, &heartbeats, "a");
     original.signal(Signal::STOP);
     let _clone = clone_of(&original, &cluster);
-    beats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
+    heartbeats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
 }
 
 #[test]
 fn two_connected_copies_do_not_evict_each_other() {
     let cluster = cluster(1);
-    let beats = Beats::new(cluster.dir());
-    let original = beating(&cluster, &beats, "a", "");
+    let heartbeats = Heartbeats::new(cluster.dir());
+    let original = heartbeat_worker(&cluster, &heartbeats, "a", "");
     // The clone may take over from an idle worker process. The cluster then rejects the original.
     let _clone = clone_of(&original, &cluster);
     original.wait_for(&cluster, "a refusal or a third epoch", |worker| {
@@ -47,13 +47,13 @@ fn two_connected_copies_do_not_evict_each_other() {
 }
 
 #[test]
-fn an_earlier_copy_cannot_end_the_wait_for_a_run() {
+fn stale_clone_cannot_release_the_runs_of_the_original() {
     let cluster = cluster(1);
-    let beats = Beats::new(cluster.dir());
-    let original = beating(&cluster, &beats, "a", "disconnect_timeout = '1h'\n");
+    let heartbeats = Heartbeats::new(cluster.dir());
+    let original = heartbeat_worker(&cluster, &heartbeats, "a", "disconnect_timeout = '1h'\n");
     cluster.wait_for_status(0, &cluster.submit(0, r#"{"action":"noop"}"#), "done");
     let copied = original.read("data/claims");
-    let id = start_beat(&cluster, &beats, "a");
+    let id = start_heartbeat_job(&cluster, &heartbeats, "a");
     original.signal(Signal::STOP);
     original.write("data/claims", &copied);
     let _clone = clone_of(&original, &cluster);
@@ -61,5 +61,5 @@ fn an_earlier_copy_cannot_end_the_wait_for_a_run() {
     assert_first_attempt(&cluster.job(0, &id), "running");
     let status = cluster.stint(&["status"]).out;
     assert!(status.contains("cannot confirm the end of 1 run"), "{status}");
-    beats.assert_no_overlap(&id);
+    heartbeats.assert_no_overlap(&id);
 }

@@ -4,8 +4,8 @@ use std::fs;
 
 use serde_json::json;
 
-use super::{assert_first_attempt, beating, cluster, start_beat, submit};
-use crate::faults::fencing::beats::Beats;
+use super::{assert_first_attempt, cluster, heartbeat_worker, start_heartbeat_job, submit};
+use crate::faults::fencing::heartbeats::Heartbeats;
 use crate::support::records::output_lines;
 use crate::support::remote::RemoteWorker;
 use crate::support::{Cluster, Options, wait_for};
@@ -30,10 +30,10 @@ shell = 'trap "echo yes > terminated; exit 1" TERM; sleep 600 & wait'
 #[test]
 fn runs_with_a_timeout_survive_the_loss_of_all_replicas() {
     let mut cluster = cluster(3);
-    let beats = Beats::new(cluster.dir());
-    let remote = beating(&cluster, &beats, "host = 'db1'\nlabels.db", ACTIONS);
-    let ordinary = start_beat(&cluster, &beats, "db");
-    let pinned = start_beat(&cluster, &beats, "host == db1");
+    let heartbeats = Heartbeats::new(cluster.dir());
+    let remote = heartbeat_worker(&cluster, &heartbeats, "host = 'db1'\nlabels.db", ACTIONS);
+    let ordinary = start_heartbeat_job(&cluster, &heartbeats, "db");
+    let pinned = start_heartbeat_job(&cluster, &heartbeats, "host == db1");
     let built_in =
         json!({"action": "sleep", "where": "host == db1", "parameters": {"seconds": "600"}});
     let built_in = submit(&cluster, &built_in);
@@ -60,7 +60,7 @@ fn runs_with_a_timeout_survive_the_loss_of_all_replicas() {
     for file in ["written", "flooded", "terminated"] {
         remote.wait_for_text(file, "yes");
     }
-    assert_eq!(beats.alive(&ordinary), Vec::<String>::new());
+    assert_eq!(heartbeats.alive(&ordinary), Vec::<String>::new());
     (0..3).for_each(|i| cluster.spawn(i));
 
     let job = cluster.wait_for_status(0, &backup, "error");
@@ -74,13 +74,13 @@ fn runs_with_a_timeout_survive_the_loss_of_all_replicas() {
     assert!(output.out.ends_with("6000\nlast\n") && output.out.len() < 17 << 20);
     assert!((output.out + &output.err).contains("lines were dropped while the cluster"));
     assert_eq!(cluster.wait_for_status(0, &slow, "error")["attempts"][0]["end"], "deadline");
-    beats.assert_fenced(&cluster.wait_for_status(0, &ordinary, "done"));
+    heartbeats.assert_fenced(&cluster.wait_for_status(0, &ordinary, "done"));
     for id in [&pinned, &built_in] {
         let job = cluster.job(0, id);
         assert_first_attempt(&job, "running");
         assert_eq!(job["attempts"][0]["disconnectTimeout"], "3600s", "{job}");
     }
-    assert!(!beats.alive(&pinned).is_empty());
+    assert!(!heartbeats.alive(&pinned).is_empty());
     assert_eq!(remote.wait_for_status(&cluster, "running")["epoch"], before["epoch"]);
 }
 
@@ -102,13 +102,13 @@ fn a_replica_keeps_its_warm_run_without_a_quorum() {
     assert!(cluster.stint_with_retry(&["action", "show", "warm"]).contains("604800s"));
     let id = submit(&cluster, &json!({"action": "warm"}));
     wait_for("its output", || output_lines(&cluster, 0, &id).pop().ok_or("none"));
-    let own = cluster.replica_running(&cluster.job(0, &id));
-    let others = || (0..3).filter(|i| *i != own);
+    let runner = cluster.replica_running(&cluster.job(0, &id));
+    let others = || (0..3).filter(|i| *i != runner);
 
     others().for_each(|i| cluster.pause(i));
-    cluster.wait_for_log(own, "is disconnected");
+    cluster.wait_for_log(runner, "is disconnected");
     others().for_each(|i| cluster.resume(i));
-    cluster.wait_for_log(own, "has reconnected");
+    cluster.wait_for_log(runner, "has reconnected");
     fs::write(go, "").unwrap();
     assert_first_attempt(&cluster.wait_for_status(0, &id, "done"), "done");
 }
@@ -118,7 +118,7 @@ fn outages_do_not_use_up_the_attempts_of_a_job() {
     let mut cluster = cluster(1);
     let remote = RemoteWorker::new(&cluster, "worker.lease_ttl = '1s'").start(&cluster);
     let id = submit(&cluster, &json!({"action": "sleep", "parameters": {"seconds": "600"}}));
-    let logged = |words: &str| remote.read("log").matches(words).count();
+    let logged = |message: &str| remote.read("log").matches(message).count();
     let mut attempts = 0;
     loop {
         attempts = wait_for("the next attempt", || {

@@ -3,23 +3,24 @@
 use rustix::process::Signal;
 use serde_json::json;
 
-use super::{assert_first_attempt, beating, cluster, start_beat, submit};
-use crate::faults::fencing::beats::Beats;
+use super::{assert_first_attempt, cluster, heartbeat_worker, start_heartbeat_job, submit};
+use crate::faults::fencing::heartbeats::Heartbeats;
 use crate::support::guardians::{guardians, signal};
 use crate::support::wait_for;
 
-const HOUR: &str = "disconnect_timeout = '1h'\n";
+const ONE_HOUR_TIMEOUT: &str = "disconnect_timeout = '1h'\n";
 
 #[test]
 fn a_dead_worker_keeps_its_runs_and_their_limits() {
     let cluster = cluster(1);
-    let beats = Beats::new(cluster.dir());
-    let remote = beating(&cluster, &beats, "a", HOUR);
+    let heartbeats = Heartbeats::new(cluster.dir());
+    let remote = heartbeat_worker(&cluster, &heartbeats, "a", ONE_HOUR_TIMEOUT);
     cluster.apply("actions.beat.max_running = 2");
-    let [kept, canceled] = ["a || b"; 2].map(|place| start_beat(&cluster, &beats, place));
-    let _spare = beating(&cluster, &beats, "b", HOUR);
-    let refused = cluster.stint(&["worker", "confirm-off", &remote.id()]);
-    assert!(refused.err.contains("still has its lease"), "{refused:?}");
+    let [kept, canceled] =
+        ["a || b"; 2].map(|selector| start_heartbeat_job(&cluster, &heartbeats, selector));
+    let _spare = heartbeat_worker(&cluster, &heartbeats, "b", ONE_HOUR_TIMEOUT);
+    let rejected = cluster.stint(&["worker", "confirm-off", &remote.id()]);
+    assert!(rejected.err.contains("still has its lease"), "{rejected:?}");
 
     remote.signal(Signal::STOP);
     assert_eq!(remote.wait_for_status(&cluster, "dead")["running"], 2);
@@ -32,31 +33,31 @@ fn a_dead_worker_keeps_its_runs_and_their_limits() {
 
     remote.signal(Signal::CONT);
     assert_first_attempt(&cluster.wait_for_status(0, &canceled, "cancel"), "cancel");
-    beats.wait_for(&third);
+    heartbeats.wait_for(&third);
     assert_eq!(remote.wait_for_status(&cluster, "running")["epoch"], 1);
     assert_first_attempt(&cluster.job(0, &kept), "running");
-    assert!(!beats.alive(&kept).is_empty());
+    assert!(!heartbeats.alive(&kept).is_empty());
 }
 
 #[test]
-fn a_run_is_gone_and_reported_when_its_timeout_passes() {
+fn run_is_killed_and_reported_after_its_disconnect_timeout() {
     let mut cluster = cluster(3);
-    let beats = Beats::new(cluster.dir());
-    let remote = beating(&cluster, &beats, "a", "disconnect_timeout = '5s'\n");
+    let heartbeats = Heartbeats::new(cluster.dir());
+    let remote = heartbeat_worker(&cluster, &heartbeats, "a", "disconnect_timeout = '5s'\n");
     cluster.apply(
         "notifiers.ops.action = 'page'\nactions.page.command = ['true']\nactions.beat.notify.failure = 'ops'",
     );
-    let id = start_beat(&cluster, &beats, "a || b");
-    let _spare = beating(&cluster, &beats, "b", "");
+    let id = start_heartbeat_job(&cluster, &heartbeats, "a || b");
+    let _spare = heartbeat_worker(&cluster, &heartbeats, "b", "");
 
     let guardians = guardians(remote.pid());
     remote.signal(Signal::STOP);
     signal(&guardians, Signal::STOP);
     remote.wait_for_status(&cluster, "dead");
-    assert!(!beats.alive(&id).is_empty(), "the run was killed when the lease expired");
+    assert!(!heartbeats.alive(&id).is_empty(), "the run was killed when the lease expired");
     cluster.kill(cluster.leader());
 
-    beats.assert_fenced(&cluster.wait_for_status(cluster.running_replica(), &id, "done"));
+    heartbeats.assert_fenced(&cluster.wait_for_status(cluster.running_replica(), &id, "done"));
     let notification = wait_for("a notification", || {
         cluster.list(cluster.running_replica(), "action=page")?.pop().ok_or_else(String::new)
     });
@@ -64,34 +65,36 @@ fn a_run_is_gone_and_reported_when_its_timeout_passes() {
 }
 
 #[test]
-fn a_restarted_worker_ends_the_wait_for_its_runs() {
+fn restarted_worker_releases_its_runs_immediately() {
     let cluster = cluster(1);
-    let beats = Beats::new(cluster.dir());
-    let mut remote = beating(&cluster, &beats, "a", HOUR);
-    let id = start_beat(&cluster, &beats, "a");
+    let heartbeats = Heartbeats::new(cluster.dir());
+    let mut remote = heartbeat_worker(&cluster, &heartbeats, "a", ONE_HOUR_TIMEOUT);
+    let id = start_heartbeat_job(&cluster, &heartbeats, "a");
     remote.kill();
     remote.wait_for_status(&cluster, "dead");
     assert_first_attempt(&cluster.job(0, &id), "running");
     remote.spawn(&cluster);
-    beats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
+    heartbeats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
 }
 
 #[test]
-fn a_revoked_worker_keeps_its_runs_until_its_host_is_off() {
+fn revoked_worker_keeps_its_runs_until_confirmed_off() {
     let cluster = cluster(1);
-    let beats = Beats::new(cluster.dir());
-    let mut remote = beating(&cluster, &beats, "a", HOUR);
-    let id = start_beat(&cluster, &beats, "a || b");
-    let _spare = beating(&cluster, &beats, "b", HOUR);
+    let heartbeats = Heartbeats::new(cluster.dir());
+    let mut remote = heartbeat_worker(&cluster, &heartbeats, "a", ONE_HOUR_TIMEOUT);
+    let id = start_heartbeat_job(&cluster, &heartbeats, "a || b");
+    let _spare = heartbeat_worker(&cluster, &heartbeats, "b", ONE_HOUR_TIMEOUT);
     remote.signal(Signal::STOP);
     cluster.stint_with_retry(&["worker", "revoke", &remote.id()]);
     remote.wait_for_status(&cluster, "dead");
     assert_first_attempt(&cluster.job(0, &id), "running");
 
     remote.kill();
-    wait_for("its run to end", || beats.alive(&id).is_empty().then_some(()).ok_or("still running"));
+    wait_for("its run to end", || {
+        heartbeats.alive(&id).is_empty().then_some(()).ok_or("still running")
+    });
     cluster.stint_with_retry(&["worker", "confirm-off", &remote.id()]);
-    beats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
+    heartbeats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
     remote.wait_for(&cluster, "the worker's record to be removed", serde_json::Value::is_null);
     let audit = cluster.stint_with_retry(&["audit"]);
     assert!(audit.contains("ConfirmWorkerOff"), "{audit}");

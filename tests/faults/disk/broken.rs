@@ -17,9 +17,9 @@ fn failed_sync_stops_the_replica_until_a_restart() {
     setup.cluster.make_leader(0, 0);
     setup.assert_runs_job(0);
     setup.disks[0].fail();
-    let output = setup.wait_for_failure(0);
-    assert!(output.contains("fix the disk, then restart the replica"), "{output}");
-    assert!(!output.contains("has failed: this replica has failed"), "{output}");
+    let log = setup.wait_for_failure(0);
+    assert!(log.contains("fix the disk, then restart the replica"), "{log}");
+    assert!(!log.contains("has failed: this replica has failed"), "{log}");
     setup.assert_runs_job(1);
 
     // The disk works again, with the data that reached it.
@@ -48,17 +48,17 @@ fn uncertain_writes_are_reported_as_unknown() {
     let responses = std::thread::scope(|scope| {
         let client = |client: usize| {
             scope.spawn(move || {
-                let mine = (0..JOBS).map(|job| submit(format!("{client}-{job}")));
-                let mut all = Vec::new();
-                for (marker, response) in mine {
+                let submissions = (0..JOBS).map(|job| submit(format!("{client}-{job}")));
+                let mut results = Vec::new();
+                for (marker, response) in submissions {
                     // Requests fail once the replica has exited.
-                    let is_finished = response.is_err();
-                    all.push((marker, response));
-                    if is_finished {
+                    let has_failed = response.is_err();
+                    results.push((marker, response));
+                    if has_failed {
                         break;
                     }
                 }
-                all
+                results
             })
         };
         let clients: Vec<_> = (0..CLIENTS).map(client).collect();
@@ -68,15 +68,15 @@ fn uncertain_writes_are_reported_as_unknown() {
             if count >= 50 { Ok(()) } else { Err(format!("{count} jobs")) }
         });
         setup.disks[0].fail();
-        let all = clients.into_iter().flat_map(|client| client.join().expect("client failed"));
-        all.collect::<Vec<_>>()
+        let results = clients.into_iter().flat_map(|client| client.join().expect("client failed"));
+        results.collect::<Vec<_>>()
     });
     setup.wait_for_failure(0);
     setup.assert_runs_job(1);
     let jobs = wait_for("all jobs", || setup.cluster.list(1, "action=noop"));
     let listed: BTreeSet<_> =
         jobs.iter().filter_map(|job| job["parameters"]["MARK"].as_str()).collect();
-    let mut refused = 0;
+    let mut rejected = 0;
     for (marker, response) in responses {
         let Ok(response) = response else { continue };
         let exists = listed.contains(marker.as_str());
@@ -84,15 +84,15 @@ fn uncertain_writes_are_reported_as_unknown() {
             202 => assert!(exists, "{marker} was accepted but is missing"),
             _ if response.body.contains(r#""outcome":"unknown""#) => {
                 assert_eq!(response.status, 503, "{response:?}");
-                refused += 1;
+                rejected += 1;
             }
             _ => {
                 assert!(!exists, "{marker} was rejected but exists: {response:?}");
-                refused += 1;
+                rejected += 1;
             }
         }
     }
-    assert!(refused > 0, "no request was in flight when the disk failed");
+    assert!(rejected > 0, "no request was in flight when the disk failed");
 }
 
 #[test]
@@ -103,9 +103,9 @@ fn read_only_disk_stops_only_its_replica() {
     setup.cluster.stop(0);
     setup.disks[0].make_read_only();
     setup.cluster.spawn(0);
-    let output = setup.wait_for_failure(0);
-    assert!(output.contains("Read-only file system"), "{output}");
-    assert!(output.contains(&setup.disks[0].mount.display().to_string()), "{output}");
+    let log = setup.wait_for_failure(0);
+    assert!(log.contains("Read-only file system"), "{log}");
+    assert!(log.contains(&setup.disks[0].mount.display().to_string()), "{log}");
     setup.assert_runs_job(1);
 }
 
@@ -117,14 +117,14 @@ fn leader_stops_when_its_disk_turns_read_only() {
     setup.assert_runs_job(0);
     setup.disks[0].trigger_fs_error();
     // The worker renews its lease at least every second, which causes a write.
-    let output = setup.wait_for_failure(0);
-    assert!(output.contains("Read-only file system"), "{output}");
-    assert!(output.contains("fix the disk, then restart the replica"), "{output}");
+    let log = setup.wait_for_failure(0);
+    assert!(log.contains("Read-only file system"), "{log}");
+    assert!(log.contains("fix the disk, then restart the replica"), "{log}");
     setup.assert_runs_job(1);
     // The replica does not start on a read-only disk either.
     setup.cluster.spawn(0);
-    let output = setup.wait_for_failure(0);
-    assert!(output.contains("Read-only file system"), "{output}");
+    let log = setup.wait_for_failure(0);
+    assert!(log.contains("Read-only file system"), "{log}");
 
     setup.disks[0].unmount();
     setup.disks[0].mount();
@@ -142,12 +142,12 @@ fn missing_file_is_reported_and_not_recreated() {
         let path = setup.cluster.replicas[0].data_dir.join(name);
         fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)).expect("I/O error");
         setup.cluster.spawn(0);
-        let output = setup.wait_for_failure(0);
+        let log = setup.wait_for_failure(0);
         let expected = match name {
             "format.toml" => "there is no data of replica",
             _ => "missing; the data directory is damaged",
         };
-        assert!(output.contains(expected), "{name}: {output}");
+        assert!(log.contains(expected), "{name}: {log}");
         assert!(!path.exists(), "{name} was recreated");
         setup.assert_runs_job(1);
         if name == "format.toml" {
@@ -168,9 +168,9 @@ fn damaged_log_is_detected_and_never_used() {
     setup.cluster.stop(0);
     garble(&setup.cluster.replicas[0].data_dir.join("log/0000000001.seg"));
     setup.cluster.spawn(0);
-    let output = setup.wait_for_failure(0);
-    assert!(output.contains("0000000001.seg") && output.contains("damaged"), "{output}");
-    assert!(output.contains("stint cluster remove 000000000001"), "{output}");
+    let log = setup.wait_for_failure(0);
+    assert!(log.contains("0000000001.seg") && log.contains("damaged"), "{log}");
+    assert!(log.contains("stint cluster remove 000000000001"), "{log}");
     setup.assert_runs_job(1);
 }
 
@@ -194,9 +194,9 @@ fn replica_with_one_damaged_entry_can_be_replaced() {
     let data_dir = setup.cluster.replicas[0].data_dir.clone();
     assert!(corrupt_occurrences(&data_dir.join("log"), "tango-in-the-log") > 0);
     setup.cluster.spawn(0);
-    let output = setup.wait_for_failure(0);
-    assert!(output.contains(".seg: damaged: the checksum at byte"), "{output}");
-    assert!(output.contains("stint cluster remove 000000000001"), "{output}");
+    let log = setup.wait_for_failure(0);
+    assert!(log.contains(".seg: damaged: the checksum at byte"), "{log}");
+    assert!(log.contains("stint cluster remove 000000000001"), "{log}");
     setup.assert_runs_job(1);
 
     // The suggested command works.
@@ -225,7 +225,7 @@ fn damaged_history_is_hidden_and_repaired_from_peers() {
         setup.cluster.delete(1, &format!("/api/v0/jobs/{other}"))
     });
     // The replica either refuses to start or reports the damage in its response.
-    let (output, has_ended) = wait_for("the replica to report the damage", || {
+    let (log, has_exited) = wait_for("the replica to report the damage", || {
         if setup.cluster.reap_if_exited(0) {
             return Ok((setup.cluster.log_tail(0), true));
         }
@@ -240,14 +240,14 @@ fn damaged_history_is_hidden_and_repaired_from_peers() {
             Err(response.body)
         }
     });
-    assert!(output.contains("state.redb") && output.contains("damaged"), "{output}");
-    assert!(output.contains("stint repair --from-peers --config FILE"), "{output}");
+    assert!(log.contains("state.redb") && log.contains("damaged"), "{log}");
+    assert!(log.contains("stint repair --from-peers --config FILE"), "{log}");
     let job = setup.cluster.job(1, &id);
     assert_eq!(job["parameters"]["MARK"], "tango-in-history", "{job}");
     setup.assert_runs_job(1);
 
     // The suggested command works, and the replica keeps its identity.
-    if !has_ended {
+    if !has_exited {
         setup.cluster.stop(0);
     }
     let config = setup.cluster.replicas[0].config.to_str().expect("invalid UTF-8").to_owned();

@@ -46,9 +46,9 @@ fn leader_with_a_full_disk_steps_down() {
     setup.assert_runs_job(1);
     setup.wait_for_warning(0, "the disk is full");
     setup.wait_for_warning(0, "free some space");
-    let refused =
+    let rejected =
         setup.cluster.post(0, "/api/v0/jobs", r#"{"action":"say"}"#).expect("request failed");
-    assert_eq!((refused.status, refused.error_code().as_str()), (507, "INSUFFICIENT_STORAGE"));
+    assert_eq!((rejected.status, rejected.error_code().as_str()), (507, "INSUFFICIENT_STORAGE"));
 
     setup.disks[0].unfill();
     setup.assert_runs_job(0);
@@ -102,10 +102,11 @@ fn replicas_survive_completely_full_disks() {
     setup.cluster.wait_for_status(0, &long, "running");
     let reserves: Vec<_> =
         setup.cluster.replicas.iter().map(|replica| replica.data_dir.join("reserve")).collect();
-    let file_size = |path: &std::path::Path| std::fs::metadata(path).map_or(0, |found| found.len());
+    let file_size =
+        |path: &std::path::Path| std::fs::metadata(path).map_or(0, |metadata| metadata.len());
     let reserves_allocated = || {
-        let all: Vec<_> = reserves.iter().map(|path| file_size(path)).collect();
-        if all.iter().all(|bytes| *bytes == 48 << 20) { Ok(()) } else { Err(all) }
+        let sizes: Vec<_> = reserves.iter().map(|path| file_size(path)).collect();
+        if sizes.iter().sizes(|bytes| *bytes == 48 << 20) { Ok(()) } else { Err(sizes) }
     };
     wait_for("the reserve to be allocated", reserves_allocated);
     for disk in &setup.disks {
@@ -154,10 +155,14 @@ fn a_failed_job_is_reported_while_the_disk_is_full() {
     disk.fill(LOW_SPACE);
     cluster.post_until(0, "/api/v0/jobs", r#"{"action":"sleep"}"#, 507);
     std::fs::write(go, "").unwrap();
-    let ended = wait_for_finish(&cluster, &failing);
-    ended.assert_failed("code 3");
-    assert_eq!(ended.out.last().unwrap(), "no space");
-    assert!(ended.rest.contains("output before these last lines was dropped"), "{}", ended.rest);
+    let finished = wait_for_finish(&cluster, &failing);
+    finished.assert_failed("code 3");
+    assert_eq!(finished.out.last().unwrap(), "no space");
+    assert!(
+        finished.rest.contains("output before these last lines was dropped"),
+        "{}",
+        finished.rest
+    );
     let message = receiver.requests(1)[0].body.to_string();
     assert!(message.contains("no space"), "{message}");
 }

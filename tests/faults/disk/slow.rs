@@ -15,8 +15,8 @@ fn follower_is_not_ready_while_its_disk_hangs() {
     let wait_for_readyz = |expected: (u16, &str)| {
         wait_for(&format!("replica 0 to respond with {expected:?}"), || {
             let response = http::get(&address, "/readyz")?;
-            let output = (response.status, response.body.trim());
-            if output == expected { Ok(()) } else { Err(format!("{output:?}")) }
+            let actual = (response.status, response.body.trim());
+            if actual == expected { Ok(()) } else { Err(format!("{actual:?}")) }
         });
     };
     wait_for_readyz((200, "ready"));
@@ -63,8 +63,8 @@ fn hung_follower_stays_alive_while_a_member_starts() {
     // block another thread.
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(6) {
-        let alive = setup.cluster.get(0, "/healthz").expect("request failed");
-        assert_eq!(alive.status, 200, "{alive:?}");
+        let liveness = setup.cluster.get(0, "/healthz").expect("request failed");
+        assert_eq!(liveness.status, 200, "{liveness:?}");
         setup.status(0).expect("request failed");
         std::thread::sleep(Duration::from_millis(200));
     }

@@ -5,7 +5,7 @@ use stint_client::v0;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::{client, until_ended, watch};
+use super::{client, collect_until_ended, watch};
 use crate::support::{Cluster, Options, TIMEOUT, wait_for};
 
 /// Slightly more entries than trigger a checkpoint.
@@ -52,11 +52,11 @@ async fn watch_resumes_on_a_replica_that_has_the_events() {
     for _ in 0..20 {
         cluster.submit(0, NOOP);
     }
-    let mut watched = watch(&addresses, 0);
-    let mut seen = until_ended(&mut watched, 5).await;
-    let from = watched.next_index().expect("no index");
+    let mut stream = watch(&addresses, 0);
+    let mut received = collect_until_ended(&mut stream, 5).await;
+    let from = stream.next_index().expect("no index");
     // The remaining events are still unread when the replica forgets them.
-    drop(watched);
+    drop(stream);
     fill(&addresses).await;
     let victim = (cluster.leader() + 1) % 3;
     wait_for("a checkpoint", || {
@@ -78,19 +78,19 @@ async fn watch_resumes_on_a_replica_that_has_the_events() {
     assert!(oldest.is_some_and(|oldest| oldest.is_ok_and(|at| at > from)), "{response:?}");
     // Try the restarted replica first.
     let order = [&addresses[victim..], &addresses[..victim]].concat();
-    let mut watched = watch(&order, from);
-    seen.extend(until_ended(&mut watched, 15).await);
+    let mut stream = watch(&order, from);
+    received.extend(collect_until_ended(&mut stream, 15).await);
     for _ in 0..5 {
         cluster.submit(victim, NOOP);
     }
-    seen.extend(until_ended(&mut watched, 5).await);
-    let positions: Vec<_> = seen.iter().map(|event| (event.index, event.number)).collect();
+    received.extend(collect_until_ended(&mut stream, 5).await);
+    let positions: Vec<_> = received.iter().map(|event| (event.index, event.number)).collect();
     assert!(
         positions.is_sorted_by(|a, b| a < b),
         "events must be ordered and unique: {positions:?}"
     );
     let other = &addresses[(victim + 1) % 3..][..1];
-    assert_eq!(seen, until_ended(&mut watch(other, 0), 25).await);
+    assert_eq!(received, collect_until_ended(&mut watch(other, 0), 25).await);
     // After all three restart, none has the events, and the error tells the client where it can resume.
     for i in 0..3 {
         wait_for("a checkpoint", || {

@@ -17,15 +17,15 @@ type SendRequest<'a> = &'a dyn Fn(&[&str]) -> Result<(u16, String), String>;
 #[test]
 fn replica_fails_fast_while_the_majority_is_paused() {
     let cluster = Cluster::start(&Options::default());
-    for follows in [true, false] {
+    for is_follower in [true, false] {
         let leader = cluster.leader();
-        let isolated = if follows { (leader + 1) % 3 } else { leader };
+        let isolated = if is_follower { (leader + 1) % 3 } else { leader };
         let others: Vec<_> = (0..3).filter(|i| *i != isolated).collect();
         let job = cluster.submit(isolated, r#"{"action":"noop"}"#);
         for other in &others {
             cluster.pause(*other);
         }
-        assert_fails_fast(&cluster, isolated, follows, &job, &|request| {
+        assert_fails_fast(&cluster, isolated, is_follower, &job, &|request| {
             let response = match request {
                 [path] => cluster.get(isolated, path),
                 [path, body] => cluster.post(isolated, path, body),
@@ -44,12 +44,12 @@ fn replica_fails_fast_while_the_majority_is_paused() {
 #[ignore = "needs root, iproute2, nsenter, libfaketime and curl"]
 fn partitioned_replica_fails_fast() {
     let cluster = Cluster::start(&Options { simulate_hosts: true, ..Options::default() });
-    for follows in [true, false] {
+    for is_follower in [true, false] {
         let leader = cluster.leader();
-        let isolated = if follows { (leader + 1) % 3 } else { leader };
+        let isolated = if is_follower { (leader + 1) % 3 } else { leader };
         let job = cluster.submit(isolated, r#"{"action":"noop"}"#);
         cluster.hosts().disconnect(isolated);
-        assert_fails_fast(&cluster, isolated, follows, &job, &|request| {
+        assert_fails_fast(&cluster, isolated, is_follower, &job, &|request| {
             curl(&cluster, isolated, request)
         });
         cluster.hosts().reconnect(isolated);
@@ -75,11 +75,11 @@ fn curl(cluster: &Cluster, i: usize, request: &[&str]) -> Result<(u16, String), 
 fn assert_fails_fast(
     cluster: &Cluster,
     isolated: usize,
-    follows: bool,
+    is_follower: bool,
     job: &str,
     send: SendRequest<'_>,
 ) {
-    let expected = if follows {
+    let expected = if is_follower {
         "no contact with a leader for "
     } else {
         "this replica was the leader, but has had no contact with a majority for "
@@ -94,8 +94,8 @@ fn assert_fails_fast(
     assert_eq!(status, 200, "{report}");
     let report: Value = serde_json::from_str(&report).expect("invalid JSON");
     assert_eq!(report["leaderID"], "", "{report}");
-    let own = &report["replica_health"][&cluster.replicas[isolated].id];
-    assert!(own.as_str().is_some_and(|own| own.starts_with(expected)), "{report}");
+    let health = &report["replica_health"][&cluster.replicas[isolated].id];
+    assert!(health.as_str().is_some_and(|health| health.starts_with(expected)), "{report}");
     let warning = &report["clusterWarnings"][0];
     assert!(warning.as_str().is_some_and(|warning| warning.starts_with(expected)), "{report}");
     let (_, metrics) = send(&["/metrics"]).expect("request failed");
@@ -105,9 +105,9 @@ fn assert_fails_fast(
     let silence = metric(&metrics, "stint_raft_leader_silence_seconds");
     assert!(silence.is_some_and(|seconds| seconds > 1.0), "{metrics}");
     // These requests would take the full timeout if they waited for a leader.
-    let new = r#"{"action":"noop"}"#;
+    let submission = r#"{"action":"noop"}"#;
     let path = format!("/api/v0/jobs/{job}");
-    let requests: [&[&str]; 3] = [&["/api/v0/jobs", new], &[&path], &["/api/v0/jobs"]];
+    let requests: [&[&str]; 3] = [&["/api/v0/jobs", submission], &[&path], &["/api/v0/jobs"]];
     for request in requests {
         let sent_at = Instant::now();
         let (status, message) = send(request).expect("request failed");
@@ -122,5 +122,5 @@ fn assert_fails_fast(
 
 fn metric(metrics: &str, name: &str) -> Option<f64> {
     let values = metrics.lines().filter_map(|line| line.split_once(' '));
-    values.into_iter().find(|(found, _)| *found == name)?.1.parse().ok()
+    values.into_iter().find(|(key, _)| *key == name)?.1.parse().ok()
 }

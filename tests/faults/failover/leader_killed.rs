@@ -25,7 +25,7 @@ fn jobs_finish_exactly_once_across_a_leader_kill() {
     });
     cluster.kill(leader);
     let other = (leader + 1) % 3;
-    let mut by_end: BTreeMap<String, usize> = BTreeMap::new();
+    let mut attempts_by_outcome: BTreeMap<String, usize> = BTreeMap::new();
     for id in &ids {
         let job = cluster.wait_for_status(other, id, "done");
         assert_done_once(&job);
@@ -34,14 +34,17 @@ fn jobs_finish_exactly_once_across_a_leader_kill() {
             if end == "worker_dead" {
                 assert_eq!(attempt["workerID"], dead.as_str(), "{job}");
             }
-            *by_end.entry(end).or_default() += 1;
+            *attempts_by_outcome.entry(end).or_default() += 1;
         }
         if job["attempts"].as_array().is_some_and(|attempts| attempts.len() > 1) {
             assert_ne!(job["workerID"], dead.as_str(), "{job}");
         }
     }
-    assert_eq!(by_end.get("exited"), Some(&JOBS), "{by_end:?}");
-    assert!(by_end.contains_key("worker_dead"), "the dead worker ran nothing: {by_end:?}");
+    assert_eq!(attempts_by_outcome.get("exited"), Some(&JOBS), "{attempts_by_outcome:?}");
+    assert!(
+        attempts_by_outcome.contains_key("worker_dead"),
+        "the dead worker ran nothing: {attempts_by_outcome:?}"
+    );
 }
 
 /// Asserts that only the last attempt exited, and that leases increase.

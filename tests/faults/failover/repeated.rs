@@ -41,8 +41,9 @@ fn idempotency_keys_survive_a_leader_kill() {
     assert_eq!(submit(&cluster, leader, "waiting", LATER), waiting);
     assert_eq!(submit(&cluster, leader, "over", NOW), finished);
     let addresses = cluster.addresses();
-    let again = ["job", "submit", "noop", "--idempotency-key", "over", "--address", &addresses];
-    let run = stint(&again);
+    let retry_args =
+        ["job", "submit", "noop", "--idempotency-key", "over", "--address", &addresses];
+    let run = stint(&retry_args);
     assert_eq!((run.code, run.out.trim()), (Some(0), finished.as_str()), "{run:?}");
     let jobs = cluster.get_json(leader, "/api/v0/jobs");
     assert_eq!(jobs["jobs"].as_array().map(Vec::len), Some(2), "{jobs}");

@@ -2,7 +2,7 @@
 
 use stint_checkers::check_order;
 
-use super::{until_ended, watch};
+use super::{collect_until_ended, watch};
 use crate::support::{Cluster, Options};
 
 #[tokio::test]
@@ -12,25 +12,26 @@ async fn watch_fails_over_without_gaps_or_duplicates() {
     // Kill the leader first, then a follower.
     for round in 0..2 {
         let victim = (cluster.leader() + round) % 3;
-        let already = 40 * round;
+        let earlier_jobs = 40 * round;
         let survivor = (victim + 2) % 3;
         // Connect to the victim first.
         let order = [&addresses[victim..], &addresses[..victim]].concat();
-        let mut watched = watch(&order, 0);
+        let mut stream = watch(&order, 0);
         for _ in 0..20 {
             cluster.submit(survivor, r#"{"action":"noop"}"#);
         }
-        let mut seen = until_ended(&mut watched, already + 5).await;
+        let mut received = collect_until_ended(&mut stream, earlier_jobs + 5).await;
         cluster.kill(victim);
         for _ in 0..20 {
             cluster.submit(survivor, r#"{"action":"noop"}"#);
         }
-        seen.extend(until_ended(&mut watched, 35).await);
-        let positions = seen.iter().map(|event| (event.index, event.number));
+        received.extend(collect_until_ended(&mut stream, 35).await);
+        let positions = received.iter().map(|event| (event.index, event.number));
         assert_eq!(check_order(positions), Vec::<String>::new());
         let expected =
-            until_ended(&mut watch(&addresses[survivor..=survivor], 0), already + 40).await;
-        assert_eq!(seen, expected);
+            collect_until_ended(&mut watch(&addresses[survivor..=survivor], 0), earlier_jobs + 40)
+                .await;
+        assert_eq!(received, expected);
         cluster.spawn(victim);
         cluster.wait_until_healthy();
     }

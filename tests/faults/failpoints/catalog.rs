@@ -6,9 +6,9 @@ pub(super) struct Failpoint {
     pub(super) name: &'static str,
     pub(super) group: Group,
     /// Which replica reaches it.
-    pub(super) at: Target,
+    pub(super) target: Target,
     /// The trigger that reaches the failpoint, in addition to the background load.
-    pub(super) by: Trigger,
+    pub(super) trigger: Trigger,
     /// How the replica reacts to an error there.
     pub(super) error: OnError,
 }
@@ -19,9 +19,9 @@ pub(super) enum Group {
     Log,
     State,
     Consensus,
-    Edge,
+    WorkerAndGateway,
     Snapshot,
-    Sweep,
+    Compaction,
     Members,
 }
 
@@ -43,12 +43,12 @@ pub(super) enum Trigger {
     /// Leadership is transferred.
     Transfer,
     /// A worker stops renewing its lease.
-    Silence,
+    LeaseExpiry,
     Backup,
     /// History is compacted.
     Compaction,
     /// SIGHUP.
-    HangUp,
+    Sighup,
     /// SIGTERM.
     Stop,
     /// A returning follower needs a snapshot. The target is either that follower or the sender.
@@ -65,21 +65,21 @@ pub(super) enum OnError {
     /// The replica stops, because it can no longer trust its storage.
     Stops,
     /// The replica may stop or continue, depending on whether anything waited for the failed operation.
-    Either,
+    MayStop,
 }
 
 const fn failpoint(
     name: &'static str,
     group: Group,
-    at: Target,
-    by: Trigger,
+    target: Target,
+    trigger: Trigger,
     error: OnError,
 ) -> Failpoint {
-    Failpoint { name, group, at, by, error }
+    Failpoint { name, group, target, trigger, error }
 }
 
-use Group::{Consensus, Edge, Log, Members, Snapshot, State, Sweep};
-use OnError::{Continues, Either, Stops};
+use Group::{Compaction, Consensus, Log, Members, Snapshot, State, WorkerAndGateway};
+use OnError::{Continues, MayStop, Stops};
 use Target::{First, Follower, Leader};
 
 /// The failpoints of a running replica.
@@ -87,7 +87,7 @@ pub(super) const FAILPOINTS: &[Failpoint] = &[
     failpoint("storage::log::group", Log, Leader, Trigger::Load, Stops),
     failpoint("storage::log::synced", Log, Follower, Trigger::Load, Stops),
     failpoint("storage::log::purge", Log, Follower, Trigger::Purge, Stops),
-    failpoint("storage::log::sweep", Log, Leader, Trigger::Purge, Either),
+    failpoint("storage::log::sweep", Log, Leader, Trigger::Purge, MayStop),
     failpoint("consensus::log::append", Log, Leader, Trigger::Load, Stops),
     failpoint("consensus::vote::save", Log, Follower, Trigger::Transfer, Stops),
     failpoint("consensus::vote::saved", Log, Follower, Trigger::Transfer, Stops),
@@ -114,32 +114,38 @@ pub(super) const FAILPOINTS: &[Failpoint] = &[
     failpoint("consensus::read::index", Consensus, Leader, Trigger::Load, Continues),
     failpoint("consensus::read::ask", Consensus, Follower, Trigger::Load, Continues),
     failpoint("consensus::ticker::tick", Consensus, Leader, Trigger::Load, Continues),
-    failpoint("consensus::ticker::expire", Consensus, Leader, Trigger::Silence, Continues),
+    failpoint("consensus::ticker::expire", Consensus, Leader, Trigger::LeaseExpiry, Continues),
     failpoint("consensus::ticker::fire", Consensus, Leader, Trigger::Load, Continues),
     failpoint("consensus::clock::ask", Consensus, Leader, Trigger::Load, Continues),
     failpoint("consensus::peer::append", Consensus, Follower, Trigger::Load, Continues),
     failpoint("consensus::peer::vote", Consensus, Follower, Trigger::Transfer, Continues),
     failpoint("consensus::members::hand_over", Consensus, Leader, Trigger::Transfer, Continues),
-    failpoint("consensus::backup::begin", Edge, Follower, Trigger::Backup, Continues),
-    failpoint("consensus::backup::send", Edge, Follower, Trigger::Backup, Continues),
-    failpoint("storage::snapshot::read", Edge, Follower, Trigger::Backup, Continues),
-    failpoint("worker::life::register", Edge, Follower, Trigger::Stop, Continues),
-    failpoint("worker::life::confirm", Edge, Follower, Trigger::Stop, Continues),
-    failpoint("worker::life::renew", Edge, Follower, Trigger::Load, Continues),
-    failpoint("worker::work::claim", Edge, Follower, Trigger::Load, Continues),
-    failpoint("worker::work::finish", Edge, Leader, Trigger::Load, Continues),
-    failpoint("worker::run::note", Edge, Follower, Trigger::Load, Continues),
-    failpoint("worker::run::guardian", Edge, Follower, Trigger::Load, Continues),
-    failpoint("worker::run::launch", Edge, Leader, Trigger::Load, Continues),
-    failpoint("worker::pump::append", Edge, Follower, Trigger::Load, Continues),
-    failpoint("worker::farewell::leave", Edge, Follower, Trigger::Stop, Continues),
-    failpoint("gateway::frontend::request", Edge, Follower, Trigger::Load, Continues),
-    failpoint("gateway::frontend::answer", Edge, Leader, Trigger::Load, Continues),
-    failpoint("stint::reload::read", Edge, Follower, Trigger::HangUp, Continues),
-    failpoint("stint::certificates::reload", Edge, Follower, Trigger::HangUp, Continues),
-    failpoint("storage::output::sweep", Sweep, Follower, Trigger::Compaction, Continues),
-    failpoint("storage::output::anew", Sweep, Follower, Trigger::Compaction, Continues),
-    failpoint("consensus::sweep::period", Sweep, Leader, Trigger::Compaction, Continues),
+    failpoint("consensus::backup::begin", WorkerAndGateway, Follower, Trigger::Backup, Continues),
+    failpoint("consensus::backup::send", WorkerAndGateway, Follower, Trigger::Backup, Continues),
+    failpoint("storage::snapshot::read", WorkerAndGateway, Follower, Trigger::Backup, Continues),
+    failpoint("worker::life::register", WorkerAndGateway, Follower, Trigger::Stop, Continues),
+    failpoint("worker::life::confirm", WorkerAndGateway, Follower, Trigger::Stop, Continues),
+    failpoint("worker::life::renew", WorkerAndGateway, Follower, Trigger::Load, Continues),
+    failpoint("worker::work::claim", WorkerAndGateway, Follower, Trigger::Load, Continues),
+    failpoint("worker::work::finish", WorkerAndGateway, Leader, Trigger::Load, Continues),
+    failpoint("worker::run::note", WorkerAndGateway, Follower, Trigger::Load, Continues),
+    failpoint("worker::run::guardian", WorkerAndGateway, Follower, Trigger::Load, Continues),
+    failpoint("worker::run::launch", WorkerAndGateway, Leader, Trigger::Load, Continues),
+    failpoint("worker::pump::append", WorkerAndGateway, Follower, Trigger::Load, Continues),
+    failpoint("worker::farewell::leave", WorkerAndGateway, Follower, Trigger::Stop, Continues),
+    failpoint("gateway::frontend::request", WorkerAndGateway, Follower, Trigger::Load, Continues),
+    failpoint("gateway::frontend::answer", WorkerAndGateway, Leader, Trigger::Load, Continues),
+    failpoint("stint::reload::read", WorkerAndGateway, Follower, Trigger::Sighup, Continues),
+    failpoint(
+        "stint::certificates::reload",
+        WorkerAndGateway,
+        Follower,
+        Trigger::Sighup,
+        Continues,
+    ),
+    failpoint("storage::output::sweep", Compaction, Follower, Trigger::Compaction, Continues),
+    failpoint("storage::output::anew", Compaction, Follower, Trigger::Compaction, Continues),
+    failpoint("consensus::sweep::period", Compaction, Leader, Trigger::Compaction, Continues),
     failpoint("consensus::snapshot::send", Snapshot, Leader, Trigger::Snapshot, Continues),
     failpoint("consensus::snapshot::receive", Snapshot, Follower, Trigger::Snapshot, Continues),
     failpoint("consensus::snapshot::install", Snapshot, Follower, Trigger::Snapshot, Stops),

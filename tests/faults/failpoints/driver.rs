@@ -29,14 +29,14 @@ pub(super) struct Driver {
     pub(super) cluster: Cluster,
     pub(super) options: Options,
     triggered_at: Option<Instant>,
-    begun: Option<Instant>,
+    slow_trigger_at: Option<Instant>,
     /// Whether SIGTERM was sent. A second one would end the replica immediately.
     is_stopping: bool,
-    silent: Option<usize>,
+    paused: Option<usize>,
     backup: Option<Child>,
-    count: usize,
+    backups_taken: usize,
     pub(super) newcomer: Option<Newcomer>,
-    pub(super) numbers: usize,
+    pub(super) newest_replica: usize,
 }
 
 impl Drop for Driver {
@@ -56,13 +56,13 @@ impl Driver {
             cluster,
             options,
             triggered_at: None,
-            begun: None,
+            slow_trigger_at: None,
             is_stopping: false,
-            silent: None,
+            paused: None,
             backup: None,
-            count: 0,
+            backups_taken: 0,
             newcomer: None,
-            numbers: 3,
+            newest_replica: 3,
         }
     }
 
@@ -83,34 +83,36 @@ impl Driver {
             self.set_failpoints(i, &format!("{first}{raised}=1*return({action})\n"));
             self.cluster.spawn(i);
         }
-        let end = Instant::now() + TIMEOUT;
-        let has = |log: &str, failpoint: &str, action: &str| {
+        let deadline = Instant::now() + TIMEOUT;
+        let has_hit = |log: &str, failpoint: &str, action: &str| {
             log.contains(&format!("failpoint {failpoint}: {action}"))
         };
-        let mut ends = [0; 3];
+        let mut exits = [0; 3];
         loop {
-            for (i, ends) in ends.iter_mut().enumerate() {
-                let Some(ended) = self.cluster.try_wait(i) else { continue };
-                *ends += 1;
+            for (i, exits) in exits.iter_mut().enumerate() {
+                let Some(exit) = self.cluster.try_wait(i) else { continue };
+                *exits += 1;
                 let log = self.cluster.log(i);
-                let crashed = has(&log, proposed, "crash") || has(&log, raised, "crash");
-                let failed = has(&log, raised, "error") && !ended.success();
-                assert!(crashed || failed, "replica {i} ended with {ended}: {log}");
+                let crashed = has_hit(&log, proposed, "crash") || has_hit(&log, raised, "crash");
+                let failed = has_hit(&log, raised, "error") && !exit.success();
+                assert!(crashed || failed, "replica {i} ended with {exit}: {log}");
                 // The replica may have crashed as the leader, before it applied the new level.
-                let is_met = has(&log, raised, FAIL_ACTIONS[i]);
-                let left = format!("{raised}=1*return({})\n", FAIL_ACTIONS[i]);
-                let left = if is_met { "" } else { left.as_str() };
-                self.set_failpoints(i, &format!("{proposes_last}{left}"));
+                let was_hit = has_hit(&log, raised, FAIL_ACTIONS[i]);
+                let remaining = format!("{raised}=1*return({})\n", FAIL_ACTIONS[i]);
+                let remaining = if was_hit { "" } else { remaining.as_str() };
+                self.set_failpoints(i, &format!("{proposes_last}{remaining}"));
                 self.cluster.spawn(i);
             }
             let logs: Vec<_> = (0..3).map(|i| self.cluster.log(i)).collect();
-            let met = logs.iter().zip(FAIL_ACTIONS).all(|(log, action)| has(log, raised, action));
-            let led =
-                FAIL_ACTIONS.iter().all(|action| logs.iter().any(|log| has(log, proposed, action)));
-            if met && led && ends[1] > 0 && ends[2] > 0 {
+            let all_raised =
+                logs.iter().zip(FAIL_ACTIONS).all(|(log, action)| has_hit(log, raised, action));
+            let all_proposed = FAIL_ACTIONS
+                .iter()
+                .all(|action| logs.iter().any(|log| has_hit(log, proposed, action)));
+            if all_raised && all_proposed && exits[1] > 0 && exits[2] > 0 {
                 break;
             }
-            assert!(Instant::now() < end, "{met} {led} {ends:?}: {logs:#?}");
+            assert!(Instant::now() < deadline, "{all_raised} {all_proposed} {exits:?}: {logs:#?}");
             std::thread::sleep(Duration::from_millis(20));
         }
         for i in 0..3 {
@@ -138,7 +140,7 @@ impl Driver {
 
     /// Makes a replica pause, fail and crash at the failpoint, in this order.
     pub(super) fn exercise(&mut self, failpoint: &Failpoint) {
-        let target = match failpoint.at {
+        let target = match failpoint.target {
             Target::Leader => self.cluster.leader().min(2),
             Target::Follower => (self.cluster.leader() + 1) % 3,
             Target::First => 0,
@@ -147,44 +149,50 @@ impl Driver {
         let rounds: &[&[&str]] = match failpoint.error {
             OnError::Continues => &[&FAIL_ACTIONS],
             // Use separate rounds, or the replica might crash before the error stops it.
-            OnError::Stops | OnError::Either => &[&["pause", "error"], &["crash"]],
+            OnError::Stops | OnError::MayStop => &[&["pause", "error"], &["crash"]],
         };
-        let mut wanted = 0;
+        let mut expected_hits = 0;
         for round in rounds {
-            if wanted > 0 && failpoint.error == OnError::Either {
+            if expected_hits > 0 && failpoint.error == OnError::MayStop {
                 // The replica may or may not be about to exit, so use a new process for the next round.
                 self.cluster.kill(target);
                 self.set_failpoints(target, "");
                 self.cluster.spawn(target);
             }
-            wanted += round.len();
-            self.round(failpoint, target, log_offset, wanted);
+            expected_hits += round.len();
+            self.round(failpoint, target, log_offset, expected_hits);
         }
         self.set_failpoints(target, "");
-        self.settle(failpoint);
+        self.clean_up(failpoint);
         self.cluster.wait_until_ready(target);
     }
 
-    /// Triggers the failpoint until `wanted` actions have happened.
-    fn round(&mut self, failpoint: &Failpoint, target: usize, log_offset: usize, wanted: usize) {
-        let end = Instant::now() + TIMEOUT;
-        (self.triggered_at, self.begun, self.is_stopping) = (None, None, false);
+    /// Triggers the failpoint until `expected_hits` actions have happened.
+    fn round(
+        &mut self,
+        failpoint: &Failpoint,
+        target: usize,
+        log_offset: usize,
+        expected_hits: usize,
+    ) {
+        let deadline = Instant::now() + TIMEOUT;
+        (self.triggered_at, self.slow_trigger_at, self.is_stopping) = (None, None, false);
         let mut has_stopped = false;
-        self.arm(target, failpoint, log_offset, wanted);
+        self.arm(target, failpoint, log_offset, expected_hits);
         loop {
-            if let Some(ended) = self.cluster.try_wait(target) {
+            if let Some(exit) = self.cluster.try_wait(target) {
                 let hits = self.hits(target, failpoint, log_offset);
                 has_stopped =
-                    self.check_exit(failpoint, target, ended.code(), hits) && hits >= wanted;
-                self.arm(target, failpoint, log_offset, wanted);
+                    self.check_exit(failpoint, target, exit.code(), hits) && hits >= expected_hits;
+                self.arm(target, failpoint, log_offset, expected_hits);
                 self.cluster.spawn(target);
                 self.is_stopping = false;
             }
             let hits = self.hits(target, failpoint, log_offset);
-            let last = FAIL_ACTIONS[wanted - 1];
+            let last = FAIL_ACTIONS[expected_hits - 1];
             let should_exit =
                 last == "crash" || (last == "error" && failpoint.error == OnError::Stops);
-            if hits >= wanted
+            if hits >= expected_hits
                 && (!should_exit
                     || has_stopped
                     || self.has_restarted(target, failpoint, log_offset))
@@ -192,13 +200,13 @@ impl Driver {
                 return;
             }
             assert!(
-                Instant::now() < end,
-                "{}: {hits} of {wanted} actions happened: {}",
+                Instant::now() < deadline,
+                "{}: {hits} of {expected_hits} actions happened: {}",
                 failpoint.name,
                 self.cluster.log_tail(target)
             );
             if self.triggered_at.is_none_or(|at| at.elapsed() >= TRIGGER_INTERVAL) {
-                self.trigger(failpoint, target, log_offset, wanted);
+                self.trigger(failpoint, target, log_offset, expected_hits);
                 self.triggered_at = Some(Instant::now());
             }
             std::thread::sleep(Duration::from_millis(20));
@@ -214,30 +222,31 @@ impl Driver {
         hits: usize,
     ) -> bool {
         let last = hits.checked_sub(1).map(|last| FAIL_ACTIONS[last]);
-        let may = match (last, code) {
+        let is_expected = match (last, code) {
             (Some("crash"), None) => true,
             (Some("error"), Some(code)) if code != 0 => failpoint.error != OnError::Continues,
-            (_, Some(0)) if failpoint.by == Trigger::Stop => return false,
+            (_, Some(0)) if failpoint.trigger == Trigger::Stop => return false,
             _ => false,
         };
         let (name, tail) = (failpoint.name, self.cluster.log_tail(target));
-        assert!(may, "{name}: after {last:?} the replica ended with {code:?}: {tail}");
+        assert!(is_expected, "{name}: after {last:?} the replica ended with {code:?}: {tail}");
         true
     }
 
     /// Configures the remaining actions of the failpoint, and any failpoints that lead to it.
-    fn arm(&self, target: usize, failpoint: &Failpoint, log_offset: usize, wanted: usize) {
+    fn arm(&self, target: usize, failpoint: &Failpoint, log_offset: usize, expected_hits: usize) {
         let hits = self.hits(target, failpoint, log_offset);
-        let left: Vec<_> = FAIL_ACTIONS.get(hits..wanted).unwrap_or_default().to_vec();
-        let left: Vec<_> = left.iter().map(|action| format!("1*return({action})")).collect();
-        let mut text = format!("{}={}\n", failpoint.name, left.join("->"));
-        if left.is_empty() {
+        let remaining: Vec<_> = FAIL_ACTIONS.get(hits..expected_hits).unwrap_or_default().to_vec();
+        let remaining: Vec<_> =
+            remaining.iter().map(|action| format!("1*return({action})")).collect();
+        let mut text = format!("{}={}\n", failpoint.name, remaining.join("->"));
+        if remaining.is_empty() {
             text.clear();
         }
-        if matches!(failpoint.by, Trigger::Checkpoint | Trigger::Purge) {
+        if matches!(failpoint.trigger, Trigger::Checkpoint | Trigger::Purge) {
             text.push_str(CHECKPOINT);
         }
-        if failpoint.by == Trigger::Purge {
+        if failpoint.trigger == Trigger::Purge {
             text.push_str(PURGE);
         }
         self.set_failpoints(target, &text);
@@ -254,8 +263,8 @@ impl Driver {
     /// Counts the actions that have happened at the failpoint, in the configured order.
     fn hits(&self, target: usize, failpoint: &Failpoint, log_offset: usize) -> usize {
         let log = self.cluster.log(target);
-        let output = format!("failpoint {}: ", failpoint.name);
-        let lines = log[log_offset..].lines().filter_map(|line| line.split_once(&output));
+        let prefix = format!("failpoint {}: ", failpoint.name);
+        let lines = log[log_offset..].lines().filter_map(|line| line.split_once(&prefix));
         let mut hits = 0;
         for (_, action) in lines {
             if FAIL_ACTIONS.get(hits) == Some(&action.trim()) {
@@ -274,32 +283,40 @@ impl Driver {
     }
 
     /// Performs the action that leads to the failpoint.
-    fn trigger(&mut self, failpoint: &Failpoint, target: usize, log_offset: usize, wanted: usize) {
-        if failpoint.at == Target::Leader && failpoint.by != Trigger::Transfer {
+    fn trigger(
+        &mut self,
+        failpoint: &Failpoint,
+        target: usize,
+        log_offset: usize,
+        expected_hits: usize,
+    ) {
+        if failpoint.target == Target::Leader && failpoint.trigger != Trigger::Transfer {
             self.ensure_leader(target);
         }
-        if failpoint.at == Target::Follower
-            && !matches!(failpoint.by, Trigger::Transfer | Trigger::Snapshot)
+        if failpoint.target == Target::Follower
+            && !matches!(failpoint.trigger, Trigger::Transfer | Trigger::Snapshot)
         {
             self.ensure_follower(target);
         }
-        let is_time = self.begun.is_none_or(|begun| begun.elapsed() >= RETRY_INTERVAL);
-        match failpoint.by {
+        let is_due = self
+            .slow_trigger_at
+            .is_none_or(|slow_trigger_at| slow_trigger_at.elapsed() >= RETRY_INTERVAL);
+        match failpoint.trigger {
             Trigger::Transfer => self.transfer(failpoint, target),
-            Trigger::Silence => self.silence(target, is_time),
+            Trigger::LeaseExpiry => self.toggle_pause(target, is_due),
             Trigger::Backup => self.back_up(target),
-            Trigger::Compaction if is_time => {
-                self.begun = Some(Instant::now());
+            Trigger::Compaction if is_due => {
+                self.slow_trigger_at = Some(Instant::now());
                 self.compact((target + 1) % 3);
             }
-            Trigger::HangUp => self.cluster.send_sighup(target),
+            Trigger::Sighup => self.cluster.send_sighup(target),
             Trigger::Stop if !self.is_stopping && self.cluster.check_ready(target).is_ok() => {
                 self.is_stopping = true;
                 self.cluster.send_sigterm(target);
             }
-            Trigger::Snapshot if is_time => {
-                self.force_snapshot(failpoint, target, log_offset, wanted);
-                self.begun = Some(Instant::now());
+            Trigger::Snapshot if is_due => {
+                self.force_snapshot(failpoint, target, log_offset, expected_hits);
+                self.slow_trigger_at = Some(Instant::now());
             }
             Trigger::Load
             | Trigger::Checkpoint
@@ -311,11 +328,11 @@ impl Driver {
         }
     }
 
-    /// Asks replica `by` to transfer leadership to replica `to`. Errors are ignored, because either may be
+    /// Asks replica `via` to transfer leadership to replica `to`. Errors are ignored, because either may be
     /// down.
-    fn request_transfer(&self, by: usize, to: usize) {
+    fn request_transfer(&self, via: usize, to: usize) {
         let id = &self.cluster.replicas[to].id;
-        drop(self.cluster.post(by, &format!("/api/v0/meta/members/{id}/lead"), ""));
+        drop(self.cluster.post(via, &format!("/api/v0/meta/members/{id}/lead"), ""));
     }
 
     fn ensure_leader(&self, target: usize) {
@@ -335,9 +352,9 @@ impl Driver {
     fn known_leader(&self) -> Option<usize> {
         let replicas = self.cluster.replicas.iter().enumerate();
         // Skip the paused replica, which would accept the request but not respond.
-        let mut request =
-            replicas.filter(|(i, replica)| replica.is_running() && self.silent != Some(*i));
-        request.find_map(|(i, replica)| {
+        let mut running =
+            replicas.filter(|(i, replica)| replica.is_running() && self.paused != Some(*i));
+        running.find_map(|(i, replica)| {
             let response = self.cluster.get(i, "/api/v0/meta/cluster_status").ok()?;
             (response.status == 200 && response.json()["leaderID"] == replica.id.as_str())
                 .then_some(i)
@@ -347,7 +364,7 @@ impl Driver {
     fn transfer(&self, failpoint: &Failpoint, target: usize) {
         let Some(leader) = self.known_leader() else { return };
         let other = (0..3).find(|i| *i != leader && *i != target);
-        if failpoint.at == Target::Leader && leader != target {
+        if failpoint.target == Target::Leader && leader != target {
             self.request_transfer(leader, target);
         } else {
             self.request_transfer(leader, other.unwrap_or((leader + 1) % 3));
@@ -355,17 +372,17 @@ impl Driver {
     }
 
     /// Alternately pauses another replica for longer than its worker's lease, and resumes it.
-    fn silence(&mut self, target: usize, is_time: bool) {
-        if !is_time {
+    fn toggle_pause(&mut self, target: usize, is_due: bool) {
+        if !is_due {
             return;
         }
-        self.begun = Some(Instant::now());
-        if let Some(silent) = self.silent.take() {
-            self.cluster.resume(silent);
+        self.slow_trigger_at = Some(Instant::now());
+        if let Some(paused) = self.paused.take() {
+            self.cluster.resume(paused);
         } else {
-            let silent = (target + 1) % 3;
-            self.cluster.pause(silent);
-            self.silent = Some(silent);
+            let paused = (target + 1) % 3;
+            self.cluster.pause(paused);
+            self.paused = Some(paused);
         }
     }
 
@@ -374,8 +391,8 @@ impl Driver {
         if self.backup.as_mut().is_some_and(is_busy) {
             return;
         }
-        self.count += 1;
-        let file = self.cluster.dir().join(format!("{}.backup", self.count));
+        self.backups_taken += 1;
+        let file = self.cluster.dir().join(format!("{}.backup", self.backups_taken));
         let child = Command::new(next_level_program())
             .arg("backup")
             .arg(file)
@@ -396,14 +413,14 @@ impl Driver {
     }
 
     /// Runs some jobs, then compacts the history.
-    fn compact(&self, by: usize) {
+    fn compact(&self, via: usize) {
         for _ in 0..8 {
-            drop(self.cluster.post(by, "/api/v0/jobs", r#"{"action":"say","retries":5}"#));
+            drop(self.cluster.post(via, "/api/v0/jobs", r#"{"action":"say","retries":5}"#));
         }
         let settings = r#"{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":3}"#;
-        drop(self.cluster.post(by, "/api/v0/meta/settings", settings));
+        drop(self.cluster.post(via, "/api/v0/meta/settings", settings));
         std::thread::sleep(TRIGGER_INTERVAL);
-        drop(self.cluster.post(by, "/api/v0/jobs", r#"{"action":"onlinegc_joblogs"}"#));
+        drop(self.cluster.post(via, "/api/v0/jobs", r#"{"action":"onlinegc_joblogs"}"#));
     }
 
     /// Keeps a follower down until the others have purged entries that it needs, then restarts it.
@@ -412,9 +429,9 @@ impl Driver {
         failpoint: &Failpoint,
         target: usize,
         log_offset: usize,
-        wanted: usize,
+        expected_hits: usize,
     ) {
-        let behind = if failpoint.at == Target::Follower {
+        let behind = if failpoint.target == Target::Follower {
             target
         } else {
             (0..3).find(|i| *i != target && self.known_leader() != Some(*i)).unwrap_or(0)
@@ -431,8 +448,10 @@ impl Driver {
             value.ok_or(page)
         };
         let missed: f64 = wait_for("an index that the follower lacks", || {
-            let ends = others.iter().map(|i| index(*i, "stint_log_last_index "));
-            ends.collect::<Result<Vec<f64>, String>>().map(|ends| ends[0].max(ends[1]) + 1.0)
+            let last_indexes = others.iter().map(|i| index(*i, "stint_log_last_index "));
+            last_indexes
+                .collect::<Result<Vec<f64>, String>>()
+                .map(|last_indexes| last_indexes[0].max(last_indexes[1]) + 1.0)
         });
         for i in &others {
             self.set_failpoints(*i, &format!("{CHECKPOINT}{PURGE}"));
@@ -444,17 +463,17 @@ impl Driver {
             });
             self.set_failpoints(*i, "");
         }
-        self.arm(target, failpoint, log_offset, wanted);
+        self.arm(target, failpoint, log_offset, expected_hits);
         self.cluster.spawn(behind);
     }
 
     /// Undoes the actions that led to the failpoint.
-    fn settle(&mut self, failpoint: &Failpoint) {
-        if let Some(silent) = self.silent.take() {
-            self.cluster.resume(silent);
+    fn clean_up(&mut self, failpoint: &Failpoint) {
+        if let Some(paused) = self.paused.take() {
+            self.cluster.resume(paused);
         }
         self.kill_backup();
-        if failpoint.by == Trigger::Join {
+        if failpoint.trigger == Trigger::Join {
             self.remove_newcomer();
         }
     }

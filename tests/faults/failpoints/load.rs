@@ -22,10 +22,10 @@ pub(super) fn start(cluster: &Cluster) -> Load {
 }
 
 /// One job in four runs a process, and one is scheduled slightly in the future.
-fn body(_: &str, turn: u64) -> String {
+fn body(_: &str, sequence: u64) -> String {
     let soon: DateTime<Utc> = (SystemTime::now() + Duration::from_millis(500)).into();
     let soon = soon.to_rfc3339_opts(SecondsFormat::Millis, true);
-    match turn % 4 {
+    match sequence % 4 {
         0 => r#"{"action":"say","retries":20}"#.to_owned(),
         1 => format!(r#"{{"action":"noop","retries":20,"scheduledAt":"{soon}"}}"#),
         _ => r#"{"action":"noop","retries":20}"#.to_owned(),
@@ -33,14 +33,14 @@ fn body(_: &str, turn: u64) -> String {
 }
 
 /// Stops the load, and asserts that every accepted job exists and has finished.
-pub(super) fn end(mut load: Load, cluster: &Cluster) {
+pub(super) fn stop_and_check(mut load: Load, cluster: &Cluster) {
     let accepted = load.stop();
     assert!(accepted.len() > 8, "only {} jobs were accepted", accepted.len());
     let jobs = accepted.iter().enumerate().map(|(n, job)| cluster.wait_for_finish(n % 3, &job.id));
-    let ends: Vec<_> = jobs.map(|job| records::final_job("some replica", &job)).collect();
-    let failed = ends.iter().filter(|end| end.status.as_deref() == Some("error")).count();
+    let final_jobs: Vec<_> = jobs.map(|job| records::final_job("some replica", &job)).collect();
+    let failed = final_jobs.iter().filter(|job| job.status.as_deref() == Some("error")).count();
     let calls = accepted.iter().map(|job| records::accepted_call(&job.key, &job.id)).collect();
-    records::assert_jobs_kept(calls, ends, true);
+    records::assert_jobs_kept(calls, final_jobs, true);
     // A job that could not start is retried as a new job.
     assert!(failed <= START_FAILURES_MAX, "{failed} jobs have failed");
 }

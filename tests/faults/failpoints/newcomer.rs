@@ -21,8 +21,8 @@ impl Driver {
     /// Advances the new replica by one step: invite it, start it once it has joined, and remove it once it is
     /// a voter.
     pub(super) fn step_newcomer(&mut self, target: usize) {
-        let by = (target + 1) % 3;
-        let Some(newcomer) = &mut self.newcomer else { return self.invite_newcomer(by) };
+        let via = (target + 1) % 3;
+        let Some(newcomer) = &mut self.newcomer else { return self.invite_newcomer(via) };
         let i = newcomer.number;
         if let Some(joining) = &mut newcomer.joining {
             match joining.try_wait() {
@@ -39,15 +39,15 @@ impl Driver {
             return;
         }
         let id = self.cluster.replicas[i].id.clone();
-        let Ok(members) = self.cluster.members(by) else { return };
+        let Ok(members) = self.cluster.members(via) else { return };
         let member = members.iter().find(|member| member["id"] == id.as_str());
         match member {
             None if newcomer.removal.is_some() => self.forget_newcomer(),
             Some(member) if member["isVoter"] == true => {
-                let is_asked =
+                let is_removing =
                     newcomer.removal.as_ref().is_some_and(|removal| !removal.is_finished());
-                if !is_asked {
-                    let address = self.cluster.replicas[by].address.clone();
+                if !is_removing {
+                    let address = self.cluster.replicas[via].address.clone();
                     newcomer.removal = Some(std::thread::spawn(move || {
                         let path = format!("/api/v0/meta/members/{id}");
                         // The member list shows whether the removal worked.
@@ -59,16 +59,16 @@ impl Driver {
         }
     }
 
-    fn invite_newcomer(&mut self, by: usize) {
+    fn invite_newcomer(&mut self, via: usize) {
         let body = r#"{"expiresIn":"5m"}"#;
-        let Ok(response) = self.cluster.post(by, "/api/v0/meta/invitations", body) else { return };
+        let Ok(response) = self.cluster.post(via, "/api/v0/meta/invitations", body) else { return };
         if response.status != 201 {
             return;
         }
         let invitation = response.json()["invitation"].as_str().expect("no invitation").to_owned();
-        self.numbers += 1;
+        self.newest_replica += 1;
         let options = self.options.clone();
-        let number = self.cluster.new_replica(self.numbers, &options);
+        let number = self.cluster.new_replica(self.newest_replica, &options);
         self.cluster.replicas[number].program = next_level_program();
         let joining = Some(join(&self.cluster.replicas[number].config, &invitation));
         self.newcomer = Some(Newcomer { number, invitation, joining, removal: None });

@@ -6,7 +6,7 @@ use crate::support::Cluster;
 use crate::support::freezer::{Frozen, freezers};
 use crate::support::guardians::{guardians, signal};
 
-use super::beats::Beats;
+use super::heartbeats::Heartbeats;
 
 /// A way to lose a worker for longer than its lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,8 +33,8 @@ pub(super) const JOB: &str = r#"{"action":"beat"}"#;
 
 /// Injects the fault into the worker of a heartbeat job, and checks that the next attempt does not overlap
 /// the first.
-pub(crate) fn check_fault(cluster: &mut Cluster, beats: &Beats, fault: Fault) {
-    let (id, victim) = beats.start(cluster, JOB);
+pub(crate) fn check_fault(cluster: &mut Cluster, heartbeats: &Heartbeats, fault: Fault) {
+    let (id, victim) = heartbeats.start(cluster, JOB);
     let other = (victim + 1) % cluster.replicas.len();
     let mut frozen = None;
     let guardians = guardians(cluster.pid(victim));
@@ -56,9 +56,9 @@ pub(crate) fn check_fault(cluster: &mut Cluster, beats: &Beats, fault: Fault) {
             cluster.pause(victim);
             signal(&guardians, Signal::STOP);
         }
-        Fault::Frozen(which) => {
+        Fault::Frozen(hierarchy) => {
             let freezers = freezers();
-            let freezer = &freezers[which % freezers.len()];
+            let freezer = &freezers[hierarchy % freezers.len()];
             frozen = Some(Frozen::new(freezer, cluster.pid(victim)));
         }
         Fault::Cut => cluster.hosts().disconnect(victim),
@@ -68,7 +68,7 @@ pub(crate) fn check_fault(cluster: &mut Cluster, beats: &Beats, fault: Fault) {
         }
     }
     let job = cluster.wait_for_status(other, &id, "done");
-    beats.assert_fenced(&job);
+    heartbeats.assert_fenced(&job);
     match fault {
         Fault::Killed | Fault::KilledWithGuardians => cluster.spawn(victim),
         Fault::Restarted => {}
@@ -87,7 +87,7 @@ pub(crate) fn check_fault(cluster: &mut Cluster, beats: &Beats, fault: Fault) {
     cluster.wait_until_healthy();
     // The returning worker must not write or report anything under its lost lease.
     let job = cluster.job(victim, &id);
-    beats.assert_fenced(&job);
+    heartbeats.assert_fenced(&job);
     assert_eq!(job["status"], "done", "{fault:?}: {job}");
     assert_eq!(job["attempts"][0]["end"], "worker_dead", "{fault:?}: {job}");
     if fault == Fault::ClockJump {

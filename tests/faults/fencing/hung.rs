@@ -8,10 +8,10 @@ use crate::support::program::STINT;
 use crate::support::stall::Stall;
 use crate::support::{Cluster, Options};
 
-use super::beats::Beats;
+use super::heartbeats::Heartbeats;
 
 /// Enough space for the large debug executables and the data.
-const BYTES: u64 = 1 << 30;
+const DISK_BYTES: u64 = 1 << 30;
 
 /// Copies the executables to the disk, and returns the path of `stint`.
 fn install(disk: &Disk) -> PathBuf {
@@ -22,7 +22,7 @@ fn install(disk: &Disk) -> PathBuf {
 }
 
 /// Sets a replica's `only` capacity, which controls where the job can run.
-fn allow(cluster: &Cluster, replica: usize, count: u64) {
+fn set_capacity(cluster: &Cluster, replica: usize, count: u64) {
     let path = format!("/api/v0/workers/{}/capacity", cluster.replicas[replica].id);
     let body = format!(r#"{{"capacityMap":{{"only":{count}}}}}"#);
     cluster.assert_post(1, &path, &body, 202);
@@ -44,20 +44,21 @@ fn cluster(disk: &Disk, stall: &Stall, dir: &Path, actions: &'static str) -> Clu
 #[ignore = "needs root, loop devices and a cgroup I/O controller"]
 fn worker_with_a_hung_disk_is_fenced() {
     let dir = tempfile::tempdir().expect("no temp dir");
-    let beats = Beats::new(dir.path());
-    let actions = Box::leak(beats.action().into_boxed_str());
-    let disk = Disk::with_size(BYTES);
+    let heartbeats = Heartbeats::new(dir.path());
+    let actions = Box::leak(heartbeats.action().into_boxed_str());
+    let disk = Disk::with_size(DISK_BYTES);
     let stall = Stall::new(&disk);
     let cluster = cluster(&disk, &stall, dir.path(), actions);
     for _ in 0..2 {
-        allow(&cluster, 0, 1);
-        allow(&cluster, 1, 0);
-        let (id, victim) = beats.start(&cluster, r#"{"action":"beat","capacityMap":{"only":1}}"#);
+        set_capacity(&cluster, 0, 1);
+        set_capacity(&cluster, 1, 0);
+        let (id, victim) =
+            heartbeats.start(&cluster, r#"{"action":"beat","capacityMap":{"only":1}}"#);
         assert_eq!(victim, 0);
-        allow(&cluster, 1, 1);
+        set_capacity(&cluster, 1, 1);
         let stalled = stall.start();
         let job = cluster.wait_for_status(1, &id, "done");
-        beats.assert_fenced(&job);
+        heartbeats.assert_fenced(&job);
         assert_eq!(job["attempts"][0]["end"], "worker_dead", "{job}");
         assert_eq!(job["workerID"], cluster.replicas[1].id.as_str(), "{job}");
         drop(stalled);

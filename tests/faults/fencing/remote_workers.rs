@@ -11,13 +11,13 @@ use crate::support::worker_fault::WorkerFault::{
 use crate::support::worker_fault::{Direction, WorkerFault};
 use crate::support::{Cluster, Options};
 
-use super::beats::Beats;
+use super::heartbeats::Heartbeats;
 
 /// Remote workers that each run a heartbeat job, and a spare that takes over their jobs.
 struct Setup {
     victims: Vec<(RemoteWorker, String)>,
     _spare: RemoteWorker,
-    beats: Beats,
+    heartbeats: Heartbeats,
     cluster: Cluster,
 }
 
@@ -25,10 +25,10 @@ impl Setup {
     fn new(count: usize, simulate_hosts: bool, lease_ttl: &str) -> Self {
         let options = Options { simulate_hosts, spare_hosts: count, ..Options::default() };
         let cluster = Cluster::for_remote_workers(options).start_replicas();
-        let beats = Beats::new(cluster.dir());
+        let heartbeats = Heartbeats::new(cluster.dir());
         let remote = |label: &str| {
             let worker = format!("[worker]\nlease_ttl = '{lease_ttl}'\nlabels.{label} = ''\n");
-            RemoteWorker::new(&cluster, &(worker + &beats.action()))
+            RemoteWorker::new(&cluster, &(worker + &heartbeats.action()))
         };
         let victim = |i| {
             let remote = remote(&format!("case{i}"));
@@ -39,14 +39,15 @@ impl Setup {
         };
         let victims: Vec<_> = (0..count).map(victim).collect();
         for (_, job) in &victims {
-            beats.wait_for(job);
+            heartbeats.wait_for(job);
         }
-        Self { victims, _spare: remote("spare").start(&cluster), beats, cluster }
+        Self { victims, _spare: remote("spare").start(&cluster), heartbeats, cluster }
     }
 }
 
 fn assert_fenced(cases: &[&[WorkerFault]], simulate_hosts: bool) {
-    let Setup { victims, beats, cluster, .. } = &mut Setup::new(cases.len(), simulate_hosts, "4s");
+    let Setup { victims, heartbeats, cluster, .. } =
+        &mut Setup::new(cases.len(), simulate_hosts, "4s");
     let mut active_fault = Vec::new();
     for (i, case) in cases.iter().enumerate() {
         active_fault.extend(
@@ -55,7 +56,7 @@ fn assert_fenced(cases: &[&[WorkerFault]], simulate_hosts: bool) {
     }
     for (_, id) in &*victims {
         cluster.wait_for_status(0, id, "done");
-        assert_eq!(beats.alive(id), Vec::<String>::new(), "orphaned processes");
+        assert_eq!(heartbeats.alive(id), Vec::<String>::new(), "orphaned processes");
     }
     for (i, active_fault) in active_fault {
         active_fault.heal(&mut victims[i].0, cluster);
@@ -64,7 +65,7 @@ fn assert_fenced(cases: &[&[WorkerFault]], simulate_hosts: bool) {
     for ((remote, id), case) in victims.iter().zip(cases) {
         remote.wait_for_status(cluster, "running");
         let job = cluster.job(0, id);
-        beats.assert_fenced(&job);
+        heartbeats.assert_fenced(&job);
         assert_eq!(job["status"], "done", "{case:?}: {job}");
         assert_eq!(job["attempts"][0]["end"], "worker_dead", "{case:?}: {job}");
     }
@@ -96,19 +97,19 @@ fn partitioned_or_frozen_worker_is_fenced() {
 fn partial_partition_or_clock_jump_keeps_the_job() {
     let cuts = [Direction::Both, Direction::In, Direction::Out].map(CutFromOne);
     let cases = [[ClockJump(3 * 3_600), ClockJump(-3 * 3_600)].as_slice(), &cuts].concat();
-    let Setup { victims, beats, cluster, .. } = &mut Setup::new(cases.len(), true, "12s");
+    let Setup { victims, heartbeats, cluster, .. } = &mut Setup::new(cases.len(), true, "12s");
     for ((remote, _), case) in victims.iter_mut().zip(&cases) {
         case.inject(remote, cluster);
     }
     // An expiry more than two TTLs away proves that the worker kept renewing its lease during the fault.
-    let beyond = now_ms() + 2 * 12_000;
+    let min_expiry_ms = now_ms() + 2 * 12_000;
     for ((remote, id), case) in victims.iter().zip(&cases) {
         remote.wait_for(cluster, "a later lease", |worker| {
-            worker["heartbeatExpiration"].as_str().map(unix_ms) > Some(beyond)
+            worker["heartbeatExpiration"].as_str().map(unix_ms) > Some(min_expiry_ms)
         });
         let job = cluster.job(0, id);
         assert!(job["status"] == "running" && job["attempt"] == 1, "{case:?}: {job}");
-        assert!(!beats.alive(id).is_empty(), "{case:?}");
+        assert!(!heartbeats.alive(id).is_empty(), "{case:?}");
     }
     let is_warned = |worker: &Value| worker["warnings"].to_string().contains("clock");
     for (i, (remote, _)) in victims[..2].iter().enumerate() {

@@ -4,8 +4,8 @@ use std::thread;
 
 use crate::support::{Cluster, Options};
 
-use super::beats::Beats;
 use super::faults::{Fault, check_fault};
+use super::heartbeats::Heartbeats;
 
 const CLUSTERS: usize = 4;
 const ROUNDS: usize = 25;
@@ -25,11 +25,11 @@ const FAULTS: &[Fault] = &[
 #[test]
 fn killed_restarted_or_paused_worker_is_fenced() {
     let dir = tempfile::tempdir().expect("no temp dir");
-    let beats = Beats::new(dir.path());
-    let actions = Box::leak(beats.action().into_boxed_str());
+    let heartbeats = Heartbeats::new(dir.path());
+    let actions = Box::leak(heartbeats.action().into_boxed_str());
     let mut cluster = Cluster::start(&Options { actions, lease_ttl: "2s", ..Options::default() });
     for fault in [Fault::Killed, Fault::Restarted, Fault::Stopped] {
-        check_fault(&mut cluster, &beats, fault);
+        check_fault(&mut cluster, &heartbeats, fault);
     }
 }
 
@@ -40,21 +40,22 @@ fn run_ends_when_its_guardians_fail_with_the_worker() {
         return;
     }
     let dir = tempfile::tempdir().expect("no temp dir");
-    let beats = Beats::new(dir.path());
-    let actions = Box::leak(beats.action().into_boxed_str());
+    let heartbeats = Heartbeats::new(dir.path());
+    let actions = Box::leak(heartbeats.action().into_boxed_str());
     let mut cluster = Cluster::start(&Options { actions, lease_ttl: "2s", ..Options::default() });
     for fault in [Fault::KilledWithGuardians, Fault::StoppedWithGuardians] {
-        check_fault(&mut cluster, &beats, fault);
+        check_fault(&mut cluster, &heartbeats, fault);
     }
 }
 
 #[test]
 fn run_without_a_namespace_ends_when_all_are_paused() {
     let dir = tempfile::tempdir().expect("no temp dir");
-    let beats = Beats::new(dir.path());
-    let actions = Box::leak(format!("{}private_pids = false\n", beats.action()).into_boxed_str());
+    let heartbeats = Heartbeats::new(dir.path());
+    let actions =
+        Box::leak(format!("{}private_pids = false\n", heartbeats.action()).into_boxed_str());
     let mut cluster = Cluster::start(&Options { actions, lease_ttl: "2s", ..Options::default() });
-    check_fault(&mut cluster, &beats, Fault::StoppedWithGuardians);
+    check_fault(&mut cluster, &heartbeats, Fault::StoppedWithGuardians);
 }
 
 #[test]
@@ -62,13 +63,13 @@ fn run_without_a_namespace_ends_when_all_are_paused() {
 fn no_runs_overlap_across_a_hundred_lost_workers() {
     let cluster = |number: usize| {
         let dir = tempfile::tempdir().expect("no temp dir");
-        let beats = Beats::new(dir.path());
-        let actions = Box::leak(beats.action().into_boxed_str());
+        let heartbeats = Heartbeats::new(dir.path());
+        let actions = Box::leak(heartbeats.action().into_boxed_str());
         let options =
             Options { actions, simulate_hosts: true, lease_ttl: "2s", ..Options::default() };
         let mut cluster = Cluster::start(&options);
         for round in 0..ROUNDS {
-            check_fault(&mut cluster, &beats, FAULTS[(number + round) % FAULTS.len()]);
+            check_fault(&mut cluster, &heartbeats, FAULTS[(number + round) % FAULTS.len()]);
         }
     };
     thread::scope(|scope| {

@@ -15,9 +15,9 @@ use crate::support::{http, lock};
 #[derive(Debug, Clone)]
 pub(super) enum Outcome {
     /// Success, with the returned record, if any.
-    Done(Value),
+    Success(Value),
     /// A definite failure that changed nothing: the status and error code.
-    Refused(u16, #[expect(dead_code, reason = "printed when a check fails")] String),
+    Rejected(u16, #[expect(dead_code, reason = "printed when a check fails")] String),
     /// No response, or one that reports an unknown outcome.
     Unknown(#[expect(dead_code, reason = "printed when a check fails")] String),
 }
@@ -27,7 +27,7 @@ pub(super) enum Outcome {
 pub(super) struct CallLog {
     calls: Mutex<Vec<Call>>,
     /// The accepted jobs, which clients may cancel, delete and read.
-    known: Mutex<Vec<JobId>>,
+    accepted_jobs: Mutex<Vec<JobId>>,
     /// The numbered output lines that a log stream delivered for each job.
     lines: Mutex<BTreeMap<JobId, Vec<(u64, String)>>>,
 }
@@ -37,7 +37,7 @@ impl CallLog {
         if let (CallKind::Submit(_), CallResult::Success(_), Some(job)) =
             (&call.kind, &call.result, call.job)
         {
-            lock(&self.known).push(job);
+            lock(&self.accepted_jobs).push(job);
         }
         lock(&self.calls).push(call);
     }
@@ -46,11 +46,11 @@ impl CallLog {
         lock(&self.calls).clone()
     }
 
-    pub(super) fn known(&self) -> Vec<JobId> {
-        lock(&self.known).clone()
+    pub(super) fn accepted_jobs(&self) -> Vec<JobId> {
+        lock(&self.accepted_jobs).clone()
     }
 
-    pub(super) fn followed(&self, id: JobId, lines: Vec<(u64, String)>) {
+    pub(super) fn add_followed_lines(&self, id: JobId, lines: Vec<(u64, String)>) {
         lock(&self.lines).insert(id, lines);
     }
 
@@ -60,16 +60,16 @@ impl CallLog {
 }
 
 impl Outcome {
-    pub(super) fn of(response: Result<http::Response, String>) -> Self {
+    pub(super) fn from_response(response: Result<http::Response, String>) -> Self {
         let response = match response {
             Ok(response) => response,
             Err(error) => return Self::Unknown(error),
         };
         if matches!(response.status, 200..=202) {
-            return Self::Done(response.json());
+            return Self::Success(response.json());
         }
         if response.status == 204 {
-            return Self::Done(Value::Null);
+            return Self::Success(Value::Null);
         }
         let Ok(json) = serde_json::from_str::<Value>(&response.body) else {
             return Self::Unknown(format!("{response:?}"));
@@ -78,15 +78,15 @@ impl Outcome {
         if json["errors"][0]["detail"]["outcome"] == "unknown" || response.status == 500 {
             return Self::Unknown(response.body);
         }
-        Self::Refused(response.status, response.error_code())
+        Self::Rejected(response.status, response.error_code())
     }
 
     /// Converts the outcome for the checkers.
-    pub(super) fn to_answer(&self) -> CallResult {
+    pub(super) fn to_call_result(&self) -> CallResult {
         match self {
-            Self::Done(job) => CallResult::Success(job_response(job)),
-            Self::Refused(404, _) => CallResult::NotFound,
-            Self::Refused(status, _) => CallResult::Rejected(*status),
+            Self::Success(job) => CallResult::Success(job_response(job)),
+            Self::Rejected(404, _) => CallResult::NotFound,
+            Self::Rejected(status, _) => CallResult::Rejected(*status),
             Self::Unknown(_) => CallResult::Unknown,
         }
     }
@@ -94,13 +94,15 @@ impl Outcome {
 
 /// Summarizes the outcomes and the slowest response time.
 pub(super) fn summary(calls: &[Call]) -> String {
-    let count = |is: fn(&CallResult) -> bool| calls.iter().filter(|call| is(&call.result)).count();
+    let count = |matches: fn(&CallResult) -> bool| {
+        calls.iter().filter(|call| matches(&call.result)).count()
+    };
     let longest = calls.iter().map(|call| call.ended.saturating_sub(call.began)).max();
     format!(
         "{} ok, {} refused, {} unknown, slowest {:.1} s",
-        count(|response| matches!(response, CallResult::Success(_))),
-        count(|response| matches!(response, CallResult::Rejected(_) | CallResult::NotFound)),
-        count(|response| *response == CallResult::Unknown),
+        count(|result| matches!(result, CallResult::Success(_))),
+        count(|result| matches!(result, CallResult::Rejected(_) | CallResult::NotFound)),
+        count(|result| *result == CallResult::Unknown),
         longest.unwrap_or(Duration::ZERO).as_secs_f32()
     )
 }

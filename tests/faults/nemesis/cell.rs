@@ -9,26 +9,26 @@ use serde_json::{Value, json};
 use stint_checkers::{Call, CallKind, CallResult};
 use stint_test_rng::Rng;
 
-use crate::faults::crons::counted::{assert_each_tick_once, put_every_second};
-use crate::faults::fencing::beats::Beats;
+use crate::faults::crons::counters::{assert_each_tick_once, put_every_second};
+use crate::faults::fencing::heartbeats::Heartbeats;
 use crate::support::program::STINT;
 use crate::support::records::{is_finished, parse_id};
 use crate::support::wait_for;
 use crate::support::watcher::{Watcher, now};
 
 use super::call_log::{CallLog, Outcome, summary};
+use super::checks::Observations;
 use super::deployment::Deployment;
 use super::injection::InjectedFault;
 use super::load::{Caller, Load};
 use super::matrix::{Cell, Target, name_of};
-use super::verdict::Observations;
 
 /// How long a fault lasts. It exceeds lease and election timeouts.
 const FAULT_DURATION: Duration = Duration::from_secs(4);
 
 /// The heartbeat jobs that run during a fault, with their worker selectors. The `disconnect_timeout` of
 /// `brief` expires during a fault, and that of `lasting` does not.
-const BEATS: [(&str, &str); 6] = [
+const HEARTBEAT_JOBS: [(&str, &str); 6] = [
     ("beat", "!machine"),
     ("brief", "!machine"),
     ("lasting", "!machine"),
@@ -40,7 +40,7 @@ const BEATS: [(&str, &str); 6] = [
 /// Runs the cells of the test matrix (one fault on one target each) in sequence on one cluster.
 pub(super) struct CellRunner {
     deployment: Deployment,
-    beats: Beats,
+    heartbeats: Heartbeats,
     commits: Watcher,
     crons: Vec<Value>,
     _dir: tempfile::TempDir,
@@ -56,46 +56,46 @@ enum Change {
 impl CellRunner {
     pub(super) fn new() -> Self {
         let dir = tempfile::tempdir().expect("no temp dir");
-        let beats = Beats::new(dir.path());
-        let deployment = Deployment::start(&beats);
-        let commits = Watcher::start(Caller::of(&deployment).client(), &[]);
+        let heartbeats = Heartbeats::new(dir.path());
+        let deployment = Deployment::start(&heartbeats);
+        let commits = Watcher::start(Caller::new(&deployment).client(), &[]);
         let put = |(action, missed)| put_every_second(&deployment.cluster, action, missed);
         let crons = [("tick", "all"), ("tock", "one")].map(put).into();
-        Self { deployment, beats, commits, crons, _dir: dir }
+        Self { deployment, heartbeats, commits, crons, _dir: dir }
     }
 
     /// Runs a cell and returns a summary.
     pub(super) fn run_cell(&mut self, cell: Cell, seed: u64) -> String {
         let mut rng = Rng::new(seed);
-        let caller = Caller::of(&self.deployment);
+        let caller = Caller::new(&self.deployment);
         let name = format!("{}.{seed}", name_of(cell));
-        let beating = self.start_beats(&caller, &name);
+        let heartbeat_jobs = self.start_heartbeat_jobs(&caller, &name);
         let mut load = Load::start(&caller, &name, seed);
-        wait_for("the clients to be served", || match load.call_log.known().len() {
+        wait_for("the clients to be served", || match load.call_log.accepted_jobs().len() {
             0..5 => Err("not yet"),
             _ => Ok(()),
         });
 
         let injected = InjectedFault::new(&mut self.deployment, cell, &mut rng);
-        let until = Instant::now() + FAULT_DURATION;
+        let deadline = Instant::now() + FAULT_DURATION;
         let victims = injected.victims.clone();
-        let change = self.change_members(&caller, until);
-        thread::sleep(until.saturating_duration_since(Instant::now()));
+        let change = self.change_members(&caller, deadline);
+        thread::sleep(deadline.saturating_duration_since(Instant::now()));
         injected.heal(&mut self.deployment);
         let healed = Instant::now();
         wait_for_writes(&caller);
-        let silence = healed.elapsed();
+        let recovery_time = healed.elapsed();
 
-        self.settle_members(&caller, &change);
+        self.finish_member_change(&caller, &change);
         self.deployment.cluster.wait_until_healthy();
         for remote in &self.deployment.remotes {
             remote.wait_for_status(&self.deployment.cluster, "running");
         }
         load.stop();
-        self.end_beats(&beating, &load.call_log);
+        self.cancel_heartbeat_jobs(&heartbeat_jobs, &load.call_log);
         self.wait_until_idle(&caller, &name);
         let recorded = self.commits.events().clone();
-        let found = Observations {
+        let observations = Observations {
             cluster: &self.deployment.cluster,
             recorded: &recorded,
             call_log: &load.call_log,
@@ -103,13 +103,18 @@ impl CellRunner {
             // Jobs fail when their guardians are killed.
             may_fail: cell.1 == Target::Worker,
         };
-        let errors = found.judge();
-        let shown: Vec<_> = errors.iter().take(20).map(String::as_str).collect();
-        assert!(errors.is_empty(), "{} violations:\n{}", errors.len(), shown.join("\n"));
-        for id in &beating {
-            self.beats.assert_no_overlap(id);
+        let violations = observations.violations();
+        let first_violations: Vec<_> = violations.iter().take(20).map(String::as_str).collect();
+        assert!(
+            violations.is_empty(),
+            "{} violations:\n{}",
+            violations.len(),
+            first_violations.join("\n")
+        );
+        for id in &heartbeat_jobs {
+            self.heartbeats.assert_no_overlap(id);
             assert_eq!(
-                self.beats.alive(id),
+                self.heartbeats.alive(id),
                 Vec::<String>::new(),
                 "finished job {id} still has processes"
             );
@@ -124,7 +129,7 @@ impl CellRunner {
         format!(
             "victims {victims:?}, {change}, {}, writes after {:.1} s, {} events with {} gaps",
             summary(&load.call_log.calls()),
-            silence.as_secs_f32(),
+            recovery_time.as_secs_f32(),
             recorded.len(),
             recorded.iter().filter(|(_, event)| event.is_none()).count(),
         )
@@ -135,17 +140,17 @@ impl CellRunner {
     }
 
     /// Tries to add a fourth replica during the fault, or to remove it if there is one.
-    fn change_members(&mut self, caller: &Caller, until: Instant) -> Change {
+    fn change_members(&mut self, caller: &Caller, deadline: Instant) -> Change {
         if self.deployment.count() == 4 {
             let path = format!("/api/v0/meta/members/{}", self.deployment.cluster.replicas[3].id);
-            caller.until(until, "DELETE", &path, "");
+            caller.retry_until(deadline, "DELETE", &path, "");
             return Change::Leave;
         }
         self.deployment.prepare_fourth();
-        let invitation = invite(caller, until).ok();
+        let invitation = invite(caller, deadline).ok();
         if let Some(invitation) = &invitation {
             let mut join = self.join(invitation);
-            while Instant::now() < until && matches!(join.try_wait(), Ok(None)) {
+            while Instant::now() < deadline && matches!(join.try_wait(), Ok(None)) {
                 thread::sleep(Duration::from_millis(10));
             }
             join.kill().expect("kill failed");
@@ -162,12 +167,13 @@ impl CellRunner {
     }
 
     /// Completes the membership change.
-    fn settle_members(&mut self, caller: &Caller, change: &Change) {
+    fn finish_member_change(&mut self, caller: &Caller, change: &Change) {
         match change {
             Change::Leave => self.deployment.remove_fourth(),
             Change::Join(invitation) => {
-                let again = || wait_for("an invitation", || invite(caller, Instant::now()));
-                let invitation = invitation.clone().unwrap_or_else(again);
+                let new_invitation =
+                    || wait_for("an invitation", || invite(caller, Instant::now()));
+                let invitation = invitation.clone().unwrap_or_else(new_invitation);
                 wait_for("the fourth replica to join", || {
                     let joined = self.deployment.cluster.join(3, &invitation);
                     if joined.code == Some(0) { Ok(()) } else { Err(joined) }
@@ -177,21 +183,20 @@ impl CellRunner {
         }
     }
 
-    fn start_beats(&self, caller: &Caller, name: &str) -> Vec<String> {
-        let beat = |(n, (action, place))| {
-            let (needs, cell) = (json!({"slots": 1}), json!({"CELL": name}));
-            let job =
-                json!({"action": action, "where": place, "capacityMap": needs, "parameters": cell});
+    fn start_heartbeat_jobs(&self, caller: &Caller, name: &str) -> Vec<String> {
+        let start_job = |(n, (action, selector))| {
+            let (capacity, cell) = (json!({"slots": 1}), json!({"CELL": name}));
+            let job = json!({"action": action, "where": selector, "capacityMap": capacity, "parameters": cell});
             let id = caller.submit(&format!("beat-{n}-{name}"), &job.to_string());
-            self.beats.wait_for(&id);
+            self.heartbeats.wait_for(&id);
             id
         };
-        BEATS.into_iter().enumerate().map(beat).collect()
+        HEARTBEAT_JOBS.into_iter().enumerate().map(start_job).collect()
     }
 
     /// Cancels the heartbeat jobs and waits until they have finished.
-    fn end_beats(&self, beating: &[String], call_log: &CallLog) {
-        for job in beating {
+    fn cancel_heartbeat_jobs(&self, heartbeat_jobs: &[String], call_log: &CallLog) {
+        for job in heartbeat_jobs {
             let (via, kind, result) = (String::new(), CallKind::Cancel, CallResult::Unknown);
             call_log.add(Call {
                 via,
@@ -202,13 +207,13 @@ impl CellRunner {
                 result,
             });
             wait_for("a heartbeat job to finish", || {
-                let now = self.deployment.cluster.job(0, job);
-                if is_finished(&now) {
+                let record = self.deployment.cluster.job(0, job);
+                if is_finished(&record) {
                     return Ok(());
                 }
                 let path = format!("/api/v0/jobs/{job}/cancel");
                 self.deployment.cluster.post(0, &path, "").map_err(Value::from)?;
-                Err(now)
+                Err(record)
             });
         }
     }
@@ -233,19 +238,20 @@ impl CellRunner {
 /// Waits until some replica accepts a job.
 fn wait_for_writes(caller: &Caller) {
     wait_for("writes to resume", || {
-        match caller.until(Instant::now(), "POST", "/api/v0/jobs", r#"{"action":"noop"}"#) {
-            Outcome::Done(_) => Ok(()),
-            other @ (Outcome::Refused(..) | Outcome::Unknown(_)) => Err(other),
+        match caller.retry_until(Instant::now(), "POST", "/api/v0/jobs", r#"{"action":"noop"}"#) {
+            Outcome::Success(_) => Ok(()),
+            other @ (Outcome::Rejected(..) | Outcome::Unknown(_)) => Err(other),
         }
     });
 }
 
 /// Asks the replicas in turn for an invitation, until the deadline.
-fn invite(caller: &Caller, until: Instant) -> Result<String, Outcome> {
-    match caller.until(until, "POST", "/api/v0/meta/invitations", r#"{"expiresIn":"10m"}"#) {
-        Outcome::Done(response) => {
+fn invite(caller: &Caller, deadline: Instant) -> Result<String, Outcome> {
+    match caller.retry_until(deadline, "POST", "/api/v0/meta/invitations", r#"{"expiresIn":"10m"}"#)
+    {
+        Outcome::Success(response) => {
             Ok(response["invitation"].as_str().expect("no invitation").to_owned())
         }
-        other @ (Outcome::Refused(..) | Outcome::Unknown(_)) => Err(other),
+        other @ (Outcome::Rejected(..) | Outcome::Unknown(_)) => Err(other),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::faults::fencing::beats::Beats;
+use crate::faults::fencing::heartbeats::Heartbeats;
 use crate::support::disk::{Disk, copy};
 use crate::support::joining::Layout;
 use crate::support::program::stint;
@@ -24,13 +24,13 @@ pub(super) const SLOTS: u64 = 4;
 
 impl Deployment {
     /// Starts three replicas, with a spare host and disk for a fourth.
-    pub(super) fn start(beats: &Beats) -> Self {
+    pub(super) fn start(heartbeats: &Heartbeats) -> Self {
         let disks: Vec<_> = (0..4).map(|_| Disk::new()).collect();
         let actions = format!(
             "{}[actions.say]\ncommand = [\"sh\", \"-c\", \"for i in 1 2 3 4 5 6 7 8; do echo line $i of $STINT_JOB_ID; sleep 0.1; done\"]\n\
              [actions.tick]\ncommand = [\"true\"]\n[actions.tock]\ncommand = [\"true\"]\n\
              [actions.spin]\nshell = 'while :; do :; done'\n",
-            beat_actions(beats)
+            heartbeat_actions(heartbeats)
         );
         let capacity = format!("{{ slots = {SLOTS} }}");
         let options = Options {
@@ -71,7 +71,7 @@ impl Deployment {
 
     /// Writes the configuration of a fourth replica, which has not joined yet.
     pub(super) fn prepare_fourth(&mut self) {
-        self.empty(3);
+        self.wipe_disk(3);
         let new = self.detached_replica(3);
         self.cluster.replicas.push(new);
     }
@@ -94,17 +94,17 @@ impl Deployment {
         }
         self.cluster.spawn(i);
         assert_ne!(self.cluster.wait_for_exit(i), Some(0), "{}", self.cluster.log_tail(i));
-        let output = self.cluster.log_tail(i);
-        assert!(output.contains("there is no data"), "{output}");
-        let by = (i + 1) % 3;
-        self.cluster.remove_with_retry(by, i);
-        self.empty(i);
+        let log = self.cluster.log_tail(i);
+        assert!(log.contains("there is no data"), "{log}");
+        let via = (i + 1) % 3;
+        self.cluster.remove_with_retry(via, i);
+        self.wipe_disk(i);
         self.cluster.replicas[i] = self.detached_replica(i);
-        self.cluster.admit(by, i);
+        self.cluster.admit(via, i);
     }
 
     /// Replaces disk `i` with an empty one.
-    pub(super) fn empty(&self, i: usize) {
+    pub(super) fn wipe_disk(&self, i: usize) {
         self.disks[i].unmount();
         self.disks[i].replace();
         self.disks[i].mount();
@@ -112,16 +112,16 @@ impl Deployment {
 
     /// Copies the data of replica `i`, which must be stopped.
     pub(super) fn copy_disk(&self, i: usize) {
-        copy(&self.cluster.replicas[i].data_dir, &self.copy_of(i));
+        copy(&self.cluster.replicas[i].data_dir, &self.copy_path(i));
     }
 
     /// Restores that copy.
     pub(super) fn roll_back_disk(&self, i: usize) {
-        self.empty(i);
-        copy(&self.copy_of(i), &self.cluster.replicas[i].data_dir);
+        self.wipe_disk(i);
+        copy(&self.copy_path(i), &self.cluster.replicas[i].data_dir);
     }
 
-    fn copy_of(&self, i: usize) -> PathBuf {
+    fn copy_path(&self, i: usize) -> PathBuf {
         self.cluster.dir().join(format!("copy-{i}"))
     }
 
@@ -133,10 +133,10 @@ impl Deployment {
 }
 
 /// Returns the tables of the heartbeat actions: one without a `disconnect_timeout`, and two with one.
-fn beat_actions(beats: &Beats) -> String {
+fn heartbeat_actions(heartbeats: &Heartbeats) -> String {
     let with_timeout = |name: &str, timeout: &str| {
-        let table = beats.action().replace("[actions.beat]", &format!("[actions.{name}]"));
+        let table = heartbeats.action().replace("[actions.beat]", &format!("[actions.{name}]"));
         format!("{table}disconnect_timeout = '{timeout}'\n")
     };
-    [beats.action(), with_timeout("brief", "1s"), with_timeout("lasting", "10s")].concat()
+    [heartbeats.action(), with_timeout("brief", "1s"), with_timeout("lasting", "10s")].concat()
 }

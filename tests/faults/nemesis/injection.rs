@@ -47,7 +47,7 @@ pub(super) fn victims(deployment: &Deployment, target: Target, rng: &mut Rng) ->
             let ids = deployment.cluster.replicas.iter().map(|replica| replica.id.clone());
             vec![busy_worker(deployment, ids).unwrap_or(other)]
         }
-        Target::Machine => vec![
+        Target::Remote => vec![
             busy_worker(deployment, deployment.remotes.iter().map(RemoteWorker::id)).unwrap_or(0),
         ],
     }
@@ -66,8 +66,8 @@ fn worker_fault(fault: Fault) -> WorkerFault {
     match fault {
         Fault::Kill => WorkerFault::Killed,
         Fault::Stop => WorkerFault::Stopped,
-        Fault::KillWhole => WorkerFault::KilledWithGuardians,
-        Fault::StopWhole => WorkerFault::StoppedWithGuardians,
+        Fault::KillTree => WorkerFault::KilledWithGuardians,
+        Fault::StopTree => WorkerFault::StoppedWithGuardians,
         Fault::Freeze => WorkerFault::Frozen,
         Fault::Partition => WorkerFault::CutFromAll(Direction::Both),
         Fault::OneWay => WorkerFault::CutFromAll(Direction::In),
@@ -75,7 +75,12 @@ fn worker_fault(fault: Fault) -> WorkerFault {
         Fault::Loss => WorkerFault::Lossy,
         Fault::Clock => WorkerFault::ClockJump(SINGLE_CLOCK_JUMP),
         Fault::Restart => WorkerFault::Terminated,
-        Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Back | Fault::Overload => {
+        Fault::Full
+        | Fault::Hang
+        | Fault::Eio
+        | Fault::Wipe
+        | Fault::Rollback
+        | Fault::Overload => {
             panic!("{fault} does not apply to a remote worker")
         }
     }
@@ -93,7 +98,7 @@ impl InjectedFault {
             targets_worker,
             remote_fault: None,
         };
-        if target == Target::Machine {
+        if target == Target::Remote {
             let remote = &mut deployment.remotes[injected_fault.victims[0]];
             injected_fault.remote_fault =
                 Some(worker_fault(fault).inject(remote, &deployment.cluster));
@@ -114,11 +119,11 @@ impl InjectedFault {
             match self.fault {
                 Fault::Kill | Fault::Restart | Fault::Overload => {}
                 Fault::Stop => deployment.cluster.pause(i),
-                Fault::KillWhole | Fault::StopWhole => {
+                Fault::KillTree | Fault::StopTree => {
                     let guardians = guardians(deployment.cluster.pid(i));
                     // Stop the replica first, so that it cannot react to what happens to its guardians.
                     deployment.cluster.pause(i);
-                    if self.fault == Fault::KillWhole {
+                    if self.fault == Fault::KillTree {
                         signal(&guardians, Signal::KILL);
                     } else {
                         signal(&guardians, Signal::STOP);
@@ -138,29 +143,30 @@ impl InjectedFault {
                     others.for_each(|other| deployment.cluster.hosts().drop_incoming(i, other));
                 }
                 Fault::Bridge => {
-                    for one in others.clone() {
-                        let apart = others.clone().filter(|other| *other != one);
-                        apart
-                            .for_each(|other| deployment.cluster.hosts().drop_incoming(one, other));
+                    for first in others.clone() {
+                        let peers = others.clone().filter(|other| *other != first);
+                        peers.for_each(|other| {
+                            deployment.cluster.hosts().drop_incoming(first, other)
+                        });
                     }
                 }
                 Fault::Loss => deployment.cluster.hosts().drop_randomly(i, "0.3"),
                 Fault::Clock => {
-                    let by = if self.victims.len() == 1 {
+                    let offset_seconds = if self.victims.len() == 1 {
                         SINGLE_CLOCK_JUMP
                     } else {
                         MAJORITY_CLOCK_JUMP
                     };
-                    deployment.cluster.hosts().set_clock(i, by);
+                    deployment.cluster.hosts().set_clock(i, offset_seconds);
                 }
                 Fault::Full => deployment.disks[i].fill(20 << 20),
                 Fault::Hang => deployment.disks[i].freeze(),
                 Fault::Eio => deployment.disks[i].fail(),
                 Fault::Wipe => {
                     deployment.cluster.kill(i);
-                    deployment.empty(i);
+                    deployment.wipe_disk(i);
                 }
-                Fault::Back => {
+                Fault::Rollback => {
                     deployment.cluster.kill(i);
                     deployment.copy_disk(i);
                     deployment.cluster.spawn(i);
@@ -168,7 +174,7 @@ impl InjectedFault {
             }
         }
         // These faults hit all victims at the same time.
-        if matches!(self.fault, Fault::Kill | Fault::KillWhole) {
+        if matches!(self.fault, Fault::Kill | Fault::KillTree) {
             self.victims.iter().for_each(|i| deployment.cluster.kill(*i));
         }
         if self.fault == Fault::Restart {
@@ -192,9 +198,9 @@ impl InjectedFault {
                 let freezer = &freezers()[0];
                 self.frozen = guardians.iter().map(|pid| Frozen::new(freezer, *pid)).collect();
             }
-            Fault::Restart => worker(deployment, i, "drain", r#"{"limit":"1s"}"#),
-            Fault::KillWhole
-            | Fault::StopWhole
+            Fault::Restart => post_to_worker(deployment, i, "drain", r#"{"limit":"1s"}"#),
+            Fault::KillTree
+            | Fault::StopTree
             | Fault::Partition
             | Fault::OneWay
             | Fault::Bridge
@@ -204,7 +210,7 @@ impl InjectedFault {
             | Fault::Hang
             | Fault::Eio
             | Fault::Wipe
-            | Fault::Back
+            | Fault::Rollback
             | Fault::Overload => panic!("{} does not apply to a worker alone", self.fault),
         }
     }
@@ -222,14 +228,14 @@ impl InjectedFault {
         signal(&self.stopped, Signal::CONT);
         if self.targets_worker {
             if self.fault == Fault::Restart {
-                worker(deployment, self.victims[0], "resume", "");
+                post_to_worker(deployment, self.victims[0], "resume", "");
             }
             return;
         }
         for &i in &self.victims {
             match self.fault {
-                Fault::Kill | Fault::KillWhole | Fault::Restart => deployment.cluster.spawn(i),
-                Fault::Stop | Fault::StopWhole => deployment.cluster.resume(i),
+                Fault::Kill | Fault::KillTree | Fault::Restart => deployment.cluster.spawn(i),
+                Fault::Stop | Fault::StopTree => deployment.cluster.resume(i),
                 Fault::Freeze | Fault::Overload => {}
                 Fault::Partition | Fault::OneWay | Fault::Bridge | Fault::Loss => {
                     (0..deployment.count())
@@ -246,7 +252,7 @@ impl InjectedFault {
                     deployment.cluster.spawn(i);
                 }
                 Fault::Wipe => deployment.replace_wiped(i),
-                Fault::Back => {
+                Fault::Rollback => {
                     deployment.cluster.kill(i);
                     deployment.roll_back_disk(i);
                     deployment.cluster.spawn(i);
@@ -266,7 +272,7 @@ fn cancel_burst(deployment: &Deployment) {
 }
 
 /// Retries a drain or resume request until it is accepted.
-fn worker(deployment: &Deployment, i: usize, what: &str, body: &str) {
-    let path = format!("/api/v0/workers/{}/{what}", deployment.cluster.replicas[i].id);
+fn post_to_worker(deployment: &Deployment, i: usize, operation: &str, body: &str) {
+    let path = format!("/api/v0/workers/{}/{operation}", deployment.cluster.replicas[i].id);
     deployment.cluster.post_until(i, &path, body, 202);
 }

@@ -23,7 +23,7 @@ use super::deployment::Deployment;
 const CLIENTS: u64 = 4;
 
 /// Delay before a retry.
-const PACE: Duration = Duration::from_millis(30);
+const RETRY_DELAY: Duration = Duration::from_millis(30);
 
 /// Default delay between a client's operations.
 const PAUSE_MS: u64 = 120;
@@ -48,7 +48,7 @@ pub(super) struct Load {
 }
 
 impl Caller {
-    pub(super) fn of(deployment: &Deployment) -> Self {
+    pub(super) fn new(deployment: &Deployment) -> Self {
         let token = deployment.cluster.admin.clone().expect("no token");
         Self {
             addresses: deployment.cluster.addresses().split(',').map(str::to_owned).collect(),
@@ -80,33 +80,44 @@ impl Caller {
 impl Caller {
     /// Submits a job to the replicas in turn until one accepts it, and returns its ID.
     pub(super) fn submit(&self, key: &str, body: &str) -> String {
-        let mut at = 0;
+        let mut attempt = 0;
         wait_for("a job to be accepted", || {
-            let address = &self.addresses[at % self.addresses.len()];
-            at += 1;
-            let outcome =
-                Outcome::of(self.request(address, "POST", "/api/v0/jobs", Some(key), body));
+            let address = &self.addresses[attempt % self.addresses.len()];
+            attempt += 1;
+            let outcome = Outcome::from_response(self.request(
+                address,
+                "POST",
+                "/api/v0/jobs",
+                Some(key),
+                body,
+            ));
             match &outcome {
-                Outcome::Done(job) => Ok(job["id"].as_str().expect("no ID").to_owned()),
-                Outcome::Refused(..) | Outcome::Unknown(_) => Err(outcome),
+                Outcome::Success(job) => Ok(job["id"].as_str().expect("no ID").to_owned()),
+                Outcome::Rejected(..) | Outcome::Unknown(_) => Err(outcome),
             }
         })
     }
 
     /// Tries the replicas in turn until one succeeds or the deadline passes. Each is tried at least once.
-    pub(super) fn until(&self, until: Instant, method: &str, path: &str, body: &str) -> Outcome {
+    pub(super) fn retry_until(
+        &self,
+        deadline: Instant,
+        method: &str,
+        path: &str,
+        body: &str,
+    ) -> Outcome {
         let mut last = Outcome::Unknown("no request was sent".to_owned());
         loop {
             for address in &self.addresses {
-                last = Outcome::of(self.request(address, method, path, None, body));
-                if matches!(last, Outcome::Done(_)) {
+                last = Outcome::from_response(self.request(address, method, path, None, body));
+                if matches!(last, Outcome::Success(_)) {
                     return last;
                 }
             }
-            if Instant::now() >= until {
+            if Instant::now() >= deadline {
                 return last;
             }
-            thread::sleep(PACE);
+            thread::sleep(RETRY_DELAY);
         }
     }
 }
@@ -166,37 +177,38 @@ impl LoadClient {
     }
 
     fn send_requests(&mut self) {
-        for turn in 0_u64.. {
+        for sequence in 0_u64.. {
             if self.should_stop() {
                 return;
             }
-            let known = self.call_log.known();
-            let some = (!known.is_empty()).then(|| known[self.rng.index(known.len())]);
-            match (self.rng.below(20), some) {
-                (0..=4, _) | (_, None) => self.submit_job(turn, false),
-                (5..=7, _) => self.submit_job(turn, true),
-                (8, Some(job)) => drop(self.one(CallKind::Cancel, Some(job), false)),
-                (9, Some(job)) => drop(self.one(CallKind::Delete, Some(job), false)),
-                (_, Some(job)) => drop(self.one(CallKind::Read, Some(job), false)),
+            let accepted_jobs = self.call_log.accepted_jobs();
+            let known_job = (!accepted_jobs.is_empty())
+                .then(|| accepted_jobs[self.rng.index(accepted_jobs.len())]);
+            match (self.rng.below(20), known_job) {
+                (0..=4, _) | (_, None) => self.submit_job(sequence, false),
+                (5..=7, _) => self.submit_job(sequence, true),
+                (8, Some(job)) => drop(self.send_request(CallKind::Cancel, Some(job), false)),
+                (9, Some(job)) => drop(self.send_request(CallKind::Delete, Some(job), false)),
+                (_, Some(job)) => drop(self.send_request(CallKind::Read, Some(job), false)),
             }
             thread::sleep(pause());
         }
     }
 
     /// Submits a job. With an idempotency key, retries until it is accepted.
-    fn submit_job(&mut self, turn: u64, has_key: bool) {
-        let number = format!("{}.{}.{turn}", self.cell, self.number);
+    fn submit_job(&mut self, sequence: u64, has_key: bool) {
+        let number = format!("{}.{}.{sequence}", self.cell, self.number);
         loop {
-            let outcome = self.one(CallKind::Submit(number.clone()), None, has_key);
-            if !has_key || matches!(outcome, Outcome::Done(_)) || self.should_stop() {
+            let outcome = self.send_request(CallKind::Submit(number.clone()), None, has_key);
+            if !has_key || matches!(outcome, Outcome::Success(_)) || self.should_stop() {
                 return;
             }
-            thread::sleep(PACE);
+            thread::sleep(RETRY_DELAY);
         }
     }
 
     /// Sends one request to a random replica and records the outcome.
-    fn one(&mut self, kind: CallKind, job: Option<JobId>, has_key: bool) -> Outcome {
+    fn send_request(&mut self, kind: CallKind, job: Option<JobId>, has_key: bool) -> Outcome {
         let via = self.caller.addresses[self.rng.index(self.caller.addresses.len())].clone();
         let path = job.map_or_else(String::new, |job| format!("/{job}"));
         let (method, path, key, body) = match &kind {
@@ -212,19 +224,20 @@ impl LoadClient {
         let began = now();
         let response =
             self.caller.request(&via, method, &format!("/api/v0/jobs{path}"), key, &body);
-        let (ended, outcome) = (now(), Outcome::of(response));
+        let (ended, outcome) = (now(), Outcome::from_response(response));
         let job = match &outcome {
-            Outcome::Done(new) if job.is_none() => Some(job_id_of(new)),
-            Outcome::Done(_) | Outcome::Refused(..) | Outcome::Unknown(_) => job,
+            Outcome::Success(new) if job.is_none() => Some(job_id_of(new)),
+            Outcome::Success(_) | Outcome::Rejected(..) | Outcome::Unknown(_) => job,
         };
-        self.call_log.add(Call { via, began, ended, job, kind, result: outcome.to_answer() });
+        self.call_log.add(Call { via, began, ended, job, kind, result: outcome.to_call_result() });
         outcome
     }
 
     /// Builds a submission. It is deterministic, because a retry must send the same body.
     fn submission(&self, number: &str) -> String {
-        let turn: u64 = number.rsplit('.').next().and_then(|turn| turn.parse().ok()).unwrap_or(0);
-        let action = if turn.is_multiple_of(3) { "say" } else { "noop" };
+        let sequence: u64 =
+            number.rsplit('.').next().and_then(|sequence| sequence.parse().ok()).unwrap_or(0);
+        let action = if sequence.is_multiple_of(3) { "say" } else { "noop" };
         let cell = &self.cell;
         format!(
             r#"{{"action":"{action}","capacityMap":{{"slots":1}},"parameters":{{"{KEY}":"{number}","CELL":"{cell}"}}}}"#
@@ -235,14 +248,15 @@ impl LoadClient {
     fn follow_logs(&mut self) {
         let runtime = runtime();
         let client = self.caller.client();
-        let mut turn = 0;
+        let mut sequence = 0;
         while !self.should_stop() {
-            let number = format!("{}.follower.{}", self.cell, 3 * turn);
-            turn += 1;
-            if let Outcome::Done(job) = self.one(CallKind::Submit(number), None, false) {
+            let number = format!("{}.follower.{}", self.cell, 3 * sequence);
+            sequence += 1;
+            if let Outcome::Success(job) = self.send_request(CallKind::Submit(number), None, false)
+            {
                 let lines = runtime.block_on(lines(&client, &job_id_of(&job).to_string()));
                 if let Some(lines) = lines {
-                    self.call_log.followed(job_id_of(&job), lines);
+                    self.call_log.add_followed_lines(job_id_of(&job), lines);
                 }
             }
             thread::sleep(pause());

@@ -10,9 +10,9 @@ pub(super) enum Fault {
     /// SIGSTOP.
     Stop,
     /// SIGKILL for the process and its guardians at once.
-    KillWhole,
+    KillTree,
     /// SIGSTOP for the process and its guardians.
-    StopWhole,
+    StopTree,
     /// Frozen by a cgroup.
     Freeze,
     /// Cut off from all other replicas in both directions. Clients can still reach it.
@@ -34,7 +34,7 @@ pub(super) enum Fault {
     /// The disk is replaced by an empty one.
     Wipe,
     /// The disk is rolled back to a copy from before the fault.
-    Back,
+    Rollback,
     /// SIGTERM and a restart. A worker is drained and resumed instead.
     Restart,
     /// A burst of CPU-bound jobs that never end.
@@ -52,7 +52,7 @@ pub(super) enum Target {
     /// The part of one replica that runs jobs: its guardians.
     Worker,
     /// A remote worker. For a bridge fault, it is cut off from its current replica only.
-    Machine,
+    Remote,
 }
 
 /// One fault and one target.
@@ -61,8 +61,8 @@ pub(super) type Cell = (Fault, Target);
 pub(super) const FAULTS: [Fault; 17] = [
     Fault::Kill,
     Fault::Stop,
-    Fault::KillWhole,
-    Fault::StopWhole,
+    Fault::KillTree,
+    Fault::StopTree,
     Fault::Freeze,
     Fault::Partition,
     Fault::OneWay,
@@ -73,7 +73,7 @@ pub(super) const FAULTS: [Fault; 17] = [
     Fault::Hang,
     Fault::Eio,
     Fault::Wipe,
-    Fault::Back,
+    Fault::Rollback,
     Fault::Restart,
     Fault::Overload,
 ];
@@ -84,15 +84,15 @@ pub(super) const TARGETS: [Target; 6] = [
     Target::Majority,
     Target::All,
     Target::Worker,
-    Target::Machine,
+    Target::Remote,
 ];
 
 /// The fault and target combinations that CI runs: each fault once, and each target at least once.
 pub(super) const SUBSET: [Cell; 17] = [
     (Fault::Kill, Target::All),
     (Fault::Stop, Target::Worker),
-    (Fault::KillWhole, Target::Follower),
-    (Fault::StopWhole, Target::Leader),
+    (Fault::KillTree, Target::Follower),
+    (Fault::StopTree, Target::Leader),
     (Fault::Freeze, Target::Majority),
     (Fault::Partition, Target::Leader),
     (Fault::OneWay, Target::Leader),
@@ -103,15 +103,15 @@ pub(super) const SUBSET: [Cell; 17] = [
     (Fault::Hang, Target::Leader),
     (Fault::Eio, Target::Leader),
     (Fault::Wipe, Target::Follower),
-    (Fault::Back, Target::Follower),
-    (Fault::Restart, Target::Machine),
+    (Fault::Rollback, Target::Follower),
+    (Fault::Restart, Target::Remote),
     (Fault::Overload, Target::All),
 ];
 
 /// Returns why this fault does not apply to this target, or `None` if it does.
 pub(super) fn skip_reason(cell: Cell) -> Option<&'static str> {
     match cell {
-        (Fault::Wipe | Fault::Back, Target::Majority | Target::All) => {
+        (Fault::Wipe | Fault::Rollback, Target::Majority | Target::All) => {
             Some("no guarantee covers losing the data of a majority")
         }
         (Fault::Bridge, Target::Majority | Target::All) => {
@@ -120,18 +120,20 @@ pub(super) fn skip_reason(cell: Cell) -> Option<&'static str> {
         (Fault::Partition | Fault::OneWay | Fault::Bridge | Fault::Loss, Target::Worker) => {
             Some("this worker only talks to its replica, in the same process; see follower")
         }
-        (Fault::KillWhole | Fault::StopWhole, Target::Worker) => {
+        (Fault::KillTree | Fault::StopTree, Target::Worker) => {
             Some("kill and stop already target the guardians alone")
         }
         (Fault::Clock, Target::Worker) => {
             Some("a guardian uses the boot-time clock, not the wall clock")
         }
-        (Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Back, Target::Worker) => {
-            Some("this worker's files are on its replica's disk; see follower")
-        }
-        (Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Back, Target::Machine) => {
-            Some("a remote worker's disk holds no cluster data")
-        }
+        (
+            Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Rollback,
+            Target::Worker,
+        ) => Some("this worker's files are on its replica's disk; see follower"),
+        (
+            Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Rollback,
+            Target::Remote,
+        ) => Some("a remote worker's disk holds no cluster data"),
         (Fault::Overload, target) if target != Target::All => {
             Some("all hosts share the processors of the test machine: see all")
         }
@@ -140,7 +142,7 @@ pub(super) fn skip_reason(cell: Cell) -> Option<&'static str> {
 }
 
 /// Looks up a cell by name.
-pub(super) fn named(name: &str) -> Option<Cell> {
+pub(super) fn cell_by_name(name: &str) -> Option<Cell> {
     let all = FAULTS.iter().flat_map(|fault| TARGETS.map(|target| (*fault, target)));
     all.into_iter().find(|cell| name_of(*cell) == name)
 }

@@ -14,7 +14,7 @@ use crate::support::load::{Clients, Load};
 use crate::support::program::stint;
 use crate::support::{Cluster, Options};
 
-use super::ledger::Ledger;
+use super::expectations::Expectations;
 
 /// A marker that locates the entries to corrupt in a log.
 const MARK: &str = "uniform-in-the-log";
@@ -33,7 +33,7 @@ pub(super) enum DiskFault {
 pub(super) struct PowerCluster {
     cluster: Cluster,
     load: Load,
-    ledger: Ledger,
+    expectations: Expectations,
     pub(super) disk_fault: DiskFault,
     /// The number of the newest replica.
     newest: usize,
@@ -51,8 +51,8 @@ fn options(disks: &[Disk]) -> Options {
 }
 
 /// Of every four jobs, one runs a process, one waits forever and two finish at once.
-fn body(key: &str, turn: u64) -> String {
-    let (action, later) = match turn % 4 {
+fn body(key: &str, sequence: u64) -> String {
+    let (action, later) = match sequence % 4 {
         0 => ("say", ""),
         1 => ("noop", r#","scheduledAt":"2099-01-01T00:00:00Z""#),
         _ => ("noop", ""),
@@ -75,7 +75,7 @@ impl PowerCluster {
         Self {
             cluster,
             load,
-            ledger: Ledger::default(),
+            expectations: Expectations::default(),
             disk_fault: DiskFault::None,
             newest: 3,
             disks,
@@ -91,7 +91,7 @@ impl PowerCluster {
     /// Cuts the power of all disks and kills the replicas. Returns the time between the first and the last
     /// cut.
     pub(super) fn cut(&mut self) -> Duration {
-        let took = cut_power(&self.disks);
+        let spread = cut_power(&self.disks);
         for i in 0..self.disks.len() {
             self.cluster.kill(i);
         }
@@ -100,7 +100,7 @@ impl PowerCluster {
             disk.unmount();
             disk.recover();
         }
-        took
+        spread
     }
 
     /// Injects a disk fault while all replicas are down.
@@ -130,28 +130,28 @@ impl PowerCluster {
 
     /// Asserts that the replica with the bad disk refuses to start, then replaces it as the docs describe.
     pub(super) fn replace_failed_replica(&mut self) {
-        let (i, words) = match self.disk_fault {
+        let (i, expected) = match self.disk_fault {
             DiskFault::None => return,
             DiskFault::Wiped(i) if self.is_reinitialized(i) => (i, "with another disk"),
             DiskFault::Wiped(i) => (i, "there is no data of replica"),
             DiskFault::Damaged(i) => (i, "damaged"),
         };
         assert_ne!(self.cluster.wait_for_exit(i), Some(0), "{:?}", self.disk_fault);
-        let (output, id) = (self.cluster.log(i), self.cluster.replicas[i].id.clone());
-        assert!(output.contains(words), "{:?}: {output}", self.disk_fault);
-        if words != "there is no data of replica" {
-            assert!(output.contains(&format!("stint cluster remove {id}")), "{output}");
+        let (log, id) = (self.cluster.log(i), self.cluster.replicas[i].id.clone());
+        assert!(log.contains(expected), "{:?}: {log}", self.disk_fault);
+        if expected != "there is no data of replica" {
+            assert!(log.contains(&format!("stint cluster remove {id}")), "{log}");
         }
         let via = (i + 1) % 3;
         self.cluster.remove_with_retry(via, i);
-        let place = data_dir(&self.disks[i]);
-        if place.exists() {
-            fs::remove_dir_all(&place).expect("I/O error");
+        let old_data = data_dir(&self.disks[i]);
+        if old_data.exists() {
+            fs::remove_dir_all(&old_data).expect("I/O error");
         }
         self.newest += 1;
         let options = options(&self.disks);
-        let place = Layout { data_dir: Some(place), host: None };
-        self.cluster.replicas[i] = self.cluster.detached_replica(self.newest, &place, &options);
+        let layout = Layout { data_dir: Some(old_data), host: None };
+        self.cluster.replicas[i] = self.cluster.detached_replica(self.newest, &layout, &options);
         self.cluster.admit(via, i);
         self.load.set_addresses(self.cluster.endpoints());
         self.disk_fault = DiskFault::None;
@@ -160,13 +160,13 @@ impl PowerCluster {
     /// Checks that writes have resumed and that accepted jobs survived. The last check covers every job, not
     /// a sample.
     pub(super) fn check(&mut self, rng: &mut Rng, is_last: bool) {
-        self.ledger.wait_for_writes(&self.cluster, &self.load);
-        self.ledger.put_crons(&self.cluster);
+        self.expectations.wait_for_writes(&self.cluster, &self.load);
+        self.expectations.put_crons(&self.cluster);
         if is_last {
             self.load.stop();
         }
-        self.ledger.assert_jobs_survived(&self.cluster, &self.load, rng, is_last);
-        self.ledger.assert_each_tick_once(&self.cluster);
+        self.expectations.assert_jobs_survived(&self.cluster, &self.load, rng, is_last);
+        self.expectations.assert_each_tick_once(&self.cluster);
     }
 
     pub(super) fn accepted(&self) -> usize {

@@ -7,8 +7,8 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::Engine;
-use crate::faults::fencing::beats::Beats;
 use crate::faults::fencing::faults::{Fault, check_fault};
+use crate::faults::fencing::heartbeats::Heartbeats;
 use crate::integration::actions::scripts::start_job;
 use crate::integration::workers::capabilities::unprivileged;
 use crate::support::guardians::{guardians, signal};
@@ -19,8 +19,8 @@ use crate::support::{Cluster, Options};
 #[ignore = "needs root and a container engine"]
 fn container_ends_with_its_lease_under_any_fault() {
     let (engine, dir) = (Engine::shared("stint-test-fenced"), tempfile::tempdir().unwrap());
-    let beats = Beats::new(dir.path());
-    let action = beats.action() + "container = { image = '$IMAGE', volumes = ['$DIR:$DIR'] }";
+    let heartbeats = Heartbeats::new(dir.path());
+    let action = heartbeats.action() + "container = { image = '$IMAGE', volumes = ['$DIR:$DIR'] }";
     let options = Options { actions: action.leak(), lease_ttl: "5s", ..Options::default() };
     let mut cluster = engine.cluster(dir.path(), &options);
     for fault in [
@@ -30,7 +30,7 @@ fn container_ends_with_its_lease_under_any_fault() {
         Fault::KilledWithGuardians,
         Fault::StoppedWithGuardians,
     ] {
-        check_fault(&mut cluster, &beats, fault);
+        check_fault(&mut cluster, &heartbeats, fault);
         engine.wait_until_empty();
     }
 }

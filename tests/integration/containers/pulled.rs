@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use rustix::process::Signal;
 
 use super::{Engine, stdout_of};
-use crate::faults::fencing::beats::Beats;
+use crate::faults::fencing::heartbeats::Heartbeats;
 use crate::integration::actions::scripts::run;
 use crate::support::guardians::signal;
 use crate::support::{Options, wait_for};
@@ -95,8 +95,9 @@ fn images_are_pulled_and_a_hung_engine_keeps_fencing() {
         "the registry",
         || if engine.shell(PUSH).is_empty() { Err("no login") } else { Ok(()) },
     );
-    let beats = Beats::new(dir.path());
-    let options = Options { actions: (beats.action() + ACTIONS).leak(), ..Options::one_replica() };
+    let heartbeats = Heartbeats::new(dir.path());
+    let options =
+        Options { actions: (heartbeats.action() + ACTIONS).leak(), ..Options::one_replica() };
     let mut cluster = engine.cluster(dir.path(), &options);
 
     run(&cluster, "absent", "").assert_failed("check the name and the tag");
@@ -111,18 +112,18 @@ fn images_are_pulled_and_a_hung_engine_keeps_fencing() {
     assert_eq!(run(&cluster, "app", "").rest, "", "the image was pulled again");
     run(&cluster, "wrong", "").assert_failed("`credentials`");
 
-    let (id, _) = beats.start(&cluster, r#"{"action":"beat"}"#);
-    assert_ne!(beats.alive(&id).len(), 0);
+    let (id, _) = heartbeats.start(&cluster, r#"{"action":"beat"}"#);
+    assert_ne!(heartbeats.alive(&id).len(), 0);
     private.signal(Signal::STOP);
     cluster.kill(0);
-    wait_for("the container to exit", || beats.alive(&id).pop().map_or(Ok(()), Err));
+    wait_for("the container to exit", || heartbeats.alive(&id).pop().map_or(Ok(()), Err));
     private.signal(Signal::CONT);
 
     for note in fs::read_dir(cluster.replicas[0].data_dir.join("images")).unwrap() {
         File::open(note.unwrap().path()).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
     }
     cluster.spawn(0);
-    beats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
+    heartbeats.assert_fenced(&cluster.wait_for_status(0, &id, "done"));
     wait_for("all pulled images to be removed", || {
         let images = engine.shell("docker images --format '{{.Repository}}'");
         if images == engine.image { Ok(()) } else { Err(images) }

@@ -38,19 +38,19 @@ fn a_lost_replica_and_a_lost_majority_are_reported() {
 
     cluster.kill(leader);
     ops.wait_for_title(&["Cluster alert", "no working majority"]);
-    let beats = heartbeat.requests(0).len();
+    let heartbeats = heartbeat.requests(0).len();
     // The survivor must still report the end of the outage after a restart.
     crate::support::wait_for("the alert to be remembered", || {
         std::fs::metadata(cluster.replicas[survivor].data_dir.join("outage-reported"))
     });
     cluster.kill(survivor);
-    assert_eq!(heartbeat.requests(0).len(), beats, "a heartbeat without a majority");
+    assert_eq!(heartbeat.requests(0).len(), heartbeats, "a heartbeat without a majority");
 
     for i in [survivor, leader] {
         cluster.spawn(i);
     }
     ops.wait_for_title(&["Resolved", "no working majority"]);
-    heartbeat.requests(beats + 1);
+    heartbeat.requests(heartbeats + 1);
     cluster.spawn(first);
     assert_eq!(ops.wait_for_title(&["Resolved", &down])["failing"], false);
     let matching = ops.titles().into_iter().filter(|title| title.contains(&down));

@@ -25,9 +25,9 @@ fn leader_kills_keep_limits_and_notify_exactly_once() {
     let mut cluster = cluster(&["declared_actions = true", &other, &other]);
     let (server, receiver) =
         (MailServer::new(&cluster, 2587, "starttls").start(), Receiver::start(0));
-    let beats = cluster.dir().join("beats");
+    let heartbeats = cluster.dir().join("beats");
     write_secret(&cluster, "smtp", PASSWORD);
-    apply(&cluster, &(notifiers(&server, &receiver) + &limits::declarations(&beats)));
+    apply(&cluster, &(notifiers(&server, &receiver) + &limits::declarations(&heartbeats)));
 
     let mut ids = Vec::new();
     for round in 0..KILLS {
@@ -58,7 +58,7 @@ fn leader_kills_keep_limits_and_notify_exactly_once() {
     let repeated =
         [count_duplicates(&ids, &by_mail, mails), count_duplicates(&ids, &by_hook, hooks)];
     let lost = [&jobs, &by_mail, &by_hook].map(|jobs| jobs.iter().map(lost).sum::<usize>());
-    let at_once = limits::assert_held(&jobs, &beats);
+    let at_once = limits::assert_held(&jobs, &heartbeats);
     println!(
         "repeated mails, requests: {repeated:?}; lost runs of jobs, mails, requests: {lost:?}"
     );

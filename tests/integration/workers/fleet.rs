@@ -49,7 +49,7 @@ struct Planned {
     action: &'static str,
     period_seconds: u64,
     /// Number of heartbeats of a first attempt, two seconds apart.
-    beats: u32,
+    heartbeats: u32,
     placement: &'static str,
     is_everywhere: bool,
 }
@@ -58,7 +58,7 @@ const PLAN: [Planned; 3] = [
     Planned {
         action: "brief",
         period_seconds: 2,
-        beats: 0,
+        heartbeats: 0,
         placement: "where = 'zone != 0'",
         is_everywhere: false,
     },
@@ -66,11 +66,17 @@ const PLAN: [Planned; 3] = [
     Planned {
         action: "long",
         period_seconds: 2,
-        beats: 9,
+        heartbeats: 9,
         placement: "prefer = 'spread'",
         is_everywhere: false,
     },
-    Planned { action: "each", period_seconds: 30, beats: 1, placement: "", is_everywhere: true },
+    Planned {
+        action: "each",
+        period_seconds: 30,
+        heartbeats: 1,
+        placement: "",
+        is_everywhere: true,
+    },
 ];
 
 /// All processes of a run hold their job's file lock, so another run cannot take it while any of them is
@@ -137,13 +143,13 @@ fn forty_workers_run_each_tick_once_under_faults() {
 }
 
 fn file(dir: &Path, has_schedules: bool) -> String {
-    let one = |Planned { action, period_seconds, beats, placement, is_everywhere }| {
+    let one = |Planned { action, period_seconds, heartbeats, placement, is_everywhere }| {
         let schedule = format!(
             "[[actions.{action}.schedules]]\nschedule = '*/{period_seconds} * * * * *'\n\
              missed_window = '10m'\neverywhere = {is_everywhere}\n"
         );
         format!(
-            "[actions.{action}]\nworking_dir = '{}'\nshell = '''beats={beats}{SCRIPT}'''\n{placement}\n{}",
+            "[actions.{action}]\nworking_dir = '{}'\nshell = '''beats={heartbeats}{SCRIPT}'''\n{placement}\n{}",
             dir.display(),
             if has_schedules { &schedule } else { "" }
         )

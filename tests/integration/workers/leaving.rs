@@ -4,21 +4,21 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{small_cluster, submit_and_wait};
-use crate::faults::fencing::beats::Beats;
+use crate::faults::fencing::heartbeats::Heartbeats;
 use crate::support::remote::RemoteWorker;
 
 #[test]
 fn jobs_of_a_departing_worker_move_without_overlap() {
     let cluster = small_cluster();
-    let beats = Beats::new(cluster.dir());
-    cluster.apply(&format!("{}stop_timeout = '1s'\n", beats.action()));
+    let heartbeats = Heartbeats::new(cluster.dir());
+    cluster.apply(&format!("{}stop_timeout = '1s'\n", heartbeats.action()));
     let invited = cluster.invite_workers(&["--uses", "9"]);
     let [mut one, other] = [(); 2].map(|()| RemoteWorker::with_args(&invited).start(&cluster));
     for how in ["drain", "stop", "revoke"] {
         cluster.stint_with_retry(&["worker", "drain", &other.id()]);
         cluster.stint_with_retry(&["worker", "resume", &one.id()]);
         let id = cluster.submit(0, r#"{"action":"beat"}"#);
-        beats.wait_for(&id);
+        heartbeats.wait_for(&id);
         cluster.stint_with_retry(&["worker", "resume", &other.id()]);
         match how {
             "drain" => {
@@ -28,7 +28,7 @@ fn jobs_of_a_departing_worker_move_without_overlap() {
             _ => drop(cluster.stint_with_retry(&["worker", "revoke", &one.id()])),
         }
         let job = cluster.wait_for_status(0, &id, "done");
-        beats.assert_fenced(&job);
+        heartbeats.assert_fenced(&job);
         assert_eq!(job["attempts"][0]["workerID"], one.id(), "{how}");
         assert_eq!(job["workerID"], other.id(), "{how}");
         if how == "stop" {

@@ -34,17 +34,17 @@ pub(super) struct Observations<'a> {
 
 impl Observations<'_> {
     /// Returns all violations in the whole log and in the responses to this cell's clients.
-    pub(super) fn judge(&self) -> Vec<String> {
+    pub(super) fn violations(&self) -> Vec<String> {
         let events = self.recorded.iter().filter_map(|(_, event)| event.as_ref());
-        let mut errors = check_order(events.map(|event| (event.index, event.number)));
+        let mut violations = check_order(events.map(|event| (event.index, event.number)));
         let slots = [("slots".to_owned(), SLOTS)].into_iter().collect();
         let log = History {
             entries: entries(self.recorded, &slots),
             is_from_watch: true,
             ..History::default()
         };
-        errors.extend(check_history(&log, &[LEASE, TRANSITIONS, CAPACITY]));
-        let seen = History {
+        violations.extend(check_history(&log, &[LEASE, TRANSITIONS, CAPACITY]));
+        let cell_history = History {
             entries: cell_entries(&log.entries, self.name),
             calls: self.call_log.calls(),
             final_jobs: self.final_jobs(),
@@ -53,8 +53,8 @@ impl Observations<'_> {
             may_fail: self.may_fail,
             ..log
         };
-        errors.extend(check_history(&seen, &[DURABILITY, READS, OUTPUT]));
-        errors
+        violations.extend(check_history(&cell_history, &[DURABILITY, READS, OUTPUT]));
+        violations
     }
 
     fn hosts(&self) -> impl Iterator<Item = String> {
@@ -65,14 +65,20 @@ impl Observations<'_> {
     fn final_jobs(&self) -> Vec<FinalJob> {
         // Replicas apply entries at different times, but must converge.
         let listed = wait_for("all replicas to converge", || {
-            let of = |i| self.cluster.list(i, &format!("text={}", self.name));
-            let all: Vec<_> = (0..self.cluster.replicas.len()).map(of).collect::<Result<_, _>>()?;
-            if all.iter().all(|one| one == &all[0]) { Ok(all) } else { Err(differences(&all)) }
+            let list_on = |i| self.cluster.list(i, &format!("text={}", self.name));
+            let lists: Vec<_> =
+                (0..self.cluster.replicas.len()).map(list_on).collect::<Result<_, _>>()?;
+            if lists.iter().lists(|list| list == &lists[0]) {
+                Ok(lists)
+            } else {
+                Err(differences(&lists))
+            }
         });
         let in_list: BTreeSet<_> = listed[0].iter().map(job_id_of).collect();
         let followed = self.call_log.lines();
-        let say = listed[0].iter().filter(|job| job["action"] == "say").map(job_id_of);
-        let with_output: BTreeSet<_> = say.take(OUTPUTS).chain(followed.keys().copied()).collect();
+        let printing_jobs = listed[0].iter().filter(|job| job["action"] == "say").map(job_id_of);
+        let with_output: BTreeSet<_> =
+            printing_jobs.take(OUTPUTS).chain(followed.keys().copied()).collect();
         let mut final_jobs = Vec::new();
         for (i, host) in self.hosts().enumerate() {
             for job in &listed[i] {
@@ -80,13 +86,14 @@ impl Observations<'_> {
                     with_output.contains(&job_id_of(job)).then(|| self.lines(i, job_id_of(job)));
                 final_jobs.push(FinalJob { lines, ..final_job(&host, job) });
             }
-            let unlisted = self.call_log.known().into_iter().filter(|id| !in_list.contains(id));
+            let unlisted =
+                self.call_log.accepted_jobs().into_iter().filter(|id| !in_list.contains(id));
             final_jobs.extend(unlisted.map(|id| final_job(&host, &self.fetch_job(i, id))));
         }
         let followed = followed.into_iter().filter(|(id, _)| in_list.contains(id));
         final_jobs.extend(followed.map(|(job, lines)| {
-            let nothing = final_job("a follower", &json!({"id": job.to_string()}));
-            FinalJob { lines: Some(lines), record: None, ..nothing }
+            let empty = final_job("a follower", &json!({"id": job.to_string()}));
+            FinalJob { lines: Some(lines), record: None, ..empty }
         }));
         final_jobs
     }
@@ -116,29 +123,29 @@ impl Observations<'_> {
 
 /// Filters the log down to the events of this cell's jobs.
 fn cell_entries(entries: &BTreeMap<u64, Entry>, name: &str) -> BTreeMap<u64, Entry> {
-    let (mut own, mut found) = (BTreeSet::new(), BTreeMap::new());
+    let (mut cell_jobs, mut filtered) = (BTreeSet::new(), BTreeMap::new());
     for (index, entry) in entries {
         let is_of_cell = |event: &&Event| {
             let job = event.job().filter(|job| {
                 let parameters = job.spec.parameters.as_ref();
-                parameters.and_then(|all| all.get("CELL")) == Some(name)
+                parameters.and_then(|parameters| parameters.get("CELL")) == Some(name)
             });
-            own.extend(job.map(|job| job.id));
-            job.is_some() || matches!(event, Event::Deleted(job) if own.contains(job))
+            cell_jobs.extend(job.map(|job| job.id));
+            job.is_some() || matches!(event, Event::Deleted(job) if cell_jobs.contains(job))
         };
         let events: Vec<_> = entry.events.iter().filter(is_of_cell).cloned().collect();
-        if !events.is_empty() || entry.follows_gap && !found.is_empty() {
-            found.insert(*index, Entry { events: events.into(), ..entry.clone() });
+        if !events.is_empty() || entry.follows_gap && !filtered.is_empty() {
+            filtered.insert(*index, Entry { events: events.into(), ..entry.clone() });
         }
     }
-    found
+    filtered
 }
 
 /// Describes where the replicas' job lists differ.
-fn differences(all: &[Vec<Value>]) -> String {
-    let lengths: Vec<_> = all.iter().map(Vec::len).collect();
-    let other = all.iter().find(|one| *one != &all[0]);
-    let pairs = other.into_iter().flat_map(|other| all[0].iter().zip(other));
-    let first = pairs.into_iter().find(|(one, other)| one != other);
+fn differences(lists: &[Vec<Value>]) -> String {
+    let lengths: Vec<_> = lists.iter().map(Vec::len).collect();
+    let other = lists.iter().find(|list| *list != &lists[0]);
+    let pairs = other.into_iter().flat_map(|other| lists[0].iter().zip(other));
+    let first = pairs.into_iter().find(|(a, b)| a != b);
     format!("{lengths:?} jobs, first {first:?}")
 }

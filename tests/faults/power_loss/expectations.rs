@@ -4,7 +4,7 @@ use serde_json::Value;
 use stint_checkers::{Call, DURABILITY, FinalJob, History, check_history};
 use stint_test_rng::Rng;
 
-use crate::faults::crons::counted::{assert_each_tick_once, put_every_second};
+use crate::faults::crons::counters::{assert_each_tick_once, put_every_second};
 use crate::support::load::{Accepted, Load};
 use crate::support::records::{accepted_call, final_job};
 use crate::support::{Cluster, http, wait_for};
@@ -19,26 +19,26 @@ const CRONS: [(&str, &str); 2] = [("tick", "all"), ("tock", "one")];
 
 /// Earlier observations that must stay valid.
 #[derive(Default)]
-pub(super) struct Ledger {
+pub(super) struct Expectations {
     /// Number of accepted jobs that have been checked.
-    seen: usize,
+    checked: usize,
     /// The records that replicas returned for them.
-    shown: Vec<FinalJob>,
+    final_jobs: Vec<FinalJob>,
     /// The accepted resubmissions.
-    again: Vec<Call>,
+    resubmissions: Vec<Call>,
     /// The response to each cron's creation.
     crons: Vec<Value>,
     /// Number of accepted jobs when writes last resumed.
     accepted: usize,
 }
 
-impl Ledger {
+impl Expectations {
     /// Waits until the clients get a job accepted after the last cut.
     pub(super) fn wait_for_writes(&mut self, cluster: &Cluster, load: &Load) {
         self.accepted = wait_for("writes to resume", || {
             let now = load.accepted().len();
-            let output = || (0..3).map(|i| cluster.log_tail(i)).collect::<Vec<_>>();
-            if now > self.accepted { Ok(now) } else { Err(output()) }
+            let logs = || (0..3).map(|i| cluster.log_tail(i)).collect::<Vec<_>>();
+            if now > self.accepted { Ok(now) } else { Err(logs()) }
         });
     }
 
@@ -58,27 +58,27 @@ impl Ledger {
         rng: &mut Rng,
         is_last: bool,
     ) {
-        let all = load.accepted().clone();
-        let old = if is_last { 0 } else { self.seen.min(all.len()) };
+        let jobs = load.accepted().clone();
+        let old = if is_last { 0 } else { self.checked.min(jobs.len()) };
         let older = if old > 0 { SAMPLE } else { 0 };
-        let older: Vec<_> = (0..older).map(|_| &all[rng.index(old)]).collect();
-        for accepted in all[old..].iter().chain(older) {
+        let older: Vec<_> = (0..older).map(|_| &jobs[rng.index(old)]).collect();
+        for accepted in jobs[old..].iter().chain(older) {
             let job = cluster.job(rng.index(3), &accepted.id);
-            self.shown.push(final_job("some replica", &job));
+            self.final_jobs.push(final_job("some replica", &job));
         }
         for _ in 0..RESUBMISSIONS {
-            let one = &all[rng.index(all.len())];
-            self.again.push(accepted_call(&one.key, &submit_again(cluster, one, rng.index(3))));
+            let job = &jobs[rng.index(jobs.len())];
+            self.resubmissions.push(accepted_call(&job.key, &resubmit(cluster, job, rng.index(3))));
         }
-        self.seen = all.len();
-        let calls = all.iter().map(|one| accepted_call(&one.key, &one.id));
-        let seen = History {
-            calls: calls.chain(self.again.iter().cloned()).collect(),
-            final_jobs: self.shown.clone(),
+        self.checked = jobs.len();
+        let calls = jobs.iter().map(|job| accepted_call(&job.key, &job.id));
+        let history = History {
+            calls: calls.chain(self.resubmissions.iter().cloned()).collect(),
+            final_jobs: self.final_jobs.clone(),
             ..History::default()
         };
-        let errors = check_history(&seen, &[DURABILITY]);
-        assert!(errors.is_empty(), "{}", errors.join("\n"));
+        let violations = check_history(&history, &[DURABILITY]);
+        assert!(violations.is_empty(), "{}", violations.join("\n"));
     }
 
     pub(super) fn assert_each_tick_once(&self, cluster: &Cluster) {
@@ -89,7 +89,7 @@ impl Ledger {
 }
 
 /// Resubmits a job with its idempotency key, and returns the job ID.
-fn submit_again(cluster: &Cluster, accepted: &Accepted, via: usize) -> String {
+fn resubmit(cluster: &Cluster, accepted: &Accepted, via: usize) -> String {
     let address = &cluster.replicas[via].address;
     let response = wait_for("a definite response", || {
         let response = http::submit_with_key(address, &accepted.key, &accepted.body)?;

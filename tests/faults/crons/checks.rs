@@ -18,7 +18,7 @@ use crate::support::{percentile, print, wait_for};
 const LIVE: &str = "waiting,running,cancel_request,worker_dead,worker_shutdown,worker_resurrection";
 
 /// A summary of the checked ticks.
-pub(crate) struct Verdict {
+pub(crate) struct TickSummary {
     /// The number of skipped ticks by reason.
     pub(crate) skipped: BTreeMap<String, u64>,
     /// The decision delay of each tick that created a job, in milliseconds.
@@ -33,45 +33,45 @@ pub(crate) fn verify(
     recorder: TickRecorder,
     out: &Path,
     ahead_ms: u64,
-) -> Verdict {
+) -> TickSummary {
     let end_ms = now_ms();
-    for put in crons {
-        let Some(last) = put.due(end_ms).last().copied() else { continue };
-        wait_for(&format!("{}: its ticks to be decided", put.action), || {
+    for created in crons {
+        let Some(last) = created.due(end_ms).last().copied() else { continue };
+        wait_for(&format!("{}: its ticks to be decided", created.action), || {
             let latest =
-                records_of(&recorder.events(), put).map(|record| record.last.as_ms()).max();
+                records_of(&recorder.events(), created).map(|record| record.last.as_ms()).max();
             if latest >= Some(last) { Ok(()) } else { Err((latest, last)) }
         });
     }
     wait_for("the jobs of these ticks to finish", || {
         let jobs = cluster.list(0, &format!("status={LIVE}"))?;
         let until = Some(Timestamp::from_ms(end_ms));
-        let left = jobs.iter().filter(|job| parse_time(&job["cronTick"]) <= until).count();
-        if left == 0 { Ok(()) } else { Err(format!("{left} are unfinished")) }
+        let unfinished = jobs.iter().filter(|job| parse_time(&job["cronTick"]) <= until).count();
+        if unfinished == 0 { Ok(()) } else { Err(format!("{unfinished} are unfinished")) }
     });
     let ticks = recorder.events();
     recorder.stop();
-    let mut errors = Vec::new();
-    let report = &mut |what| errors.push(what);
+    let mut violations = Vec::new();
+    let report = &mut |violation| violations.push(violation);
     let (mut decided, mut started) = (Vec::new(), Vec::new());
     let (mut due, mut skipped) = (0, BTreeMap::<String, u64>::new());
-    for put in crons {
-        due += put.due(end_ms).len();
+    for created in crons {
+        due += created.due(end_ms).len();
         // The crons keep firing. Read the runs before the jobs, so that every run has its job.
-        let runs = runs_of(out, &put.action);
-        let mut found = ObservedCron {
-            sequence: put.sequence(),
-            window_ms: put.window_ms,
-            records: records_of(&ticks, put).collect(),
-            jobs: jobs_of(cluster, put, &runs),
+        let runs = runs_of(out, &created.action);
+        let mut observed = ObservedCron {
+            sequence: created.sequence(),
+            window_ms: created.window_ms,
+            records: records_of(&ticks, created).collect(),
+            jobs: jobs_of(cluster, created, &runs),
             runs,
         };
-        for record in &found.records {
-            let due_ms = record.first.as_ms() + put.delay_ms;
+        for record in &observed.records {
+            let due_ms = record.first.as_ms() + created.delay_ms;
             match record.fate {
                 TickOutcome::Fired(job) => {
                     decided.push(record.at.as_ms().saturating_sub(due_ms));
-                    let first = found.runs.get(&job).and_then(|runs| runs.iter().min());
+                    let first = observed.runs.get(&job).and_then(|runs| runs.iter().min());
                     started.extend(first.map(|first| first.as_ms().saturating_sub(due_ms)));
                 }
                 TickOutcome::Skipped(skip) => {
@@ -79,10 +79,10 @@ pub(crate) fn verify(
                 }
             }
         }
-        found.check(Timestamp::from_ms(end_ms), ahead_ms, report);
+        observed.check(Timestamp::from_ms(end_ms), ahead_ms, report);
         for i in 0..cluster.replicas.len() {
-            let cron = cluster.get_with_retry(i, &format!("/api/v0/crons/{}", put.action));
-            put.sequence().check_next(
+            let cron = cluster.get_with_retry(i, &format!("/api/v0/crons/{}", created.action));
+            created.sequence().check_next(
                 parse_time(&cron["lastTick"]),
                 parse_time(&cron["nextRun"]),
                 report,
@@ -93,47 +93,52 @@ pub(crate) fn verify(
     print(&format!(
         "{due} ticks were due, {fired} became jobs, {skipped:?} were skipped; {} are wrong\n\
              decided late by: {late}\nstarted late by: {}",
-        errors.len(),
+        violations.len(),
         quantiles(&mut started)
     ));
-    let shown: Vec<_> = errors.iter().take(40).map(String::as_str).collect();
-    assert!(errors.is_empty(), "{} ticks are wrong:\n{}", errors.len(), shown.join("\n"));
+    let first_violations: Vec<_> = violations.iter().take(40).map(String::as_str).collect();
+    assert!(
+        violations.is_empty(),
+        "{} ticks are wrong:\n{}",
+        violations.len(),
+        first_violations.join("\n")
+    );
     assert!(fired > 0 && due > 0, "nothing was tested");
-    Verdict { skipped, late_ms: decided }
+    TickSummary { skipped, late_ms: decided }
 }
 
-fn records_of(ticks: &[TickEvent], put: &CreatedCron) -> impl Iterator<Item = TickRecord> {
-    ticks.iter().filter(|event| event.action == put.action).map(|event| event.record)
+fn records_of(ticks: &[TickEvent], created: &CreatedCron) -> impl Iterator<Item = TickRecord> {
+    ticks.iter().filter(|event| event.action == created.action).map(|event| event.record)
 }
 
 /// Returns the jobs of a cron's action, once the replica knows the job of every run.
 fn jobs_of(
     cluster: &Cluster,
-    put: &CreatedCron,
+    created: &CreatedCron,
     runs: &BTreeMap<JobId, Vec<Timestamp>>,
 ) -> BTreeMap<JobId, TickJob> {
     let jobs = wait_for("the jobs of all runs", || {
-        let jobs = cluster.list(0, &format!("action={}", put.action))?;
+        let jobs = cluster.list(0, &format!("action={}", created.action))?;
         match runs.keys().find(|run| jobs.iter().all(|job| job_id_of(job) != **run)) {
             Some(run) => Err(format!("job {run} ran but does not exist")),
             None => Ok(jobs),
         }
     });
-    let of = |job: &Value| TickJob {
-        is_from_cron: job["retryFromID"] == job["id"] && job["cronID"] == put.id.as_str(),
+    let to_tick_job = |job: &Value| TickJob {
+        is_from_cron: job["retryFromID"] == job["id"] && job["cronID"] == created.id.as_str(),
         tick: parse_time(&job["cronTick"]),
         ended: parse_time(&job["lastUpdated"])
             .filter(|_| !LIVE.split(',').any(|live| job["status"] == live)),
         is_done: job["status"] == "done",
         attempts: usize::try_from(job["attempt"].as_u64().unwrap_or(0)).unwrap_or(0),
     };
-    jobs.iter().map(|job| (job_id_of(job), of(job))).collect()
+    jobs.iter().map(|job| (job_id_of(job), to_tick_job(job))).collect()
 }
 
 /// Reads the start time of every run of this action from the trace files.
 fn runs_of(out: &Path, action: &str) -> BTreeMap<JobId, Vec<Timestamp>> {
     let files = fs::read_dir(out).expect("I/O error");
-    let own = files.filter_map(|file| {
+    let runs = files.filter_map(|file| {
         let file = file.expect("I/O error");
         let name = file.file_name().to_string_lossy().into_owned();
         let job = name.strip_prefix(action)?.strip_prefix('.')?;
@@ -141,11 +146,11 @@ fn runs_of(out: &Path, action: &str) -> BTreeMap<JobId, Vec<Timestamp>> {
         let times = text.lines().map(|line| line.parse().expect("invalid number"));
         Some((parse_id(job), times.map(Timestamp::from_ms).collect()))
     });
-    own.collect()
+    runs.collect()
 }
 
-fn quantiles(all: &mut [u64]) -> String {
-    all.sort_unstable();
-    let at = |percent| percentile(all, percent);
+fn quantiles(values: &mut [u64]) -> String {
+    values.sort_unstable();
+    let at = |percent| percentile(values, percent);
     format!("p50 {} ms, p99 {} ms, at most {} ms", at(50), at(99), at(100))
 }

@@ -28,11 +28,11 @@ while [ "$beats" -gt 0 ]; do echo "$STINT_LEASE" >> "$here"; beats=$((beats - 1)
 "#;
 
 /// The directory that a cluster's jobs write their heartbeats to.
-pub(crate) struct Beats {
+pub(crate) struct Heartbeats {
     dir: PathBuf,
 }
 
-impl Beats {
+impl Heartbeats {
     pub(crate) fn new(dir: &Path) -> Self {
         fs::write(dir.join("beat.sh"), SCRIPT).expect("I/O error");
         Self { dir: dir.canonicalize().expect("I/O error") }
@@ -55,16 +55,16 @@ impl Beats {
     /// Waits for heartbeats from this job.
     pub(crate) fn wait_for(&self, id: &str) {
         wait_for("heartbeats from both processes", || {
-            let beats = self.leases(id).len();
-            let is_hidden = self.dir.join(format!("{id}.hidden")).exists();
-            if beats >= 4 && is_hidden { Ok(()) } else { Err((beats, is_hidden)) }
+            let count = self.leases(id).len();
+            let has_hidden_process = self.dir.join(format!("{id}.hidden")).exists();
+            if count >= 4 && has_hidden_process { Ok(()) } else { Err((count, has_hidden_process)) }
         });
     }
 
     /// Returns the lease of each heartbeat, in the order written.
     pub(crate) fn leases(&self, id: &str) -> Vec<LeaseId> {
-        let beats = self.read(id, "");
-        beats.lines().map(|line| LeaseId(line.parse().expect("no lease"))).collect()
+        let text = self.read(id, "");
+        text.lines().map(|line| LeaseId(line.parse().expect("no lease"))).collect()
     }
 
     /// Asserts that the job had several attempts and that they did not overlap.

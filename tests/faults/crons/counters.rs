@@ -26,7 +26,8 @@ pub(crate) fn assert_each_tick_once(cluster: &Cluster, first: &Value) {
     wait_for("each tick to be accounted for", || {
         let cron = cluster.get(0, &format!("/api/v0/crons/{action}"))?.json();
         let ticks = ticks_of(cluster, first)?;
-        check_counters(&cron, first_tick, &ticks).map_err(|errors| format!("{errors}: {cron}"))
+        check_counters(&cron, first_tick, &ticks)
+            .map_err(|violation| format!("{violation}: {cron}"))
     });
 }
 
