@@ -25,6 +25,7 @@ pub(crate) mod declarations;
 pub(crate) mod disaster;
 pub(crate) mod import;
 pub(crate) mod job;
+pub(crate) mod job_options;
 pub(crate) mod notifier;
 pub(crate) mod queue;
 pub(crate) mod settings;

@@ -1,6 +1,5 @@
 //! The subcommands that call a cluster's API.
 
-use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, IsTerminal as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,7 +8,6 @@ use anyhow::Context as _;
 use stint_client::Client;
 
 use crate::args::Global;
-use crate::exit::Usage;
 use crate::print::{self, Printer};
 
 pub(crate) mod action;
@@ -95,18 +93,6 @@ pub(crate) fn client(
         Some(token) => builder.token(token).build(),
         None => builder.build(),
     }
-}
-
-/// Collects parameters into a map, rejecting duplicate names.
-pub(crate) fn parameters(given: Vec<(String, String)>) -> Result<BTreeMap<String, String>, Usage> {
-    let mut parameters = BTreeMap::new();
-    for (name, value) in given {
-        if parameters.contains_key(&name) {
-            return Err(Usage(format!("the parameter \"{name}\" is given twice")));
-        }
-        parameters.insert(name, value);
-    }
-    Ok(parameters)
 }
 
 /// Returns whether the user can be prompted on a terminal.

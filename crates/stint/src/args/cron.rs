@@ -2,7 +2,8 @@
 
 use clap::{Args, Subcommand};
 
-use super::{amount, duration_text, pair};
+use super::duration_text;
+use super::job_options::JobFlags;
 
 /// `stint cron ...`.
 #[derive(Debug, Subcommand)]
@@ -122,21 +123,8 @@ pub(crate) struct Put {
     /// Only run on the days in this calendar. Can be repeated.
     #[arg(long, value_name = "CALENDAR", value_delimiter = ',')]
     pub(crate) only: Vec<String>,
-    /// A parameter for each job. Can be repeated.
-    #[arg(short, long = "param", value_name = "NAME=VALUE", value_parser = pair)]
-    pub(crate) params: Vec<(String, String)>,
-    /// Worker capacity that each job uses while it runs. Can be repeated.
-    #[arg(long, value_name = "NAME=AMOUNT", value_delimiter = ',', value_parser = amount)]
-    pub(crate) capacity: Vec<(String, u64)>,
-    /// Number of retries after a job fails. 0 disables retries [default: the action's setting].
-    #[arg(long, value_name = "COUNT")]
-    pub(crate) retries: Option<u32>,
-    /// Send SIGTERM to a job that has run for this long.
-    #[arg(long, value_name = "DURATION", value_parser = duration_text)]
-    pub(crate) deadline: Option<String>,
-    /// Send SIGKILL this long after SIGTERM.
-    #[arg(long, value_name = "DURATION", value_parser = duration_text)]
-    pub(crate) stop_timeout: Option<String>,
+    #[command(flatten)]
+    pub(crate) options: JobFlags,
     /// On each tick, create one job for every worker that can run the action.
     #[arg(long)]
     pub(crate) everywhere: bool,

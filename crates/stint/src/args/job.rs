@@ -5,9 +5,11 @@ use std::path::PathBuf;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 
-use stint_client::Timestamp;
+use stint_client::{Timestamp, v0};
 
-use super::{amount, duration_text, pair, selector};
+use super::job_options::JobFlags;
+use super::selector;
+use crate::exit::Usage;
 use crate::local::{ago, ahead};
 
 /// `stint job ...`.
@@ -92,21 +94,8 @@ pub(crate) struct Submit {
     /// Worker preference: least busy (spread), busiest (pack), or the last to run the action (same).
     #[arg(long, value_name = "HOW", value_parser = ["spread", "pack", "same"])]
     pub(crate) prefer: Option<String>,
-    /// A job parameter. Can be repeated.
-    #[arg(short, long = "param", value_name = "NAME=VALUE", value_parser = pair)]
-    pub(crate) params: Vec<(String, String)>,
-    /// Worker capacity that the job uses while it runs. Can be repeated.
-    #[arg(long, value_name = "NAME=AMOUNT", value_delimiter = ',', value_parser = amount)]
-    pub(crate) capacity: Vec<(String, u64)>,
-    /// Number of retries after a failure [default: the action's setting].
-    #[arg(long, value_name = "COUNT")]
-    pub(crate) retries: Option<u32>,
-    /// Send SIGTERM when the job has run for this long.
-    #[arg(long, value_name = "DURATION", value_parser = duration_text)]
-    pub(crate) deadline: Option<String>,
-    /// Send SIGKILL this long after SIGTERM.
-    #[arg(long, value_name = "DURATION", value_parser = duration_text)]
-    pub(crate) stop_timeout: Option<String>,
+    #[command(flatten)]
+    pub(crate) options: JobFlags,
     /// Earliest start: a local time (2030-01-31 12:00 or 17:30), an RFC 3339 time (2030-01-31T12:00:00Z), or
     /// a duration from now (10m).
     #[arg(long, value_name = "TIME", value_parser = ahead)]
@@ -129,6 +118,23 @@ pub(crate) struct Submit {
     /// Stream the job's output until it finishes.
     #[arg(long)]
     pub(crate) follow: bool,
+}
+
+impl Submit {
+    /// Returns the job to submit, or the defaults for the jobs of `--from`.
+    pub(crate) fn into_request(self) -> Result<v0::SubmitJobRequest, Usage> {
+        Ok(v0::SubmitJobRequest {
+            action: self.action.unwrap_or_default(),
+            scheduled_at: self.at,
+            idempotency_key: self.idempotency_key.unwrap_or_default(),
+            priority: self.priority,
+            unique_key: self.unique.unwrap_or_default(),
+            expires_at: self.expires,
+            r#where: self.selector.unwrap_or_default(),
+            prefer: self.prefer.unwrap_or_default(),
+            ..self.options.into_request()?
+        })
+    }
 }
 
 /// Options that select jobs.

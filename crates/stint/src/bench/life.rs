@@ -9,7 +9,7 @@ use stint_client::{Client, Timestamp, is_over, v0};
 use super::times::{Latencies, between, rate};
 use super::{Target, distribution, load, remove};
 use crate::args::bench::{JobOptions, Load};
-use crate::command::parameters;
+use crate::args::job_options::parameters;
 use crate::print::{self, Row, Unit};
 
 /// The largest page of jobs that a replica returns.

@@ -10,7 +10,7 @@ use super::load::{self, Labels};
 use super::times::rate;
 use super::{Target, remove};
 use crate::args::bench::{JobOptions, Load};
-use crate::command::parameters;
+use crate::args::job_options::parameters;
 use crate::print::{Row, Unit};
 
 const LABELS: Labels = Labels {

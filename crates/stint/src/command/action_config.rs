@@ -1,7 +1,8 @@
 //! `stint action-config`.
 
-use super::{Caller, parameters};
+use super::Caller;
 use crate::args::action_config::Command;
+use crate::args::job_options::parameters;
 use crate::exit::Exit;
 
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {

@@ -5,8 +5,7 @@ mod change;
 use anyhow::bail;
 use stint_client::{OneCron, v0};
 
-use super::worker::amounts;
-use super::{Caller, job, parameters};
+use super::{Caller, job};
 use crate::args::cron::{Command, Next, One, Put, Run};
 use crate::exit::{Exit, Usage};
 use crate::print;
@@ -95,19 +94,16 @@ fn preview(args: Next) -> v0::PreviewScheduleRequest {
 }
 
 fn put_request(args: Put) -> Result<v0::PutCronRequest, Usage> {
-    let parameters = parameters(args.params)?;
-    let capacity = amounts(&args.capacity)?;
+    let job = args.options.into_request()?;
     Ok(v0::PutCronRequest {
         action: args.action,
         schedule: args.schedule,
-        retries: args.retries.unwrap_or(0),
-        no_retries: args.retries == Some(0),
-        capacity_map: Some(v0::CapacityMap { entries: capacity })
-            .filter(|map| !map.entries.is_empty()),
-        parameters: Some(v0::StringMap { entries: parameters })
-            .filter(|map| !map.entries.is_empty()),
-        deadline: args.deadline.unwrap_or_default(),
-        stop_timeout: args.stop_timeout.unwrap_or_default(),
+        retries: job.retries.unwrap_or(0),
+        no_retries: job.retries == Some(0),
+        capacity_map: job.capacity_map,
+        parameters: job.parameters,
+        deadline: job.deadline,
+        stop_timeout: job.stop_timeout,
         time_zone: args.zone.time_zone.unwrap_or_default(),
         missed: args.missed.unwrap_or_default(),
         missed_window: args.missed_window.unwrap_or_default(),

@@ -10,11 +10,10 @@ use std::time::SystemTime;
 use stint_client::{Error, LogRange, Timestamp, v0};
 use tokio::time::{Instant, timeout_at};
 
-use super::worker::amounts;
-use super::{Caller, bulk, ids, parameters};
+use super::{Caller, bulk, ids};
 use crate::args::Output;
 use crate::args::job::{Command, List, Logs, Submit};
-use crate::exit::{Exit, Usage};
+use crate::exit::Exit;
 use crate::{local, print};
 
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
@@ -67,11 +66,11 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
 
 async fn submit(caller: &Caller, mut args: Submit) -> anyhow::Result<Exit> {
     if let Some(file) = args.from.take() {
-        return batch::submit(caller, &file, &submission(args)?).await;
+        return batch::submit(caller, &file, &args.into_request()?).await;
     }
     let (is_followed, is_waited_for) = (args.follow, args.wait);
     let at = args.at;
-    let job = caller.client.submit_job(submission(args)?).await?;
+    let job = caller.client.submit_job(args.into_request()?).await?;
     if job.existing {
         print::note(&format!("job {} has this unique key and is still unfinished", job.id));
     }
@@ -99,28 +98,6 @@ pub(super) async fn follow(caller: &Caller, id: &str) -> anyhow::Result<Exit> {
     logs(caller, id, LogRange { follow: true, ..LogRange::default() }).await?;
     let job = wait(caller, id).await?;
     Ok(Exit::of_job(&job))
-}
-
-fn submission(args: Submit) -> Result<v0::SubmitJobRequest, Usage> {
-    let parameters = parameters(args.params)?;
-    let capacity = amounts(&args.capacity)?;
-    Ok(v0::SubmitJobRequest {
-        action: args.action.unwrap_or_default(),
-        parameters: Some(v0::StringMap { entries: parameters })
-            .filter(|map| !map.entries.is_empty()),
-        retries: args.retries,
-        capacity_map: Some(v0::CapacityMap { entries: capacity })
-            .filter(|map| !map.entries.is_empty()),
-        deadline: args.deadline.unwrap_or_default(),
-        stop_timeout: args.stop_timeout.unwrap_or_default(),
-        scheduled_at: args.at,
-        idempotency_key: args.idempotency_key.unwrap_or_default(),
-        priority: args.priority,
-        unique_key: args.unique.unwrap_or_default(),
-        expires_at: args.expires,
-        r#where: args.selector.unwrap_or_default(),
-        prefer: args.prefer.unwrap_or_default(),
-    })
 }
 
 fn list_request(args: List) -> v0::ListJobsRequest {
@@ -244,7 +221,7 @@ mod tests {
         let all = [&["stint", "job", "submit"], args].concat();
         let verb = Cli::try_parse_from(all).map_err(|error| error.to_string())?.command;
         let Verb::Job(Command::Submit(args)) = verb else { panic!("{verb:?}") };
-        submission(*args).map_err(|error| error.to_string())
+        args.into_request().map_err(|error| error.to_string())
     }
 
     #[test]

@@ -8,6 +8,7 @@ use stint_gateway::Invitation;
 use tokio::time::Instant;
 
 use super::{Caller, ids};
+use crate::args::job_options::amounts;
 use crate::args::worker::{Call, Invite, List};
 use crate::exit::{Exit, Usage};
 use crate::limits::POLL_INTERVAL;
@@ -127,32 +128,5 @@ async fn until_idle(caller: &Caller, id: &str) -> anyhow::Result<()> {
             ));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Converts capacity amounts to the API's map, rejecting duplicate names.
-pub(super) fn amounts(given: &[(String, u64)]) -> Result<BTreeMap<String, i64>, Usage> {
-    let mut amounts = BTreeMap::new();
-    for (name, amount) in given {
-        let too_large = |_| Usage(format!("{name}={amount}: the amount is too large"));
-        let amount = i64::try_from(*amount).map_err(too_large)?;
-        if amounts.insert(name.clone(), amount).is_some() {
-            return Err(Usage(format!("the capacity \"{name}\" is given twice")));
-        }
-    }
-    Ok(amounts)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn duplicate_or_oversized_capacity_is_rejected() {
-        let given = [("scan".to_owned(), 1), ("scanCheck".to_owned(), 2)];
-        assert_eq!(amounts(&given).unwrap().len(), 2);
-        let twice = [("scan".to_owned(), 1), ("scan".to_owned(), 2)];
-        assert!(amounts(&twice).unwrap_err().to_string().contains("twice"));
-        assert!(amounts(&[("scan".to_owned(), u64::MAX)]).is_err());
     }
 }

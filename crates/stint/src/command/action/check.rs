@@ -32,7 +32,7 @@ pub(crate) fn run(args: Check, output: Output) -> anyhow::Result<Exit> {
             Usage(format!("{file} has no action \"{name}\"; available actions: {known}")).into()
         );
     };
-    let parameters = super::super::parameters(args.params)?;
+    let parameters = crate::args::job_options::parameters(args.params)?;
     let preview = Preview::new(&name, action, parameters.into())
         .map_err(|why| Usage(format!("{file}: action \"{name}\": invalid job: {why}")))?;
     print::text(&match output {

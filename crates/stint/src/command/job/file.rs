@@ -66,7 +66,7 @@ fn jobs(
     let mut duplicates: HashMap<u128, u32> = HashMap::new();
     let scope = Sha256::new_with_prefix(Sha256::digest(scope));
     for (line, json) in objects(text).map_err(|errors| vec![errors])? {
-        match stint_gateway::job_of_json(json).and_then(|job| with_defaults(job, defaults)) {
+        match stint_gateway::job_of_json(json).and_then(|job| with_defaults(&job, defaults)) {
             Ok(job) if job.idempotency_key.is_empty() => {
                 let hash: [u8; 32] =
                     scope.clone().chain_update(job.encode_to_vec()).finalize().into();
@@ -133,36 +133,23 @@ fn object_bytes(text: &str, line: usize) -> Result<usize, OnLine<String>> {
     Err((line, format!("invalid JSON: {why} {place}")))
 }
 
-/// Fills in the job's missing fields from the command line.
+/// Fills in the job's missing fields from the command line. Parameters are filled in one by one.
 fn with_defaults(
-    mut job: SubmitJobRequest,
+    job: &SubmitJobRequest,
     defaults: &SubmitJobRequest,
 ) -> Result<SubmitJobRequest, String> {
-    for (own, default) in [
-        (&mut job.action, &defaults.action),
-        (&mut job.deadline, &defaults.deadline),
-        (&mut job.stop_timeout, &defaults.stop_timeout),
-        (&mut job.r#where, &defaults.r#where),
-        (&mut job.prefer, &defaults.prefer),
-    ] {
-        if own.is_empty() {
-            own.clone_from(default);
-        }
-    }
-    if job.action.is_empty() {
+    // The command line's key only scopes the generated keys, and a job's capacity replaces the default.
+    let mut merged = SubmitJobRequest { idempotency_key: String::new(), ..defaults.clone() };
+    merged.capacity_map.take_if(|_| job.capacity_map.is_some());
+    // Protobuf's merge overwrites exactly the fields that the job sets.
+    merged.merge(job.encode_to_vec().as_slice()).expect("an encoded message decodes");
+    if merged.action.is_empty() {
         return Err(
             "no \"action\"; add one, or give a default: stint job submit ACTION --from FILE"
                 .to_owned(),
         );
     }
-    for (name, value) in defaults.parameters.iter().flat_map(|map| &map.entries) {
-        let own = &mut job.parameters.get_or_insert_default().entries;
-        own.entry(name.clone()).or_insert_with(|| value.clone());
-    }
-    job.capacity_map = job.capacity_map.or_else(|| defaults.capacity_map.clone());
-    job.retries = job.retries.or(defaults.retries);
-    job.priority = job.priority.or(defaults.priority);
-    Ok(job)
+    Ok(merged)
 }
 
 #[cfg(test)]
@@ -212,6 +199,9 @@ mod tests {
             job(r#"{"action":"a","priority":9,"retries":2,"parameters":{"A":"1","B":"1"}}"#);
         let line = job(r#"{"retries":0,"parameters":{"A":"2"}}"#);
         let both = job(r#"{"action":"a","priority":9,"retries":0,"parameters":{"A":"2","B":"1"}}"#);
-        assert_eq!(with_defaults(line, &defaults), Ok(both));
+        assert_eq!(with_defaults(&line, &defaults), Ok(both));
+        let defaults = job(r#"{"action":"a","capacityMap":{"x":1},"idempotencyKey":"k"}"#);
+        let line = job(r#"{"action":"b","capacityMap":{"y":1}}"#);
+        assert_eq!(with_defaults(&line, &defaults), Ok(line));
     }
 }
