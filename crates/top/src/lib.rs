@@ -11,6 +11,7 @@ mod command;
 mod data;
 mod draw;
 mod error;
+mod fields;
 mod filter;
 mod limits;
 mod once;
@@ -23,6 +24,7 @@ mod terminal;
 mod text;
 
 pub use error::Error;
+pub use fields::{Field, job_fields};
 pub use once::once;
 pub use run::run;
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use comfy_table::{ContentArrangement, Table, presets};
 use stint_client::{Timestamp, v0};
+use stint_top::{Field, job_fields};
 
 use super::plain;
 use crate::limits::{RESULT_LINE_CHARS_SHOWN, RESULT_LINES_SHOWN};
@@ -103,51 +104,30 @@ pub(super) fn audit(records: &[v0::AuditRecord]) -> String {
     text(&table)
 }
 
-pub(super) fn job(job: &v0::Job) -> String {
+/// Formats one row for each field that is set.
+fn details<'a>(fields: impl IntoIterator<Item = (&'static str, Field<'a>)>) -> String {
     let mut table = bare();
-    let mut row = |name: &str, value: String| {
-        if !value.is_empty() {
-            table.add_row([name.to_owned(), value]);
-        }
-    };
-    row("id", plain(&job.id));
-    if job.retry_from_id != job.id {
-        row("retry of", plain(&job.retry_from_id));
+    for (label, field) in fields {
+        let values = match field {
+            Field::Text(text) => vec![text],
+            Field::Time(time) => time.into_iter().map(local::full).collect(),
+            Field::Amounts(all) => all.into_iter().map(amounts).collect(),
+            Field::Parameters(all) => all.into_iter().flat_map(pairs).collect(),
+        };
+        let values = values.into_iter().filter(|value| !value.is_empty());
+        table.add_rows(values.map(|value| [label.to_owned(), value]));
     }
-    row("parent", plain(&job.parent_id));
-    row("action", plain(&job.action));
-    row("status", plain(&job.status));
-    row("ended because", plain(&job.end_reason));
-    row("retried by", plain(&job.retried_by_id));
-    row("waits because", plain(&job.wait_reason));
-    if let (Some(left), Some(failed)) = (job.children_left, job.children_failed) {
-        row("children", format!("{left} unfinished, {failed} failed"));
-    }
-    row("worker", plain(&job.worker_id));
-    row("where", plain(&job.r#where));
-    row("prefer", plain(&job.prefer));
-    row("only on worker", plain(&job.pinned_worker_id));
-    row("scheduled", at(job.scheduled_at.as_ref()));
-    row("updated", at(job.last_updated.as_ref()));
-    if job.retries_total > 0 {
-        row("retries left", format!("{} of {}", job.retries_left, job.retries_total));
-    }
-    if let Some(capacity) = &job.capacity_map {
-        row("capacity", amounts(&capacity.entries));
-    }
-    for (name, value) in job.parameters.iter().flat_map(|map| &map.entries) {
-        row("parameter", format!("{}={}", plain(name), plain(value)));
-    }
-    row("deadline", plain(&job.deadline));
-    row("stop timeout", plain(&job.stop_timeout));
-    row("output lines", job.line_count.to_string());
-    row("cron", plain(&job.cron_id));
-    row("tick", job.cron_tick.as_ref().map_or_else(String::new, local::full));
-    row("priority", job.priority.to_string());
-    row("unique key", plain(&job.unique_key));
-    row("expires", job.expires_at.as_ref().map_or_else(String::new, local::full));
-    row(if job.status == "error" { "failed with" } else { "result" }, result(job));
-    let head = text(&table);
+    text(&table)
+}
+
+/// Formats each parameter as `name=value`.
+fn pairs(parameters: &BTreeMap<String, String>) -> impl Iterator<Item = String> {
+    parameters.iter().map(|(name, value)| plain(&format!("{name}={value}")))
+}
+
+pub(super) fn job(job: &v0::Job) -> String {
+    let label = if job.status == "error" { "failed with" } else { "result" };
+    let head = details(job_fields(job).into_iter().chain([(label, Field::Text(result(job)))]));
     if job.attempts.is_empty() { head } else { format!("{head}\n\n{}", attempts(&job.attempts)) }
 }
 

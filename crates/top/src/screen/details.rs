@@ -7,7 +7,48 @@ use stint_client::v0::{Attempt, Job};
 use super::tone_of;
 use crate::cells::Tone;
 use crate::data::Detail;
+use crate::fields::{Field, job_fields};
 use crate::text;
+
+/// The order of fields in this view. An unlisted field follows the field before it in [`job_fields`].
+const ORDER: &[&str] = &[
+    "id",
+    "action",
+    "status",
+    "waits because",
+    "ended because",
+    "worker",
+    "expires",
+    "priority",
+    "retries left",
+    "retry of",
+    "retried by",
+    "parent",
+    "cron",
+    "unique key",
+    "deadline",
+    "capacity",
+];
+
+/// Returns the fields of this view in order, with labels that fit its narrow first column.
+fn fields(job: &Job) -> impl Iterator<Item = (&'static str, Field<'_>, Tone)> {
+    let (mut all, mut position) = (Vec::new(), 0);
+    for (label, field) in job_fields(job) {
+        position = ORDER.iter().position(|listed| *listed == label).unwrap_or(position);
+        let (label, tone) = match label {
+            "children" | "output lines" | "tick" => continue,
+            "id" => ("job", Tone::Plain),
+            "status" => (label, tone_of(&job.status)),
+            "waits because" => ("wait reason", Tone::Warn),
+            "ended because" => ("end reason", Tone::Plain),
+            "only on worker" => ("only on", Tone::Plain),
+            _ => (label, Tone::Plain),
+        };
+        all.push((position, (label, field, tone)));
+    }
+    all.sort_by_key(|(position, _)| *position);
+    all.into_iter().map(|(_, row)| row)
+}
 
 /// Returns the lines of the view.
 pub(crate) fn lines(detail: &Detail, now: SystemTime) -> Vec<(String, Tone)> {
@@ -18,54 +59,24 @@ pub(crate) fn lines(detail: &Detail, now: SystemTime) -> Vec<(String, Tone)> {
             lines.push((format!("{name:<15}{value}"), tone));
         }
     };
-    let time = |at: Option<&stint_client::Timestamp>| {
-        at.map_or_else(String::new, |at| format!("{at}  ({})", text::age(Some(at), now)))
-    };
-    add_row("job", text::plain(&job.id), Tone::Plain);
-    add_row("action", text::plain(&job.action), Tone::Plain);
-    add_row("status", text::plain(&job.status), tone_of(&job.status));
-    add_row("wait reason", text::plain(&job.wait_reason), Tone::Warn);
-    add_row("end reason", text::plain(&job.end_reason), Tone::Plain);
-    add_row("worker", text::plain(&job.worker_id), Tone::Plain);
-    add_row("where", text::plain(&job.r#where), Tone::Plain);
-    add_row("prefer", text::plain(&job.prefer), Tone::Plain);
-    add_row("only on", text::plain(&job.pinned_worker_id), Tone::Plain);
-    add_row("scheduled", time(job.scheduled_at.as_ref()), Tone::Plain);
-    add_row("updated", time(job.last_updated.as_ref()), Tone::Plain);
-    add_row("expires", time(job.expires_at.as_ref()), Tone::Plain);
-    add_row("priority", job.priority.to_string(), Tone::Plain);
-    if job.retries_total > 0 {
-        add_row(
-            "retries left",
-            format!("{} of {}", job.retries_left, job.retries_total),
-            Tone::Plain,
-        );
-    }
-    if job.retry_from_id != job.id {
-        add_row("retry of", text::plain(&job.retry_from_id), Tone::Plain);
-    }
-    add_row("retried by", text::plain(&job.retried_by_id), Tone::Plain);
-    add_row("parent", text::plain(&job.parent_id), Tone::Plain);
-    add_row("cron", text::plain(&job.cron_id), Tone::Plain);
-    add_row("unique key", text::plain(&job.unique_key), Tone::Plain);
-    add_row("deadline", text::plain(&job.deadline), Tone::Plain);
-    add_row("stop timeout", text::plain(&job.stop_timeout), Tone::Plain);
-    if let Some(capacity) = &job.capacity_map {
-        add_row("capacity", text::amounts(&capacity.entries), Tone::Plain);
-    }
-    for (name, value) in job.parameters.iter().flat_map(|map| &map.entries) {
-        add_row(
-            "parameter",
-            format!("{} = {}", text::plain(name), text::plain(value)),
-            Tone::Plain,
-        );
+    for (label, field, tone) in fields(job) {
+        match field {
+            Field::Text(value) => add_row(label, value, tone),
+            Field::Time(Some(at)) => {
+                add_row(label, format!("{at}  ({})", text::age(Some(at), now)), tone);
+            }
+            Field::Amounts(Some(all)) => add_row(label, text::amounts(all), tone),
+            Field::Parameters(Some(all)) => {
+                for (name, value) in all {
+                    add_row(label, text::plain(&format!("{name} = {value}")), tone);
+                }
+            }
+            Field::Time(None) | Field::Amounts(None) | Field::Parameters(None) => {}
+        }
     }
     if let Some(large) = &job.result_reference {
-        add_row(
-            "result",
-            format!("{} bytes in {}", large.bytes, text::plain(&large.location)),
-            Tone::Plain,
-        );
+        let place = format!("{} bytes in {}", large.bytes, text::plain(&large.location));
+        add_row("result", place, Tone::Plain);
     }
     let name = if job.status == "error" { "failed with" } else { "result" };
     for (number, line) in job.result().lines().enumerate() {

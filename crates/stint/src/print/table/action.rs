@@ -2,7 +2,7 @@
 
 use stint_client::v0;
 
-use super::{amounts, bare, new, or_dash, plain, text};
+use super::{Field, details, new, or_dash, plain, text};
 
 pub(in crate::print) fn actions(actions: &[v0::Action]) -> String {
     let mut table = new(&["action", "workers", "needs", "description"]);
@@ -20,36 +20,25 @@ pub(in crate::print) fn actions(actions: &[v0::Action]) -> String {
 }
 
 pub(in crate::print) fn action(action: &v0::Action) -> String {
-    let mut table = bare();
-    let mut row = |name: &str, value: String| {
-        if !value.is_empty() {
-            table.add_row([name.to_owned(), value]);
-        }
-    };
-    row("action", plain(&action.name));
-    row("description", plain(&action.description));
-    row("set", plain(&action.set));
-    row("workers", or_dash(&action.workers.join(",")));
-    if worker_count(action) > action.workers.len() {
-        row("workers in all", action.worker_count.to_string());
-    }
-    row("where", plain(&action.r#where));
-    row("prefer", plain(&action.prefer));
-    row("on worker loss", plain(&action.on_worker_loss));
-    row("disconnect timeout", plain(&action.disconnect_timeout));
-    row("backoff", action.backoff.as_ref().map(backoff).unwrap_or_default());
-    row("deadline", plain(&action.deadline));
-    row("stop timeout", plain(&action.stop_timeout));
-    row("retries", action.retries.to_string());
-    let capacity = action.capacity_map.as_ref().map(|map| amounts(&map.entries));
-    row("capacity", capacity.unwrap_or_default());
-    if action.children {
-        row("children", "its jobs can submit child jobs".to_owned());
-    }
-    if action.only_declared {
-        row("parameters", "only those listed below".to_owned());
-    }
-    let head = text(&table);
+    let has_more_workers = worker_count(action) > action.workers.len();
+    let head = details([
+        ("action", Field::text(&action.name)),
+        ("description", Field::text(&action.description)),
+        ("set", Field::text(&action.set)),
+        ("workers", Field::Text(or_dash(&action.workers.join(",")))),
+        ("workers in all", Field::text_if(has_more_workers, &action.worker_count.to_string())),
+        ("where", Field::text(&action.r#where)),
+        ("prefer", Field::text(&action.prefer)),
+        ("on worker loss", Field::text(&action.on_worker_loss)),
+        ("disconnect timeout", Field::text(&action.disconnect_timeout)),
+        ("backoff", Field::Text(action.backoff.as_ref().map(backoff).unwrap_or_default())),
+        ("deadline", Field::text(&action.deadline)),
+        ("stop timeout", Field::text(&action.stop_timeout)),
+        ("retries", Field::Text(action.retries.to_string())),
+        ("capacity", Field::amounts(action.capacity_map.as_ref())),
+        ("children", Field::text_if(action.children, "its jobs can submit child jobs")),
+        ("parameters", Field::text_if(action.only_declared, "only those listed below")),
+    ]);
     if action.parameters.is_empty() {
         return head;
     }

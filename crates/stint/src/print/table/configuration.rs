@@ -2,31 +2,24 @@
 
 use stint_client::v0;
 
-use super::{bare, new, or_dash, plain, text};
+use super::{Field, details, new, or_dash, pairs, plain, text};
 
 pub(in crate::print) fn action_configs(configs: &[v0::ActionConfig]) -> String {
     let mut table = new(&["action", "parameters"]);
     for config in configs {
-        let parameters: Vec<_> = shown(config).collect();
+        let parameters: Vec<_> =
+            config.parameters.iter().flat_map(|map| pairs(&map.entries)).collect();
         table.add_row([plain(&config.action), or_dash(&parameters.join(","))]);
     }
     text(&table)
 }
 
 pub(in crate::print) fn action_config(config: &v0::ActionConfig) -> String {
-    let mut table = bare();
-    table.add_row(["id".to_owned(), plain(&config.id)]);
-    table.add_row(["action".to_owned(), plain(&config.action)]);
-    for parameter in shown(config) {
-        table.add_row(["parameter".to_owned(), parameter]);
-    }
-    text(&table)
-}
-
-/// Formats each parameter as `name=value`.
-fn shown(config: &v0::ActionConfig) -> impl Iterator<Item = String> {
-    let entries = config.parameters.iter().flat_map(|map| &map.entries);
-    entries.map(|(name, value)| format!("{}={}", plain(name), plain(value)))
+    details([
+        ("id", Field::text(&config.id)),
+        ("action", Field::text(&config.action)),
+        ("parameter", Field::parameters(config.parameters.as_ref())),
+    ])
 }
 
 pub(in crate::print) fn settings(settings: &v0::ClusterSettings) -> String {

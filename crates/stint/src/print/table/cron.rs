@@ -3,7 +3,7 @@
 use stint_client::{Timestamp, v0};
 use stint_schedule::Zone;
 
-use super::{amounts, bare, new, or_dash, plain, text};
+use super::{Field, at, details, new, or_dash, plain, text};
 use crate::local;
 use crate::print::attention::failing;
 
@@ -30,50 +30,44 @@ pub(in crate::print) fn crons(crons: &[v0::Cron]) -> String {
 }
 
 pub(in crate::print) fn cron(cron: &v0::Cron) -> String {
-    let mut table = bare();
-    let mut row = |name: &str, value: String| {
-        if !value.is_empty() {
-            table.add_row([name.to_owned(), value]);
-        }
-    };
-    row("id", plain(&cron.id));
-    row("action", plain(&cron.action));
-    row("name", plain(&cron.name));
-    row("declared by", plain(&cron.set));
-    row("schedule", plain(&cron.schedule));
-    row("time zone", zone(cron));
-    row("next run", next_run(cron, local::full));
-    row("last tick", at(cron.last_tick.as_ref()));
-    if let Some((status, job)) = last_run(cron) {
-        row("last run", format!("{} (job {})", or_dash(&status), plain(job)));
-    }
+    let last = last_run(cron).map(|(status, job)| format!("{} (job {job})", or_dash(&status)));
+    let mut fields = vec![
+        ("id", Field::text(&cron.id)),
+        ("action", Field::text(&cron.action)),
+        ("name", Field::text(&cron.name)),
+        ("declared by", Field::text(&cron.set)),
+        ("schedule", Field::text(&cron.schedule)),
+        ("time zone", Field::Text(zone(cron))),
+        ("next run", Field::Text(next_run(cron, local::full))),
+        ("last tick", Field::Text(at(cron.last_tick.as_ref()))),
+        ("last run", Field::text(&last.unwrap_or_default())),
+    ];
     if let Some(health) = &cron.health {
-        row("last success", at(health.last_success.as_ref()));
-        row("failing", failing(health, local::full).unwrap_or_default());
-        row("expected by", health.expected_by.as_ref().map(local::full).unwrap_or_default());
+        fields.extend([
+            ("last success", Field::Text(at(health.last_success.as_ref()))),
+            ("failing", Field::Text(failing(health, local::full).unwrap_or_default())),
+            ("expected by", Field::Time(health.expected_by.as_ref())),
+        ]);
     }
-    row("fired", cron.fired.to_string());
+    fields.push(("fired", Field::Text(cron.fired.to_string())));
     for (reason, count) in &cron.skipped {
-        row("skipped", format!("{count} ({})", plain(reason)));
+        fields.push(("skipped", Field::text(&format!("{count} ({reason})"))));
     }
-    row("missed", format!("{}, within {}", plain(&cron.missed), plain(&cron.missed_window)));
-    row("overlap", plain(&cron.overlap));
-    if cron.everywhere {
-        row("everywhere", "one job on each worker that can run the action".to_owned());
-    }
-    row("jitter", plain(&cron.jitter));
-    row("except", plain(&cron.except.join(", ")));
-    row("only", plain(&cron.only.join(", ")));
-    row("retries", retries(cron));
-    if let Some(capacity) = &cron.capacity_map {
-        row("capacity", amounts(&capacity.entries));
-    }
-    for (name, value) in cron.parameters.iter().flat_map(|map| &map.entries) {
-        row("parameter", format!("{}={}", plain(name), plain(value)));
-    }
-    row("deadline", plain(&cron.deadline));
-    row("stop timeout", plain(&cron.stop_timeout));
-    text(&table)
+    let everywhere = "one job on each worker that can run the action";
+    fields.extend([
+        ("missed", Field::text(&format!("{}, within {}", cron.missed, cron.missed_window))),
+        ("overlap", Field::text(&cron.overlap)),
+        ("everywhere", Field::text_if(cron.everywhere, everywhere)),
+        ("jitter", Field::text(&cron.jitter)),
+        ("except", Field::text(&cron.except.join(", "))),
+        ("only", Field::text(&cron.only.join(", "))),
+        ("retries", Field::Text(retries(cron))),
+        ("capacity", Field::amounts(cron.capacity_map.as_ref())),
+        ("parameter", Field::parameters(cron.parameters.as_ref())),
+        ("deadline", Field::text(&cron.deadline)),
+        ("stop timeout", Field::text(&cron.stop_timeout)),
+    ]);
+    details(fields)
 }
 
 /// Returns the status and job ID of the latest run. An unfinished run takes precedence over the last finished
@@ -156,7 +150,7 @@ fn outcome(tick: &v0::CronTick) -> String {
 
 /// Formats a tick and its outcome as one line for `stint watch`.
 pub(super) fn tick(tick: &v0::CronTick) -> String {
-    format!("{} became {}", super::at(tick.last.as_ref()), outcome(tick))
+    format!("{} became {}", at(tick.last.as_ref()), outcome(tick))
 }
 
 fn next_run(cron: &v0::Cron, shown: fn(&Timestamp) -> String) -> String {
@@ -166,10 +160,6 @@ fn next_run(cron: &v0::Cron, shown: fn(&Timestamp) -> String) -> String {
 
 fn zone(cron: &v0::Cron) -> String {
     if cron.time_zone.is_empty() { "UTC".to_owned() } else { plain(&cron.time_zone) }
-}
-
-fn at(time: Option<&Timestamp>) -> String {
-    time.map_or_else(|| "-".to_owned(), local::full)
 }
 
 #[cfg(test)]

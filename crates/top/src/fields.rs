@@ -1,0 +1,78 @@
+//! The fields of a job that both `stint job get` and the details view show.
+
+use std::collections::BTreeMap;
+
+use stint_client::Timestamp;
+use stint_client::v0::{CapacityMap, Job, StringMap};
+
+use crate::text::plain;
+
+/// The value of a field. Each view formats times and maps in its own way.
+#[derive(Debug)]
+pub enum Field<'a> {
+    /// Text without control characters. A view omits the field if the text is empty.
+    Text(String),
+    /// A time, if it is set.
+    Time(Option<&'a Timestamp>),
+    /// Capacity amounts, if they are set.
+    Amounts(Option<&'a BTreeMap<String, i64>>),
+    /// Parameters, each of which gets a row.
+    Parameters(Option<&'a BTreeMap<String, String>>),
+}
+
+impl<'a> Field<'a> {
+    /// Creates a field from untrusted text.
+    pub fn text(text: &str) -> Self {
+        Self::Text(plain(text))
+    }
+
+    /// Creates a field that is only shown if `is_shown`.
+    pub fn text_if(is_shown: bool, text: &str) -> Self {
+        Self::text(if is_shown { text } else { "" })
+    }
+
+    /// Creates a field from a capacity map.
+    pub fn amounts(map: Option<&'a CapacityMap>) -> Self {
+        Self::Amounts(map.map(|map| &map.entries))
+    }
+
+    /// Creates a field from parameters.
+    pub fn parameters(map: Option<&'a StringMap>) -> Self {
+        Self::Parameters(map.map(|map| &map.entries))
+    }
+}
+
+/// Returns a job's fields with their labels, in the order of `stint job get`. The result is not included.
+pub fn job_fields(job: &Job) -> Vec<(&'static str, Field<'_>)> {
+    let children = job.children_left.zip(job.children_failed);
+    let children = children.map(|(left, failed)| format!("{left} unfinished, {failed} failed"));
+    let retries = format!("{} of {}", job.retries_left, job.retries_total);
+    vec![
+        ("id", Field::text(&job.id)),
+        ("retry of", Field::text_if(job.retry_from_id != job.id, &job.retry_from_id)),
+        ("parent", Field::text(&job.parent_id)),
+        ("action", Field::text(&job.action)),
+        ("status", Field::text(&job.status)),
+        ("ended because", Field::text(&job.end_reason)),
+        ("retried by", Field::text(&job.retried_by_id)),
+        ("waits because", Field::text(&job.wait_reason)),
+        ("children", Field::Text(children.unwrap_or_default())),
+        ("worker", Field::text(&job.worker_id)),
+        ("where", Field::text(&job.r#where)),
+        ("prefer", Field::text(&job.prefer)),
+        ("only on worker", Field::text(&job.pinned_worker_id)),
+        ("scheduled", Field::Time(job.scheduled_at.as_ref())),
+        ("updated", Field::Time(job.last_updated.as_ref())),
+        ("retries left", Field::text_if(job.retries_total > 0, &retries)),
+        ("capacity", Field::amounts(job.capacity_map.as_ref())),
+        ("parameter", Field::parameters(job.parameters.as_ref())),
+        ("deadline", Field::text(&job.deadline)),
+        ("stop timeout", Field::text(&job.stop_timeout)),
+        ("output lines", Field::Text(job.line_count.to_string())),
+        ("cron", Field::text(&job.cron_id)),
+        ("tick", Field::Time(job.cron_tick.as_ref())),
+        ("priority", Field::Text(job.priority.to_string())),
+        ("unique key", Field::text(&job.unique_key)),
+        ("expires", Field::Time(job.expires_at.as_ref())),
+    ]
+}
