@@ -56,7 +56,7 @@ pub fn memory_to_read(text: &str) -> Result<u64, String> {
         }
         if bytes > READ_MEMORY_MAX {
             return Err(format!(
-                "it has too many keys and values: reading it would need more than {} MiB of memory; split it",
+                "the file has too many keys and values: parsing would need more than {} MiB of memory; split it into smaller sets",
                 READ_MEMORY_MAX >> 20
             ));
         }

@@ -311,7 +311,7 @@ impl From<Refusal> for ApiError {
             Refusal::Undeclared(key) => Self::undeclared(&key),
             Refusal::BadParameter { action, parameter, problem } => Self::InvalidValue {
                 field: format!("parameters.{parameter}"),
-                problem: format!("it {problem} (action \"{action}\")"),
+                problem: format!("this parameter {problem} (action \"{action}\")"),
             },
             Refusal::SubmitTooLate(_)
             | Refusal::TicksChanged(_)

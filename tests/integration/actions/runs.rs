@@ -139,8 +139,11 @@ fn scripts_get_their_user_and_attempt_number() {
 fn parameters_unfit_for_the_environment_are_rejected() {
     let cluster = cluster();
     for (parameters, named) in [
-        (json!({"script": "", "d": "x".repeat(140_000)}), "parameters.d: it has 140000 bytes"),
-        (json!({"script": "a\0b"}), "parameters.script: it contains a NUL byte"),
+        (
+            json!({"script": "", "d": "x".repeat(140_000)}),
+            "parameters.d: this parameter has 140000 bytes",
+        ),
+        (json!({"script": "a\0b"}), "parameters.script: this parameter contains a NUL byte"),
         (json!({"script": "", "a-b": "", "a_b": ""}), "would both be the variable"),
     ] {
         let job = json!({"action": "sh", "parameters": parameters}).to_string();

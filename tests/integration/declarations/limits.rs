@@ -55,7 +55,7 @@ fn large_texts_are_refused_within_the_memory_limit() {
     for (text, words) in [
         (dates("1,", 2_000_000), "more memory"),
         (dates("{a.a.a.a.a.a.a.a.a.a=1},", 100_000), "too many keys and values"),
-        (dates("{a=1},", 20_000), "calendars.c: it has too many keys and values"),
+        (dates("{a=1},", 20_000), "calendars.c: this table has too many keys and values"),
         (format!("#{}", "\u{7f}".repeat(2_000_000)), "invalid comment character"),
     ] {
         let response = declare(&cluster, &text, true);

@@ -27,7 +27,9 @@ pub(super) fn table<T: DeserializeOwned>(
         return None;
     }
     if !may_be_copied(value.get_ref()) {
-        let what = format!("{path}: it has too many keys and values; split it");
+        let what = format!(
+            "{path}: this table has too many keys and values; split it into smaller tables"
+        );
         errors.push(KeyError::new(&value.span(), &what));
         return None;
     }
