@@ -117,7 +117,7 @@ BUGS = [
      "if self.replica == 0 && expected.replica > 0 {",
      ("stint-storage", ["--test", "directory"])),
     # Consensus and peer connections.
-    ("the name in a peer's certificate is not checked", "crates/tls/src/verify.rs",
+    ("the name in a peer's certificate is not checked", "crates/tls/src/peers/verify.rs",
      "        self.peer(end_entity)?;\n        Ok(verified)",
      "        Ok(verified)",
      ("stint-tls", ["--test", "handshakes"])),

@@ -12,6 +12,7 @@ use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, V
 
 use crate::config::{self, Layers};
 use crate::exit;
+use crate::usage::Usage;
 
 pub(crate) mod action;
 pub(crate) mod action_config;
@@ -88,9 +89,9 @@ pub(crate) struct Global {
 
 impl Global {
     /// Returns the API token. `--token-file` takes precedence over `--token` and its variable.
-    pub(crate) fn token(&self) -> Result<Option<String>, exit::Usage> {
+    pub(crate) fn token(&self) -> Result<Option<String>, Usage> {
         let Some(file) = &self.token_file else { return Ok(self.token.clone()) };
-        let unreadable = |error| exit::Usage(format!("--token-file {}: {error}", file.display()));
+        let unreadable = |error| Usage(format!("--token-file {}: {error}", file.display()));
         let text = stint_text::read(file).map_err(unreadable)?;
         Ok(Some(stint_text::word(&text).to_owned()))
     }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use stint_client::{Code, Error, v0};
 
 use crate::config;
+use crate::usage::Usage;
 
 /// The outcome of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -124,11 +125,6 @@ impl From<Exit> for ExitCode {
         })
     }
 }
-
-/// An invalid use of the command line, with its message.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct Usage(pub(crate) String);
 
 #[cfg(test)]
 mod tests {

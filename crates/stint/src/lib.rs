@@ -28,6 +28,7 @@ mod runtime;
 mod serve;
 mod setup;
 mod upgrade;
+mod usage;
 
 use std::process::ExitCode;
 

@@ -15,10 +15,12 @@ use crate::config::{self, Layers, LogFormat, RemoteWorker};
 use crate::daemon::reload::Reload;
 use crate::daemon::stops::StopRequests;
 use crate::daemon::{certificates, logging, supervisor};
-use crate::exit::{Exit, Usage};
+use crate::exit::Exit;
 use crate::limits::{UPGRADE_CONNECT_MAX, WORKER_SHUTDOWN_TIMEOUT, WORKER_THREADS};
 use crate::runtime;
+use crate::setup::invitation::parse_invitation;
 use crate::upgrade::{self, End, Pinned, Requester, Resumed, Upgrades};
+use crate::usage::Usage;
 
 mod authority;
 mod data_dir;
@@ -28,7 +30,6 @@ mod routing;
 
 use data_dir::{DataDir, Saved, Stage};
 use enroll::Enrollment;
-pub(crate) use enroll::{generate_identity, parse as parse_invitation};
 pub(crate) use join::run as join;
 
 pub(crate) fn run(args: &Run) -> anyhow::Result<Exit> {
@@ -98,7 +99,7 @@ fn start(args: &Run, layers: &Layers, config: &RemoteWorker) -> anyhow::Result<E
     config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
     // After an upgrade, the previous program has already consumed standard input.
     let given = if resumed.is_some() && args.is_piped() { None } else { args.invitation()? };
-    let given = given.map(|text| enroll::parse("the invitation", &text)).transpose()?;
+    let given = given.map(|text| parse_invitation("the invitation", &text)).transpose()?;
     let dir = DataDir::open(&config.worker.data_dir)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(WORKER_THREADS)

@@ -5,6 +5,7 @@ pub(crate) mod enroll;
 pub(crate) mod first_token;
 pub(crate) mod host;
 pub(crate) mod init;
+pub(crate) mod invitation;
 pub(crate) mod join;
 pub(crate) mod ownership;
 pub(crate) mod repair;

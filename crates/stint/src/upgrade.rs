@@ -18,9 +18,10 @@ use tokio::net::UnixStream;
 use tokio::time::timeout;
 
 use crate::args::Upgrade;
-use crate::exit::{Exit, Usage};
+use crate::exit::Exit;
 use crate::limits::UPGRADE_ANSWER_MAX;
 use crate::print;
+use crate::usage::Usage;
 
 mod check;
 mod listener;

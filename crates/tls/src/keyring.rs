@@ -11,13 +11,16 @@
 //!
 //! Generations are totally ordered, so rotations that start on two replicas at once converge on the same one.
 
+pub(crate) mod authority;
+pub(crate) mod fingerprint;
+
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::authority::Authority;
 use crate::error::Error;
 use crate::limits::PREDECESSORS_MAX;
+use authority::Authority;
 
 /// The name of the keyring's file in a replica's data directory.
 pub const KEYRING_FILE: &str = "authority.json";

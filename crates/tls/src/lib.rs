@@ -7,17 +7,13 @@
 #![deny(missing_docs)]
 
 mod accept;
-mod applicant;
-mod authority;
 mod error;
 mod expiry;
 mod explain;
 mod files;
-mod fingerprint;
 mod keyring;
 mod limits;
 mod listener;
-mod managed;
 mod name;
 mod outgoing;
 mod peers;
@@ -26,23 +22,22 @@ mod reloadable;
 mod server;
 mod trusted;
 mod unverified;
-mod verify;
 
 use tokio::net::TcpStream;
 use tokio_util::either::Either;
 
 pub use accept::Refused;
-pub use applicant::Applicant;
 pub use error::Error;
 pub use expiry::{Notice, Urgency};
 pub use files::{Files, PeerFiles, replace_file};
-pub use fingerprint::Fingerprint;
+pub use keyring::fingerprint::Fingerprint;
 pub use keyring::{KEYRING_FILE, Keyring, Rotation};
 pub use listener::{BoundListener, Carrier, Listener, Network, Socket};
-pub use managed::{CA_FILE, Managed, ManagedConfig};
 pub use name::PeerName;
 pub use outgoing::{ClientStream, Outgoing};
 pub use peers::Peers;
+pub use peers::applicant::Applicant;
+pub use peers::managed::{CA_FILE, Managed, ManagedConfig};
 pub use server::Server;
 pub use trusted::Encrypted;
 pub use unverified::connect_unverified;

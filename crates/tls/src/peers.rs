@@ -1,5 +1,9 @@
 //! Mutual TLS between replicas. Each presents a certificate with its name, signed by the cluster's CA.
 
+pub(crate) mod applicant;
+pub(crate) mod managed;
+mod verify;
+
 use std::fmt;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,11 +26,11 @@ use crate::error::Error;
 use crate::expiry::Notice;
 use crate::explain::explain;
 use crate::files::{PeerFiles, Pem};
-use crate::managed::Managed;
 use crate::name::PeerName;
 use crate::reloadable::Reloadable;
 use crate::trusted::Encrypted;
-use crate::verify::Verifier;
+use managed::Managed;
+use verify::Verifier;
 
 /// The ALPN protocol. Peers only use gRPC.
 const PROTOCOL: &[u8] = b"h2";

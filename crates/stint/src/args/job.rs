@@ -9,8 +9,8 @@ use stint_client::{Timestamp, v0};
 
 use super::job_options::JobFlags;
 use super::selector;
-use crate::exit::Usage;
 use crate::local::{ago, ahead};
+use crate::usage::Usage;
 
 /// `stint job ...`.
 #[derive(Debug, Subcommand)]

@@ -6,7 +6,7 @@ use clap::Args;
 use stint_client::v0;
 
 use super::{amount, duration_text, pair};
-use crate::exit::Usage;
+use crate::usage::Usage;
 
 /// The parameters of a job, and the flags for the fields of [`stint_core::JobOptions`].
 #[derive(Debug, Args)]

@@ -8,8 +8,8 @@ use tokio::time::sleep;
 
 use super::times::{Latencies, between};
 use super::{ACTION, Target, distribution};
-use crate::exit::Usage;
 use crate::print::{self, Row, Unit};
+use crate::usage::Usage;
 
 /// Fires every second.
 const SCHEDULE: &str = "* * * * * *";

@@ -7,8 +7,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context as _, bail};
 use serde::{Deserialize, Serialize};
 
-use crate::exit::Usage;
 use crate::print::{Better, Compared, Row};
+use crate::usage::Usage;
 
 /// The file format of a saved run.
 #[derive(Debug, Serialize, Deserialize)]

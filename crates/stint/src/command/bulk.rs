@@ -6,8 +6,8 @@ use stint_client::v0;
 
 use super::{Caller, ids};
 use crate::args::job::{Filter, Many};
-use crate::exit::Usage;
 use crate::print;
+use crate::usage::Usage;
 
 /// The operation to apply to each job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

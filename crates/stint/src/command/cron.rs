@@ -7,8 +7,9 @@ use stint_client::{OneCron, v0};
 
 use super::{Caller, job};
 use crate::args::cron::{Command, Next, One, Put, Run};
-use crate::exit::{Exit, Usage};
+use crate::exit::Exit;
 use crate::print;
+use crate::usage::Usage;
 
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
     match command {

@@ -4,8 +4,9 @@ use stint_import::{Imported, Tool, Warning};
 use stint_schedule::Zone;
 
 use crate::args::import::Command;
-use crate::exit::{Exit, Usage};
+use crate::exit::Exit;
 use crate::print::{self, counted};
+use crate::usage::Usage;
 
 mod host;
 mod input;

@@ -7,8 +7,9 @@ use stint_top::Options;
 
 use super::{DEADLINE, client};
 use crate::args::{Global, Output, Top};
-use crate::exit::{Exit, Usage};
+use crate::exit::Exit;
 use crate::print;
+use crate::usage::Usage;
 
 /// Width of `--once` output, unless `COLUMNS` is set.
 const COLUMNS: u16 = 120;

@@ -10,9 +10,10 @@ use tokio::time::Instant;
 use super::{Caller, ids};
 use crate::args::job_options::amounts;
 use crate::args::worker::{Call, Invite, List};
-use crate::exit::{Exit, Usage};
+use crate::exit::Exit;
 use crate::limits::POLL_INTERVAL;
 use crate::print;
+use crate::usage::Usage;
 
 pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> {
     match command {

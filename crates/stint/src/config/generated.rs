@@ -7,7 +7,7 @@ use toml::{Table, Value};
 use super::keys::{KEYS, Kind};
 use super::source::{Error, Source};
 use super::{Config, RemoteWorker, check};
-use crate::exit::Usage;
+use crate::usage::Usage;
 
 /// A configuration file that has not been written yet.
 #[derive(Debug, Clone)]

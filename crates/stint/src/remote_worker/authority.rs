@@ -13,8 +13,8 @@ use stint_tls::{Outgoing, replace_file};
 use stint_worker_api::{Cluster, Error};
 
 use crate::config::RemoteWorker;
-use crate::exit::Usage;
 use crate::limits::{AUTHORITY_RETRY_DELAY, JOIN_RETRY_DELAY};
+use crate::usage::Usage;
 
 /// Stores the authority that the invitation names, or removes the stored one if it names none. Waits
 /// indefinitely for the cluster.

@@ -14,10 +14,10 @@ use stint_dispatch::Identity;
 use stint_gateway::Secret;
 
 use crate::config::PINNED_CA_FILE;
-use crate::exit::Usage;
 use crate::limits::ADDRESSES_KEPT;
 use crate::print;
 use crate::setup::{init, ownership};
+use crate::usage::Usage;
 
 const FILE: &str = "identity.json";
 

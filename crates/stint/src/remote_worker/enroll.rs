@@ -4,18 +4,19 @@
 //! identity. Each invitation yields only one identity per data directory. Otherwise a revoked worker that
 //! restarts with a multi-use invitation would come back under a new ID.
 
-use anyhow::{anyhow, bail};
-use stint_core::{TokenId, WorkerId};
+use anyhow::bail;
+use stint_core::TokenId;
 use stint_dispatch::{Identity, Route};
-use stint_gateway::{Invitation, Secret};
+use stint_gateway::Invitation;
 use stint_worker_api::{Error, Update};
 
 use super::data_dir::{DataDir, Saved, Stage};
 use super::{authority, routing};
 use crate::config::RemoteWorker;
-use crate::exit::Usage;
 use crate::limits::JOIN_RETRY_DELAY;
 use crate::print::hex;
+use crate::setup::invitation::{generate_identity, parse_invitation};
+use crate::usage::Usage;
 
 /// The inputs for joining, apart from the data directory.
 pub(super) struct Enrollment<'a> {
@@ -137,7 +138,7 @@ impl Enrollment<'_> {
         };
         let what = format!("the invitation in {}", file.display());
         let text = stint_text::read(file).map_err(|error| Usage(format!("{what}: {error}")))?;
-        parse(&what, &text).map(Some)
+        parse_invitation(&what, &text).map(Some)
     }
 
     /// Returns the identity to join with, reusing the saved one where it belongs to this invitation.
@@ -164,23 +165,6 @@ impl Enrollment<'_> {
         }
         Ok(Saved { invited_by, ..saved })
     }
-}
-
-/// Parses an invitation, alone or inside a command that stint has printed.
-pub(crate) fn parse(what: &str, text: &str) -> Result<Invitation, Usage> {
-    let in_command =
-        text.split_whitespace().skip_while(|word| !matches!(*word, "--invitation" | "join")).nth(1);
-    let word = stint_text::word(in_command.unwrap_or(text)).trim_matches(['\'', '"']);
-    Invitation::parse(word).map_err(|why| Usage(format!("{what}: {why}")))
-}
-
-/// Generates a new worker ID and token.
-pub(crate) fn generate_identity(cluster: [u8; 16]) -> anyhow::Result<Identity> {
-    let secret = || Secret::generate().map_err(|error| anyhow!("cannot generate a token: {error}"));
-    let number = secret()?.hash().0.iter().fold(0, |number, byte| (number << 8) | u64::from(*byte));
-    let worker =
-        WorkerId::new(number & WorkerId::MAX).expect("the number is masked to the valid range");
-    Ok(Identity { worker, cluster, token: secret()?.reveal() })
 }
 
 pub(super) fn invitation_id(invitation: &Invitation) -> String {

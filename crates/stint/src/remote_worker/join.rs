@@ -9,11 +9,12 @@ use super::data_dir::{DataDir, Saved, Stage};
 use super::enroll::{Enrollment, invitation_id};
 use crate::args::setup::{JoinWorker, WORKER_CONFIG};
 use crate::config::{Generated, Layers, RemoteWorker};
-use crate::exit::{Exit, Usage};
+use crate::exit::Exit;
 use crate::limits::SETUP_TIMEOUT;
 use crate::print;
 use crate::runtime::block_on;
 use crate::setup::{self, host, init, ownership};
+use crate::usage::Usage;
 
 pub(crate) fn run(args: &JoinWorker) -> anyhow::Result<Exit> {
     let invitation = args.invitation.read()?;

@@ -20,10 +20,11 @@ use super::{init, ownership};
 use crate::args::setup::Create;
 use crate::config::{Config, Generated};
 use crate::daemon::certificates::Certificates;
-use crate::exit::{Exit, Usage};
+use crate::exit::Exit;
 use crate::limits::{POLL_INTERVAL, SETUP_TIMEOUT};
 use crate::print;
 use crate::runtime::block_on;
+use crate::usage::Usage;
 
 /// The results that the administrator needs.
 struct Created {

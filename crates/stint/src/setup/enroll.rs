@@ -19,10 +19,11 @@ use super::host::Progress;
 use super::{init, ownership};
 use crate::args::setup::Host;
 use crate::config::Config;
-use crate::exit::{Exit, Usage};
+use crate::exit::Exit;
 use crate::limits::{CERTIFICATE_LIFETIME, CLOCK_DIFFERENCE_MAX, JOIN_RETRY_DELAY, SETUP_TIMEOUT};
 use crate::print;
 use crate::runtime::block_on;
+use crate::usage::Usage;
 
 pub(super) fn run(
     host: &Host,

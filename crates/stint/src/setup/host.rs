@@ -17,8 +17,8 @@ use stint_tls::Applicant;
 use super::{init, ownership};
 use crate::args::setup::Host;
 use crate::config::{Config, Generated};
-use crate::exit::Usage;
 use crate::print;
+use crate::usage::Usage;
 
 const DATA_DIR: &str = "/var/lib/stint";
 const CLIENT_PORT: u16 = 7400;
@@ -48,7 +48,7 @@ impl Progress {
                 format!("{}: the file is damaged; remove it to start again", file.display())
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self {
-                replica: crate::remote_worker::generate_identity(cluster)?.worker.to_string(),
+                replica: crate::setup::invitation::generate_identity(cluster)?.worker.to_string(),
                 cluster: init::hex(cluster),
                 addresses: None,
                 token: None,

@@ -11,10 +11,11 @@ use stint_storage::Store;
 use crate::args::setup::{InvitationSource, Join};
 use crate::config::{Config, Layers};
 use crate::daemon::certificates::Certificates;
-use crate::exit::{Exit, Usage};
+use crate::exit::Exit;
 use crate::print::{self, hex};
 use crate::runtime;
 use crate::setup::{init, ownership};
+use crate::usage::Usage;
 
 pub(crate) fn run(args: &Join) -> anyhow::Result<Exit> {
     let host = &args.host;
@@ -84,7 +85,7 @@ impl InvitationSource {
             }
             (None, None) => return Err(Usage("no invitation was given".to_owned()).into()),
         };
-        Ok(crate::remote_worker::parse_invitation("the invitation", &text)?)
+        Ok(crate::setup::invitation::parse_invitation("the invitation", &text)?)
     }
 }
 

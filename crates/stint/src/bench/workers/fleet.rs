@@ -20,9 +20,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::STEP_TIMEOUT;
 use crate::bench::{CONCURRENCY_MAX, Target};
-use crate::exit::Usage;
 use crate::limits::POLL_INTERVAL;
-use crate::{config, print, remote_worker};
+use crate::setup::invitation::generate_identity;
+use crate::usage::Usage;
+use crate::{config, print};
 
 /// An action whose runs finish immediately.
 pub(super) const BRIEF: &str = "bench-brief";
@@ -73,7 +74,7 @@ impl Fleet {
         let invitation = Invitation::parse(&client.invite_worker(request).await?.invitation)
             .map_err(|why| anyhow!("invalid invitation: {why}"))?;
         let one = async || {
-            let identity = remote_worker::generate_identity(invitation.cluster)?;
+            let identity = generate_identity(invitation.cluster)?;
             let secret = invitation.secret.reveal();
             let began = Instant::now();
             // Retry, because a join whose response was lost may have succeeded and would leave a stray

@@ -7,7 +7,8 @@ use stint_worker::{Confinement, Preview};
 
 use crate::args::Output;
 use crate::args::action::Check;
-use crate::exit::{Exit, Usage};
+use crate::exit::Exit;
+use crate::usage::Usage;
 use crate::{config, inspect, print};
 
 pub(crate) fn run(args: Check, output: Output) -> anyhow::Result<Exit> {

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use stint_import::{Options, Source, Tool};
 
-use crate::exit::Usage;
 use crate::print;
+use crate::usage::Usage;
 
 /// Reads the input files, sorted by name. Records the input's name and any skipped files in `options`.
 pub(super) fn read(tool: Tool, file: &Path, options: &mut Options) -> Result<Vec<Source>, Usage> {

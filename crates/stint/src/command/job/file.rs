@@ -13,9 +13,9 @@ use serde::de::IgnoredAny;
 use sha2::{Digest as _, Sha256};
 use stint_client::v0::SubmitJobRequest;
 
-use crate::exit::Usage;
 use crate::limits::INVALID_JOBS_SHOWN;
 use crate::print::{counted, plain};
+use crate::usage::Usage;
 
 /// A value with the line on which it starts.
 pub(super) type OnLine<T> = (usize, T);

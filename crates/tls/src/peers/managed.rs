@@ -11,15 +11,15 @@ use std::time::{Duration, SystemTime};
 use rcgen::KeyPair;
 use tokio::sync::Notify;
 
-use crate::applicant::PublicKey;
-use crate::authority::Subject;
 use crate::error::Error;
 use crate::files::{Pem, replace_file};
-use crate::fingerprint::Fingerprint;
+use crate::keyring::authority::Subject;
+use crate::keyring::fingerprint::Fingerprint;
 use crate::keyring::{KEYRING_FILE, Keyring, Rotation};
 use crate::limits::{APPLICANT_LIFETIME, RENEWALS_PER_LIFETIME};
 use crate::name::PeerName;
 use crate::peers::Peers;
+use crate::peers::applicant::PublicKey;
 use crate::server::Server;
 
 /// The name of the file with the authorities that clients trust, in a replica's data directory.

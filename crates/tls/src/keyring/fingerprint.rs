@@ -68,7 +68,7 @@ impl FromStr for Fingerprint {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::authority::Authority;
+    use crate::keyring::authority::Authority;
 
     #[test]
     fn only_complete_fingerprints_parse() {

@@ -9,7 +9,7 @@ use rcgen::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::fingerprint::Fingerprint;
+use crate::keyring::fingerprint::Fingerprint;
 use crate::limits::{AUTHORITY_LIFETIME, BACKDATING};
 
 /// A self-signed certificate and its private key, both in PEM.
