@@ -27,6 +27,11 @@ impl Placement {
         is_set.then(|| Arc::new(Self { selector, prefer, worker: None }))
     }
 
+    /// Returns the placement without its pinned worker, or `None` if nothing else is set.
+    pub(crate) fn unpinned(&self) -> Option<Arc<Self>> {
+        Self::of(self.selector.clone(), self.prefer)
+    }
+
     /// Checks whether this worker may run the job.
     pub fn allows(&self, worker: &Worker) -> bool {
         self.worker.is_none_or(|id| id == worker.id)

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionName, Event, Events, Job, JobId, Level, Prefer, SENDER_PREFIX, Span, Timestamp, Worker,
-    WorkerId, limits,
+    ActionName, Event, Events, Job, JobId, Level, Placement, Prefer, SENDER_PREFIX, Span,
+    Timestamp, Worker, WorkerId, limits,
 };
 use crate::state::{Shape, State};
 
@@ -59,7 +59,7 @@ impl State {
                 && shape.selects(other)
                 && self.may_run(other, action)
         };
-        match shape.prefer().or_else(|| self.prefer_of(action)) {
+        match self.preference(shape.placement.as_deref(), action) {
             None => false,
             Some(Prefer::Spread) => {
                 runs > 0 && self.workers().any(|other| other.runs.len() < runs && could_take(other))
@@ -74,15 +74,20 @@ impl State {
         }
     }
 
-    fn prefer_of(&self, action: &str) -> Option<Prefer> {
-        self.offer(action)?.placement.as_ref()?.prefer
+    /// Returns the preference in a job's own placement, or else that of its action.
+    fn preference(&self, own: Option<&Placement>, action: &str) -> Option<Prefer> {
+        own.and_then(|own| own.prefer).or_else(|| self.offer(action)?.placement.as_ref()?.prefer)
+    }
+
+    /// Checks whether the job or its action sets `prefer`.
+    pub fn has_preference(&self, job: &Job) -> bool {
+        self.preference(job.policy.placement.as_deref(), &job.spec.action).is_some()
     }
 
     /// Starts or extends the action's reservation when a job with a preference becomes due.
     pub(crate) fn start_reservation(&mut self, job: &Job) {
         let action = &job.spec.action;
-        let own = job.policy.placement.as_ref().and_then(|placement| placement.prefer);
-        let prefers = own.or_else(|| self.prefer_of(action)).is_some() || failed_on(job).is_some();
+        let prefers = self.has_preference(job) || failed_on(job).is_some();
         if job.policy.pinned_to().is_none() && prefers {
             let until = self.preferences.reserved.entry(action.clone()).or_default();
             *until = reserved_until(job).max(*until);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::record::{CapacityMap, Job, Placement, Prefer, Selector, Worker, WorkerId};
+use crate::record::{CapacityMap, Job, Placement, Selector, Worker, WorkerId};
 
 /// A job's capacity needs and placement. A worker that cannot take one job of an action and shape can take
 /// none of them.
@@ -25,7 +25,7 @@ impl Shape {
     /// [`crate::limits::SHAPES_PER_ACTION_MAX`].
     pub(crate) fn unpinned(job: &Job) -> Self {
         let placement = match &job.policy.placement {
-            Some(own) if own.worker.is_some() => Placement::of(own.selector.clone(), own.prefer),
+            Some(own) if own.worker.is_some() => own.unpinned(),
             own => own.clone(),
         };
         Self { worker: None, need: job.need(), placement }
@@ -33,10 +33,6 @@ impl Shape {
 
     pub(crate) fn selector(&self) -> Option<&Selector> {
         self.placement.as_ref()?.selector.as_ref()
-    }
-
-    pub(crate) fn prefer(&self) -> Option<Prefer> {
-        self.placement.as_ref()?.prefer
     }
 
     /// Checks whether the worker matches the jobs' own selector. The action's selector is not checked.

@@ -78,8 +78,8 @@ impl Sessions {
             Event::Claimed(job) => {
                 self.notify_holder(job, |_| claimed(state, job));
                 self.end_race(job);
-                if has_preference(state, job) {
-                    // The action's next job may now prefer a different worker.
+                if state.has_preference(job) {
+                    // The best worker for the action's next job may have changed.
                     self.queue.open(&job.spec.action);
                 }
             }
@@ -244,9 +244,4 @@ fn has_outdated_offer(state: &State, worker: &Worker) -> bool {
     state.level() >= Level::SIXTH
         && worker.status == WorkerStatus::Running
         && worker.profile.as_ref().is_some_and(|profile| !profile.keeps_runs)
-}
-
-fn has_preference(state: &State, job: &Job) -> bool {
-    let of_action = state.offer(&job.spec.action).and_then(|offer| offer.placement.as_ref());
-    job.policy.placement.iter().chain(of_action).any(|placement| placement.prefer.is_some())
 }
