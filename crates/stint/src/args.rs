@@ -78,8 +78,8 @@ pub(crate) struct Global {
     /// finishes].
     #[arg(long, global = true, value_name = "DURATION", value_parser = stint_declare::length)]
     pub(crate) timeout: Option<Duration>,
-    /// API token. Arguments are visible to other users of this machine, so prefer the environment variable or
-    /// --token-file.
+    /// API token. Arguments are visible to other users of this machine, so the environment variable or
+    /// --token-file is safer.
     #[arg(long, global = true, env = "STINT_TOKEN", hide_env_values = true, value_name = "TOKEN")]
     pub(crate) token: Option<String>,
     /// Read the API token from this file.

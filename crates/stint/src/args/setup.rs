@@ -78,8 +78,8 @@ pub(crate) struct Join {
 /// The ways to pass an invitation.
 #[derive(Debug, Args)]
 pub(crate) struct InvitationSource {
-    /// The invitation. Arguments are visible to other users of this machine, so on a shared one prefer the
-    /// environment variable or --invitation-file.
+    /// The invitation. Arguments are visible to other users of this machine, so on a shared one the
+    /// environment variable or --invitation-file is safer.
     #[arg(
         long,
         env = "STINT_INVITATION",
