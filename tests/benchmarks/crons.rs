@@ -1,8 +1,8 @@
 //! Measures cron tick latency, tick throughput and the cost of idle crons.
 
-use std::duration::Duration;
 use std::fmt::Write as _;
 use std::thread;
+use std::time::Duration;
 
 use chrono::{DateTime, Timelike as _, Utc};
 use serde_json::json;
@@ -110,7 +110,7 @@ fn throughput_of_crons_due_in_the_same_second() {
     let recorder = TickRecorder::watch(&cluster.addresses());
     // Creating the crons is slow on some machines, so schedule their common tick for after they all exist.
     create_crons(&cluster, count, "0 0 0 1 1 *");
-    let due = DateTime::<Utc>::from(std::duration::SystemTime::now());
+    let due = DateTime::<Utc>::from(std::time::SystemTime::now());
     let due = due + chrono::Duration::seconds(5 + i64::try_from(count).expect("out of range") / 50);
     create_crons(
         &cluster,

@@ -151,9 +151,9 @@ fn time_pages(
     let (mut latencies, mut jobs, mut after) = (Vec::new(), 0, String::new());
     for _ in 0..count {
         let path = format!("/api/v0/jobs?limit=100&{filter}{start}{after}");
-        let began = Instant::now();
+        let started = Instant::now();
         let response = client.get(&path);
-        latencies.push(u64::try_from(began.elapsed().as_micros()).expect("out of range"));
+        latencies.push(u64::try_from(started.elapsed().as_micros()).expect("out of range"));
         assert_eq!(response.status, 200, "{path}: {response:?}");
         let page = response.json();
         jobs = page["jobs"].as_array().expect("no jobs").len();

@@ -51,7 +51,7 @@ fn submission_rate_per_protocol() {
 /// Runs `work` for the duration `duration` and returns its count per second.
 fn rate(duration: Duration, work: impl FnOnce(&Arc<AtomicBool>, &Arc<AtomicU64>)) -> f64 {
     let (should_stop, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-    let began = Instant::now();
+    let started = Instant::now();
     thread::scope(|scope| {
         let stop_flag = Arc::clone(&should_stop);
         scope.spawn(move || {
@@ -61,7 +61,7 @@ fn rate(duration: Duration, work: impl FnOnce(&Arc<AtomicBool>, &Arc<AtomicU64>)
         work(&should_stop, &count);
     });
     let count = u32::try_from(count.load(Ordering::Relaxed)).expect("out of range");
-    f64::from(count) / began.elapsed().as_secs_f64()
+    f64::from(count) / started.elapsed().as_secs_f64()
 }
 
 fn submit_with_json(address: &str, should_stop: &AtomicBool, count: &AtomicU64) {

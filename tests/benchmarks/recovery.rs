@@ -78,13 +78,13 @@ fn queue_jobs(cluster: &Cluster, count: usize) -> usize {
 }
 
 fn time_until_ready(cluster: &mut Cluster, i: usize) -> Duration {
-    let began = Instant::now();
+    let started = Instant::now();
     cluster.spawn(i);
     while cluster.check_ready(i).is_err() {
-        assert!(began.elapsed() < TIMEOUT, "the replica is not ready: {}", cluster.log_tail(i));
+        assert!(started.elapsed() < TIMEOUT, "the replica is not ready: {}", cluster.log_tail(i));
         thread::sleep(Duration::from_millis(5));
     }
-    began.elapsed()
+    started.elapsed()
 }
 
 /// Returns the index of the last entry that replica `i` has applied.
@@ -126,7 +126,7 @@ fn time_until_caught_up(cluster: &mut Cluster, i: usize) -> Duration {
             }
         });
         let _stop_load = StopOnDrop(&should_stop);
-        let began = Instant::now();
+        let started = Instant::now();
         cluster.spawn(i);
         loop {
             let last = wait_for("the leader's last entry", || applied(cluster, leader));
@@ -134,13 +134,13 @@ fn time_until_caught_up(cluster: &mut Cluster, i: usize) -> Duration {
                 break;
             }
             assert!(
-                began.elapsed() < TIMEOUT,
+                started.elapsed() < TIMEOUT,
                 "the replica has not caught up: {}",
                 cluster.log_tail(i)
             );
             thread::sleep(Duration::from_millis(50));
         }
-        began.elapsed()
+        started.elapsed()
     })
 }
 

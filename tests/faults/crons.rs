@@ -11,7 +11,7 @@ mod faults;
 pub(crate) mod plan;
 pub(crate) mod recorder;
 
-use std::duration::{Duration, Instant};
+use std::time::{Duration, Instant};
 
 use crate::support::cluster::{Cluster, Options};
 use crate::support::load::{Clients, Load, longest_gap};
@@ -55,12 +55,12 @@ fn check(duration: Duration, with_all_faults: bool) {
     created[0] = crons[0].put(&cluster);
     // Measure the downtime caused by leader kills at the same time.
     let addresses = cluster.endpoints();
-    let (began, mut load) = (
+    let (started, mut load) = (
         Instant::now(),
         Load::start(addresses, Clients { tolerate_errors: true, ..Clients::default() }),
     );
     faults::inject(&mut cluster, duration, with_all_faults);
-    let longest = longest_gap(began, load.stop().iter().map(|job| job.at));
+    let longest = longest_gap(started, load.stop().iter().map(|job| job.at));
     let summary = checks::verify(&cluster, &created, recorder, out.path(), 0);
     if !with_all_faults {
         let late = Duration::from_millis(summary.late_ms.last().copied().unwrap_or(0));

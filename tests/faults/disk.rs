@@ -61,10 +61,10 @@ impl DiskCluster {
         for (replica, disk) in cluster.replicas.iter_mut().zip(&disks) {
             let data_dir = disk.mount.join("data");
             move_to(&replica.data_dir, &data_dir);
-            let config = fs::read_to_string(&replica.config).expect("config I/O failed");
+            let config = fs::read_to_string(&replica.config).expect("I/O error");
             let (from, to) = (replica.data_dir.display(), data_dir.display());
             let config = config.replace(&format!("\"{from}\""), &format!("\"{to}\""));
-            fs::write(&replica.config, config).expect("config I/O failed");
+            fs::write(&replica.config, config).expect("I/O error");
             replica.data_dir = data_dir;
         }
         Self { cluster, disks }

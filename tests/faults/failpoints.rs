@@ -168,7 +168,7 @@ fn failed_restore_or_join_leaves_no_partial_replica() {
         cluster.run_job(0, r#"{"action":"say"}"#);
     }
     let file = cluster.dir().join("stint.backup");
-    let name = file.to_str().expect("invalid name");
+    let name = file.to_str().expect("invalid path");
     run_program(
         &next_level_program(),
         &["backup", name, "--address", &cluster.replicas[0].address],

@@ -69,7 +69,7 @@ fn run_cells(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, resu
         let next = queue.lock().expect("lock poisoned").next();
         let Some((number, cell)) = next else { break };
         let seed = seed + u64::try_from(number).expect("out of range");
-        let (name, began) = (name_of(cell), Instant::now());
+        let (name, started) = (name_of(cell), Instant::now());
         let outcome = catch_unwind(AssertUnwindSafe(|| {
             runner.get_or_insert_with(CellRunner::new).run_cell(cell, seed)
         }));
@@ -78,7 +78,7 @@ fn run_cells(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, resu
             let text = panic.downcast_ref::<String>().cloned();
             text.unwrap_or_else(|| "unknown panic".to_owned())
         });
-        let elapsed = began.elapsed().as_secs();
+        let elapsed = started.elapsed().as_secs();
         match &result {
             Ok(summary) => print(&format!("{name} passed: {summary}; seed {seed}, {elapsed} s")),
             Err(reason) => print(&format!(

@@ -49,25 +49,29 @@ fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
 #[test]
 fn token_works_on_every_replica_until_revoked() {
     let mut cluster = cluster_with_tokens(3);
-    let refused = (401, "NOT_AUTHENTICATED".to_owned());
+    let rejected = (401, "NOT_AUTHENTICATED".to_owned());
     for i in 0..3 {
-        assert_eq!(status(&cluster, i, "GET", "/api/v0/jobs", ""), refused);
+        assert_eq!(status(&cluster, i, "GET", "/api/v0/jobs", ""), rejected);
         assert_eq!(status(&cluster, i, "GET", "/api/v0/jobs", admin(&cluster)).0, 200);
         let probe = http::get(&cluster.replicas[i].address, "/readyz").expect("request failed");
         assert_eq!(probe.status, 200, "a probe needs no token");
     }
 
     // A token works on every replica as soon as its creation returns.
-    let (id, ann) = create_token(&cluster, "ann-of-the-night-shift", "operator");
+    let (id, ann_token) = create_token(&cluster, "ann-of-the-night-shift", "operator");
     for i in [1, 2, 0] {
-        assert_eq!(status(&cluster, i, "POST", "/api/v0/jobs", &ann).0, 202, "at replica {i}");
-        let forbidden = status(&cluster, i, "GET", "/api/v0/tokens", &ann);
+        assert_eq!(
+            status(&cluster, i, "POST", "/api/v0/jobs", &ann_token).0,
+            202,
+            "at replica {i}"
+        );
+        let forbidden = status(&cluster, i, "GET", "/api/v0/tokens", &ann_token);
         assert_eq!(forbidden, (403, "NOT_AUTHORIZED".to_owned()));
     }
 
     for i in 0..3 {
         cluster.stop(i);
-        assert_eq!(files_with(&cluster.replicas[i].data_dir, &ann), Vec::<PathBuf>::new());
+        assert_eq!(files_with(&cluster.replicas[i].data_dir, &ann_token), Vec::<PathBuf>::new());
         // Control: the same search finds text that is stored.
         assert_ne!(
             files_with(&cluster.replicas[i].data_dir, "ann-of-the-night-shift"),
@@ -75,21 +79,21 @@ fn token_works_on_every_replica_until_revoked() {
         );
     }
     cluster.spawn_all();
-    assert_eq!(status(&cluster, 1, "GET", "/api/v0/jobs", &ann).0, 200);
-    assert_eq!(status(&cluster, 1, "GET", "/api/v0/jobs", ""), refused);
+    assert_eq!(status(&cluster, 1, "GET", "/api/v0/jobs", &ann_token).0, 200);
+    assert_eq!(status(&cluster, 1, "GET", "/api/v0/jobs", ""), rejected);
 
     let revoked = cluster.delete(2, &format!("/api/v0/tokens/{id}")).expect("request failed");
     assert_eq!(revoked.status, 204, "{revoked:?}");
-    assert_eq!(status(&cluster, 2, "GET", "/api/v0/jobs", &ann), refused);
+    assert_eq!(status(&cluster, 2, "GET", "/api/v0/jobs", &ann_token), rejected);
     for i in 0..2 {
         wait_for("the revocation to arrive", || {
-            let seen = status(&cluster, i, "GET", "/api/v0/jobs", &ann);
-            if seen == refused { Ok(()) } else { Err(seen) }
+            let actual = status(&cluster, i, "GET", "/api/v0/jobs", &ann_token);
+            if actual == rejected { Ok(()) } else { Err(actual) }
         });
     }
     for i in 0..3 {
         let log = cluster.log(i);
-        assert!(!log.contains(&ann) && !log.contains(admin(&cluster)), "a token was logged");
+        assert!(!log.contains(&ann_token) && !log.contains(admin(&cluster)), "a token was logged");
     }
 }
 
@@ -99,7 +103,7 @@ fn cli_takes_a_token_from_a_file_or_an_argument() {
     let address = cluster.addresses();
     let file = cluster.dir().join("token");
     fs::write(&file, format!("{}\n", admin(&cluster))).expect("I/O error");
-    let run = |more: &[&str]| stint(&[&["token", "list", "--address", &address], more].concat());
+    let run = |extra: &[&str]| stint(&[&["token", "list", "--address", &address], extra].concat());
 
     let by_file = run(&["--token-file", file.to_str().expect("invalid path")]).assert_code(0);
     assert!(by_file.out.contains("the first token of the cluster"), "{by_file:?}");
@@ -135,8 +139,9 @@ fn initial_token_file_is_private_and_not_overwritten() {
     assert!(token.starts_with("stint_"), "{token}");
     let mode = fs::metadata(&file).expect("I/O error").permissions().mode();
     assert_eq!(mode & 0o077, 0, "{mode:o}");
-    let kept = fs::read_to_string(replica.data_dir.join("admin_token_hash")).expect("I/O error");
-    assert_eq!(kept.trim().len(), 64);
+    let stored_hash =
+        fs::read_to_string(replica.data_dir.join("admin_token_hash")).expect("I/O error");
+    assert_eq!(stored_hash.trim().len(), 64);
 
     stint(&args).assert_code(1);
     assert_eq!(fs::read_to_string(&file).expect("no token"), token);
@@ -162,8 +167,8 @@ fn hash_of_a_token_file_is_accepted() {
 #[test]
 fn audit_log_is_replicated_and_survives_a_restart() {
     let mut cluster = cluster_with_tokens(3);
-    let (id, ann) = create_token(&cluster, "ann", "operator");
-    assert_eq!(status(&cluster, 1, "POST", "/api/v0/jobs", &ann).0, 202);
+    let (id, ann_token) = create_token(&cluster, "ann", "operator");
+    assert_eq!(status(&cluster, 1, "POST", "/api/v0/jobs", &ann_token).0, 202);
     cluster.delete(2, &format!("/api/v0/tokens/{id}")).expect("request failed");
     let audit = |cluster: &Cluster, i: usize| {
         let response = cluster.get(i, "/api/v0/audit?limit=0").expect("request failed");
@@ -190,9 +195,9 @@ fn audit_log_is_replicated_and_survives_a_restart() {
     }
 
     let (address, token) = (cluster.addresses(), admin(&cluster));
-    let printed = |more: &[&str]| {
+    let printed = |extra: &[&str]| {
         let args = ["audit", "--address", &address, "--token", token, "--output", "json"];
-        let run = stint(&[&args, more].concat()).assert_code(0);
+        let run = stint(&[&args, extra].concat()).assert_code(0);
         serde_json::from_str::<Value>(&run.out).expect("invalid JSON")["records"].clone()
     };
     assert_eq!(printed(&["--since", "1h"]), before, "the CLI uses the API's field names");
@@ -204,14 +209,14 @@ fn audit_log_is_replicated_and_survives_a_restart() {
     let table = stint(&["audit", "--address", &address, "--token", token]);
     assert!(table.out.contains("RevokeToken") && table.out.contains(&id), "{table:?}");
     assert_eq!(stint(&["audit", "--since", "yesterday"]).code, Some(2));
-    assert_eq!(stint(&["audit", "--address", &address, "--token", &ann]).code, Some(1));
+    assert_eq!(stint(&["audit", "--address", &address, "--token", &ann_token]).code, Some(1));
 }
 
 #[test]
 fn reset_admin_recovers_from_lost_admin_tokens() {
     let mut cluster = cluster_with_tokens(3);
     let lost = admin(&cluster).to_owned();
-    let refused = (401, "NOT_AUTHENTICATED".to_owned());
+    let rejected = (401, "NOT_AUTHENTICATED".to_owned());
     let config = cluster.replicas[2].config.to_str().expect("invalid path").to_owned();
     let file = cluster.dir().join("found");
     let args = ["token", "reset-admin", "--config", &config, "--admin-token-file"];
@@ -223,7 +228,7 @@ fn reset_admin_recovers_from_lost_admin_tokens() {
     let new_token = fs::read_to_string(&file).expect("no token").trim().to_owned();
     assert_eq!(
         status(&cluster, 2, "GET", "/api/v0/tokens", &new_token),
-        refused,
+        rejected,
         "the replica has not restarted yet"
     );
     assert_eq!(reset().code, Some(1), "an existing token file is not overwritten");
@@ -232,8 +237,8 @@ fn reset_admin_recovers_from_lost_admin_tokens() {
     cluster.spawn(2);
     for i in 0..3 {
         wait_for("the new token to be accepted", || {
-            let seen = status(&cluster, i, "GET", "/api/v0/tokens", &new_token);
-            if seen.0 == 200 { Ok(()) } else { Err(seen) }
+            let actual = status(&cluster, i, "GET", "/api/v0/tokens", &new_token);
+            if actual.0 == 200 { Ok(()) } else { Err(actual) }
         });
     }
     cluster.admin = Some(new_token.clone());
@@ -246,7 +251,7 @@ fn reset_admin_recovers_from_lost_admin_tokens() {
     let first = tokens["tokens"][0]["id"].as_str().expect("no ID");
     let revoked = cluster.delete(1, &format!("/api/v0/tokens/{first}")).expect("request failed");
     assert_eq!(revoked.status, 204, "the lost token is no longer the last permanent admin token");
-    assert_eq!(status(&cluster, 1, "GET", "/api/v0/tokens", &lost), refused);
+    assert_eq!(status(&cluster, 1, "GET", "/api/v0/tokens", &lost), rejected);
 
     // The reset applies only once. A restart does not bring back the revoked token, even if the replica was
     // killed before it could delete the hash.
@@ -264,7 +269,7 @@ fn reset_admin_recovers_from_lost_admin_tokens() {
     wait_for("the hash file to be deleted", || {
         if hash_file.exists() { Err(cluster.log_tail(2)) } else { Ok(()) }
     });
-    assert_eq!(status(&cluster, 2, "GET", "/api/v0/tokens", &new_token), refused);
+    assert_eq!(status(&cluster, 2, "GET", "/api/v0/tokens", &new_token), rejected);
     assert!(!cluster.log(2).contains(&new_token), "a token was logged");
 }
 

@@ -67,12 +67,12 @@ fn run_ok(cluster: &Cluster, line: &str) -> String {
 }
 
 /// Summarizes each value by these fields, and returns the sorted lines.
-fn summarize<'a>(all: impl Iterator<Item = &'a Value>, fields: &[&str]) -> Vec<String> {
-    let line = |one: &Value| {
-        let words = fields.iter().filter_map(|field| one[field].as_str());
-        words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
+fn summarize<'a>(values: impl Iterator<Item = &'a Value>, fields: &[&str]) -> Vec<String> {
+    let line = |value: &Value| {
+        let parts = fields.iter().filter_map(|field| value[field].as_str());
+        parts.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
     };
-    let mut lines: Vec<_> = all.map(line).collect();
+    let mut lines: Vec<_> = values.map(line).collect();
     lines.sort();
     lines
 }
@@ -81,11 +81,11 @@ fn summarize<'a>(all: impl Iterator<Item = &'a Value>, fields: &[&str]) -> Vec<S
 /// machine.
 fn wait_for_attention(cluster: &Cluster, i: usize, expected: &[&str]) -> Vec<Value> {
     wait_for(&format!("{expected:?}"), || {
-        let found = cluster.get(i, "/api/v0/attention")?.json();
-        let items = found["items"].as_array().ok_or_else(|| found.to_string())?;
-        let ours = items.iter().filter(|item| item["kind"] != "warning");
-        let is_expected = summarize(ours, &["kind", "action", "name"]) == expected;
-        if is_expected { Ok(items.clone()) } else { Err(found.to_string()) }
+        let response = cluster.get(i, "/api/v0/attention")?.json();
+        let items = response["items"].as_array().ok_or_else(|| response.to_string())?;
+        let alarms = items.iter().filter(|item| item["kind"] != "warning");
+        let is_expected = summarize(alarms, &["kind", "action", "name"]) == expected;
+        if is_expected { Ok(items.clone()) } else { Err(response.to_string()) }
     })
 }
 

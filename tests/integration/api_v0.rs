@@ -80,7 +80,7 @@ fn job_waits_until_its_capacity_is_free() {
 }
 
 #[test]
-fn unplaceable_job_says_why_and_blocks_no_other() {
+fn unplaceable_job_reports_a_reason_and_blocks_no_other() {
     let (cluster, gates) = cluster();
     let stuck = submit(&cluster, "gpu", "never");
     let next = submit(&cluster, "scan", "next");
@@ -101,10 +101,10 @@ fn unplaceable_job_says_why_and_blocks_no_other() {
 #[test]
 fn scheduled_job_does_not_start_early() {
     let cluster = Cluster::start(&Options::default());
-    let then = DateTime::<Utc>::from(SystemTime::now() + Duration::from_secs(2));
-    let then = then.to_rfc3339_opts(SecondsFormat::Millis, true);
-    let id = cluster.submit(0, &json!({"action": "noop", "scheduledAt": then}).to_string());
+    let scheduled_at = DateTime::<Utc>::from(SystemTime::now() + Duration::from_secs(2));
+    let scheduled_at = scheduled_at.to_rfc3339_opts(SecondsFormat::Millis, true);
+    let id = cluster.submit(0, &json!({"action": "noop", "scheduledAt": scheduled_at}).to_string());
     let job = cluster.wait_for_status(0, &id, "done");
     let started = parse_time(&job["attempts"][0]["startedAt"]);
-    assert!(started >= parse_time(&then.into()), "{job}");
+    assert!(started >= parse_time(&scheduled_at.into()), "{job}");
 }

@@ -75,7 +75,7 @@ fn bad_credentials_allow_no_operation() {
 fn misbehaving_connections_do_not_block_other_clients() {
     let cluster = Cluster::start(&Options::one_replica());
     let address = &cluster.replicas[0].address;
-    let held = frames::slow_senders(address);
+    let slow_connections = frames::slow_senders(address);
     assert_still_serving(&cluster);
     frames::half_closed(address);
     assert_still_serving(&cluster);
@@ -83,7 +83,7 @@ fn misbehaving_connections_do_not_block_other_clients() {
     assert_still_serving(&cluster);
     frames::giant_messages(address);
     assert_still_serving(&cluster);
-    drop(held);
+    drop(slow_connections);
 
     assert_memory_bounded(&cluster, ROUNDS, || {
         drop(frames::slow_senders(address));
@@ -102,9 +102,9 @@ fn assert_memory_bounded(cluster: &Cluster, rounds: usize, round: impl Fn()) {
         round();
     }
     let after = resident_kib(cluster.pid(0));
-    let grown = after.saturating_sub(before);
+    let growth = after.saturating_sub(before);
     println!("{before} KiB before {rounds} rounds, {after} KiB after them");
-    assert!(grown < GROWTH_KIB_MAX, "memory grew by {grown} KiB, from {before} KiB");
+    assert!(growth < GROWTH_KIB_MAX, "memory grew by {growth} KiB, from {before} KiB");
 }
 
 /// Sends the request and describes what is wrong with the response, if anything.
@@ -115,10 +115,10 @@ fn check_case(address: &str, case: &Case) -> Option<String> {
     };
     let json: Value = serde_json::from_str(&response.body).unwrap_or_default();
     let code = json.pointer("/errors/0/code").and_then(Value::as_str);
-    let fits = case.allowed.iter().any(|(status, expected)| {
+    let is_allowed = case.allowed.iter().any(|(status, expected)| {
         response.status == *status && expected.is_none_or(|expected| Some(expected) == code)
     });
-    (!fits).then(|| {
+    (!is_allowed).then(|| {
         let body: String = response.body.chars().take(200).collect();
         format!("{}: {} {body}, not one of {:?}", case.name, response.status, case.allowed)
     })

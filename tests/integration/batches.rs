@@ -26,7 +26,8 @@ fn cluster(replicas: usize) -> Cluster {
 fn due_scan_count(cluster: &Cluster, i: usize) -> Value {
     wait_for("the queue", || {
         let all = cluster.get(i, "/api/v0/queues")?.json();
-        let scan = all["queues"].as_array().into_iter().flatten().find(|it| it["action"] == "scan");
+        let scan =
+            all["queues"].as_array().into_iter().flatten().find(|queue| queue["action"] == "scan");
         scan.map(|queue| queue["due"].clone()).ok_or(all.to_string())
     })
 }
@@ -48,7 +49,7 @@ fn batch_is_atomic_and_shares_keys_with_single_jobs() {
         let batch = json!({"jobs": [old, new, {"action": "scan"}, new, last]});
         cluster.post(0, "/api/v0/jobs/batch", &batch.to_string()).expect("request failed")
     };
-    for (last, status, words) in [
+    for (last, status, expected_text) in [
         (json!({"action": "unheard-of"}), 404, "jobs[4]: action"),
         (json!({"action": "scan", "parameters": {"N": "x"}}), 400, "jobs[4].parameters.N: "),
         (json!({"action": "scan", "params": {}}), 400, "jobs[4].params: "),
@@ -56,7 +57,10 @@ fn batch_is_atomic_and_shares_keys_with_single_jobs() {
         (json!({"action": "noop", "idempotencyKey": "new"}), 409, "jobs[4]: an earlier job"),
     ] {
         let response = post(&last);
-        assert!(response.status == status && response.body.contains(words), "{last}: {response:?}");
+        assert!(
+            response.status == status && response.body.contains(expected_text),
+            "{last}: {response:?}"
+        );
     }
     let other = r#"{"jobs":[{"action":"scan"},{"action":"scan","idempotencyKey":"old"}]}"#;
     let response = cluster.post(0, "/api/v0/jobs/batch", other).expect("request failed");

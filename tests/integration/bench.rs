@@ -39,7 +39,7 @@ fn number(figures: &Value, name: &str) -> f64 {
 fn every_workload_reports_throughput_and_cost() {
     let cluster = cluster();
     let small = ["--clients", "4", "--connections", "3", "--seconds", "1"];
-    for (load, own, counts) in [
+    for (load, extra_args, counts) in [
         ("submit", &[][..], ["submitPerSecond", "submitP99Ms"]),
         ("life", &[], ["doneInAllPerSecond", "lifeP99Ms"]),
         ("life", &["--action", "process"], ["doneInAllPerSecond", "lifeP99Ms"]),
@@ -47,7 +47,7 @@ fn every_workload_reports_throughput_and_cost() {
         ("list", &["--limit", "20"], ["listPerSecond", "listP99Ms"]),
         ("lines", &["--action", "lines"], ["linesPerSecond", "outputP99Ms"]),
     ] {
-        let args: Vec<_> = [load].iter().chain(&small).chain(own).copied().collect();
+        let args: Vec<_> = [load].iter().chain(&small).chain(extra_args).copied().collect();
         let figures = figures(&cluster, &args);
         for name in counts.into_iter().chain(["cpuOfLoadMs", "cpuOfReplicasMs", "writtenBytes"]) {
             let positive = number(&figures, name) > 0.0 || name == "writtenBytes";
@@ -62,8 +62,9 @@ fn every_workload_reports_throughput_and_cost() {
             let (lines, accepted) = (number(&figures, "lines"), number(&figures, "accepted"));
             assert!(lines >= 200.0 * accepted && number(&figures, "gaps") < 0.5, "{figures}");
         }
-        let each: f64 = (1..=3).map(|n| number(&figures, &format!("cpuOf{n:012x}Ms"))).sum();
-        assert!((each - number(&figures, "cpuOfReplicasMs")).abs() < 0.001, "{figures}");
+        let sum_per_replica: f64 =
+            (1..=3).map(|n| number(&figures, &format!("cpuOf{n:012x}Ms"))).sum();
+        assert!((sum_per_replica - number(&figures, "cpuOfReplicasMs")).abs() < 0.001, "{figures}");
     }
     assert_eq!(jobs_left(&cluster), 0, "each workload removes its jobs");
 }
@@ -88,8 +89,8 @@ fn cron_workload_cleans_up_and_replaces_no_cron() {
     let list = stint(&["--address", &addresses, "--output", "json", "cron", "list"]);
     assert!(!list.out.contains("process"), "{list:?}");
     stint(&["--address", &addresses, "cron", "put", "process", "@daily"]).assert_code(0);
-    let refused = bench(&cluster, &crons).assert_code(2);
-    assert!(refused.err.contains("process has a cron"), "{refused:?}");
+    let rejected = bench(&cluster, &crons).assert_code(2);
+    assert!(rejected.err.contains("process has a cron"), "{rejected:?}");
     let list = stint(&["--address", &addresses, "--output", "json", "cron", "list"]);
     assert!(list.out.contains("@daily"), "{list:?}");
 }
@@ -137,33 +138,33 @@ fn comparison_fails_on_a_regression() {
     let path = |name: &str| dir.path().join(name).to_str().expect("not a string").to_owned();
     let saved = path("saved.json");
     let submit = ["submit", "--clients", "2", "--seconds", "1"];
-    let with = |more: &[&str]| {
-        let args: Vec<_> = submit.iter().chain(more).copied().collect();
+    let bench_with = |extra: &[&str]| {
+        let args: Vec<_> = submit.iter().chain(extra).copied().collect();
         bench(&cluster, &args)
     };
-    let run = with(&["--json", &saved]).assert_code(0);
+    let run = bench_with(&["--json", &saved]).assert_code(0);
     assert!(run.out.contains("submit to accepted, p99"), "{run:?}");
-    let run = with(&["--compare", &saved, "--fail-above", "1000000"]).assert_code(0);
+    let run = bench_with(&["--compare", &saved, "--fail-above", "1000000"]).assert_code(0);
     assert!(run.out.contains("BEFORE") && run.out.contains("RATIO"), "{run:?}");
 
     let better = path("better.json");
     multiply(Path::new(&saved), Path::new(&better), "submitPerSecond", 1e9);
-    let run = with(&["--compare", &better, "--fail-above", "1000000"]).assert_code(1);
+    let run = bench_with(&["--compare", &better, "--fail-above", "1000000"]).assert_code(1);
     assert!(run.err.contains("submitPerSecond"), "{run:?}");
-    let run = with(&["--compare", &better]);
+    let run = bench_with(&["--compare", &better]);
     assert_eq!(run.code, Some(0), "without a limit nothing fails: {run:?}");
 
     let nowhere = path("nowhere.json");
-    for more in [&["--compare", nowhere.as_str()][..], &["--fail-above", "2"]] {
-        with(more).assert_code(2);
+    for extra in [&["--compare", nowhere.as_str()][..], &["--fail-above", "2"]] {
+        bench_with(extra).assert_code(2);
     }
 }
 
 /// Copies a saved run, multiplying one figure.
-fn multiply(from: &Path, to: &Path, name: &str, times: f64) {
+fn multiply(from: &Path, to: &Path, name: &str, factor: f64) {
     let text = fs::read_to_string(from).expect("I/O error");
     let mut saved: Value = serde_json::from_str(&text).expect("invalid JSON");
     let figure = &mut saved["figures"][name];
-    *figure = (figure.as_f64().expect("invalid number") * times).into();
+    *figure = (figure.as_f64().expect("invalid number") * factor).into();
     fs::write(to, saved.to_string()).expect("I/O error");
 }

@@ -39,9 +39,9 @@ fn job_lifecycle_from_submit_to_delete() {
     // With one replica down, each call still finds one that responds.
     let dead = cluster.leader();
     cluster.kill(dead);
-    let got = run(&["--output", "json", "job", "get", &id]).assert_code(0);
-    let got: Value = serde_json::from_str(&got.out).expect("invalid JSON");
-    assert_eq!(got["status"], "done", "{got}");
+    let fetched = run(&["--output", "json", "job", "get", &id]).assert_code(0);
+    let fetched: Value = serde_json::from_str(&fetched.out).expect("invalid JSON");
+    assert_eq!(fetched["status"], "done", "{fetched}");
     let table = run(&["job", "list"]);
     assert!(table.out.contains(&id) && table.out.contains("done"), "{table:?}");
     let workers = run(&["worker", "list"]);
@@ -158,7 +158,7 @@ fn queries_change_nothing_and_accept_any_id_spelling() {
     assert!(list.err.contains("2 of 3 jobs"), "{list:?}");
     let newest = list.out.lines().nth(1).and_then(|line| line.split(' ').next());
     assert!(
-        newest.is_some_and(|id| ids.iter().any(|one| one == id)),
+        newest.is_some_and(|id| ids.iter().any(|known| known == id)),
         "expected a full ID: {list:?}"
     );
     assert_eq!(run(&["job", "list"]).err, "", "no truncation notice for a complete list");
@@ -171,11 +171,11 @@ fn queries_change_nothing_and_accept_any_id_spelling() {
     let worker_jobs = run(&["job", "list", "--worker", &worker]).out;
     assert!(worker_jobs.contains(id.as_str()), "{worker_jobs}");
 
-    let shown = run(&["worker", "capacity", &worker]).out;
-    assert!(shown.lines().any(|line| line.starts_with("scan  2")), "{shown}");
+    let printed = run(&["worker", "capacity", &worker]).out;
+    assert!(printed.lines().any(|line| line.starts_with("scan  2")), "{printed}");
     assert_eq!(
         run(&["worker", "capacity", &worker]).out,
-        shown,
+        printed,
         "showing the capacity must not change it"
     );
     run(&["worker", "capacity", &worker, "--none"]);
@@ -188,7 +188,7 @@ fn completions_and_man_pages_are_generated() {
     assert!(stint(&["man"]).out.contains(".TH stint 1"));
     let dir = tempfile::tempdir().expect("I/O error");
     stint(&["man", dir.path().to_str().expect("invalid path")]).assert_code(0);
-    let page = std::fs::read_to_string(dir.path().join("stint-job-submit.1")).expect("page failed");
+    let page = std::fs::read_to_string(dir.path().join("stint-job-submit.1")).expect("no man page");
     assert!(page.contains("priority"), "{page}");
 }
 
@@ -254,13 +254,13 @@ fn dev_starts_a_cluster_that_exits_with_it() {
     });
     stint(&["--address", &addresses.join(","), "job", "wait", &id]).assert_code(0);
     let output = BufReader::new(dev.stdout.take().expect("no pipe"));
-    let (found, is_open) = std::sync::mpsc::channel();
+    let (notify, is_open) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         let mut lines = output.lines().map_while(Result::ok);
         if lines.any(|line| {
             line.starts_with("The cluster is open: ") && line.contains("without a token")
         }) {
-            found.send(()).ok();
+            notify.send(()).ok();
         }
         // Keep reading, so that its later output does not hit a closed pipe.
         lines.for_each(drop);

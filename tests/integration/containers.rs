@@ -71,8 +71,8 @@ impl Engine {
 
     fn wait_until_empty(&self) {
         wait_for("all containers to be removed", || {
-            let left = self.containers();
-            if left.is_empty() { Ok(()) } else { Err(left) }
+            let remaining = self.containers();
+            if remaining.is_empty() { Ok(()) } else { Err(remaining) }
         });
     }
 }

@@ -43,12 +43,12 @@ fn cluster() -> Cluster {
 }
 
 /// Waits for a `greet` job with this output, and returns it.
-fn wait_for_greeting(cluster: &Cluster, words: &str) -> Value {
-    wait_for(&format!("a job that prints {words}"), || {
+fn wait_for_greeting(cluster: &Cluster, expected_text: &str) -> Value {
+    wait_for(&format!("a job that prints {expected_text}"), || {
         let jobs = cluster.list(0, "action=greet&status=done")?;
         let found = jobs.iter().find(|job| {
             let id = job["id"].as_str().expect("no ID");
-            output_lines(cluster, 0, id) == [words]
+            output_lines(cluster, 0, id) == [expected_text]
         });
         found.cloned().ok_or_else(|| format!("{jobs:?}"))
     })
@@ -91,8 +91,9 @@ fn a_file_is_applied_runs_is_changed_and_pruned() {
     assert!(pruned.out.contains("- schedule ann of greet\n"), "{pruned:?}");
     cluster.try_apply("set = 'shop'", &["--prune"]).assert_code(0);
     assert!(!exported().contains('['));
-    let refused = cluster.post(1, "/api/v0/jobs", r#"{"action":"greet"}"#).expect("request failed");
-    assert_eq!(refused.error_code(), "NO_SUCH_ACTION");
+    let rejected =
+        cluster.post(1, "/api/v0/jobs", r#"{"action":"greet"}"#).expect("request failed");
+    assert_eq!(rejected.error_code(), "NO_SUCH_ACTION");
 
     // The last replica does not allow declared actions.
     let other = json!(cluster.replicas[2].id);
@@ -108,11 +109,11 @@ fn errors_name_their_file_and_change_nothing() {
     fs::create_dir(&dir).expect("I/O error");
     fs::write(dir.join("a.toml"), "[actions.a]\nshall = 'a'\n").expect("I/O error");
     fs::write(dir.join("b.toml"), "[actions.b]\nshell = 'b'\nretries = -1\n").expect("I/O error");
-    let apply = |place: &Path| cluster.stint(&["apply", path(place)]);
+    let apply = |location: &Path| cluster.stint(&["apply", path(location)]);
     let errors = apply(&dir);
     assert_eq!((errors.code, errors.out.as_str()), (Some(1), ""), "{errors:?}");
-    for place in [dir.join("a.toml:2:1: actions.a: "), dir.join("b.toml:3:11: actions.b")] {
-        assert!(errors.err.lines().any(|line| line.starts_with(path(&place))), "{errors:?}");
+    for location in [dir.join("a.toml:2:1: actions.a: "), dir.join("b.toml:3:11: actions.b")] {
+        assert!(errors.err.lines().any(|line| line.starts_with(path(&location))), "{errors:?}");
     }
     fs::write(dir.join("a.toml"), "[[actions.b.schedules]]\nschedule = '@daily'\n")
         .expect("I/O error");
@@ -167,7 +168,7 @@ fn calendar_days_skip_ticks_with_a_reason() {
     let open = wait("open", &|cron| cron["skipped"]["calendar"].as_u64() >= Some(2));
     assert_eq!((&open["fired"], &open["except"]), (&json!(0), &json!(["closed"])));
     let next: DateTime<Utc> =
-        open["nextRun"].as_str().expect("invalid time").parse().expect("request failed");
+        open["nextRun"].as_str().expect("invalid time").parse().expect("invalid time");
     assert!(next > Utc::now() + TimeDelta::hours(23), "{next} is on an excluded day");
     let closed = wait("closed", &|cron| cron["fired"].as_u64() >= Some(2));
     assert_eq!(closed["skipped"], json!({}));
@@ -188,13 +189,13 @@ fn calendar_days_skip_ticks_with_a_reason() {
     let closed = wait("closed", &|cron| cron["skipped"]["calendar"].as_u64() >= Some(1));
     assert_eq!(closed["nextRun"], Value::Null, "the calendar has no future day");
 
-    let refused = cluster
+    let rejected = cluster
         .try_apply(
             "set = 'other'\n[[actions.noop.schedules]]\nschedule = '@daily'\nexcept = ['open']",
             &[],
         )
         .assert_code(1);
-    assert!(refused.err.contains("there is no [calendars.open]"), "{refused:?}");
+    assert!(rejected.err.contains("there is no [calendars.open]"), "{rejected:?}");
 }
 
 #[test]
@@ -203,7 +204,7 @@ fn large_file_applies_and_reports_errors_normally() {
     let padding = format!("# {}\n", "x".repeat(1 << 20));
     let errors = format!("{GREET}retries = -1\n");
     let [small, large] =
-        ["", &padding].map(|end| cluster.try_apply(&format!("{errors}{end}"), &[]));
+        ["", &padding].map(|suffix| cluster.try_apply(&format!("{errors}{suffix}"), &[]));
     assert!(small.err.contains("jobs.toml:8"), "{small:?}");
     assert_eq!((large.code, large.err), (Some(1), small.err));
     cluster.try_apply(&format!("{GREET}{padding}"), &[]).assert_code(0);

@@ -4,9 +4,9 @@ mod capacity;
 mod children;
 mod drain;
 mod encrypted;
-mod ends;
 mod flood;
 mod guardian;
+mod outcomes;
 mod races;
 mod token;
 
@@ -24,7 +24,7 @@ fn worker(cluster: &Cluster, i: usize, id: &str) -> Value {
 }
 
 /// Returns how each attempt of a job ended, in order.
-fn ends(job: &Value) -> Vec<&str> {
+fn attempt_outcomes(job: &Value) -> Vec<&str> {
     let attempts = job["attempts"].as_array().expect("no attempts");
     attempts.iter().map(|attempt| attempt["end"].as_str().expect("no end")).collect()
 }

@@ -23,8 +23,8 @@ fn cluster(workers: &[&str]) -> Cluster {
     let worker = "secrets_dir = \".\"";
     let options = Options { replicas: workers.len(), worker, ..Options::default() };
     let mut cluster = Cluster::prepare(&options);
-    for (i, more) in workers.iter().enumerate() {
-        cluster.append_config(i, more);
+    for (i, extra) in workers.iter().enumerate() {
+        cluster.append_config(i, extra);
     }
     cluster.spawn_all();
     cluster.wait_for_newest_level();

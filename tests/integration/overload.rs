@@ -148,7 +148,11 @@ impl MemoryLimit {
 impl Drop for MemoryLimit {
     fn drop(&mut self) {
         fn remove(dir: &Path) {
-            fs::read_dir(dir).into_iter().flatten().flatten().for_each(|one| remove(&one.path()));
+            fs::read_dir(dir)
+                .into_iter()
+                .flatten()
+                .flatten()
+                .for_each(|child| remove(&child.path()));
             fs::remove_dir(dir).ok();
         }
         remove(&self.0);

@@ -36,9 +36,10 @@ fn setup() -> (Cluster, Document, GrpcMethods) {
 #[test]
 fn both_protocols_return_the_same_responses() {
     let (cluster, document, methods) = setup();
-    let described: BTreeSet<_> = document.operations.iter().map(|one| one.name.clone()).collect();
+    let documented: BTreeSet<_> =
+        document.operations.iter().map(|operation| operation.name.clone()).collect();
     let reflected: BTreeSet<_> = methods.by_name.keys().cloned().collect();
-    assert_eq!(described, reflected, "docs.json and reflection");
+    assert_eq!(documented, reflected, "docs.json and reflection");
     let mut errors = Vec::new();
     for operation in &document.operations {
         let method = &methods.by_name[&operation.name];
@@ -46,10 +47,10 @@ fn both_protocols_return_the_same_responses() {
         if operation.name == "Backup" {
             continue;
         }
-        for example in examples::of(&operation.name, &cluster) {
+        for example in examples::for_operation(&operation.name, &cluster) {
             let by_http = protocols::by_http(&cluster, operation, &example);
             let by_grpc = protocols::by_grpc(&methods, method, &example);
-            let is_expected = match (&by_http, example.refusal) {
+            let is_expected = match (&by_http, example.error_code) {
                 (Outcome::Success(_), None) => true,
                 (Outcome::Failure { code, .. }, Some(expected)) => code == expected,
                 (Outcome::Success(_), Some(_)) | (Outcome::Failure { .. }, None) => false,
@@ -72,7 +73,7 @@ fn latest_audit_record(cluster: &Cluster) -> Value {
 /// Returns the examples of an operation, adjusted so that they really change something. Some are dry runs by
 /// default.
 fn mutating_examples(operation: &str, cluster: &Cluster) -> Vec<examples::Example> {
-    let mut examples = examples::of(operation, cluster);
+    let mut examples = examples::for_operation(operation, cluster);
     if operation == "PutCron" {
         // Putting an identical cron again would change nothing.
         examples.truncate(1);
@@ -106,8 +107,10 @@ const NEED_SEVERAL_REPLICAS: &[&str] =
 fn both_protocols_audit_every_change() {
     let (cluster, document, methods) = setup();
     let mut missing = Vec::new();
-    let changes = document.operations.iter().filter(|one| one.method != "GET");
-    for operation in changes.filter(|one| !NEED_SEVERAL_REPLICAS.contains(&one.name.as_str())) {
+    let changes = document.operations.iter().filter(|operation| operation.method != "GET");
+    for operation in
+        changes.filter(|operation| !NEED_SEVERAL_REPLICAS.contains(&operation.name.as_str()))
+    {
         let method = &methods.by_name[&operation.name];
         let (mut by_http, mut by_grpc) = (false, false);
         for example in mutating_examples(&operation.name, &cluster) {

@@ -59,8 +59,8 @@ fn labels_select_workers_for_lists_jobs_and_ticks() {
     );
 
     let action = cluster.get_json(0, "/api/v0/actions/dump");
-    let shown = ["where", "prefer", "workers", "workerCount"].map(|field| &action[field]);
-    assert_eq!(json!(shown), json!(["zone == eu", "spread", [one, three], 2]));
+    let printed = ["where", "prefer", "workers", "workerCount"].map(|field| &action[field]);
+    assert_eq!(json!(printed), json!(["zone == eu", "spread", [one, three], 2]));
     for (action, selector, worker) in
         [("noop", "gpu", two), ("dump", "spot", three), ("dump", "!spot", one)]
     {
@@ -79,8 +79,9 @@ fn labels_select_workers_for_lists_jobs_and_ticks() {
     assert_eq!(cron["everywhere"], true);
     let (fired, skipped) = wait_for("a tick on each worker", || {
         let response = cluster.get(0, "/api/v0/crons/dump/history")?.json();
-        let record_of =
-            |id| response["history"].as_array()?.iter().find(|it| it["workerID"] == id).cloned();
+        let record_of = |id| {
+            response["history"].as_array()?.iter().find(|record| record["workerID"] == id).cloned()
+        };
         assert_eq!(record_of(two), None);
         record_of(one).zip(record_of(three)).ok_or(response.to_string())
     });

@@ -41,8 +41,8 @@ fn result_command_prints_only_successful_results() {
     let failed = submit(&cluster, "printf '%sError' Key; false");
     let run = job(&["result", &failed, "--wait"]);
     assert!(run.code == Some(1) && run.out.is_empty() && run.err.contains("KeyError"), "{run:?}");
-    let shown = job(&["get", &failed]).out;
-    assert!(shown.contains("failed with") && shown.contains("KeyError"), "{shown}");
+    let printed = job(&["get", &failed]).out;
+    assert!(printed.contains("failed with") && printed.contains("KeyError"), "{printed}");
 
     let large = submit(&cluster, "printf %70000s ''");
     assert_eq!(job(&["result", &large, "--wait"]).out.len(), 70_000);
@@ -66,9 +66,9 @@ fn pages_of_large_results_fit_the_grpc_size_limit() {
     }
     let runtime = tokio::runtime::Runtime::new().expect("no runtime");
     let client = Client::builder().endpoints(cluster.endpoints()).build().expect("client failed");
-    let which = v0::ListJobsRequest { limit: Some(0), ..Default::default() };
-    let page = runtime.block_on(client.page_jobs(which.clone())).expect("page failed");
+    let request = v0::ListJobsRequest { limit: Some(0), ..Default::default() };
+    let page = runtime.block_on(client.page_jobs(request.clone())).expect("page failed");
     assert!(prost::Message::encoded_len(&page) <= 4 << 20);
-    let all = runtime.block_on(client.list_jobs(which)).expect("no list");
+    let all = runtime.block_on(client.list_jobs(request)).expect("no list");
     assert_eq!(all.iter().map(|job| job.result().len()).collect::<Vec<_>>(), [65_536; 66]);
 }

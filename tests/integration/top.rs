@@ -29,18 +29,18 @@ struct Terminal {
     _pts: Pts,
     before: String,
     child: Child,
-    seen: Arc<Mutex<ScreenState>>,
+    state: Arc<Mutex<ScreenState>>,
     reader: Option<JoinHandle<()>>,
 }
 
 /// The screen, and every message that has appeared in its status line.
 struct ScreenState {
     parser: Parser,
-    notes: Vec<String>,
+    status_lines: Vec<String>,
 }
 
 impl Terminal {
-    fn open(args: &[&str], variables: &[(&str, &str)]) -> Self {
+    fn open(args: &[&str], env_vars: &[(&str, &str)]) -> Self {
         let (pty, pts) = pty_process::blocking::open().expect("no pty");
         pty.resize(Size::new(ROWS, COLUMNS)).expect("I/O error");
         let before = modes(&pty);
@@ -49,18 +49,18 @@ impl Terminal {
             command = command.env_remove(variable);
         }
         let child =
-            command.envs(variables.iter().copied()).spawn_borrowed(&pts).expect("spawn failed");
+            command.envs(env_vars.iter().copied()).spawn_borrowed(&pts).expect("spawn failed");
         let size = |n| NonZeroU16::new(n).expect("out of range");
         let parser = Parser::new(size(ROWS), size(COLUMNS), 0);
-        let seen = Arc::new(Mutex::new(ScreenState { parser, notes: Vec::new() }));
+        let state = Arc::new(Mutex::new(ScreenState { parser, status_lines: Vec::new() }));
         let pty = Arc::new(pty);
-        let (from, to) = (Arc::clone(&pty), Arc::clone(&seen));
+        let (from, to) = (Arc::clone(&pty), Arc::clone(&state));
         let reader = std::thread::spawn(move || read(&from, &to));
-        Self { pty, _pts: pts, before, child, seen, reader: Some(reader) }
+        Self { pty, _pts: pts, before, child, state, reader: Some(reader) }
     }
 
-    fn seen(&self) -> MutexGuard<'_, ScreenState> {
-        lock(&self.seen)
+    fn state(&self) -> MutexGuard<'_, ScreenState> {
+        lock(&self.state)
     }
 
     fn press(&self, keys: &str) {
@@ -68,7 +68,7 @@ impl Terminal {
     }
 
     fn screen(&self) -> String {
-        self.seen().parser.screen().contents()
+        self.state().parser.screen().contents()
     }
 
     fn wait_for_screen(&self, what: &str, predicate: impl Fn(&str) -> bool) -> String {
@@ -78,8 +78,8 @@ impl Terminal {
         })
     }
 
-    fn wait_for_text(&self, words: &str) {
-        self.wait_for_screen(words, |screen| screen.contains(words));
+    fn wait_for_text(&self, expected_text: &str) {
+        self.wait_for_screen(expected_text, |screen| screen.contains(expected_text));
     }
 
     /// Waits for the program to exit, and checks that it restored the terminal.
@@ -92,10 +92,10 @@ impl Terminal {
         assert_eq!(code, Some(0), "{}", self.screen());
         assert_eq!(modes(&self.pty), self.before, "the terminal modes were not restored");
         wait_for("the screen to be restored", || {
-            let seen = self.seen();
-            let screen = seen.parser.screen();
-            let left = (screen.alternate_screen(), screen.hide_cursor());
-            if left == (false, false) { Ok(()) } else { Err(left) }
+            let state = self.state();
+            let screen = state.parser.screen();
+            let terminal_state = (screen.alternate_screen(), screen.hide_cursor());
+            if terminal_state == (false, false) { Ok(()) } else { Err(terminal_state) }
         });
     }
 }
@@ -109,18 +109,18 @@ impl Drop for Terminal {
     }
 }
 
-fn read(mut pty: &Pty, seen: &Mutex<ScreenState>) {
+fn read(mut pty: &Pty, state: &Mutex<ScreenState>) {
     let mut bytes = [0; 4_096];
     while let Ok(count) = pty.read(&mut bytes) {
         if count == 0 {
             return;
         }
-        let mut seen = lock(seen);
-        seen.parser.process(&bytes[..count]);
-        let note = seen.parser.screen().rows(0, COLUMNS).nth(usize::from(ROWS) - 2);
-        let note = note.unwrap_or_default().trim().to_owned();
-        if !note.is_empty() && seen.notes.last() != Some(&note) {
-            seen.notes.push(note);
+        let mut state = lock(state);
+        state.parser.process(&bytes[..count]);
+        let status_line = state.parser.screen().rows(0, COLUMNS).nth(usize::from(ROWS) - 2);
+        let status_line = status_line.unwrap_or_default().trim().to_owned();
+        if !status_line.is_empty() && state.status_lines.last() != Some(&status_line) {
+            state.status_lines.push(status_line);
         }
     }
 }
@@ -177,9 +177,15 @@ fn keys_cancel_a_job_and_the_view_survives_failover() {
     // All output arrives, whichever worker finishes the job.
     terminal.wait_for_text("word 300");
     terminal.wait_for_text("lines; complete");
-    let notes = terminal.seen().notes.clone();
-    assert!(notes.iter().any(|note| note.contains("is not responding,")), "{notes:?}");
-    assert!(notes.iter().any(|note| note.contains("leader is now ")), "{notes:?}");
+    let status_lines = terminal.state().status_lines.clone();
+    assert!(
+        status_lines.iter().any(|status_line| status_line.contains("is not responding,")),
+        "{status_lines:?}"
+    );
+    assert!(
+        status_lines.iter().any(|status_line| status_line.contains("leader is now ")),
+        "{status_lines:?}"
+    );
 
     terminal.press("\u{1b}");
     let after = cluster.submit((leader + 1) % 3, r#"{"action":"noop"}"#);
@@ -196,14 +202,14 @@ fn keys_cancel_a_job_and_the_view_survives_failover() {
 fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
     let cluster = Cluster::start(&Options { requires_token: true, ..Options::one_replica() });
     let address = cluster.addresses();
-    let given = cluster.stint_ok(&["token", "create", "--user", "ann", "--role", "viewer"]);
-    let viewer = given.out.trim();
-    let shown = stint(&["--address", &address, "--token", viewer, "token", "show"]);
-    assert!(shown.out.contains("ann") && shown.out.contains("viewer"), "{shown:?}");
+    let created = cluster.stint_ok(&["token", "create", "--user", "ann", "--role", "viewer"]);
+    let viewer = created.out.trim();
+    let printed = stint(&["--address", &address, "--token", viewer, "token", "show"]);
+    assert!(printed.out.contains("ann") && printed.out.contains("viewer"), "{printed:?}");
 
     let job = cluster.submit(0, r#"{"action":"sleep","parameters":{"seconds":"300"}}"#);
-    let variables = [("STINT_TOKEN", viewer), ("NO_COLOR", "1")];
-    let terminal = Terminal::open(&["--address", &address], &variables);
+    let env_vars = [("STINT_TOKEN", viewer), ("NO_COLOR", "1")];
+    let terminal = Terminal::open(&["--address", &address], &env_vars);
     terminal.wait_for_text(short_id(&job));
     terminal.wait_for_text("ann (read-only)");
     terminal.press("cdr");
@@ -212,8 +218,8 @@ fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
     let help = terminal.wait_for_screen("the help", |screen| screen.contains("show this help"));
     assert!(!help.contains("cancel"), "{help}");
     assert_eq!(cluster.job(0, &job)["status"], "running");
-    let seen = terminal.seen();
-    let screen = seen.parser.screen();
+    let state = terminal.state();
+    let screen = state.parser.screen();
     let cells =
         (0..ROWS).flat_map(|row| (0..COLUMNS).filter_map(move |column| screen.cell(row, column)));
     assert!(
@@ -221,7 +227,7 @@ fn viewer_is_read_only_and_sigterm_restores_the_terminal() {
             .clone()
             .all(|cell| (cell.fgcolor(), cell.bgcolor()) == (Color::Default, Color::Default))
     );
-    drop(seen);
+    drop(state);
     signal(terminal.child.id(), Signal::TERM);
     terminal.stop();
 
@@ -237,9 +243,10 @@ fn without_a_terminal_only_once_mode_works() {
     let job = cluster.submit(0, r#"{"action":"sleep","parameters":{"seconds":"300"}}"#);
     cluster.wait_for_status(0, &job, "running");
     let snapshot = run(&["top", "--once"]).assert_code(0);
-    for words in [short_id(&job), "running 1", "IN USE OF CAPACITY", "OLDEST", "no crons", "term "]
+    for expected_text in
+        [short_id(&job), "running 1", "IN USE OF CAPACITY", "OLDEST", "no crons", "term "]
     {
-        assert!(snapshot.out.contains(words), "{words}: {}", snapshot.out);
+        assert!(snapshot.out.contains(expected_text), "{expected_text}: {}", snapshot.out);
     }
     assert!(!snapshot.out.contains('\u{1b}'), "{}", snapshot.out);
     let found = run(&["job", "get", short_id(&job)]);

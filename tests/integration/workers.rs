@@ -23,11 +23,15 @@ fn submit_and_wait(cluster: &Cluster, status: &str, job: &Value) -> Value {
     cluster.wait_for_status(cluster.running_replica(), &id, status)
 }
 
-/// Waits until the output of `stint worker list` contains `words`.
-fn wait_for_list_text(cluster: &Cluster, words: &str) {
-    wait_for(words, || {
+/// Waits until the output of `stint worker list` contains `expected_text`.
+fn wait_for_list_text(cluster: &Cluster, expected_text: &str) {
+    wait_for(expected_text, || {
         let run = cluster.stint(&["worker", "list"]);
-        if run.out.contains(words) || run.err.contains(words) { Ok(()) } else { Err(run) }
+        if run.out.contains(expected_text) || run.err.contains(expected_text) {
+            Ok(())
+        } else {
+            Err(run)
+        }
     });
 }
 

@@ -59,9 +59,9 @@ pub(crate) fn job_response(job: &Value) -> Option<JobResponse> {
 
 /// Returns the record of an accepted submission, without timing.
 pub(crate) fn accepted_call(key: &str, job: &str) -> Call {
-    let (began, ended) = (Duration::ZERO, Duration::ZERO);
+    let (started, ended) = (Duration::ZERO, Duration::ZERO);
     let (via, kind) = (String::new(), CallKind::Submit(key.to_owned()));
-    Call { via, began, ended, job: Some(parse_id(job)), kind, result: CallResult::Success(None) }
+    Call { via, started, ended, job: Some(parse_id(job)), kind, result: CallResult::Success(None) }
 }
 
 /// Returns the record of a job's final state according to `host`.

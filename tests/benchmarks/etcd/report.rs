@@ -72,7 +72,7 @@ impl Report {
                 round.load == load && round.system == system && self.is_undisturbed(round)
             })
         };
-        System::BOTH.into_iter().json(has_quiet_round)
+        System::BOTH.into_iter().all(has_quiet_round)
     }
 
     /// Returns the undisturbed rounds, or all rounds if either system has no undisturbed one.

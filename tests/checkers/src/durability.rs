@@ -63,7 +63,7 @@ fn check_log(history: &History, calls: &BTreeMap<&str, Vec<&Call>>, violations: 
             violations.push(format!("submission {key} created two jobs: {other} and {}", job.id));
         }
         let calls = calls.get(key).map(Vec::as_slice).unwrap_or_default();
-        if !calls.iter().any(|call| call.began <= entry.at) {
+        if !calls.iter().any(|call| call.started <= entry.at) {
             violations.push(format!("no client submitted job {} of entry {index}", job.id));
         } else if calls
             .iter()

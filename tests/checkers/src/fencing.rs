@@ -25,7 +25,7 @@ pub(crate) fn check(history: &History) -> Vec<String> {
             violations.push(format!("lease {} of job {} was run twice", run.lease, run.job));
         }
         let was_granted = claims.get(&run.lease).is_some_and(|(job, worker, at)| {
-            (*job, *worker) == (run.job, run.worker) && *at <= run.began
+            (*job, *worker) == (run.job, run.worker) && *at <= run.started
         });
         if !was_granted {
             violations.push(format!("{run:?} had no lease"));
@@ -33,9 +33,9 @@ pub(crate) fn check(history: &History) -> Vec<String> {
         runs_by_job.entry(run.job).or_default().push(run);
     }
     for runs in runs_by_job.values_mut() {
-        runs.sort_by_key(|run| (run.began, run.lease));
+        runs.sort_by_key(|run| (run.started, run.lease));
         for (previous, next) in runs.iter().zip(runs.iter().skip(1)) {
-            if previous.ended.is_none_or(|end| end > next.began) {
+            if previous.ended.is_none_or(|end| end > next.started) {
                 violations.push(format!("{previous:?} and {next:?} overlap"));
             }
         }

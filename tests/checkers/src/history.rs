@@ -92,7 +92,7 @@ pub fn status_of(event: &Event) -> Option<(JobId, Status)> {
 pub struct Call {
     /// The replica that received the request.
     pub via: String,
-    pub began: Duration,
+    pub started: Duration,
     pub ended: Duration,
     /// The affected job, or `None` for a submission whose job ID is unknown.
     pub job: Option<JobId>,
@@ -145,7 +145,7 @@ pub struct Run {
     pub job: JobId,
     pub lease: LeaseId,
     pub worker: WorkerId,
-    pub began: Duration,
+    pub started: Duration,
     pub ended: Option<Duration>,
     /// The exit code, if the run exited by itself.
     pub code: Option<i32>,

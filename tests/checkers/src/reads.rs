@@ -39,9 +39,9 @@ pub(crate) fn check(history: &History) -> Vec<String> {
         // The end time of each processed call and the index of its assigned version.
         let mut assigned: Vec<(Duration, usize)> = Vec::new();
         for call in calls {
-            let earlier_calls = assigned.iter().filter(|(ended, _)| *ended < call.began);
+            let earlier_calls = assigned.iter().filter(|(ended, _)| *ended < call.started);
             let committed =
-                job_versions.iter().take_while(|version| version.at < call.began).count();
+                job_versions.iter().take_while(|version| version.at < call.started).count();
             let oldest_allowed = earlier_calls.map(|(_, index)| *index).max().unwrap_or(0);
             let oldest_allowed = oldest_allowed.max(committed.saturating_sub(1));
             let mut later = job_versions.iter().enumerate().skip(oldest_allowed);
@@ -141,7 +141,7 @@ fn check_causes(
                     CallKind::Cancel => !version.snapshot.is_deleting,
                     _ => false,
                 };
-                is_cause && call.job == Some(*job) && call.began <= version.at
+                is_cause && call.job == Some(*job) && call.started <= version.at
             };
             let is_canceled_or_deleted =
                 version.snapshot.is_deleting || is_canceled(&version.snapshot);

@@ -57,7 +57,7 @@ def wait_for(what: str, look: Callable[[], T]) -> T:
         except (OSError, http.client.HTTPException, Refused) as error:
             seen = error
         time.sleep(min(0.1 + waited / 2, 1))  # most looks start a program of the engine
-    raise AssertionError(f"waited in vain for {what}: {seen}")
+    raise AssertionError(f"timed out waiting for {what}: {seen}")
 
 
 def call(path: str, body: object = None, *, key: str = "", at: str = "") -> Any:

@@ -193,4 +193,4 @@ def until(what, condition, patience=PATIENCE):
             if seen:
                 return seen
         time.sleep(min(0.05 + waited / 8, 0.4))
-    raise AssertionError(f"waited in vain for {what}; seen last: {seen!r}")
+    raise AssertionError(f"timed out waiting for {what}; seen last: {seen!r}")

@@ -1,7 +1,7 @@
 //! Injects faults into one replica at a time. The exception is clock skew, which may overlap with the death
 //! of another replica.
 
-use std::duration::{Duration, Instant};
+use std::time::{Duration, Instant};
 
 use crate::support::cluster::Cluster;
 

@@ -63,10 +63,10 @@ fn restore_rejects_a_used_directory_or_the_old_id() {
     assert!(stderr.contains("not empty") && stderr.contains("notes.txt"), "{stderr}");
     fs::remove_file(dir.join("notes.txt")).expect("I/O error");
 
-    let old_id = fs::read_to_string(&config).expect("config I/O failed");
+    let old_id = fs::read_to_string(&config).expect("I/O error");
     let old_id = old_id.replace(RESTORED_CLUSTER_ID, CLUSTER_ID);
     let old_id_config = cluster.dir().join("same.toml");
-    fs::write(&old_id_config, old_id).expect("config I/O failed");
+    fs::write(&old_id_config, old_id).expect("I/O error");
     let stderr = assert_restore_fails(&old_id_config, &file);
     assert!(stderr.contains("put a new id"), "{stderr}");
 

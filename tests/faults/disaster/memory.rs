@@ -35,7 +35,7 @@ fn backup_and_restore_use_bounded_memory() {
     let cluster = Cluster::start(&options);
     let memory_mib = |cluster: &Cluster| anonymous_kib(cluster.pid(0)).expect("not running") / 1024;
     let idle = memory_mib(&cluster);
-    let began = Instant::now();
+    let started = Instant::now();
     let output_mib = size_mib / 4;
     let printed: Vec<_> = (0..output_mib.div_ceil(OUTPUT_MIB))
         .map(|_| cluster.submit(0, r#"{"action":"print"}"#))
@@ -44,14 +44,14 @@ fn backup_and_restore_use_bounded_memory() {
     for id in &printed {
         cluster.wait_for_status(0, id, "done");
     }
-    eprintln!("{size_mib} MiB were written in {:?}; idle is {idle} MiB", began.elapsed());
+    eprintln!("{size_mib} MiB were written in {:?}; idle is {idle} MiB", started.elapsed());
 
     let before = memory_mib(&cluster);
     assert!(before < idle + ABOVE_IDLE_MIB, "the filled replica used {before} MiB");
     let file = cluster.dir().join("stint.backup");
     let timeout = TIMEOUT * u32::try_from(1 + size_mib / 100).expect("out of range");
     let address = &cluster.replicas[0].address;
-    let began = Instant::now();
+    let started = Instant::now();
     let backup_process = start(&["backup", "--address", address, path(&file)]);
     let (client_mib, replica_mib) = peak_memory(backup_process, Some(cluster.pid(0)), timeout);
     let bytes = fs::metadata(&file).expect("I/O error").len();
@@ -59,7 +59,7 @@ fn backup_and_restore_use_bounded_memory() {
         "backed up {} MiB in {:?}; peak memory in MiB: client {client_mib}, replica {replica_mib}, up from \
          {before}",
         bytes >> 20,
-        began.elapsed()
+        started.elapsed()
     );
     assert!(
         bytes >> 20 >= u64::try_from(size_mib).expect("out of range") * 9 / 10,
@@ -69,10 +69,10 @@ fn backup_and_restore_use_bounded_memory() {
     assert!(replica_mib < idle + ABOVE_IDLE_MIB, "the replica had {replica_mib} MiB");
 
     let config = cluster.restore_config(&cluster.dir().join("restored"));
-    let began = Instant::now();
+    let started = Instant::now();
     let restore_process = start(&["restore", "--config", path(&config), path(&file)]);
     let (restore_mib, _) = peak_memory(restore_process, None, timeout);
-    eprintln!("restored in {:?}, with at most {restore_mib} MiB", began.elapsed());
+    eprintln!("restored in {:?}, with at most {restore_mib} MiB", started.elapsed());
     assert!(restore_mib < ABOVE_IDLE_MIB, "the restore used {restore_mib} MiB");
 
     // The restored replica uses the same address, so stop the old one first.
@@ -101,7 +101,7 @@ fn start(args: &[&str]) -> Child {
 
 /// Waits for `child` to exit, and returns its peak memory and that of the process `other`.
 fn peak_memory(mut child: Child, other: Option<u32>, timeout: Duration) -> (u64, u64) {
-    let began = Instant::now();
+    let started = Instant::now();
     let (mut peak, mut other_peak) = (0, 0);
     loop {
         peak = peak.max(anonymous_kib(child.id()).unwrap_or(0) / 1024);
@@ -111,7 +111,7 @@ fn peak_memory(mut child: Child, other: Option<u32>, timeout: Duration) -> (u64,
             assert!(status.success(), "{status}");
             return (peak, other_peak);
         }
-        assert!(began.elapsed() < timeout, "the process did not exit in time");
+        assert!(started.elapsed() < timeout, "the process did not exit in time");
         thread::sleep(Duration::from_millis(20));
     }
 }

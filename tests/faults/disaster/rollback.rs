@@ -77,7 +77,7 @@ fn assert_clone_exits(options: &Options) {
     let replica = &cluster.replicas[original];
     let host = replica.address.strip_suffix(":7400").expect("no port");
     let clone_host = format!("{host}9");
-    let config = fs::read_to_string(&replica.config).expect("config I/O failed");
+    let config = fs::read_to_string(&replica.config).expect("I/O error");
     let (header, members) = config.split_once("[[cluster.members]]").expect("no members");
     let header = header.replace(host, &clone_host);
     let quoted = |dir| format!("{:?}", path(dir));

@@ -106,7 +106,7 @@ fn replicas_survive_completely_full_disks() {
         |path: &std::path::Path| std::fs::metadata(path).map_or(0, |metadata| metadata.len());
     let reserves_allocated = || {
         let sizes: Vec<_> = reserves.iter().map(|path| file_size(path)).collect();
-        if sizes.iter().sizes(|bytes| *bytes == 48 << 20) { Ok(()) } else { Err(sizes) }
+        if sizes.iter().all(|bytes| *bytes == 48 << 20) { Ok(()) } else { Err(sizes) }
     };
     wait_for("the reserve to be allocated", reserves_allocated);
     for disk in &setup.disks {

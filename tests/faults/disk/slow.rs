@@ -61,8 +61,8 @@ fn hung_follower_stays_alive_while_a_member_starts() {
     setup.cluster.wait_until_ready(2);
     // The third replica polls the first one's status every two seconds. Regression test: each poll used to
     // block another thread.
-    let began = Instant::now();
-    while began.elapsed() < Duration::from_secs(6) {
+    let started = Instant::now();
+    while started.elapsed() < Duration::from_secs(6) {
         let liveness = setup.cluster.get(0, "/healthz").expect("request failed");
         assert_eq!(liveness.status, 200, "{liveness:?}");
         setup.status(0).expect("request failed");

@@ -97,7 +97,7 @@ pub(super) fn summary(calls: &[Call]) -> String {
     let count = |matches: fn(&CallResult) -> bool| {
         calls.iter().filter(|call| matches(&call.result)).count()
     };
-    let longest = calls.iter().map(|call| call.ended.saturating_sub(call.began)).max();
+    let longest = calls.iter().map(|call| call.ended.saturating_sub(call.started)).max();
     format!(
         "{} ok, {} refused, {} unknown, slowest {:.1} s",
         count(|result| matches!(result, CallResult::Success(_))),

@@ -200,7 +200,7 @@ impl CellRunner {
             let (via, kind, result) = (String::new(), CallKind::Cancel, CallResult::Unknown);
             call_log.add(Call {
                 via,
-                began: now(),
+                started: now(),
                 ended: now(),
                 job: Some(parse_id(job)),
                 kind,

@@ -68,7 +68,7 @@ impl Observations<'_> {
             let list_on = |i| self.cluster.list(i, &format!("text={}", self.name));
             let lists: Vec<_> =
                 (0..self.cluster.replicas.len()).map(list_on).collect::<Result<_, _>>()?;
-            if lists.iter().lists(|list| list == &lists[0]) {
+            if lists.iter().all(|list| list == &lists[0]) {
                 Ok(lists)
             } else {
                 Err(differences(&lists))

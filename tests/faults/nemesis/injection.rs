@@ -146,7 +146,7 @@ impl InjectedFault {
                     for first in others.clone() {
                         let peers = others.clone().filter(|other| *other != first);
                         peers.for_each(|other| {
-                            deployment.cluster.hosts().drop_incoming(first, other)
+                            deployment.cluster.hosts().drop_incoming(first, other);
                         });
                     }
                 }

@@ -221,7 +221,7 @@ impl LoadClient {
                 ("GET", path, None, String::new())
             }
         };
-        let began = now();
+        let started = now();
         let response =
             self.caller.request(&via, method, &format!("/api/v0/jobs{path}"), key, &body);
         let (ended, outcome) = (now(), Outcome::from_response(response));
@@ -229,7 +229,14 @@ impl LoadClient {
             Outcome::Success(new) if job.is_none() => Some(job_id_of(new)),
             Outcome::Success(_) | Outcome::Rejected(..) | Outcome::Unknown(_) => job,
         };
-        self.call_log.add(Call { via, began, ended, job, kind, result: outcome.to_call_result() });
+        self.call_log.add(Call {
+            via,
+            started,
+            ended,
+            job,
+            kind,
+            result: outcome.to_call_result(),
+        });
         outcome
     }
 

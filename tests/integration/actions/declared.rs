@@ -33,7 +33,7 @@ fn cluster() -> Cluster {
 fn jobs_inherit_their_actions_defaults() {
     let cluster = cluster();
     let submit = |body: &str| cluster.post(0, "/api/v0/jobs", body).expect("request failed").json();
-    let bare = submit(r#"{"action":"scan","parameters":{"image":"alpine:3"}}"#);
+    let defaulted = submit(r#"{"action":"scan","parameters":{"image":"alpine:3"}}"#);
     for (field, expected) in [
         ("deadline", json!("1h")),
         ("stopTimeout", json!("2s")),
@@ -41,9 +41,9 @@ fn jobs_inherit_their_actions_defaults() {
         ("capacityMap", json!({"scan": 1})),
         ("parameters", json!({"image": "alpine:3", "depth": "3"})),
     ] {
-        assert_eq!(bare[field], expected, "{field}: {bare}");
+        assert_eq!(defaulted[field], expected, "{field}: {defaulted}");
     }
-    let own = submit(
+    let explicit = submit(
         r#"{"action":"scan","parameters":{"image":"a","depth":"9","mode":"quick"},"retries":0,
             "deadline":"0s","stopTimeout":"1s","capacityMap":{}}"#,
     );
@@ -53,9 +53,9 @@ fn jobs_inherit_their_actions_defaults() {
         ("retriesTotal", json!(0)),
         ("capacityMap", json!({})),
     ] {
-        assert_eq!(own[field], expected, "{field}: {own}");
+        assert_eq!(explicit[field], expected, "{field}: {explicit}");
     }
-    let id = own["id"].as_str().expect("no ID");
+    let id = explicit["id"].as_str().expect("no ID");
     // A zero deadline means no deadline, so the job is not killed at once.
     cluster.wait_for_status(0, id, "done");
     assert_eq!(output_lines(&cluster, 0, id)[..2], ["a", "--depth=9"]);
@@ -106,10 +106,10 @@ fn parameters_cannot_inject_options_or_variables() {
     let lines = output_lines(&cluster, 0, &id);
     let names = lines.iter().filter_map(|line| line.split_once('=')).map(|(name, _)| name);
     let known = ["PATH", "HOME", "USER", "LOGNAME", "SHELL", "PWD", "SHLVL", "_"];
-    let foreign: Vec<_> =
+    let unexpected: Vec<_> =
         names.filter(|name| !name.starts_with("STINT_") && !known.contains(name)).collect();
     // The multi-line value has no `=`, so its last line is not mistaken for a variable.
-    assert!(foreign.is_empty(), "{foreign:?} in {lines:?}");
+    assert!(unexpected.is_empty(), "{unexpected:?} in {lines:?}");
     assert!(lines.iter().any(|line| line == "PATH=/usr/local/bin:/usr/bin:/bin"), "{lines:?}");
     assert!(lines.iter().any(|line| line.starts_with("STINT_PARAM_LD_PRELOAD=$(id);")));
 }
@@ -117,7 +117,7 @@ fn parameters_cannot_inject_options_or_variables() {
 #[test]
 fn action_details_do_not_expose_the_command() {
     let cluster = cluster();
-    let one = cluster.get_json(0, "/api/v0/actions/scan/");
+    let details = cluster.get_json(0, "/api/v0/actions/scan/");
     let expected = json!({
         "name": "scan",
         "description": "Looks into an image.",
@@ -141,14 +141,14 @@ fn action_details_do_not_expose_the_command() {
         "onlyDeclared": true,
         "children": false,
     });
-    assert_eq!(one, expected);
+    assert_eq!(details, expected);
     let all = cluster.get_json(0, "/api/v0/actions");
     let names: Vec<_> = all["actions"].as_array().expect("no list").iter().map(name).collect();
     assert!(["false", "noop", "plain", "scan", "sleep"].iter().all(|n| names.contains(n)));
     assert!(!all.to_string().contains("printf"), "{all}");
-    let none = cluster.get(0, "/api/v0/actions/unknown").expect("request failed");
+    let unknown = cluster.get(0, "/api/v0/actions/unknown").expect("request failed");
     assert_eq!(
-        (none.status, none.json()["errors"][0]["code"].clone()),
+        (unknown.status, unknown.json()["errors"][0]["code"].clone()),
         (404, "NO_SUCH_ACTION".into())
     );
     // The CLI prints the same JSON.
@@ -170,10 +170,10 @@ fn action_check_works_without_a_cluster() {
     let check = |args: &[&str]| stint(&[&["action", "check", "--config", file], args].concat());
     assert!(check(&[]).out.contains("2 actions: plain, scan"), "{:?}", check(&[]));
     let run = check(&["scan", "-p", "image=alpine:3", "--output", "json"]);
-    let shown: Value = serde_json::from_str(&run.out).expect("invalid JSON");
-    let arguments = shown["arguments"].as_array().expect("no list");
-    assert_eq!(arguments[arguments.len() - 2..], ["alpine:3", "--depth=3"], "{shown}");
-    assert_eq!(shown["environment"]["STINT_PARAM_IMAGE"], "alpine:3", "{shown}");
+    let printed: Value = serde_json::from_str(&run.out).expect("invalid JSON");
+    let arguments = printed["arguments"].as_array().expect("no list");
+    assert_eq!(arguments[arguments.len() - 2..], ["alpine:3", "--depth=3"], "{printed}");
+    assert_eq!(printed["environment"]["STINT_PARAM_IMAGE"], "alpine:3", "{printed}");
     for (args, expected_error) in [
         (&["scan", "-p", "image=-rf"][..], "the parameter \"image\" does not match"),
         (&["scan"], "the parameter \"image\" is missing"),

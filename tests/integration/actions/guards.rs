@@ -1,4 +1,5 @@
-//! What a job cannot reach: programs outside `directories`, inherited descriptors and the data directory.
+//! Checks that a job cannot run programs outside `directories`, use file descriptors that its worker
+//! inherited, or read the data directory.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -41,13 +42,14 @@ fn directories_are_checked_at_every_start() {
     for link in ["allowed/alias", "allowed/true", "other/link"] {
         symlink(dir.join("allowed/ok"), dir.join(link)).unwrap();
     }
-    let (user, shown) = (rustix::process::geteuid().as_raw(), path(&dir));
-    let worker =
-        format!("declared_actions = {{ users = ['{user}'], directories = ['{shown}/allowed'] }}");
+    let (user, dir_text) = (rustix::process::geteuid().as_raw(), path(&dir));
+    let worker = format!(
+        "declared_actions = {{ users = ['{user}'], directories = ['{dir_text}/allowed'] }}"
+    );
     let cluster = Cluster::start(&Options { worker: worker.leak(), ..Options::one_replica() });
     cluster.wait_for_newest_level();
-    cluster.apply(&DECLARED.replace("$DIR", shown));
-    assert_eq!(run(&cluster, "alias", "").out, [format!("{shown}/allowed/alias")]);
+    cluster.apply(&DECLARED.replace("$DIR", dir_text));
+    assert_eq!(run(&cluster, "alias", "").out, [format!("{dir_text}/allowed/alias")]);
     assert_eq!(run(&cluster, "link", "").job["status"], "done");
     assert_eq!(run(&cluster, "searched", "").job["status"], "done");
 

@@ -46,22 +46,22 @@ fn reload_applies_changes_and_keeps_running_jobs() {
     let body = json!({"action": "old", "parameters": parameters}).to_string();
     let running = cluster.submit(0, &body);
     cluster.wait_for_status(0, &running, "running");
-    let epochs: Vec<_> = workers(&cluster).iter().map(|w| w["epoch"].clone()).collect();
+    let epochs: Vec<_> = workers(&cluster).iter().map(|worker| worker["epoch"].clone()).collect();
 
     rewrite(&cluster, BEFORE, AFTER);
     wait_for("all workers to offer the new action", || {
         let all = workers(&cluster);
-        let has = |worker: &Value| {
+        let is_updated = |worker: &Value| {
             let actions = worker["actions"].as_array().expect("no list");
             actions.contains(&json!("new")) && !actions.contains(&json!("old"))
         };
-        if all.iter().all(has) { Ok(()) } else { Err(all) }
+        if all.iter().all(is_updated) { Ok(()) } else { Err(all) }
     });
     rewrite(&cluster, capacity, "{ scan = 7, io = 1 }");
     wait_for("all workers to report the new capacity", || {
         let all = workers(&cluster);
-        let has = |worker: &Value| worker["capacityMap"] == json!({"scan": 7, "io": 1});
-        if all.iter().all(has) { Ok(()) } else { Err(all) }
+        let is_updated = |worker: &Value| worker["capacityMap"] == json!({"scan": 7, "io": 1});
+        if all.iter().all(is_updated) { Ok(()) } else { Err(all) }
     });
     let response = cluster.post(0, "/api/v0/jobs", &body).expect("request failed");
     assert_eq!(response.json()["errors"][0]["code"], "NO_SUCH_ACTION", "{response:?}");
@@ -75,23 +75,24 @@ fn reload_applies_changes_and_keeps_running_jobs() {
     let job = cluster.wait_for_status(0, &running, "done");
     assert_eq!(job["attempts"].as_array().map(Vec::len), Some(1), "{job}");
     assert_eq!(output_lines(&cluster, 0, &running), ["before", "after"]);
-    let now: Vec<_> = workers(&cluster).iter().map(|worker| worker["epoch"].clone()).collect();
-    assert_eq!(now, epochs, "no worker registered again");
+    let epochs_after: Vec<_> =
+        workers(&cluster).iter().map(|worker| worker["epoch"].clone()).collect();
+    assert_eq!(epochs_after, epochs, "no worker registered again");
 }
 
 #[test]
 fn invalid_reload_is_ignored_and_reported() {
     let cluster = Cluster::start(&Options { actions: BEFORE, ..Options::one_replica() });
     let id = cluster.replicas[0].id.clone();
-    let health = |wanted: &str| {
-        wait_for(&format!("the health to say {wanted}"), || {
+    let health = |expected: &str| {
+        wait_for(&format!("the health to say {expected}"), || {
             let response = cluster.status(0);
             let health = response["replica_health"][&id].as_str().expect("not a string").to_owned();
-            if health.contains(wanted) { Ok(health) } else { Err(health) }
+            if health.contains(expected) { Ok(health) } else { Err(health) }
         })
     };
     rewrite(&cluster, "[actions.same]", "[actions.same]\nretires = 1\n\n[actions.more]");
-    let line = fs::read_to_string(&cluster.replicas[0].config).expect("config I/O failed");
+    let line = fs::read_to_string(&cluster.replicas[0].config).expect("I/O error");
     let line = 1 + line.lines().position(|line| line.starts_with("retires")).expect("no line");
     let output = health("unknown key \"retires\"");
     assert!(output.contains(&format!(":{line}:1:")), "{output}");

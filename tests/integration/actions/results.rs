@@ -45,10 +45,10 @@ fn large_or_binary_result_is_stored_as_a_file() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = cluster(format!("results_dir = '{}'", dir.path().display()).leak());
     let write =
-        |what: &str| run(&cluster, "own", &format!("{what} | tee $STINT_RESULT | sha256sum"));
+        |command: &str| run(&cluster, "own", &format!("{command} | tee $STINT_RESULT | sha256sum"));
     assert_eq!(write("yes | head -c 65536").job["result"].as_str().map(str::len), Some(65_536));
-    for (what, bytes) in [("yes | head -c 65537", 65_537), (r"printf '\377'", 1)] {
-        let done = write(what);
+    for (command, bytes) in [("yes | head -c 65537", 65_537), (r"printf '\377'", 1)] {
+        let done = write(command);
         let reference = &done.job["resultReference"];
         assert_eq!(reference["sha256"], done.out[0][..64], "{done:?}");
         assert_eq!(fs::read(reference["location"].as_str().unwrap()).unwrap().len(), bytes);

@@ -74,30 +74,30 @@ fn output_is_complete_and_killed_leftovers_are_reported() {
     // The filter writes the last lines after the script has exited.
     let filtered = "exec > >(while read -r l; do sleep 0.3; echo \"> $l\"; done); \
                     echo start; echo 42 files; echo full; echo end";
-    let found = output(&cluster, "sh", filtered);
-    assert_eq!(texts(found), ["> start", "> 42 files", "> full", "> end"]);
+    let captured = output(&cluster, "sh", filtered);
+    assert_eq!(texts(captured), ["> start", "> 42 files", "> full", "> end"]);
 
-    let left = output(&cluster, "sh", "sleep 300 >/dev/null 2>&1 & echo $!");
-    let (own, notes): (Vec<_>, Vec<_>) =
-        left.into_iter().partition(|(source, _)| source != "stint");
-    let notice = format!("killed processes that the job left running: sleep ({})", own[0].1);
+    let with_leftovers = output(&cluster, "sh", "sleep 300 >/dev/null 2>&1 & echo $!");
+    let (job_lines, notes): (Vec<_>, Vec<_>) =
+        with_leftovers.into_iter().partition(|(source, _)| source != "stint");
+    let notice = format!("killed processes that the job left running: sleep ({})", job_lines[0].1);
     assert_eq!(texts(notes), [notice]);
 
     let interleaved = "for i in 1 2 3; do echo out$i; echo err$i >&2; done";
-    let found = output(&cluster, "both", interleaved);
-    assert_eq!(texts(found), ["out1", "err1", "out2", "err2", "out3", "err3"]);
+    let captured = output(&cluster, "both", interleaved);
+    assert_eq!(texts(captured), ["out1", "err1", "out2", "err2", "out3", "err3"]);
 
     let id = submit(&cluster, "sh", "printf 'Password: '; sleep 600");
     let logs = ["--address", &cluster.replicas[0].address, "job", "logs", &id];
     wait_for("the prompt", || {
-        let seen = stint(&logs).out;
-        if seen == "Password: " { Ok(()) } else { Err(seen) }
+        let actual = stint(&logs).out;
+        if actual == "Password: " { Ok(()) } else { Err(actual) }
     });
     cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("request failed");
     let id = submit(&cluster, "sh", r"echo 'bin\x86\Release'");
     cluster.wait_for_status(0, &id, "done");
-    let seen = stint(&["--address", &cluster.replicas[0].address, "job", "logs", &id]).out;
-    assert_eq!(seen, "bin\\x86\\Release\n");
+    let actual = stint(&["--address", &cluster.replicas[0].address, "job", "logs", &id]).out;
+    assert_eq!(actual, "bin\\x86\\Release\n");
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn scripts_get_their_user_and_attempt_number() {
 #[test]
 fn parameters_unfit_for_the_environment_are_rejected() {
     let cluster = cluster();
-    for (parameters, named) in [
+    for (parameters, expected) in [
         (
             json!({"script": "", "d": "x".repeat(140_000)}),
             "parameters.d: this parameter has 140000 bytes",
@@ -155,7 +155,7 @@ fn parameters_unfit_for_the_environment_are_rejected() {
             let response = cluster.assert_post(0, &format!("/api/v0/{path}"), &body, 400);
             assert!(response.body.contains("INVALID_PARAMETERS"), "{response:?}");
             let message = &response.json()["errors"][0]["message"];
-            assert!(message.as_str().expect("not a string").contains(named), "{message}");
+            assert!(message.as_str().expect("not a string").contains(expected), "{message}");
         }
     }
     // Webhook parameters do not become environment variables, so these limits do not apply.

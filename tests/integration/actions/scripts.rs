@@ -16,9 +16,12 @@ pub(crate) struct FinishedJob {
 
 impl FinishedJob {
     #[track_caller]
-    pub(crate) fn assert_failed(&self, why: &str) {
+    pub(crate) fn assert_failed(&self, expected: &str) {
         let reason = self.job["attempts"][0]["reason"].as_str().unwrap_or_default();
-        assert!(self.job["status"] == "error" && reason.contains(why), "not \"{why}\": {self:?}");
+        assert!(
+            self.job["status"] == "error" && reason.contains(expected),
+            "not \"{expected}\": {self:?}"
+        );
     }
 }
 
@@ -45,8 +48,8 @@ pub(crate) fn wait_for_finish(cluster: &Cluster, id: &str) -> FinishedJob {
             return FinishedJob { job, out, rest: rest.join("\n") };
         }
         for line in lines {
-            let to = if line["source"] == "stdout" { &mut out } else { &mut rest };
-            to.push(line["data"].as_str().expect("not a string").to_owned());
+            let stream = if line["source"] == "stdout" { &mut out } else { &mut rest };
+            stream.push(line["data"].as_str().expect("not a string").to_owned());
         }
     }
 }

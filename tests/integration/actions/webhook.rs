@@ -17,10 +17,10 @@ use crate::support::certificates::Authority;
 use crate::support::records::unix_ms;
 use crate::support::{Cluster, Options, TIMEOUT, text};
 
-/// Starts one replica that allows webhooks to 127.0.0.1, with `more` added to `[webhook]`.
-fn cluster(more: &str) -> Cluster {
+/// Starts one replica that allows webhooks to 127.0.0.1, with `extra` added to `[webhook]`.
+fn cluster(extra: &str) -> Cluster {
     let mut cluster = Cluster::prepare(&Options::one_replica());
-    cluster.append_config(0, &format!("\n[webhook]\nallow = [\"127.0.0.1\"]\n{more}\n"));
+    cluster.append_config(0, &format!("\n[webhook]\nallow = [\"127.0.0.1\"]\n{extra}\n"));
     cluster.spawn(0);
     cluster.wait_until_healthy();
     cluster
@@ -66,12 +66,12 @@ fn is_complete(request: &[u8]) -> bool {
 
 fn header<'a>(request: &'a str, name: &str) -> Option<&'a str> {
     let lines = request.lines().filter_map(|line| line.split_once(": "));
-    lines.into_iter().find(|(found, _)| found.eq_ignore_ascii_case(name)).map(|(_, value)| value)
+    lines.into_iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value)
 }
 
-fn submit(cluster: &Cluster, parameters: &Value, more: &Value) -> String {
+fn submit(cluster: &Cluster, parameters: &Value, extra: &Value) -> String {
     let mut body = json!({"action": "webhook", "parameters": parameters});
-    for (key, value) in more.as_object().into_iter().flatten() {
+    for (key, value) in extra.as_object().into_iter().flatten() {
         body[key] = value.clone();
     }
     cluster.submit(0, &body.to_string())
@@ -123,9 +123,10 @@ fn payload_is_signed_and_the_response_becomes_output() {
 fn redirect_is_a_failure_and_retries_keep_their_key() {
     let cluster = cluster("");
     cluster.wait_for_newest_level();
-    let (elsewhere, reached) = server(OK);
-    let redirect =
-        format!("HTTP/1.1 302 Found\r\nLocation: http://{elsewhere}/\r\nContent-Length: 0\r\n\r\n");
+    let (redirect_target, redirected) = server(OK);
+    let redirect = format!(
+        "HTTP/1.1 302 Found\r\nLocation: http://{redirect_target}/\r\nContent-Length: 0\r\n\r\n"
+    );
     let (address, requests) = server(Box::leak(redirect.into_boxed_str()));
     let parameters = json!({"url": format!("http://{address}/")});
     let id = submit(&cluster, &parameters, &json!({"retries": 1}));
@@ -146,7 +147,7 @@ fn redirect_is_a_failure_and_retries_keep_their_key() {
     }
     assert_eq!(header(&second, "stint-attempt"), Some("2"));
     assert!(output(&cluster, &id).contains("302 Found"));
-    assert!(reached.try_recv().is_err(), "the redirect was followed");
+    assert!(redirected.try_recv().is_err(), "the redirect was followed");
 }
 
 #[test]
@@ -250,14 +251,14 @@ fn tls_server(authority: &Authority, host: &str, base: &Path) -> String {
 #[test]
 fn certificates_are_checked() {
     let dir = tempfile::tempdir().expect("I/O error");
-    let ours = Authority::new(dir.path());
-    let cluster = cluster(&format!("ca = \"{}\"", ours.certificate.display()));
-    let good = tls_server(&ours, "127.0.0.1", &dir.path().join("good"));
+    let trusted = Authority::new(dir.path());
+    let cluster = cluster(&format!("ca = \"{}\"", trusted.certificate.display()));
+    let good = tls_server(&trusted, "127.0.0.1", &dir.path().join("good"));
     let id = submit(&cluster, &json!({"url": format!("https://{good}/")}), &json!({}));
     cluster.wait_for_status(0, &id, "done");
     let other = Authority::new(dir.path());
     let untrusted = tls_server(&other, "127.0.0.1", &dir.path().join("stranger"));
-    let misnamed = tls_server(&ours, "127.0.0.9", &dir.path().join("misnamed"));
+    let misnamed = tls_server(&trusted, "127.0.0.9", &dir.path().join("misnamed"));
     for address in [untrusted, misnamed] {
         let id = submit(&cluster, &json!({"url": format!("https://{address}/")}), &json!({}));
         cluster.wait_for_status(0, &id, "error");

@@ -19,7 +19,7 @@ fn checks_report_by_secret_url_or_by_wrapping_a_command() {
     let (revoked, url) = (create_url(), create_url());
     let get = |path: &str| http::get(&address, path).expect("request failed").status;
     assert_eq!([get(&revoked), get(&url.replace("/old/", "/other/"))], [404, 404]);
-    assert_eq!(["/", "/256", "/stop"].map(|end| get(&format!("{url}{end}"))), [400; 3]);
+    assert_eq!(["/", "/256", "/stop"].map(|suffix| get(&format!("{url}{suffix}"))), [400; 3]);
     assert_eq!(get(&url.replace("/ping/", "/pong/")), 401);
 
     assert_eq!(get(&format!("{url}/start")), 200);
@@ -31,8 +31,9 @@ fn checks_report_by_secret_url_or_by_wrapping_a_command() {
     );
     wait_for_attention(&cluster, 0, &["failing old"]);
     let failure = |code: &str| {
-        let found = notifications(&cluster, 0).into_iter().find(|item| item["exit_code"] == code);
-        found.expect("no notification")["output"].as_str().expect("not a string").to_owned()
+        let notification =
+            notifications(&cluster, 0).into_iter().find(|item| item["exit_code"] == code);
+        notification.expect("no notification")["output"].as_str().expect("not a string").to_owned()
     };
     assert!(failure("7").ends_with("\u{20ac}disk full"));
     assert_eq!(get(&url), 200);

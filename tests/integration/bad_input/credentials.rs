@@ -41,8 +41,8 @@ pub(crate) fn all(cluster: &Cluster) -> Vec<Caller> {
     }
     let admin = format!("Bearer {}", tokens["admin"]);
     let (id, revoked) = cluster.create_token("bob", "admin", "");
-    let gone = cluster.delete(0, &format!("/api/v0/tokens/{id}")).expect("request failed");
-    assert_eq!(gone.status, 204, "{gone:?}");
+    let revocation = cluster.delete(0, &format!("/api/v0/tokens/{id}")).expect("request failed");
+    assert_eq!(revocation.status, 204, "{revocation:?}");
     let expired = cluster.create_token("eve", "admin", "300ms").1;
     wait_for("a token to expire", || {
         let head = "GET /api/v0/jobs HTTP/1.1\r\nHost: x\r\nConnection: close\r\n";
@@ -148,9 +148,9 @@ pub(crate) fn check(
             let by_http = by_http(address, operation, caller);
             let expected = Ok(caller.expected(operation));
             if by_http != expected || by_grpc != expected {
-                let (name, who) = (&operation.name, &caller.name);
+                let (name, caller_name) = (&operation.name, &caller.name);
                 errors.push(format!(
-                    "{name} by {who}: {by_http:?} and {by_grpc:?}, not {expected:?}"
+                    "{name} by {caller_name}: {by_http:?} and {by_grpc:?}, not {expected:?}"
                 ));
             }
         }
@@ -158,10 +158,10 @@ pub(crate) fn check(
     errors
 }
 
-fn by_http(address: &str, operation: &ApiOperation, who: &Caller) -> Result<Admission, String> {
+fn by_http(address: &str, operation: &ApiOperation, caller: &Caller) -> Result<Admission, String> {
     let (method, path) = (&operation.method, operation.path_for("x"));
     let mut bytes = format!("{method} {path} HTTP/1.1\r\nHost: x\r\n").into_bytes();
-    for value in &who.values {
+    for value in &caller.values {
         bytes.extend([b"Authorization: ", value.as_bytes(), b"\r\n"].concat());
     }
     bytes.extend(b"Content-Type: application/json\r\nContent-Length: 2\r\n\r\n{}");

@@ -50,7 +50,7 @@ pub(crate) fn all(doc: &Document) -> Vec<Case> {
         }
     }
     let paths: std::collections::BTreeSet<_> =
-        doc.operations.iter().map(|one| one.path.as_str()).collect();
+        doc.operations.iter().map(|operation| operation.path.as_str()).collect();
     for path in paths {
         wrong_methods(doc, path, &mut cases);
     }
@@ -103,9 +103,9 @@ fn hostile_ids(operation: &ApiOperation, cases: &mut Vec<Case>) {
     }
     let long = "a".repeat(20_000);
     for id in HOSTILE_IDS.iter().copied().chain([long.as_str()]) {
-        let shown: String = id.chars().take(40).collect();
+        let id_prefix: String = id.chars().take(40).collect();
         cases.push(Case {
-            name: format!("{method} {path} of {shown}"),
+            name: format!("{method} {path} of {id_prefix}"),
             bytes: json(method, &operation.path_for(id), b"{}"),
             allowed: vec![(404, None)],
         });
@@ -172,9 +172,9 @@ fn wrong_bodies(operation: &ApiOperation, cases: &mut Vec<Case>) {
         ("an oversized body", large, (413, Some("TOO_LARGE"))),
     ];
     let url = operation.path_for("000000000001");
-    for (what, body, expected) in bodies {
+    for (description, body, expected) in bodies {
         cases.push(Case {
-            name: format!("{method} {path} with {what}"),
+            name: format!("{method} {path} with {description}"),
             bytes: json(method, &url, &body),
             allowed: vec![expected],
         });

@@ -29,13 +29,14 @@ fn dev_reloads_actions_and_its_suggested_commands_work() {
         .spawn()
         .expect("spawn failed");
     let out = BufReader::new(dev.stdout.take().expect("no pipe"));
-    let (message, lines) = channel();
+    let (sender, lines) = channel();
     std::thread::spawn(move || {
-        out.lines().map_while(Result::ok).for_each(|line| drop(message.send(line)));
+        out.lines().map_while(Result::ok).for_each(|line| drop(sender.send(line)));
     });
-    let next = |what: &str| loop {
-        let line = lines.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("no line with {what}"));
-        if line.contains(what) {
+    let next = |expected: &str| loop {
+        let line =
+            lines.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("no line with {expected}"));
+        if line.contains(expected) {
             return line;
         }
     };
@@ -59,9 +60,9 @@ fn dev_reloads_actions_and_its_suggested_commands_work() {
     });
 
     signal(pid, Signal::KILL);
-    let again = next(" serve --config ");
-    let mut by_hand = Command::new("sh")
-        .args(["-c", &format!("exec {}", again.trim())])
+    let restart_command = next(" serve --config ");
+    let mut restarted = Command::new("sh")
+        .args(["-c", &format!("exec {}", restart_command.trim())])
         .stderr(Stdio::null())
         .spawn()
         .expect("spawn failed");
@@ -69,5 +70,5 @@ fn dev_reloads_actions_and_its_suggested_commands_work() {
     signal(dev.id(), Signal::INT);
     let code = dev.wait().expect("wait failed").code();
     assert_eq!(code, Some(0));
-    assert!(by_hand.wait().expect("wait failed").success());
+    assert!(restarted.wait().expect("wait failed").success());
 }

@@ -21,10 +21,10 @@ exit "$STINT_PARAM_CODE"
 /// a right-to-left override, a colour that is never reset, and a sequence without an end.
 const HOSTILE: &str = "a\x1b]0;title\x07b\x1b]52;c;eA==\x1b\\c\x1b[2Jd\x1bce\x1b[>4;2mf\x07\x08g\u{9b}h\u{202e}i\
                        \x1b[31mred\x1b]0;";
-const SHOWN: &str = "abcdefgh\u{fffd}i\x1b[31mred]0;\x1b[0m";
+const SANITIZED: &str = "abcdefgh\u{fffd}i\x1b[31mred]0;\x1b[0m";
 
 /// Runs a command with a pseudo-terminal as its output and error, and returns what it wrote.
-fn on_a_terminal(cluster: &Cluster, args: &[&str]) -> String {
+fn run_on_terminal(cluster: &Cluster, args: &[&str]) -> String {
     let (mut pty, pts) = pty_process::blocking::open().expect("no pty");
     pty.resize(Size::new(24, 200)).expect("I/O error");
     let command = Command::new(under_test()).args(["--address", &cluster.addresses()]).args(args);
@@ -51,18 +51,18 @@ fn a_terminal_gets_only_text_and_colours() {
         cluster.post(0, "/api/v0/queues/say/pause", &pause).expect("request failed").status < 300
     );
     for (args, expected) in [
-        (&["job", "logs", &done][..], SHOWN),
-        (&["job", "result", &done], SHOWN),
-        (&["job", "result", &failed], SHOWN),
+        (&["job", "logs", &done][..], SANITIZED),
+        (&["job", "result", &done], SANITIZED),
+        (&["job", "result", &failed], SANITIZED),
         (&["job", "get", &done], "h\u{fffd}i"),
         (&["--output", "json", "job", "get", &done], r"g\u009bh\u202ei"),
         (&["queue", "list"], "left\u{fffd}right"),
         (&["top", "--once"], "right"),
     ] {
-        let written = on_a_terminal(&cluster, args);
+        let written = run_on_terminal(&cluster, args);
         assert!(written.contains(expected), "{args:?}: {written:?}");
         let is_control = |c: char| c == '\u{202e}' || c.is_control() && !"\r\n".contains(c);
-        assert!(!written.replace(SHOWN, "").contains(is_control), "{args:?}: {written:?}");
+        assert!(!written.replace(SANITIZED, "").contains(is_control), "{args:?}: {written:?}");
     }
     for command in ["logs", "result"] {
         let piped = cluster.stint(&["job", command, &done]);
@@ -73,7 +73,7 @@ fn a_terminal_gets_only_text_and_colours() {
 #[test]
 fn cron_next_shows_both_clocks_on_a_terminal() {
     let cluster = Cluster::start(&Options::one_replica());
-    let next = on_a_terminal(&cluster, &["cron", "next", "0 9 * * MON", "--tz", "Asia/Tokyo"]);
+    let next = run_on_terminal(&cluster, &["cron", "next", "0 9 * * MON", "--tz", "Asia/Tokyo"]);
     let last = next.lines().last().expect("no line");
     assert!(last.contains("00:00:00 +00:00") && last.contains("09:00:00 +09:00"), "{next}");
     assert_eq!(last.matches("Mon ").count(), 2, "{next}");

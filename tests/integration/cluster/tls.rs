@@ -37,7 +37,7 @@ fn tls_works_with_http_grpc_and_the_cli() {
     cluster.wait_for_status(1, &id, "done");
 
     let job = runtime().block_on(async {
-        let addresses = cluster.replicas.iter().map(|it| format!("https://{}", it.address));
+        let addresses = cluster.replicas.iter().map(|item| format!("https://{}", item.address));
         let client = Client::builder().endpoints(addresses).ca_certificate(ca(&cluster)).build();
         let client = client.expect("client failed");
         let job = v0::SubmitJobRequest { action: "noop".into(), ..Default::default() };
@@ -58,9 +58,9 @@ fn tls_works_with_http_grpc_and_the_cli() {
 fn cli_explains_tls_misconfiguration() {
     let cluster = Cluster::start(&options(1));
     let address = &cluster.replicas[0].address;
-    let list = |address: &str, more: &[&str]| {
-        let words = ["job", "list", "--timeout", "10m", "--address", address];
-        stint(&[&words[..], more].concat())
+    let list = |address: &str, extra: &[&str]| {
+        let base_args = ["job", "list", "--timeout", "10m", "--address", address];
+        stint(&[&base_args[..], extra].concat())
     };
     let run = list(&format!("https://{address}"), &[]).assert_code(2);
     assert!(run.err.contains("--ca FILE"), "{run:?}");
@@ -84,23 +84,23 @@ fn cli_explains_tls_misconfiguration() {
 fn concatenated_ca_bundles_are_read_completely() {
     let cluster = Cluster::prepare(&options(1));
     let config = cluster.replicas[0].config.to_str().expect("invalid path");
-    let text = fs::read_to_string(config).expect("config I/O failed");
+    let text = fs::read_to_string(config).expect("I/O error");
     let is_ca = |line: &&str| line.starts_with("peer_ca = ");
-    let named =
+    let ca_file =
         text.lines().find(is_ca).and_then(|line| line.split('"').nth(1)).expect("no peer_ca");
-    let new = fs::read_to_string(cluster.dir().join(named)).expect("I/O error");
+    let new = fs::read_to_string(cluster.dir().join(ca_file)).expect("I/O error");
     let old = fs::read_to_string(Authority::new(cluster.dir()).certificate).expect("no CA");
     let bundle = cluster.dir().join("bundle.pem");
-    for saved in [
+    for contents in [
         format!("{old}{new}"),
         format!("{}{new}", old.trim_end()),
         format!("{old}\u{feff}{new}"),
         format!("\u{feff}{old}{new}").replace('\n', "\r\n"),
     ] {
-        fs::write(&bundle, &saved).expect("I/O error");
+        fs::write(&bundle, &contents).expect("I/O error");
         let set = format!("tls.peer_ca={}", bundle.display());
         let run = stint(&["config", "check", "--config", config, "--set", &set]);
-        assert_eq!(run.code, Some(0), "{saved}{run:?}");
+        assert_eq!(run.code, Some(0), "{contents}{run:?}");
     }
     fs::write(&bundle, format!("{new}{}", old.trim_end().trim_end_matches("-----")))
         .expect("I/O error");
@@ -115,20 +115,20 @@ fn certificates_reload_unless_they_are_invalid() {
     let address = &cluster.replicas[0].address;
     let host = address.replace(":7400", "");
     let (pem, stem) = (cluster.dir().join("1-client.pem"), cluster.dir().join("1-client"));
-    let shown = || tls::server_certificate(address, ca(&cluster));
-    let first = shown().expect("no certificate");
+    let presented = || tls::server_certificate(address, ca(&cluster));
+    let first = presented().expect("no certificate");
 
     fs::write(&pem, "-----BEGIN CERTIFICATE-----\nbroken").expect("I/O error");
     cluster.send_sighup(0);
     wait_for_log(&cluster, 0, &["is invalid; the old one stays in use", "1-client.pem"]);
-    assert_eq!(shown().expect("no certificate"), first);
+    assert_eq!(presented().expect("no certificate"), first);
 
     let authority = cluster.authority().expect("no CA");
     let wait_for_new = |old: &_| {
         let new = tls::certificates(&pem).remove(0);
         assert_ne!(&new, old);
-        wait_for("the new certificate", || match shown() {
-            Ok(shown) if shown == new => Ok(shown),
+        wait_for("the new certificate", || match presented() {
+            Ok(presented) if presented == new => Ok(presented),
             other => Err(other),
         })
     };
@@ -174,8 +174,8 @@ fn removing_a_ca_closes_its_connections() {
             cluster.send_sighup(i);
             wait_for("the replica to reload its certificates", || {
                 let log = cluster.log(i);
-                let found = texts.iter().all(|text| log.matches(text).count() >= count);
-                if found { Ok(()) } else { Err(log) }
+                let is_logged = texts.iter().all(|text| log.matches(text).count() >= count);
+                if is_logged { Ok(()) } else { Err(log) }
             });
         }
     };
@@ -190,10 +190,10 @@ fn removing_a_ca_closes_its_connections() {
     let mut rest = Vec::new();
     // The connection must end; how it ends does not matter.
     let _broken = thief.read_to_end(&mut rest).is_err();
-    let again =
+    let reconnected =
         tls::connect(&peer_address(&cluster, 0), &name(0), &next.certificate, Some(&stolen));
     let received =
-        again.and_then(|mut it| it.read(&mut [0; 64]).map_err(|error| error.to_string()));
+        reconnected.and_then(|mut item| item.read(&mut [0; 64]).map_err(|error| error.to_string()));
     assert!(!matches!(received, Ok(1..)), "the stolen certificate is still accepted: {received:?}");
     for i in 0..3 {
         cluster.run_job(i, r#"{"action":"noop"}"#);
@@ -243,8 +243,8 @@ fn peer_with_an_unknown_ca_is_rejected_with_a_reason() {
         if trusts_cluster_ca {
             trusted.extend(fs::read(ca(&cluster)).expect("I/O error"));
         }
-        fs::write(dir.join("believed.pem"), trusted).expect("I/O error");
-        cluster.edit_config(2, "peer-ca.pem", "believed.pem");
+        fs::write(dir.join("trusted.pem"), trusted).expect("I/O error");
+        cluster.edit_config(2, "peer-ca.pem", "trusted.pem");
         start_third_last(&mut cluster);
         wait_for_log(&cluster, 2, &["a peer cannot be reached", outsider_error]);
         wait_for_log(&cluster, 0, &["refused", member_error]);

@@ -21,17 +21,17 @@ fn a_container_finishes_while_the_quorum_is_lost() {
     let cluster = engine.cluster(dir.path(), &options);
     let id = cluster.submit(0, r#"{"action":"backup"}"#);
     wait_for("its output", || output_lines(&cluster, 0, &id).pop().ok_or("none"));
-    let own = cluster.replica_running(&cluster.job(0, &id));
-    let others = || (0..3).filter(|i| *i != own);
+    let runner = cluster.replica_running(&cluster.job(0, &id));
+    let others = || (0..3).filter(|i| *i != runner);
 
     others().for_each(|i| cluster.pause(i));
-    cluster.wait_for_log(own, "is disconnected");
+    cluster.wait_for_log(runner, "is disconnected");
     fs::write(dir.path().join("go"), "").unwrap();
     wait_for("the container to finish", || fs::metadata(dir.path().join("ended")));
     others().for_each(|i| cluster.resume(i));
 
-    let job = cluster.wait_for_status(own, &id, "done");
+    let job = cluster.wait_for_status(runner, &id, "done");
     assert_eq!(job["attempt"], 1, "{job}");
-    assert_eq!(output_lines(&cluster, own, &id), ["started", "ended"]);
+    assert_eq!(output_lines(&cluster, runner, &id), ["started", "ended"]);
     engine.wait_until_empty();
 }

@@ -56,9 +56,9 @@ impl PrivateEngine {
         command
     }
 
-    fn signal(&self, which: Signal) {
+    fn signal(&self, kind: Signal) {
         let pid = fs::read_to_string(self.disk.join("e/pid")).unwrap_or_default();
-        signal(pid.trim().parse().ok().as_slice(), which);
+        signal(pid.trim().parse().ok().as_slice(), kind);
     }
 }
 

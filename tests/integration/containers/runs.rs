@@ -88,13 +88,13 @@ fn container_is_removed_however_its_job_ends() {
     let handles_term = "trap 'echo bye; exit 5' TERM; echo up; sleep 600 & wait";
     let ignores_term = "trap '' TERM; echo up; sleep 600";
     let job = |script, timeout| json!({"action": "sh", "parameters": {"script": script}, "stopTimeout": timeout});
-    for (job, last, stops) in [
+    for (job, last, pause_guardians) in [
         (job(handles_term, "5m"), "bye", false),
         (job(ignores_term, "0s"), "up", false),
         (job(ignores_term, "0s"), "up", true),
     ] {
         let id = start_job(&cluster, &job);
-        if stops {
+        if pause_guardians {
             signal(&guardians(cluster.pid(0)), Signal::STOP);
         }
         cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").unwrap();
@@ -136,8 +136,8 @@ fn no_output_is_lost_while_the_quorum_is_down() {
     let written = std::fs::read(dir.path().join("count")).unwrap().len();
     let FinishedJob { job, out, .. } = wait_for_finish(&cluster, &id);
     assert_eq!(job["attempt"], 1, "the container stayed until its lease expired");
-    let kept = out.concat().matches('0').count() / 3_999;
-    assert!(kept >= written, "{kept} of {written} lines");
+    let delivered = out.concat().matches('0').count() / 3_999;
+    assert!(delivered >= written, "{delivered} of {written} lines");
 }
 
 #[test]

@@ -18,7 +18,7 @@ fn cluster_with(events: &[&str]) -> Cluster {
 }
 
 #[test]
-fn the_differences_name_the_event_of_each_day() {
+fn diff_shows_the_event_name_of_each_day() {
     let cluster = cluster_with(&[
         "SUMMARY:Harvest\nDESCRIPTION:Public holiday\nDTSTART:20300901\nDURATION:P2D",
         "SUMMARY:Day of Bees\nDESCRIPTION:Observance\nDTSTART:20300520",
@@ -32,7 +32,7 @@ fn the_differences_name_the_event_of_each_day() {
 }
 
 #[test]
-fn a_full_calendar_is_reported_before_it_runs_out() {
+fn truncated_calendar_is_reported_before_its_last_day() {
     let cluster = cluster_with(&["DTSTART:20000101\nRRULE:FREQ=DAILY"]);
     let status = || cluster.stint(&["status"]).out;
     let fresh = cluster.try_apply(FILE, &[]);

@@ -16,7 +16,7 @@ fn backup(set: &str, keys: &str) -> String {
     format!("set = '{set}'\n{keys}\n[actions.backup]\nshell = 'backup {set}'\n")
 }
 
-fn applied(cluster: &Cluster, text: &str, options: &[&str]) -> CommandOutput {
+fn assert_applies(cluster: &Cluster, text: &str, options: &[&str]) -> CommandOutput {
     let run = cluster.try_apply(text, options);
     assert_eq!(run.code, Some(0), "{text}{run:?}");
     run
@@ -27,24 +27,24 @@ fn export(cluster: &Cluster, set: &str) -> String {
 }
 
 #[test]
-fn an_exclusive_set_neither_takes_nor_is_taken_from() {
+fn name_conflict_with_an_exclusive_set_needs_take_over() {
     let mut cluster = cluster();
-    applied(&cluster, &backup("web", ""), &[]);
+    assert_applies(&cluster, &backup("web", ""), &[]);
     for options in [&[][..], &["--dry-run"]] {
         let run = cluster.try_apply(&backup("db", "exclusive = true"), options);
-        let words =
+        let expected_text =
             "jobs.toml:3:10: action backup belongs to the set \"web\", and the set \"db\" is";
-        assert!(run.code == Some(1) && run.err.contains(words), "{run:?}");
+        assert!(run.code == Some(1) && run.err.contains(expected_text), "{run:?}");
     }
-    let taken = applied(&cluster, &backup("db", "exclusive = true"), &["--take-over"]);
+    let taken = assert_applies(&cluster, &backup("db", "exclusive = true"), &["--take-over"]);
     assert!(taken.out.starts_with("~ set db\n    + exclusive = true\n"), "{taken:?}");
 
     // The set stays exclusive even if a later file omits the `exclusive` key.
     assert_eq!(cluster.stop(0), Some(0));
     cluster.spawn(0);
     cluster.wait_until_healthy();
-    assert_eq!(applied(&cluster, &backup("db", ""), &[]).out, "");
-    assert_eq!(applied(&cluster, &export(&cluster, "db"), &["--prune"]).out, "");
+    assert_eq!(assert_applies(&cluster, &backup("db", ""), &[]).out, "");
+    assert_eq!(assert_applies(&cluster, &export(&cluster, "db"), &["--prune"]).out, "");
     let post = |take_over: bool| {
         let body = json!({"text": backup("web", ""), "takeOver": take_over});
         cluster.post(0, "/api/v0/declarations", &body.to_string()).expect("request failed").status
@@ -55,8 +55,8 @@ fn an_exclusive_set_neither_takes_nor_is_taken_from() {
     assert!(export(&cluster, "web").contains("backup web"));
 
     for (keys, options) in [("exclusive = false", &[][..]), ("", &["--prune"])] {
-        applied(&cluster, "set = 'db'\nexclusive = true", &[]);
-        let run = applied(&cluster, &format!("set = 'db'\n{keys}"), options);
+        assert_applies(&cluster, "set = 'db'\nexclusive = true", &[]);
+        let run = assert_applies(&cluster, &format!("set = 'db'\n{keys}"), options);
         assert_eq!(run.out, "~ set db\n    - exclusive = true\n");
         assert_eq!(export(&cluster, "db"), "set = \"db\"\n");
     }
@@ -65,27 +65,27 @@ fn an_exclusive_set_neither_takes_nor_is_taken_from() {
 #[test]
 fn other_sets_take_over_with_a_warning() {
     let cluster = cluster();
-    assert!(!applied(&cluster, &backup("web", ""), &[]).err.contains("WARNING"));
-    let run = applied(&cluster, &backup("db", ""), &[]);
-    let words = "WARNING: the set \"db\" takes over from the set \"web\"";
-    assert!(run.err.contains(words) && run.err.contains("action backup"), "{run:?}");
+    assert!(!assert_applies(&cluster, &backup("web", ""), &[]).err.contains("WARNING"));
+    let run = assert_applies(&cluster, &backup("db", ""), &[]);
+    let expected_text = "WARNING: the set \"db\" takes over from the set \"web\"";
+    assert!(run.err.contains(expected_text) && run.err.contains("action backup"), "{run:?}");
     assert!(export(&cluster, "db").contains("backup db"));
 }
 
 #[test]
-fn exclusive_sets_share_only_what_is_identical() {
+fn exclusive_sets_share_only_identical_declarations() {
     let cluster = cluster();
     let shared = "exclusive = true\nlimits.lock.max_running = 1\ncalendars.off.dates = ['2030-01-01']\n\
                   notifiers.chat.webhook.url = 'https://chat.invalid/a'\n";
-    let own = "checks.tape = {}\nactions.noop.max_running = 2\n\
+    let unshared = "checks.tape = {}\nactions.noop.max_running = 2\n\
                [[actions.noop.schedules]]\nschedule = '@yearly'";
-    applied(&cluster, &format!("set = 'web'\n{shared}{own}"), &[]);
+    assert_applies(&cluster, &format!("set = 'web'\n{shared}{unshared}"), &[]);
     let before = export(&cluster, "web");
-    applied(&cluster, &backup("db", shared).replace("shell", "uses = 'lock'\nshell"), &[]);
+    assert_applies(&cluster, &backup("db", shared).replace("shell", "uses = 'lock'\nshell"), &[]);
     assert_eq!(export(&cluster, "web"), before);
 
     let other = shared.replace("= 1", "= 2").replace("01-01", "01-02").replace("/a", "/b");
-    let run = cluster.try_apply(&format!("set = 'db'\n{other}{own}"), &[]);
+    let run = cluster.try_apply(&format!("set = 'db'\n{other}{unshared}"), &[]);
     for subject in [
         "limit lock",
         "calendar off",

@@ -30,7 +30,7 @@ fn calendars(set: &str, count: usize) -> String {
 }
 
 #[test]
-fn a_dry_run_refuses_what_apply_refuses() {
+fn dry_run_enforces_the_same_limits_as_apply() {
     let cluster = cluster();
     assert_eq!(declare(&cluster, &calendars("a", 200), false).status, 200);
     let word = "x".repeat(100 * 1024);
@@ -49,17 +49,20 @@ fn a_dry_run_refuses_what_apply_refuses() {
 }
 
 #[test]
-fn large_texts_are_refused_within_the_memory_limit() {
+fn large_texts_are_rejected_within_the_memory_limit() {
     let cluster = cluster();
     let dates = |item: &str, count| format!("[calendars.c]\ndates = [{}]", item.repeat(count));
-    for (text, words) in [
+    for (text, expected_text) in [
         (dates("1,", 2_000_000), "more memory"),
         (dates("{a.a.a.a.a.a.a.a.a.a=1},", 100_000), "too many keys and values"),
         (dates("{a=1},", 20_000), "calendars.c: this table has too many keys and values"),
         (format!("#{}", "\u{7f}".repeat(2_000_000)), "invalid comment character"),
     ] {
         let response = declare(&cluster, &text, true);
-        assert!(response.status == 400 && response.body.contains(words), "{words}: {response:?}");
+        assert!(
+            response.status == 400 && response.body.contains(expected_text),
+            "{expected_text}: {response:?}"
+        );
     }
     let status = fs::read_to_string(format!("/proc/{}/status", cluster.pid(0))).expect("no status");
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));

@@ -60,7 +60,7 @@ fn changes_to_rules_never_leave_dangling_references() {
         let exported = cluster.stint_ok(&["export", "--set", set]).out;
         assert_eq!(apply_diff(&cluster, &exported, &["--prune"]), "");
     }
-    for (text, words) in [
+    for (text, expected_text) in [
         ("set = 'base'", "limit \"database\" would be removed, but is still needed by the action"),
         ("set = 'base'\nnotifiers.one.action = 'page'", "jobs.toml:2:15: notifiers.one.action: "),
         (&BASE.replace("param:event", "param:team"), "the parameter \"team\" is missing"),
@@ -69,16 +69,17 @@ fn changes_to_rules_never_leave_dangling_references() {
         (&SHOP.replace("uses = \"database", "concurrency_key = \"{param:a}"), "cannot be filled"),
     ] {
         let run = cluster.try_apply(text, &["--prune"]);
-        assert!(run.code == Some(1) && run.err.contains(words), "{words}: {run:?}");
+        assert!(run.code == Some(1) && run.err.contains(expected_text), "{expected_text}: {run:?}");
     }
     let dir = cluster.dir().join("jobs");
     fs::create_dir(&dir).expect("I/O error");
     fs::write(dir.join("a.toml"), SHOP.replace("database", "db")).expect("I/O error");
-    let more = "[[actions.sync.schedules]]\nname = 'b'\nschedule = '@daily'\nnotify.late = 'who'";
-    fs::write(dir.join("b.toml"), more).expect("I/O error");
+    let extra = "[[actions.sync.schedules]]\nname = 'b'\nschedule = '@daily'\nnotify.late = 'who'";
+    fs::write(dir.join("b.toml"), extra).expect("I/O error");
     let output = cluster.stint(&["apply", path(&dir)]).err;
-    for words in ["a.toml:8:1: actions.sync.uses: there is no [limits.db]", "b.toml:4:8: "] {
-        assert!(output.contains(words), "{output}");
+    for expected_text in ["a.toml:8:1: actions.sync.uses: there is no [limits.db]", "b.toml:4:8: "]
+    {
+        assert!(output.contains(expected_text), "{output}");
     }
 
     // Removing a key deletes it, but keeps what another set declared for the same action.
@@ -92,8 +93,12 @@ fn changes_to_rules_never_leave_dangling_references() {
     let prune_one_action =
         json!({"text": "set = 'shop'", "prune": true, "action": "sync"}).to_string();
     cluster.assert_post(0, "/api/v0/declarations", &prune_one_action, 200);
-    let left = cluster.stint_ok(&["export", "--set", "shop"]).out;
-    assert!(!left.contains("sync") && left.contains("[defaults]") && left.contains("[checks.old]"));
+    let remaining = cluster.stint_ok(&["export", "--set", "shop"]).out;
+    assert!(
+        !remaining.contains("sync")
+            && remaining.contains("[defaults]")
+            && remaining.contains("[checks.old]")
+    );
 
     assert!(
         apply_diff(&cluster, BASE, &["--set", "shop"]).starts_with("~ notifier chat\n    - set")
@@ -116,14 +121,15 @@ fn export_of_several_sets_keeps_their_notifiers() {
         cluster.stint_ok(&["cron", "run", "sync", "--name", "night"]);
         wait_for("a notification of each schedule", || {
             let jobs = cluster.list(0, "action=page")?;
-            let counts = [("", "one"), ("night", "two")].map(|(schedule, by)| {
+            let counts = [("", "one"), ("night", "two")].map(|(schedule, notifier)| {
                 let all = jobs.iter().map(|job| &job["parameters"]);
-                all.filter(|item| item["schedule"] == schedule && item["notifier"] == by).count()
+                all.filter(|item| item["schedule"] == schedule && item["notifier"] == notifier)
+                    .count()
             });
             if counts == [round; 2] { Ok(()) } else { Err(format!("{jobs:?}")) }
         });
-        let taken = apply_diff(&cluster, &cluster.stint_ok(&["export"]).out, &["--prune"]);
-        assert_eq!(taken.is_empty(), round == 2, "{taken}");
+        let diff = apply_diff(&cluster, &cluster.stint_ok(&["export"]).out, &["--prune"]);
+        assert_eq!(diff.is_empty(), round == 2, "{diff}");
     }
 }
 
@@ -136,13 +142,13 @@ fn prompt_repeats_if_the_plan_grew_meanwhile() {
     let args = ["apply", path(&file), "--prune", "--address", &cluster.addresses()];
     let mut child = Command::new(STINT).args(args).spawn(pts).expect("spawn failed");
     let mut lines = BufReader::new(&pty).lines().map_while(Result::ok);
-    let mut shown =
+    let mut read_prompt =
         || lines.by_ref().take_while(|line| !line.contains("Type yes")).collect::<String>();
-    assert!(shown().contains("- check old"));
+    assert!(read_prompt().contains("- check old"));
 
     apply_diff(&cluster, "set = 'shop'\n[checks.new]", &[]);
     (&pty).write_all(b"yes\n").expect("I/O error");
-    assert!(shown().contains("- check new"));
+    assert!(read_prompt().contains("- check new"));
     assert!(
         cluster.stint_ok(&["export"]).out.contains("[checks.old]"),
         "nothing should be applied yet"
@@ -151,6 +157,6 @@ fn prompt_repeats_if_the_plan_grew_meanwhile() {
     // An unrelated change does not cause another prompt.
     apply_diff(&cluster, "set = 'other'\n[checks.other]", &[]);
     (&pty).write_all(b"yes\n").expect("I/O error");
-    assert!(shown().contains("done: 0 new, 0 changed, 5 removed"));
+    assert!(read_prompt().contains("done: 0 new, 0 changed, 5 removed"));
     assert!(child.wait().expect("wait failed").success());
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{ends, worker};
+use super::{attempt_outcomes, worker};
 use crate::support::{Cluster, Options, wait_for};
 
 const SLEEPER: &str = "[actions.sleeper]\ncommand = [\"sleep\", \"{param:SECONDS}\"]\n";
@@ -25,9 +25,9 @@ fn lowering_capacity_blocks_only_new_jobs() {
         cluster.wait_for_status(0, job, "running");
     }
     set("scan=1");
-    let shown = worker(&cluster, 0, &id);
+    let record = worker(&cluster, 0, &id);
     assert_eq!(
-        (&shown["capacityMap"], &shown["capacityInUse"]),
+        (&record["capacityMap"], &record["capacityInUse"]),
         (&json!({"scan":1}), &json!({"scan":3}))
     );
     let next = cluster.submit(0, &sleeper("0"));
@@ -46,7 +46,11 @@ fn lowering_capacity_blocks_only_new_jobs() {
     assert_eq!(waiting["waitDetail"]["kind"], "no_worker_has", "{waiting}");
     for job in &running[1..] {
         let job = cluster.job(0, job);
-        assert_eq!((&job["status"], ends(&job)), (&"running".into(), vec![""]), "{job}");
+        assert_eq!(
+            (&job["status"], attempt_outcomes(&job)),
+            (&"running".into(), vec![""]),
+            "{job}"
+        );
     }
     set("scan=3");
     cluster.wait_for_status(0, &next, "done");
@@ -54,7 +58,7 @@ fn lowering_capacity_blocks_only_new_jobs() {
         cluster.delete(0, &format!("/api/v0/jobs/{job}")).expect("request failed");
     }
     wait_for("all capacity to be released", || {
-        let shown = worker(&cluster, 0, &id);
-        if shown["capacityInUse"] == json!({}) { Ok(()) } else { Err(shown) }
+        let record = worker(&cluster, 0, &id);
+        if record["capacityInUse"] == json!({}) { Ok(()) } else { Err(record) }
     });
 }

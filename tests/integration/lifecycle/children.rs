@@ -2,14 +2,14 @@
 
 use serde_json::Value;
 
-use super::{ends, output_lines, worker};
+use super::{attempt_outcomes, output_lines, worker};
 use crate::support::program::STINT;
 use crate::support::records::unix_ms;
 use crate::support::{Cluster, Options, wait_for};
 
 /// Returns the actions. `scan_check` uses the CLI and its run's environment to submit one job per layer, then
-/// runs `rest`.
-fn actions(rest: &str) -> &'static str {
+/// runs `then_script`.
+fn actions(then_script: &str) -> &'static str {
     let text = format!(
         "[actions.scan_check]\nchildren = true\ncommand = [\"sh\", \"-c\", '''
 set -e
@@ -17,7 +17,7 @@ for layer in $STINT_PARAM_LAYERS; do
   {STINT} job submit scan_check_single -p LAYER=$layer -p SECONDS=$STINT_PARAM_SECONDS \\
     --capacity scan=1 --idempotency-key $layer
 done
-{rest}
+{then_script}
 ''']\n\n[actions.scan_check_single]\ncommand = [\"sleep\", \"{{param:SECONDS}}\"]\n"
     );
     Box::leak(text.into_boxed_str())
@@ -39,7 +39,7 @@ fn scan_with(layers: &str, seconds: &str, code: &str) -> String {
 fn wait_until_parent_waits(cluster: &Cluster, i: usize, parent: &str, count: usize) -> Vec<String> {
     wait_for("the parent to wait for its children", || {
         let job = cluster.job(i, parent);
-        let waits = job["status"] == "running" && ends(&job) == ["exited"];
+        let waits = job["status"] == "running" && attempt_outcomes(&job) == ["exited"];
         if waits && job["childrenLeft"] != 0 { Ok(()) } else { Err(job) }
     });
     let children = output_lines(cluster, i, parent);
@@ -89,7 +89,11 @@ fn failure_propagates_between_parent_and_children() {
     // `sleep never` exits with an error.
     let id = cluster.submit(0, &scan_with("a b", "never", "0"));
     let job = cluster.wait_for_status(0, &id, "error");
-    assert_eq!((&job["childrenFailed"], ends(&job)), (&2.into(), vec!["exited"]), "{job}");
+    assert_eq!(
+        (&job["childrenFailed"], attempt_outcomes(&job)),
+        (&2.into(), vec!["exited"]),
+        "{job}"
+    );
     assert_eq!(job["attempts"][0]["exitCode"], 0, "{job}");
     let id = cluster.submit(0, &scan_with("a b", "600", "3"));
     let job = cluster.wait_for_status(0, &id, "error");
@@ -125,7 +129,7 @@ fn parent_and_children_survive_a_leader_kill() {
     cluster.kill(leader);
     let other = (leader + 1) % 3;
     let job = cluster.wait_for_status(other, &id, "done");
-    assert_eq!(ends(&job), ["exited"], "the parent should not run again: {job}");
+    assert_eq!(attempt_outcomes(&job), ["exited"], "the parent should not run again: {job}");
     for child in children(&cluster, other, &ids) {
         assert_eq!((&child["status"], &child["parentID"]), (&"done".into(), &job["id"]), "{child}");
     }
@@ -148,7 +152,7 @@ fn next_attempt_reuses_the_existing_children() {
     cluster.kill(dead);
     let other = (dead + 1) % 3;
     let job = cluster.wait_for_status(other, &id, "done");
-    assert_eq!(ends(&job), ["worker_dead", "exited"], "{job}");
+    assert_eq!(attempt_outcomes(&job), ["worker_dead", "exited"], "{job}");
     let mut ids = output_lines(&cluster, other, &id);
     assert_eq!(ids.len(), 4, "each attempt should submit both children: {ids:?}");
     ids.sort();

@@ -1,6 +1,6 @@
 //! Draining workers, on an operator's request or on a signal.
 
-use super::{ends, worker};
+use super::{attempt_outcomes, worker};
 use crate::support::{Cluster, Options, wait_for};
 
 const SLEEPER: &str = "[actions.sleeper]\ncommand = [\"sleep\", \"{param:SECONDS}\"]\n";
@@ -56,7 +56,11 @@ fn drain_lets_jobs_finish_unless_it_has_a_limit() {
     let id = running["workerID"].as_str().expect("no worker");
     cluster.stint_ok(&["worker", "drain", id, "--wait", "--timeout", "1m"]);
     let done = cluster.job(0, &job);
-    assert_eq!((&done["status"], ends(&done)), (&"done".into(), vec!["exited"]), "{done}");
+    assert_eq!(
+        (&done["status"], attempt_outcomes(&done)),
+        (&"done".into(), vec!["exited"]),
+        "{done}"
+    );
 
     let job = cluster.submit(0, &sleeper("600"));
     let running = cluster.wait_for_status(0, &job, "running");
@@ -68,7 +72,7 @@ fn drain_lets_jobs_finish_unless_it_has_a_limit() {
         let job = cluster.job(0, &job);
         if job["status"] == "running" && job["attempt"] == 2 { Ok(job) } else { Err(job) }
     });
-    assert_eq!(ends(&moved), ["worker_shutdown", ""], "{moved}");
+    assert_eq!(attempt_outcomes(&moved), ["worker_shutdown", ""], "{moved}");
     assert_ne!(moved["workerID"], second, "{moved}");
     cluster.post(0, &format!("/api/v0/jobs/{job}/cancel"), "").expect("request failed");
     cluster.wait_for_status(0, &job, "cancel");
@@ -95,7 +99,7 @@ fn sigterm_hands_over_jobs_and_leadership() {
             let has_moved = job["status"] == "running" && job["workerID"] != id.as_str();
             if has_moved { Ok(job) } else { Err(job) }
         });
-        lost += u64::from(ends(&job) == ["worker_shutdown", ""]);
+        lost += u64::from(attempt_outcomes(&job) == ["worker_shutdown", ""]);
     }
     assert_eq!(running_before, lost, "only the stopped worker's jobs should move");
 }

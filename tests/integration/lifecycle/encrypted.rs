@@ -1,12 +1,12 @@
 //! Child jobs on a cluster with TLS and tokens. The CLI inside a job needs only the environment that the
 //! worker provides.
 
-use super::{ends, output_lines};
+use super::{attempt_outcomes, output_lines};
 use crate::support::program::STINT;
 use crate::support::{Cluster, Options};
 
 /// Returns the actions. The parent's script contains no address, CA or token.
-fn actions(rest: &str) -> &'static str {
+fn actions(then_script: &str) -> &'static str {
     let text = format!(
         "[actions.parent]\nchildren = true\ncommand = [\"sh\", \"-c\", '''
 set -e
@@ -14,7 +14,7 @@ case \"$STINT_CA\" in /*) ;; *) echo no authority >&2; exit 9;; esac
 for code in $STINT_PARAM_CODES; do
   {STINT} job submit child -p CODE=$code --idempotency-key $code
 done
-{rest}
+{then_script}
 ''']\n\n[actions.child]\ncommand = [\"sh\", \"-c\", \"echo $STINT_CA$STINT_TOKEN; exit $STINT_PARAM_CODE\"]\n"
     );
     Box::leak(text.into_boxed_str())
@@ -22,9 +22,14 @@ done
 
 #[test]
 fn child_jobs_need_no_setup_with_tls_and_tokens() {
-    let rest = format!("{STINT} job wait --children && {STINT} job get $STINT_JOB_ID > /dev/null");
-    let options =
-        Options { tls: true, requires_token: true, actions: actions(&rest), ..Options::default() };
+    let then_script =
+        format!("{STINT} job wait --children && {STINT} job get $STINT_JOB_ID > /dev/null");
+    let options = Options {
+        tls: true,
+        requires_token: true,
+        actions: actions(&then_script),
+        ..Options::default()
+    };
     let cluster = Cluster::start(&options);
     let submit = |codes: &str| {
         cluster.submit(0, &format!(r#"{{"action":"parent","parameters":{{"CODES":"{codes}"}}}}"#))
@@ -45,6 +50,6 @@ fn child_jobs_need_no_setup_with_tls_and_tokens() {
 
     // `job wait --children` fails if a child has failed.
     let job = cluster.wait_for_status(1, &bad, "error");
-    assert_eq!(ends(&job), ["exited"], "{job}");
+    assert_eq!(attempt_outcomes(&job), ["exited"], "{job}");
     assert_eq!((&job["childrenFailed"], &job["attempts"][0]["exitCode"]), (&1.into(), &1.into()));
 }

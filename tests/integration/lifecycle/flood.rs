@@ -47,14 +47,14 @@ fn check(cluster: &Cluster, i: usize, id: &str, offset: usize) -> usize {
 
 /// Submits jobs until the flag is set, and returns the latency of each.
 fn submissions(cluster: &Cluster, i: usize, should_stop: &AtomicBool) -> Vec<Duration> {
-    let mut took = Vec::new();
+    let mut latencies = Vec::new();
     while !should_stop.load(Ordering::Relaxed) {
         let sent_at = Instant::now();
         cluster.submit(i, r#"{"action":"noop"}"#);
-        took.push(sent_at.elapsed());
+        latencies.push(sent_at.elapsed());
         thread::sleep(PAUSE);
     }
-    took
+    latencies
 }
 
 /// Prints its measurements. The targets are enforced only in release builds and need an idle machine.
@@ -64,8 +64,8 @@ fn submissions(cluster: &Cluster, i: usize, should_stop: &AtomicBool) -> Vec<Dur
 fn output_flood_has_no_gaps_and_submissions_stay_fast() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
     let should_stop = AtomicBool::new(false);
-    let (job, id, mut took, read) = thread::scope(|scope| {
-        let all: Vec<_> = (0..3)
+    let (job, id, mut latencies, read) = thread::scope(|scope| {
+        let threads: Vec<_> = (0..3)
             .map(|i| {
                 scope.spawn({
                     let (cluster, should_stop) = (&cluster, &should_stop);
@@ -86,9 +86,11 @@ fn output_flood_has_no_gaps_and_submissions_stay_fast() {
             }
         };
         should_stop.store(true, Ordering::Relaxed);
-        let took: Vec<_> =
-            all.into_iter().flat_map(|one| one.join().expect("thread panicked")).collect();
-        (job, id, took, read)
+        let latencies: Vec<_> = threads
+            .into_iter()
+            .flat_map(|handle| handle.join().expect("thread panicked"))
+            .collect();
+        (job, id, latencies, read)
     });
     assert_eq!((&job["status"], &job["lineCount"]), (&"done".into(), &LINES.into()), "{job}");
     for (i, read) in read.into_iter().enumerate() {
@@ -101,16 +103,16 @@ fn output_flood_has_no_gaps_and_submissions_stay_fast() {
             });
         }
     }
-    took.sort();
-    let p99 = took[took.len() * 99 / 100];
+    latencies.sort();
+    let p99 = latencies[latencies.len() * 99 / 100];
     let lines = f64::from(u32::try_from(LINES).expect("out of range"));
-    let (rate, median) = (lines / seconds(&job), took[took.len() / 2]);
+    let (rate, median) = (lines / seconds(&job), latencies[latencies.len() / 2]);
     println!(
         "{LINES} lines in {:.2} s: {rate:.0}/s, without a gap at 3 replicas; read while it ran: \
-         {read:?}\n{} submissions meanwhile: p50 {median:?}, p99 {p99:?}, most {:?}",
+         {read:?}\n{} submissions meanwhile: p50 {median:?}, p99 {p99:?}, max {:?}",
         seconds(&job),
-        took.len(),
-        took[took.len() - 1],
+        latencies.len(),
+        latencies[latencies.len() - 1],
     );
     if !cfg!(debug_assertions) {
         assert!(rate >= LINES_PER_SECOND_MIN, "{rate:.0} lines a second");

@@ -25,9 +25,9 @@ fn guardian_uses_under_half_a_mebibyte_of_private_memory() {
         for (line, name, limit) in
             [(&output[1], "VmHWM:", PEAK_KIB_MAX), (&output[2], "RssAnon:", ANONYMOUS_KIB_MAX)]
         {
-            let mut words = line.split_ascii_whitespace();
-            assert_eq!(words.next(), Some(name), "{output:?}");
-            let size = words.next().and_then(|size| size.parse().ok());
+            let mut fields = line.split_ascii_whitespace();
+            assert_eq!(fields.next(), Some(name), "{output:?}");
+            let size = fields.next().and_then(|size| size.parse().ok());
             assert!(size.is_some_and(|size: u64| size < limit), "{output:?}");
         }
     }

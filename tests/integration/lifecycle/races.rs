@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::ends;
+use super::attempt_outcomes;
 use crate::support::{Cluster, Options, wait_for};
 
 const ACTIONS: &str = "[actions.short]\ncommand = [\"sleep\", \"{param:SECONDS}\"]\n";
@@ -15,14 +15,14 @@ const ROUNDS: u32 = 40;
 
 /// Checks a job's record against the HTTP status that its cancel request got.
 fn check_canceled(job: &Value, response: u16) {
-    let end = ends(job);
+    let outcome = attempt_outcomes(job);
     let is_possible = match (job["status"].as_str(), response) {
         // The job had already ended with its own result, and the cancel was rejected.
-        (Some("done"), 409) => end == ["exited"],
+        (Some("done"), 409) => outcome == ["exited"],
         // The cancel was committed first, but the process exited by itself.
-        (Some("done"), 204) => end == ["exited"] && job["attempts"][0]["exitCode"] == 0,
+        (Some("done"), 204) => outcome == ["exited"] && job["attempts"][0]["exitCode"] == 0,
         // The job was canceled before it was claimed, or by its worker.
-        (Some("cancel"), 204) => end.is_empty() || end == ["canceled"],
+        (Some("cancel"), 204) => outcome.is_empty() || outcome == ["canceled"],
         _ => false,
     };
     assert!(is_possible, "the cancel returned {response}, but the job is {job}");
@@ -31,7 +31,7 @@ fn check_canceled(job: &Value, response: u16) {
 
 /// Checks the invariants of a finished job's record.
 fn check_record(job: &Value) {
-    assert_eq!(job["attempt"], ends(job).len(), "{job}");
+    assert_eq!(job["attempt"], attempt_outcomes(job).len(), "{job}");
     for attempt in job["attempts"].as_array().expect("no attempts") {
         assert!(attempt["endedAt"].is_string(), "a finished job has an unfinished attempt: {job}");
         assert_eq!(attempt["end"] == "exited", attempt["exitCode"].is_number(), "{job}");
@@ -42,7 +42,7 @@ fn check_record(job: &Value) {
 #[test]
 fn cancel_racing_with_exit_leaves_a_consistent_record() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
-    let mut seen = std::collections::BTreeSet::new();
+    let mut statuses = std::collections::BTreeSet::new();
     for round in 0..ROUNDS {
         let body = r#"{"action":"short","parameters":{"SECONDS":"0.05"}}"#;
         let id = cluster.submit(0, body);
@@ -56,17 +56,17 @@ fn cancel_racing_with_exit_leaves_a_consistent_record() {
                     move || cluster.post(i, path, "").expect("request failed").status
                 })
             };
-            let request: Vec<_> = (0..2).map(send).collect();
-            request.into_iter().map(|request| request.join().expect("request failed")).collect()
+            let requests: Vec<_> = (0..2).map(send).collect();
+            requests.into_iter().map(|request| request.join().expect("request failed")).collect()
         });
         let response = *responses.iter().min().expect("no responses");
         let job = cluster.wait_for_finish(2, &id);
         check_canceled(&job, response);
-        seen.insert(job["status"].as_str().expect("no status").to_owned());
+        statuses.insert(job["status"].as_str().expect("no status").to_owned());
         // A finished record never changes.
         assert_eq!(cluster.job(1, &id), job);
     }
-    assert_eq!(seen.len(), 2, "one side always won, so there was no race: {seen:?}");
+    assert_eq!(statuses.len(), 2, "one side always won, so there was no race: {statuses:?}");
 }
 
 #[test]
@@ -78,7 +78,10 @@ fn delete_racing_with_exit_leaves_a_tombstone() {
         let path = format!("/api/v0/jobs/{id}");
         assert_eq!(cluster.delete(1, &path).expect("request failed").status, 204);
         let job = cluster.wait_for_status(2, &id, "deleted");
-        assert!(ends(&job).iter().all(|end| ["exited", "canceled"].contains(end)), "{job}");
+        assert!(
+            attempt_outcomes(&job).iter().all(|outcome| ["exited", "canceled"].contains(outcome)),
+            "{job}"
+        );
         check_record(&job);
         let listed = cluster.get(0, "/api/v0/jobs?limit=0").expect("request failed").body;
         assert!(!listed.contains(&id), "a deleted job is in the list");

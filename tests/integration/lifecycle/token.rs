@@ -47,8 +47,8 @@ fn run_token_is_limited_to_its_descendants() {
         let cluster = cluster(dir.path(), requires_token);
         let parent = cluster.submit(0, r#"{"action":"tell"}"#);
         let other_job = cluster.submit(0, r#"{"action":"sleep"}"#);
-        let own = token(dir.path(), &parent);
-        let response = send(&cluster, 1, &own, "POST", "/jobs");
+        let parent_token = token(dir.path(), &parent);
+        let response = send(&cluster, 1, &parent_token, "POST", "/jobs");
         assert_eq!(response.status, 202, "{response:?}");
         assert_eq!(response.json()["parentID"], parent.as_str(), "{response:?}");
         let child = response.json()["id"].as_str().expect("no ID").to_owned();
@@ -56,19 +56,19 @@ fn run_token_is_limited_to_its_descendants() {
         let response = send(&cluster, 1, &child_token, "POST", "/jobs");
         let grandchild = response.json()["id"].as_str().expect("no ID").to_owned();
         for (token, method, path, expected) in [
-            (&own, "GET", format!("/jobs/{parent}"), 200),
-            (&own, "GET", format!("/jobs/{child}/logs"), 200),
-            (&own, "GET", format!("/jobs/{grandchild}"), 200),
-            (&own, "GET", format!("/jobs/{other_job}"), 403),
-            (&own, "POST", format!("/jobs/{other_job}/cancel"), 403),
-            (&own, "POST", format!("/jobs/{parent}/cancel"), 403),
-            (&own, "DELETE", format!("/jobs/{child}"), 403),
-            (&own, "GET", "/jobs".to_owned(), 403),
-            (&own, "GET", "/workers".to_owned(), 403),
-            (&own, "POST", "/meta/settings".to_owned(), 403),
+            (&parent_token, "GET", format!("/jobs/{parent}"), 200),
+            (&parent_token, "GET", format!("/jobs/{child}/logs"), 200),
+            (&parent_token, "GET", format!("/jobs/{grandchild}"), 200),
+            (&parent_token, "GET", format!("/jobs/{other_job}"), 403),
+            (&parent_token, "POST", format!("/jobs/{other_job}/cancel"), 403),
+            (&parent_token, "POST", format!("/jobs/{parent}/cancel"), 403),
+            (&parent_token, "DELETE", format!("/jobs/{child}"), 403),
+            (&parent_token, "GET", "/jobs".to_owned(), 403),
+            (&parent_token, "GET", "/workers".to_owned(), 403),
+            (&parent_token, "POST", "/meta/settings".to_owned(), 403),
             (&child_token, "GET", format!("/jobs/{parent}"), 403),
             (&child_token, "POST", format!("/jobs/{child}/cancel"), 403),
-            (&own, "POST", format!("/jobs/{grandchild}/cancel"), 204),
+            (&parent_token, "POST", format!("/jobs/{grandchild}/cancel"), 204),
         ] {
             let response = send(&cluster, 2, token, method, &path);
             assert_eq!(response.status, expected, "{method} {path}: {response:?}");
@@ -121,7 +121,7 @@ fn run_token_reveals_nothing_about_other_jobs() {
             .expect("request failed")
     };
     // These take all capacity. Their idempotency keys give them ids with unrelated prefixes.
-    let foreign = ["a", "b", "c"].map(|key| {
+    let other_users_jobs = ["a", "b", "c"].map(|key| {
         let job = json!({"action": "sleep", "uniqueKey": key, "capacityMap": {"scan": 1},
             "parameters": {"seconds": "600", "card": "private"}, "idempotencyKey": key});
         let batch = json!({"jobs": [job]}).to_string();
@@ -146,14 +146,14 @@ fn run_token_reveals_nothing_about_other_jobs() {
         (send("GET", "/metrics", None), 403),
         (send("POST", "/api/v0/jobs/batch", Some(&format!(r#"{{"jobs":[{duplicate}]}}"#))), 202),
         (get(single.json()["id"].as_str().expect("no ID")), 403),
-        (get(&foreign[0][..8]), 403),
+        (get(&other_users_jobs[0][..8]), 403),
         (get(&unrelated[..4]), 403),
         (get(&child_id[..34]), 200),
         (single, 202),
         (child, 202),
     ] {
         assert_eq!(response.status, status, "{response:?}");
-        for secret in foreign.iter().map(String::as_str).chain([&unrelated, "private"]) {
+        for secret in other_users_jobs.iter().map(String::as_str).chain([&unrelated, "private"]) {
             assert!(!response.body.contains(secret), "{secret} in {response:?}");
         }
     }

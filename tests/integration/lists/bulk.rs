@@ -12,7 +12,7 @@ use crate::support::{Cluster, Options, wait_for};
 /// Ten times the number of jobs that one log entry changes.
 const JOBS: usize = 2_560;
 
-fn all(cluster: &Cluster, i: usize, query: &str) -> Vec<Value> {
+fn list_jobs(cluster: &Cluster, i: usize, query: &str) -> Vec<Value> {
     cluster.list(i, query).expect("no list")
 }
 
@@ -25,16 +25,20 @@ fn bulk_operations_apply_once_across_a_leader_kill() {
     let mut cluster = Cluster::start(&Options::default());
     cluster.post(0, "/api/v0/queues/noop/pause", "").expect("request failed");
     cluster.submit_many(JOBS, &json!({"action": "noop", "parameters": {"WHY": "the bulk"}}));
-    let kept = cluster.submit(0, r#"{"action":"noop","parameters":{"WHY":"another thing"}}"#);
+    let unmatched = cluster.submit(0, r#"{"action":"noop","parameters":{"WHY":"another thing"}}"#);
     let job_command = |args: &[&str]| cluster.stint_json(&[&["job"], args].concat());
     let filter = ["--action", "noop", "--text", "the bulk"];
-    let counted = job_command(&[&["cancel", "--dry-run"], &filter[..]].concat());
-    assert_eq!((&counted["matched"], &counted["changed"]), (&JOBS.into(), &0.into()), "{counted}");
-    assert_eq!(all(&cluster, 0, "status=waiting").len(), JOBS + 1, "a dry run changes nothing");
+    let dry_run = job_command(&[&["cancel", "--dry-run"], &filter[..]].concat());
+    assert_eq!((&dry_run["matched"], &dry_run["changed"]), (&JOBS.into(), &0.into()), "{dry_run}");
+    assert_eq!(
+        list_jobs(&cluster, 0, "status=waiting").len(),
+        JOBS + 1,
+        "a dry run changes nothing"
+    );
 
     let done = job_command(&[&["cancel"], &filter[..]].concat());
     assert_eq!((&done["matched"], &done["changed"]), (&JOBS.into(), &JOBS.into()), "{done}");
-    let canceled = all(&cluster, 1, "status=cancel");
+    let canceled = list_jobs(&cluster, 1, "status=cancel");
     assert_eq!(ids_of(&canceled, "id").len(), JOBS);
 
     let leader = cluster.leader();
@@ -45,7 +49,8 @@ fn bulk_operations_apply_once_across_a_leader_kill() {
         wait_for("some jobs to be retried", || {
             let queues = cluster.get(survivor, "/api/v0/queues")?.json();
             let queues = queues["queues"].as_array().cloned().unwrap_or_default();
-            let due = queues.iter().find(|queue| queue["action"] == "noop").map(|q| &q["due"]);
+            let due =
+                queues.iter().find(|queue| queue["action"] == "noop").map(|queue| &queue["due"]);
             let due = due.and_then(Value::as_u64).unwrap_or_default();
             if due > 500 { Ok(()) } else { Err(format!("{due} are due")) }
         });
@@ -54,15 +59,16 @@ fn bulk_operations_apply_once_across_a_leader_kill() {
     });
     cluster.kill(leader);
     assert_eq!(retry["refused"], 0, "{retry}");
-    let waiting = all(&cluster, survivor, "status=waiting");
-    let retries: Vec<_> = waiting.into_iter().filter(|job| job["id"] != kept.as_str()).collect();
+    let waiting = list_jobs(&cluster, survivor, "status=waiting");
+    let retries: Vec<_> =
+        waiting.into_iter().filter(|job| job["id"] != unmatched.as_str()).collect();
     assert_eq!(retries.len(), JOBS, "{retry}");
     assert_eq!(
         ids_of(&retries, "retryFromID"),
         ids_of(&canceled, "id"),
         "each job should be retried once"
     );
-    let originals = all(&cluster, survivor, "status=cancel");
+    let originals = list_jobs(&cluster, survivor, "status=cancel");
     assert_eq!(ids_of(&originals, "retriedByID"), ids_of(&retries, "id"));
 }
 
@@ -89,8 +95,9 @@ fn permanently_failed_jobs_can_be_retried_in_bulk() {
 
     let dry = job_command(&["retry", "--failed", "--dry-run"]);
     assert_eq!((&dry["matched"], &dry["changed"]), (&3.into(), &0.into()), "{dry}");
-    let shown = dry["ids"].as_array().expect("no IDs").iter().map(|id| id.as_str().expect("no ID"));
-    assert_eq!(shown.map(str::to_owned).collect::<BTreeSet<_>>(), ids_of(&last, "id"));
+    let matched =
+        dry["ids"].as_array().expect("no IDs").iter().map(|id| id.as_str().expect("no ID"));
+    assert_eq!(matched.map(str::to_owned).collect::<BTreeSet<_>>(), ids_of(&last, "id"));
     let none = job_command(&["retry", "--failed", "--action", "noop"]);
     assert_eq!(none["matched"], 0, "{none}");
     let retried = job_command(&["retry", "--failed", "--action", "false"]);
@@ -101,10 +108,13 @@ fn permanently_failed_jobs_can_be_retried_in_bulk() {
         if again.len() == 3 && is_new { Ok(()) } else { Err(again) }
     });
 
-    let one = job_command(&["retry", &done]);
-    assert_eq!(one["retryFromID"], done.as_str(), "{one}");
-    let gone = cluster.stint(&["job", "delete", "--status", "error"]);
-    assert!(gone.code == Some(0) && gone.out.starts_with("delete: 12 of 12 jobs"), "{gone:?}");
+    let single = job_command(&["retry", &done]);
+    assert_eq!(single["retryFromID"], done.as_str(), "{single}");
+    let deleted = cluster.stint(&["job", "delete", "--status", "error"]);
+    assert!(
+        deleted.code == Some(0) && deleted.out.starts_with("delete: 12 of 12 jobs"),
+        "{deleted:?}"
+    );
     assert_eq!(
         job_command(&["list", "--action", "false"])["jobs"].as_array().map(Vec::len),
         Some(0)

@@ -70,14 +70,15 @@ fn matches(job: &Value, (name, value): &(&'static str, String)) -> bool {
     let is_finished = ["done", "error", "cancel"].contains(&status);
     match *name {
         "action" => text("action") == value,
-        "status" => value.split(',').any(|one| one == status),
+        "status" => value.split(',').any(|wanted| wanted == status),
         "worker" => text("workerID") == value,
         "running" => (status == "running" || status == "cancel_request") == (value == "true"),
         "since" => unix_ms(text("scheduledAt")) >= unix_ms(value),
         "until" => unix_ms(text("scheduledAt")) <= unix_ms(value),
         "text" => job["parameters"].as_object().is_some_and(|all| {
-            all.iter().any(|(name, of)| {
-                name.contains(value.as_str()) || of.as_str().is_some_and(|of| of.contains(value))
+            all.iter().any(|(name, parameter)| {
+                name.contains(value.as_str())
+                    || parameter.as_str().is_some_and(|parameter| parameter.contains(value))
             })
         }),
         "priority" => job["priority"].as_u64() == value.parse().ok(),
@@ -148,8 +149,8 @@ fn settled_jobs(cluster: &Cluster, rng: &mut Rng) -> Vec<Value> {
                 || is_due && status == "waiting"
                 || status == "running" && action != "rest"
         };
-        let rest: Vec<_> = jobs.iter().filter(is_changing).cloned().collect();
-        if rest.is_empty() { Ok(jobs) } else { Err(rest) }
+        let changing: Vec<_> = jobs.iter().filter(is_changing).cloned().collect();
+        if changing.is_empty() { Ok(jobs) } else { Err(changing) }
     })
 }
 
@@ -165,7 +166,7 @@ fn filtered_lists_match_a_naive_scan() {
     for i in 0..3 {
         wait_for_matching_counts(&cluster, i);
     }
-    let mut found = 0;
+    let mut non_empty = 0;
     for number in 0..FILTERS {
         let mut pairs = filter(&mut rng, &jobs);
         let all: Vec<_> = jobs
@@ -180,16 +181,16 @@ fn filtered_lists_match_a_naive_scan() {
         } else {
             pairs.push(("order", "newest".to_owned()));
         }
-        found += usize::from(!expected.is_empty());
+        non_empty += usize::from(!expected.is_empty());
         let limit = 1 + rng.index(40);
-        let seen = by_http(&cluster, number % 3, &pairs, limit);
-        assert_eq!(seen, expected, "seed {SEED}: {pairs:?} in pages of {limit}");
+        let actual = by_http(&cluster, number % 3, &pairs, limit);
+        assert_eq!(actual, expected, "seed {SEED}: {pairs:?} in pages of {limit}");
         let (start, limit) = (rng.index(5), 1 + rng.index(40));
         let expected: Vec<_> = expected.into_iter().skip(start).take(limit).collect();
-        let seen = by_grpc(&cluster, &pairs, start, limit);
-        assert_eq!(seen, expected, "seed {SEED}: {pairs:?} from {start}, {limit} of them");
+        let actual = by_grpc(&cluster, &pairs, start, limit);
+        assert_eq!(actual, expected, "seed {SEED}: {pairs:?} from {start}, {limit} of them");
     }
-    assert!(found > FILTERS / 2, "only {found} of {FILTERS} filters found anything");
+    assert!(non_empty > FILTERS / 2, "only {non_empty} of {FILTERS} filters found anything");
     // The counts survive a crash, including changes that were not yet persisted.
     for i in 0..3 {
         cluster.kill(i);

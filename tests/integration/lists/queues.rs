@@ -19,8 +19,8 @@ fn queue_stays_paused_across_failover_until_resumed() {
         let all = queues["queues"].as_array().cloned().unwrap_or_default();
         let queue = all.iter().find(|queue| queue["action"] == "noop").cloned();
         let queue = queue.ok_or_else(|| queues.to_string())?;
-        let output = (&queue["pausedBy"], &queue["pauseReason"], &queue["due"]);
-        if output == (&"admin".into(), &"the disk is full".into(), &1.into()) {
+        let actual = (&queue["pausedBy"], &queue["pauseReason"], &queue["due"]);
+        if actual == (&"admin".into(), &"the disk is full".into(), &1.into()) {
             Ok(())
         } else {
             Err(queue.to_string())
@@ -29,10 +29,13 @@ fn queue_stays_paused_across_failover_until_resumed() {
     let job = cluster.job(alive, &id);
     assert_eq!((&job["status"], &job["attempt"]), (&"waiting".into(), &0.into()), "{job}");
     assert_eq!(job["waitDetail"]["kind"], "paused", "{job}");
-    assert!(job["waitReason"].as_str().is_some_and(|why| why.contains("paused")), "{job}");
+    assert!(job["waitReason"].as_str().is_some_and(|reason| reason.contains("paused")), "{job}");
 
-    let shown = cluster.stint(&["queue", "list"]);
-    assert!(shown.out.contains("admin") && shown.out.contains("the disk is full"), "{shown:?}");
+    let printed = cluster.stint(&["queue", "list"]);
+    assert!(
+        printed.out.contains("admin") && printed.out.contains("the disk is full"),
+        "{printed:?}"
+    );
     cluster.stint(&["queue", "resume", "noop"]).assert_code(0);
     cluster.wait_for_status(alive, &id, "done");
     cluster.stint(&["queue", "pause", "nobodys"]).assert_code(7);

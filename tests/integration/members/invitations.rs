@@ -20,11 +20,11 @@ fn used_expired_or_foreign_invitations_are_rejected() {
     let wiped = cluster.join(first, &invitation);
     assert!(wiped.code != Some(0) && wiped.err.contains("is already a member"), "{wiped:?}");
 
-    let short = expired(&cluster);
-    let expired = cluster.join(second, &short);
+    let expired_invitation = expired(&cluster);
+    let expired = cluster.join(second, &expired_invitation);
     assert_ne!(expired.code, Some(0), "{expired:?}");
     assert!(expired.err.contains("has expired"), "{expired:?}");
-    let unknown = short.replacen("stint_", "stint_AAAA", 1);
+    let unknown = expired_invitation.replacen("stint_", "stint_AAAA", 1);
     let (secret, rest) = unknown.split_once('/').expect("malformed invitation");
     let unknown = format!("{}/{rest}", &secret[..49]);
     let rejected = cluster.join(second, &unknown);

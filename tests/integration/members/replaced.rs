@@ -10,30 +10,30 @@ fn removed_replica_is_replaced_and_cannot_return() {
     let options = Options::default();
     let mut cluster = Cluster::start(&options);
     let dead = (cluster.leader() + 1) % 3;
-    let (by, other) = ((dead + 1) % 3, (dead + 2) % 3);
+    let (via, other) = ((dead + 1) % 3, (dead + 2) % 3);
     cluster.kill(dead);
     // Removing a live replica would leave two members, one of them dead, and so no quorum.
     wait_for("the dead replica to be noticed", || {
-        let response = cluster.remove(by, other);
+        let response = cluster.remove(via, other);
         assert_eq!(
             (response.status, response.error_code().as_str()),
             (409, "CONFLICT"),
             "{response:?}"
         );
-        let why = response.body.clone();
-        if why.contains("would lose the quorum") { Ok(()) } else { Err(why) }
+        let reason = response.body.clone();
+        if reason.contains("would lose the quorum") { Ok(()) } else { Err(reason) }
     });
     let id = cluster.replicas[dead].id.clone();
-    let addresses = cluster.replicas[by].address.clone();
+    let addresses = cluster.replicas[via].address.clone();
     let run = stint(&["cluster", "remove", &id, "--address", &addresses]).assert_code(0);
     assert!(
         run.err.contains("2 replicas vote"),
         "expected a warning about an even number of voters: {run:?}"
     );
-    let again = cluster.remove(by, dead);
+    let again = cluster.remove(via, dead);
     assert_eq!(again.status, 204, "removal should be idempotent: {again:?}");
 
-    let new = cluster.add_replica(by, 4, &options);
+    let new = cluster.add_replica(via, 4, &options);
     let members = cluster.members(new).expect("request failed");
     assert_eq!(members.len(), 3, "{members:?}");
     let job = cluster.submit(new, r#"{"action":"noop"}"#);
@@ -43,7 +43,7 @@ fn removed_replica_is_replaced_and_cannot_return() {
     assert_ne!(cluster.wait_for_exit(dead), Some(0));
     let log = cluster.log(dead);
     assert!(log.contains(&format!("replica {id} was removed from the cluster")), "{log}");
-    let audit = cluster.get(by, "/api/v0/audit");
+    let audit = cluster.get(via, "/api/v0/audit");
     let audit = audit.expect("request failed");
     assert!(
         audit.body.contains("RemoveReplica") && audit.body.contains("JoinReplica"),
@@ -75,9 +75,15 @@ fn wiped_replica_stops_with_instructions() {
     assert_ne!(cluster.wait_for_exit(wiped), Some(0));
     let log = cluster.log(wiped);
     assert!(log.contains("with another disk") && log.contains("stint cluster remove"), "{log}");
-    let by = (wiped + 1) % 3;
-    cluster.run_job(by, r#"{"action":"noop"}"#);
-    let joins =
-        stint(&["cluster", "join", "--config", &config, "--invitation", &cluster.invite(by, "1h")]);
-    assert_ne!(joins.code, Some(0), "initial member {id} must not be able to join: {joins:?}");
+    let via = (wiped + 1) % 3;
+    cluster.run_job(via, r#"{"action":"noop"}"#);
+    let join = stint(&[
+        "cluster",
+        "join",
+        "--config",
+        &config,
+        "--invitation",
+        &cluster.invite(via, "1h"),
+    ]);
+    assert_ne!(join.code, Some(0), "initial member {id} must not be able to join: {join:?}");
 }

@@ -23,26 +23,26 @@ fn growing_and_shrinking_under_load_loses_nothing() {
         load.set_addresses(addresses(&cluster, 0..number));
     }
     // Always remove the leader, so that leadership moves four times.
-    let mut left: Vec<usize> = (0..5).collect();
-    while left.len() > 1 {
+    let mut remaining: Vec<usize> = (0..5).collect();
+    while remaining.len() > 1 {
         let leader = wait_for("a leader among the remaining replicas", || {
-            let request = left.iter().find_map(|i| {
+            let leader = remaining.iter().find_map(|i| {
                 let status = cluster.get(*i, "/api/v0/meta/cluster_status").ok()?.json();
                 let leads = |i: &&usize| status["leaderID"] == cluster.replicas[**i].id.as_str();
-                left.iter().find(leads).copied()
+                remaining.iter().find(leads).copied()
             });
-            request.ok_or("no leader is known")
+            leader.ok_or("no leader is known")
         });
-        left.retain(|i| *i != leader);
-        load.set_addresses(addresses(&cluster, left.iter().copied()));
-        let mut by = if left.len().is_multiple_of(2) { leader } else { left[0] };
+        remaining.retain(|i| *i != leader);
+        load.set_addresses(addresses(&cluster, remaining.iter().copied()));
+        let mut via = if remaining.len().is_multiple_of(2) { leader } else { remaining[0] };
         wait_for("the leader to be removed", || {
             let path = format!("/api/v0/meta/members/{}", cluster.replicas[leader].id);
             // If the removed replica exits before it responds, ask another one.
-            let response = cluster.delete(by, &path).inspect_err(|_| by = left[0])?;
-            let is_gone =
+            let response = cluster.delete(via, &path).inspect_err(|_| via = remaining[0])?;
+            let is_removed =
                 response.status == 204 && response.body.is_empty() || response.status == 404;
-            if is_gone { Ok(()) } else { Err(format!("{response:?}")) }
+            if is_removed { Ok(()) } else { Err(format!("{response:?}")) }
         });
         assert_ne!(
             cluster.wait_for_exit(leader),
@@ -54,7 +54,7 @@ fn growing_and_shrinking_under_load_loses_nothing() {
     }
     let accepted = load.stop();
     let longest = accepted.iter().map(|job| job.latency).max().unwrap_or_default();
-    let last = left[0];
+    let last = remaining[0];
     assert_eq!(cluster.members(last).expect("request failed").len(), 1);
     eprintln!("{} jobs, longest write interruption {longest:?}", accepted.len());
     assert!(accepted.len() > 20, "only {} jobs", accepted.len());
@@ -66,6 +66,6 @@ fn growing_and_shrinking_under_load_loses_nothing() {
     }
 }
 
-fn addresses(cluster: &Cluster, of: impl Iterator<Item = usize>) -> Vec<String> {
-    of.map(|i| cluster.replicas[i].address.clone()).collect()
+fn addresses(cluster: &Cluster, indexes: impl Iterator<Item = usize>) -> Vec<String> {
+    indexes.map(|i| cluster.replicas[i].address.clone()).collect()
 }

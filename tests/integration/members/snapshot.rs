@@ -27,24 +27,24 @@ fn snapshot_transfer_uses_bounded_memory() {
     let mut cluster = Cluster::start(&options);
     let memory_mib = |pid| anonymous_kib(pid).expect("not running") / 1024;
     let idle = memory_mib(cluster.pid(0));
-    let began = Instant::now();
+    let started = Instant::now();
     let ids = fill(&cluster, size_mib * 1024 / job_kib, job_kib);
-    eprintln!("{size_mib} MiB were written in {:?}; idle is {idle} MiB", began.elapsed());
+    eprintln!("{size_mib} MiB were written in {:?}; idle is {idle} MiB", started.elapsed());
 
     let new = cluster.new_replica(2, &options);
     let before = memory_mib(cluster.pid(0));
     assert_eq!(cluster.join(new, &cluster.invite(0, "5m")).code, Some(0));
     cluster.spawn(new);
-    let began = Instant::now();
+    let started = Instant::now();
     let mut snapshot = PeakMemory::default();
-    let mut rest = PeakMemory::default();
+    let mut log_tail = PeakMemory::default();
     let deadline = TIMEOUT * u32::try_from(1 + size_mib / 100).expect("out of range");
     loop {
         // After the snapshot comes the tail of the log, as for any replica that was down.
         let has_snapshot = cluster.get(new, "/api/v0/meta/cluster_status").is_ok_and(|status| {
             status.json()["appliedIndex"].as_u64().is_some_and(|index| index > 0)
         });
-        let peak = if has_snapshot { &mut rest } else { &mut snapshot };
+        let peak = if has_snapshot { &mut log_tail } else { &mut snapshot };
         peak.sender = peak.sender.max(memory_mib(cluster.pid(0)));
         peak.receiver = peak.receiver.max(memory_mib(cluster.pid(new)));
         let members = cluster.members(new).unwrap_or_default();
@@ -52,23 +52,23 @@ fn snapshot_transfer_uses_bounded_memory() {
             break;
         }
         assert!(
-            began.elapsed() < deadline,
+            started.elapsed() < deadline,
             "the replica has not caught up: {}",
             cluster.log_tail(new)
         );
         thread::sleep(Duration::from_millis(50));
     }
-    let took = began.elapsed();
+    let elapsed = started.elapsed();
     eprintln!(
-        "transferred {size_mib} MiB in {took:?}; the sender used {before} MiB before; peak MiB during \
-         the snapshot: {snapshot:?}, and after it: {rest:?}"
+        "transferred {size_mib} MiB in {elapsed:?}; the sender used {before} MiB before; peak MiB during \
+         the snapshot: {snapshot:?}, and after it: {log_tail:?}"
     );
     let bound = idle + ABOVE_IDLE_MIB;
-    let peak = |of: fn(&PeakMemory) -> u64| of(&snapshot).max(of(&rest));
-    assert!(peak(|peak| peak.receiver) < bound, "the receiver had {snapshot:?}, {rest:?} MiB");
+    let peak = |field: fn(&PeakMemory) -> u64| field(&snapshot).max(field(&log_tail));
+    assert!(peak(|peak| peak.receiver) < bound, "the receiver had {snapshot:?}, {log_tail:?} MiB");
     assert!(
         peak(|peak| peak.sender) < bound.max(before + ABOVE_IDLE_MIB),
-        "the sender had {snapshot:?}, {rest:?} MiB"
+        "the sender had {snapshot:?}, {log_tail:?} MiB"
     );
     for id in ids.iter().step_by(97) {
         let job = cluster.job(new, id);
@@ -95,7 +95,7 @@ pub(crate) fn fill(cluster: &Cluster, jobs: usize, job_kib: usize) -> Vec<String
         for _ in 0..4 {
             scope.spawn(|| {
                 while next.fetch_add(1, Ordering::Relaxed) < jobs {
-                    let end = Instant::now() + crate::support::TIMEOUT;
+                    let give_up_at = Instant::now() + crate::support::TIMEOUT;
                     loop {
                         let response =
                             http::post(&cluster.replicas[0].address, "/api/v0/jobs", &body);
@@ -105,7 +105,7 @@ pub(crate) fn fill(cluster: &Cluster, jobs: usize, job_kib: usize) -> Vec<String
                                 ids.lock().expect("lock poisoned").push(id);
                                 break;
                             }
-                            other => assert!(Instant::now() < end, "{other:?}"),
+                            other => assert!(Instant::now() < give_up_at, "{other:?}"),
                         }
                     }
                 }

@@ -15,7 +15,7 @@ fn status(cluster: &Cluster) -> String {
 }
 
 #[test]
-fn everywhere_misses_a_worker_that_is_gone() {
+fn everywhere_schedule_alerts_about_a_stopped_worker() {
     let workers =
         [1, 2, 3].map(|n| format!("declared_actions = true\nlabels = {{ host = 'web{n}' }}"));
     let mut cluster = cluster(&workers.each_ref().map(String::as_str));
@@ -53,7 +53,9 @@ fn a_short_run_does_not_hide_a_hanging_one() {
         .args(["--address", &cluster.addresses(), "check", "feed", "--", "/bin/sh", "-c", &script])
         .spawn()
         .expect("process error");
-    wait_for("the check to start", || Some(status(&cluster)).filter(|it| it != "new").ok_or("new"));
+    wait_for("the check to start", || {
+        Some(status(&cluster)).filter(|state| state != "new").ok_or("new")
+    });
     assert_eq!(cluster.stint(&["check", "feed", "--", "/bin/true"]).code, Some(0));
     ops.wait_for_title(&["feed is slow"]);
     fs::write(end, "").expect("I/O error");

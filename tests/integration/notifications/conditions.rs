@@ -8,9 +8,9 @@ use crate::support::certificates::peer_name;
 use crate::support::remote::RemoteWorker;
 use crate::support::{Cluster, Options};
 
-fn file(ops: &Receiver, more: &str) -> String {
+fn file(ops: &Receiver, extra: &str) -> String {
     format!(
-        "notifiers.ops.webhook.url = '{}'\n[cluster]\nnotify = 'ops'\ngrace = '2s'\n{more}",
+        "notifiers.ops.webhook.url = '{}'\n[cluster]\nnotify = 'ops'\ngrace = '2s'\n{extra}",
         ops.url
     )
 }
@@ -38,19 +38,19 @@ fn a_lost_replica_and_a_lost_majority_are_reported() {
 
     cluster.kill(leader);
     ops.wait_for_title(&["Cluster alert", "no working majority"]);
-    let heartbeats = heartbeat.requests(0).len();
+    let beat_count = heartbeat.requests(0).len();
     // The survivor must still report the end of the outage after a restart.
     crate::support::wait_for("the alert to be remembered", || {
         std::fs::metadata(cluster.replicas[survivor].data_dir.join("outage-reported"))
     });
     cluster.kill(survivor);
-    assert_eq!(heartbeat.requests(0).len(), heartbeats, "a heartbeat without a majority");
+    assert_eq!(heartbeat.requests(0).len(), beat_count, "a heartbeat without a majority");
 
     for i in [survivor, leader] {
         cluster.spawn(i);
     }
     ops.wait_for_title(&["Resolved", "no working majority"]);
-    heartbeat.requests(heartbeats + 1);
+    heartbeat.requests(beat_count + 1);
     cluster.spawn(first);
     assert_eq!(ops.wait_for_title(&["Resolved", &down])["failing"], false);
     let matching = ops.titles().into_iter().filter(|title| title.contains(&down));
@@ -94,7 +94,7 @@ fn a_dead_worker_and_an_expiring_certificate_are_reported() {
 }
 
 #[test]
-fn a_cluster_that_could_not_report_an_outage_says_so() {
+fn status_warns_if_no_replica_can_report_an_outage() {
     let cluster = cluster(&["declared_actions = true"]);
     apply(&cluster, "notifiers.ops.action = 'noop'\ncluster.notify = 'ops'");
     let status = cluster.stint(&["status"]);

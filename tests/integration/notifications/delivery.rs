@@ -29,7 +29,7 @@ fn login_rejecting_server() -> String {
 }
 
 #[test]
-fn permanent_refusals_fail_at_once_with_the_reply() {
+fn permanent_rejections_are_not_retried() {
     let cluster = cluster(&["declared_actions = true"]);
     write_secret(&cluster, "smtp", "correct horse");
     let teams = |status| format!("Microsoft Teams endpoint returned HTTP error {status}");
@@ -46,7 +46,7 @@ fn permanent_refusals_fail_at_once_with_the_reply() {
         login_rejecting_server()
     );
     for (name, status, body, _) in webhooks.clone() {
-        let url = Receiver::answering(move |_, _| (status, body.clone())).url;
+        let url = Receiver::with_responses(move |_, _| (status, body.clone())).url;
         let table = format!(
             "notifiers.{name} = {{ webhook.url = '{url}', retries = 1, backoff = '10ms' }}\n"
         );
@@ -56,8 +56,8 @@ fn permanent_refusals_fail_at_once_with_the_reply() {
     submit(&cluster, "false");
     let login = ("login", "", "550 5.7.30 switched off: AUTH PLAIN ***".to_owned(), 1);
     for (name, _, reply, count) in webhooks.into_iter().chain([login]) {
-        let shown = output(&cluster, &notifier_jobs(&cluster, name, "error", count)[0]);
-        assert!(shown.contains(&reply), "{name}: {shown}");
+        let printed = output(&cluster, &notifier_jobs(&cluster, name, "error", count)[0]);
+        assert!(printed.contains(&reply), "{name}: {printed}");
         // A retry is created by the entry in which its predecessor fails.
         let all = cluster.list(0, &format!("action=notify%20{name}")).expect("no list");
         assert_eq!(all.len(), count, "{name}");
@@ -65,9 +65,9 @@ fn permanent_refusals_fail_at_once_with_the_reply() {
 }
 
 #[test]
-fn retries_take_turns_among_the_workers_of_where() {
+fn retries_alternate_between_matching_workers() {
     let workers = ["yes", "no", "yes"]
-        .map(|has| format!("declared_actions = true\nlabels = {{ mta = '{has}' }}"));
+        .map(|value| format!("declared_actions = true\nlabels = {{ mta = '{value}' }}"));
     let cluster = cluster(&workers.each_ref().map(String::as_str));
     let down = Receiver::start(usize::MAX);
     let file = format!(

@@ -20,7 +20,7 @@ const FAILURES_PER_KILL: usize = 20;
 #[ignore = "takes a minute; needs python3-aiosmtpd"]
 #[expect(clippy::print_stdout, reason = "docs/reference/proof.md quotes these counts")]
 fn leader_kills_keep_limits_and_notify_exactly_once() {
-    let all_send = std::env::var("STINT_SENDERS").is_ok_and(|which| which == "all");
+    let all_send = std::env::var("STINT_SENDERS").is_ok_and(|senders| senders == "all");
     let other = format!("declared_actions = true\nnotifiers = {all_send}");
     let mut cluster = cluster(&["declared_actions = true", &other, &other]);
     let (server, receiver) =
@@ -53,16 +53,18 @@ fn leader_kills_keep_limits_and_notify_exactly_once() {
     });
     let (mails, requests) = (server.mails(), receiver.requests(0));
     let mails = mails.iter().map(|mail| (&text(&mail["message-id"])[1..37], text(&mail["text"])));
-    let hooks =
-        requests.iter().map(|one| (&*one.headers["idempotency-key"], text(&one.body["output"])));
+    let hooks = requests
+        .iter()
+        .map(|request| (&*request.headers["idempotency-key"], text(&request.body["output"])));
     let repeated =
         [count_duplicates(&ids, &by_mail, mails), count_duplicates(&ids, &by_hook, hooks)];
-    let lost = [&jobs, &by_mail, &by_hook].map(|jobs| jobs.iter().map(lost).sum::<usize>());
-    let at_once = limits::assert_held(&jobs, &heartbeats);
+    let lost_attempts =
+        [&jobs, &by_mail, &by_hook].map(|jobs| jobs.iter().map(lost_attempts).sum::<usize>());
+    let peaks = limits::assert_held(&jobs, &heartbeats);
     println!(
-        "repeated mails, requests: {repeated:?}; lost runs of jobs, mails, requests: {lost:?}"
+        "repeated mails, requests: {repeated:?}; lost runs of jobs, mails, requests: {lost_attempts:?}"
     );
-    println!("peak concurrency by records and by processes: {at_once:?}");
+    println!("peak concurrency by records and by processes: {peaks:?}");
 }
 
 fn notifiers(server: &MailServer, receiver: &Receiver) -> String {
@@ -102,15 +104,18 @@ fn count_duplicates<'a>(
             .iter()
             .find(|job| job["parameters"]["job"] == **id)
             .expect("no notification");
-        let got = &by_id[text(&job["id"])];
-        assert!(got.iter().all(|output| output.contains(&format!("I am {id}"))), "{id}: {got:?}");
-        assert!(got.len() <= 1 + lost(job), "{} messages of {job}", got.len());
-        got.len() - 1
+        let received = &by_id[text(&job["id"])];
+        assert!(
+            received.iter().all(|output| output.contains(&format!("I am {id}"))),
+            "{id}: {received:?}"
+        );
+        assert!(received.len() <= 1 + lost_attempts(job), "{} messages of {job}", received.len());
+        received.len() - 1
     });
     duplicates.sum()
 }
 
-fn lost(job: &Value) -> usize {
+fn lost_attempts(job: &Value) -> usize {
     let attempts = job["attempts"].as_array().expect("no attempts");
     attempts.iter().filter(|attempt| attempt["end"] == "worker_dead").count()
 }

@@ -19,11 +19,11 @@ pub(super) const ACTIONS: [(&str, &str); 5] = [
 ];
 const POOL: usize = 3;
 const BURST: u64 = 2;
-const PACE_MS: u64 = 500;
+const START_INTERVAL_MS: u64 = 500;
 
 /// One attempt, according to one of the two sources.
 #[derive(Debug)]
-struct Run<'a> {
+struct AttemptSpan<'a> {
     job: &'a Value,
     /// Start and end, in the source's own unit.
     from: u64,
@@ -50,7 +50,7 @@ pub(super) fn assert_held(jobs: &[Value], file: &Path) -> [BTreeMap<String, usiz
     for job in jobs {
         for attempt in job["attempts"].as_array().expect("no attempts") {
             let [from, to] = ["startedAt", "endedAt"].map(|key| unix_ms(text(&attempt[key])));
-            let run = Run { job, from, to, admitted_ms: (from, from) };
+            let run = AttemptSpan { job, from, to, admitted_ms: (from, from) };
             recorded.insert(attempt["lease"].to_string(), run);
         }
     }
@@ -61,8 +61,10 @@ pub(super) fn assert_held(jobs: &[Value], file: &Path) -> [BTreeMap<String, usiz
         // A busy machine starts processes late and in bunches, but none before its job is due.
         let (job, due) = (record.job, unix_ms(text(&record.job["scheduledAt"])).min(record.from));
         let admitted_ms = (due, at.parse().unwrap_or(u64::MAX));
-        written.entry(lease.to_owned()).or_insert(Run { job, from, to: from, admitted_ms }).to =
-            from + 1;
+        written
+            .entry(lease.to_owned())
+            .or_insert(AttemptSpan { job, from, to: from, admitted_ms })
+            .to = from + 1;
     }
     assert!(written.len() >= jobs.len(), "only {} processes have written", written.len());
     [recorded, written].map(|runs| {
@@ -73,8 +75,8 @@ pub(super) fn assert_held(jobs: &[Value], file: &Path) -> [BTreeMap<String, usiz
     })
 }
 
-fn peak_concurrency(runs: &[Run<'_>]) -> BTreeMap<String, usize> {
-    let limit = |run: &Run<'_>| match text(&run.job["action"]) {
+fn peak_concurrency(runs: &[AttemptSpan<'_>]) -> BTreeMap<String, usize> {
+    let limit = |run: &AttemptSpan<'_>| match text(&run.job["action"]) {
         "reads" | "writes" => ("database".to_owned(), POOL),
         "keyed" => (format!("key {}", text(&run.job["parameters"]["key"])), 1),
         action => (action.to_owned(), 1),
@@ -91,13 +93,16 @@ fn peak_concurrency(runs: &[Run<'_>]) -> BTreeMap<String, usize> {
     peak
 }
 
-fn assert_rate(runs: &[Run<'_>]) {
+fn assert_rate(runs: &[AttemptSpan<'_>]) {
     for from in runs.iter().map(|run| run.admitted_ms.0) {
         let later = runs.iter().filter(|run| run.admitted_ms.0 >= from);
-        let mut turns: Vec<_> = later.map(|run| run.admitted_ms.1.saturating_sub(from)).collect();
-        turns.sort_unstable();
-        for (count, ms) in (1..).zip(turns) {
-            assert!(count <= BURST + ms / PACE_MS, "{count} started within {ms} ms after {from}");
+        let mut delays: Vec<_> = later.map(|run| run.admitted_ms.1.saturating_sub(from)).collect();
+        delays.sort_unstable();
+        for (count, ms) in (1..).zip(delays) {
+            assert!(
+                count <= BURST + ms / START_INTERVAL_MS,
+                "{count} started within {ms} ms after {from}"
+            );
         }
     }
 }

@@ -19,7 +19,8 @@ fn mail_is_sent_as_configured_or_fails_with_a_reason() {
     write_secret(&cluster, "right", PASSWORD);
     write_secret(&cluster, "wrong", "battery staple");
     let ca = |server: &MailServer| format!("{TO}, ca = '{}'", path(&server.ca));
-    let some = "to = ['gone@example.org', 'a@example.org', 'full@example.org', 'b@example.org']";
+    let mixed_recipients =
+        "to = ['gone@example.org', 'a@example.org', 'full@example.org', 'b@example.org']";
     let cases = [
         ("good", &strict, ca(&strict) + ", password = '{secret:right}'", "done", "250 OK"),
         (
@@ -32,7 +33,13 @@ fn mail_is_sent_as_configured_or_fails_with_a_reason() {
         ("stranger", &strict, ca(&implicit), "error", "UnknownIssuer"),
         ("implicit", &implicit, ca(&implicit) + ", tls = 'implicit'", "done", "250 OK"),
         ("stripped", &plain, TO.to_owned(), "error", "does not offer STARTTLS"),
-        ("some", &plain, format!("{some}, tls = 'none'"), "done", "gone@example.org was rejected"),
+        (
+            "some",
+            &plain,
+            format!("{mixed_recipients}, tls = 'none'"),
+            "done",
+            "gone@example.org was rejected",
+        ),
     ];
     let names = json!(cases.each_ref().map(|case| case.0));
     let script = r"printf 'größer\n.\r\nQUIT\n%02000d' 0; exit 3";
@@ -43,9 +50,9 @@ fn mail_is_sent_as_configured_or_fails_with_a_reason() {
     }
     apply(&cluster, &file);
     submit(&cluster, "prüfen");
-    for (name, _, _, status, words) in cases {
+    for (name, _, _, status, expected_text) in cases {
         let message = output(&cluster, &notifier_jobs(&cluster, name, status, 1)[0]);
-        assert!(message.contains(words), "{name}: {message}");
+        assert!(message.contains(expected_text), "{name}: {message}");
     }
     for server in [&strict, &implicit, &plain] {
         let [mail] = server.mails().try_into().expect("expected one mail");
@@ -66,8 +73,8 @@ fn mail_is_retried_until_its_retries_run_out() {
     let defaults = "defaults.notify.failure = ['patient', 'hasty']";
     apply(&cluster, &format!("{defaults}\n{patient}{hasty}retries = 1\nbackoff = '10ms'"));
     submit(&cluster, "false");
-    let why = output(&cluster, &notifier_jobs(&cluster, "hasty", "error", 2)[0]);
-    assert!(why.contains("Connection refused"), "{why}");
+    let reason = output(&cluster, &notifier_jobs(&cluster, "hasty", "error", 2)[0]);
+    assert!(reason.contains("Connection refused"), "{reason}");
     let tried = notifier_jobs(&cluster, "patient", "error", 1);
 
     let server = server.start();

@@ -31,7 +31,7 @@ fn peak_concurrency(cluster: &Cluster, count: usize) -> usize {
 }
 
 /// Submits jobs that wait until their queue is resumed.
-fn hold(cluster: &Cluster, action: &str, count: usize) -> Vec<String> {
+fn submit_paused(cluster: &Cluster, action: &str, count: usize) -> Vec<String> {
     cluster.stint_ok(&["queue", "pause", action]);
     (0..count).map(|_| submit(cluster, action)).collect()
 }
@@ -51,7 +51,7 @@ fn a_renamed_action_keeps_max_running() {
     let mut cluster = cluster(&[WORKER]);
     let file = format!("[actions.old]\nmax_running = 1\n{}", script(&cluster));
     apply(&cluster, &file);
-    hold(&cluster, "old", 6);
+    submit_paused(&cluster, "old", 6);
     let differences = prune_and_restart(&mut cluster, &file.replace("actions.old", "actions.new"));
 
     // A restart replays the log. A backup is a checkpoint, which must have the limit too.
@@ -76,9 +76,9 @@ fn a_renamed_action_still_counts_for_a_shared_limit() {
     let file =
         format!("limits.db.max_running = 4\n[actions.old]\nuses = 'db'\n{}", script(&cluster));
     apply(&cluster, &file);
-    hold(&cluster, "old", 20);
+    submit_paused(&cluster, "old", 20);
     prune_and_restart(&mut cluster, &file.replace("actions.old", "actions.new"));
-    hold(&cluster, "new", 4);
+    submit_paused(&cluster, "new", 4);
     for action in ["old", "new"] {
         cluster.stint_ok(&["queue", "resume", action]);
     }
@@ -95,7 +95,7 @@ fn failures_of_a_pruned_set_are_reported() {
                 [notifiers.ops]\nwebhook.url = '{secret:url}'\nbackoff = '10ms'\n\
                 [actions.sync]\nshell = 'exit 3'\nretries = 1\nbackoff = '10ms'\nmax_running = 1";
     apply(&cluster, file);
-    hold(&cluster, "sync", 6);
+    submit_paused(&cluster, "sync", 6);
     prune_and_restart(&mut cluster, "set = 'shop'");
     cluster.stint_ok(&["queue", "resume", "sync"]);
 

@@ -29,29 +29,29 @@ pub(crate) struct Request {
 }
 
 impl Receiver {
-    /// Starts a receiver that rejects the first `refusals` requests. It echoes the request headers, as a
+    /// Starts a receiver that rejects the first `failures` requests. It echoes the request headers, as a
     /// careless server might.
-    pub(crate) fn start(refusals: usize) -> Self {
-        Self::answering(move |count, head| {
-            (if count < refusals { "503 Busy" } else { "200 OK" }, head)
+    pub(crate) fn start(failures: usize) -> Self {
+        Self::with_responses(move |count, head| {
+            (if count < failures { "503 Busy" } else { "200 OK" }, head)
         })
     }
 
     /// Starts a receiver whose status and body depend on the number of earlier requests and on the request
     /// headers.
-    pub(super) fn answering(
+    pub(super) fn with_responses(
         response: impl Fn(usize, String) -> (&'static str, String) + Send + 'static,
     ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("no port");
         let url = format!("http://{}", listener.local_addr().expect("no address"));
         let requests = Arc::new(Mutex::new(Vec::new()));
-        let kept = Arc::clone(&requests);
+        let recorded = Arc::clone(&requests);
         std::thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {
                 let Some((head, request)) = read(&stream) else { continue };
-                let mut kept = kept.lock().expect("lock poisoned");
-                let (status, head) = response(kept.len(), head);
-                kept.push(request);
+                let mut recorded = recorded.lock().expect("lock poisoned");
+                let (status, head) = response(recorded.len(), head);
+                recorded.push(request);
                 let length = head.len();
                 let response =
                     format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\n\r\n{head}");
@@ -65,9 +65,9 @@ impl Receiver {
     pub(super) fn wait_for_title(&self, parts: &[&str]) -> Value {
         wait_for(&format!("a title with {parts:?}"), || {
             let mut all = self.requests(0).into_iter().map(|request| request.body);
-            let has =
+            let matches =
                 |body: &Value| parts.iter().all(|part| body["title"].to_string().contains(part));
-            all.find(has).ok_or_else(|| format!("{:?}", self.titles()))
+            all.find(matches).ok_or_else(|| format!("{:?}", self.titles()))
         })
     }
 
@@ -136,12 +136,12 @@ impl MailServer {
         self
     }
 
-    /// Returns the table of a notifier that sends to this server, with `more` added to `mail`.
-    pub(super) fn notifier(&self, name: &str, more: &str) -> String {
+    /// Returns the table of a notifier that sends to this server, with `extra` added to `mail`.
+    pub(super) fn notifier(&self, name: &str, extra: &str) -> String {
         let Self { host, port, .. } = self;
         let from = "Zoë at stint <stint@example.org>";
         format!(
-            "[notifiers.{name}]\nmail = {{ from = '{from}', server = '{host}:{port}', {more} }}\n"
+            "[notifiers.{name}]\nmail = {{ from = '{from}', server = '{host}:{port}', {extra} }}\n"
         )
     }
 

@@ -58,7 +58,7 @@ fn every_schedule_in_a_storm_opens_and_resolves_its_incident() {
 }
 
 #[test]
-fn the_last_title_of_a_flapping_check_is_its_state() {
+fn last_message_of_a_flapping_check_has_its_current_state() {
     let cluster = cluster(&["declared_actions = true"]);
     let chat = Receiver::start(0);
     let file = format!(

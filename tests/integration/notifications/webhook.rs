@@ -44,16 +44,16 @@ fn failure_notifies_once_with_details_and_no_secrets() {
     });
     write_secret(&cluster, "url", &format!("{}/hidd3n", receiver.url));
     let done = &notifier_jobs(&cluster, "chat", "done", 1)[0];
-    let refused = &notifier_jobs(&cluster, "chat", "error", 1)[0];
+    let rejected = &notifier_jobs(&cluster, "chat", "error", 1)[0];
     let requests = receiver.requests(2);
     for request in &requests {
-        assert_eq!(request.headers["idempotency-key"], text(&refused["id"]));
+        assert_eq!(request.headers["idempotency-key"], text(&rejected["id"]));
         assert_eq!(request.headers["authorization"], "Bearer t0ken");
         assert!(request.headers.contains_key("stint-signature"), "{request:?}");
     }
-    let shown = [output(&cluster, refused), output(&cluster, done), cluster.log(0)].concat();
-    assert!(shown.starts_with("POST {secret:url}: 503"), "{shown}");
-    assert!(!shown.contains("hidd3n") && !shown.contains("t0ken"), "{shown}");
+    let printed = [output(&cluster, rejected), output(&cluster, done), cluster.log(0)].concat();
+    assert!(printed.starts_with("POST {secret:url}: 503"), "{printed}");
+    assert!(!printed.contains("hidd3n") && !printed.contains("t0ken"), "{printed}");
 
     let message = &requests[1].body;
     let failed = text(&message["job"]);
@@ -62,11 +62,11 @@ fn failure_notifies_once_with_details_and_no_secrets() {
     let link = format!("http://{}/jobs/{failed}", cluster.replicas[0].address);
     let retry = format!("stint job retry {failed}");
     // The API omits trailing zeros in timestamps, but messages do not.
-    let instant = |time| chrono::DateTime::parse_from_rfc3339(text(time)).expect("invalid time");
+    let parse = |time| chrono::DateTime::parse_from_rfc3339(text(time)).expect("invalid time");
     let job = cluster.job(0, failed);
-    assert_eq!(instant(&message["at"]), instant(&job["attempts"][0]["endedAt"]));
+    assert_eq!(parse(&message["at"]), parse(&job["attempts"][0]["endedAt"]));
     let expected = json!({
-        "id": refused["id"], "notifier": "chat", "event": "failure", "failing": true, "folded": 0,
+        "id": rejected["id"], "notifier": "chat", "event": "failure", "failing": true, "folded": 0,
         "title": "backup failed with exit code 3", "exit_code": 3, "detail": "exit code 3",
         "action": "backup", "schedule": null, "check": null, "host": null, "job": failed,
         "at": message["at"],
@@ -109,8 +109,8 @@ fn restricted_worker_sends_only_to_allowed_hosts() {
         format!("https://stint.example.org/jobs/{job}")
     );
     for notifier in ["other", "mail"] {
-        let why = output(&cluster, &notifier_jobs(&cluster, notifier, "error", 1)[0]);
-        assert!(why.contains("add it to `allow` in the worker's [webhook]"), "{why}");
+        let reason = output(&cluster, &notifier_jobs(&cluster, notifier, "error", 1)[0]);
+        assert!(reason.contains("add it to `allow` in the worker's [webhook]"), "{reason}");
     }
     assert!(other.requests(0).is_empty());
 }

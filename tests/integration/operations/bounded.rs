@@ -27,15 +27,15 @@ fn overwritten_action_configs_do_not_stay_in_memory() {
     let before = anonymous_kib(cluster.pid(0)).expect("not running");
     let count = 400;
     overwrite_config(&cluster, 0, count);
-    let grown = anonymous_kib(cluster.pid(0)).expect("not running").saturating_sub(before);
+    let growth = anonymous_kib(cluster.pid(0)).expect("not running").saturating_sub(before);
     let written = u64::try_from(count * CONFIG_BYTES / 1024).expect("out of range");
-    assert!(grown < written / 2, "memory grew by {grown} KiB for {written} KiB of configs");
+    assert!(growth < written / 2, "memory grew by {growth} KiB for {written} KiB of configs");
 }
 
 /// Thaws the disk before the cluster is dropped: a replica that waits for its disk cannot be killed.
-struct Frozen<'a>(&'a mut Disk);
+struct ThawOnDrop<'a>(&'a mut Disk);
 
-impl Drop for Frozen<'_> {
+impl Drop for ThawOnDrop<'_> {
     fn drop(&mut self) {
         self.0.thaw();
     }
@@ -52,7 +52,7 @@ fn a_hung_follower_does_not_block_log_purging() {
     cluster.make_leader(1, 1);
 
     disk.freeze();
-    let frozen = Frozen(&mut disk);
+    let frozen = ThawOnDrop(&mut disk);
     for _ in 0..7 {
         overwrite_config(&cluster, 1, 1_000);
         wait_for("both logs to be purged", || {

@@ -41,7 +41,7 @@ fn options() -> Options {
 fn keys(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).expect("I/O error");
     let paths = entries.map(|entry| entry.expect("I/O error").path());
-    let keys = paths.filter(|path| path.extension().is_some_and(|end| end == "key"));
+    let keys = paths.filter(|path| path.extension().is_some_and(|extension| extension == "key"));
     keys.map(|path| {
         let pem = fs::read_to_string(path).expect("invalid key");
         pem.lines().nth(1).expect("invalid key").to_owned()
@@ -49,14 +49,14 @@ fn keys(dir: &Path) -> Vec<String> {
     .collect()
 }
 
-fn assert_file_contains(files: &BTreeMap<String, String>, name: &str, words: &str) {
+fn assert_file_contains(files: &BTreeMap<String, String>, name: &str, expected_text: &str) {
     let names = files.keys();
     let text = files.get(name).unwrap_or_else(|| panic!("{name}: {names:?}"));
-    assert!(text.contains(words), "{name}: {text}");
+    assert!(text.contains(expected_text), "{name}: {text}");
 }
 
 fn assert_replica_files(files: &BTreeMap<String, String>, id: &str) {
-    for (name, words) in [
+    for (name, expected_text) in [
         ("log.txt", "serving clients"),
         ("metrics.txt", "stint_raft_is_leader"),
         ("configuration.toml", &format!("id = \"{id}\"")),
@@ -68,12 +68,12 @@ fn assert_replica_files(files: &BTreeMap<String, String>, id: &str) {
         ("machine/threads.txt", "log-writer"),
         ("machine/runtime.txt", "live tasks"),
     ] {
-        assert_file_contains(files, &format!("replicas/{id}/{name}"), words);
+        assert_file_contains(files, &format!("replicas/{id}/{name}"), expected_text);
     }
 }
 
 fn assert_cluster_files(files: &BTreeMap<String, String>) {
-    for (name, words) in [
+    for (name, expected_text) in [
         ("cluster.txt", "one more loss stops all writes"),
         ("cluster.json", "clusterWarnings"),
         ("workers.json", "heartbeatExpiration"),
@@ -81,7 +81,7 @@ fn assert_cluster_files(files: &BTreeMap<String, String>) {
         ("crons.json", "@yearly"),
         ("settings.json", "jobHistoryToKeep"),
     ] {
-        assert_file_contains(files, name, words);
+        assert_file_contains(files, name, expected_text);
     }
 }
 
@@ -136,8 +136,8 @@ fn bundle_covers_all_replicas_and_has_no_secrets() {
     secrets.extend([admin.clone(), bob.clone(), invitation]);
     secrets.push("PRIVATE KEY".to_owned());
     for (name, text) in &files {
-        let found: Vec<_> = secrets.iter().filter(|secret| text.contains(*secret)).collect();
-        assert!(found.is_empty(), "{name} has {found:?}: {text}");
+        let leaked: Vec<_> = secrets.iter().filter(|secret| text.contains(*secret)).collect();
+        assert!(leaked.is_empty(), "{name} has {leaked:?}: {text}");
     }
 
     // A bundle never overwrites a file. A non-admin gets a partial bundle that says what is missing.

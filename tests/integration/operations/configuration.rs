@@ -7,10 +7,10 @@ use crate::support::remote::RemoteWorker;
 use crate::support::{Cluster, Options};
 
 /// Runs `stint ARGS` with these environment variables, and returns the exit code, stdout and stderr.
-fn stint(args: &[&str], variables: &[(&str, &str)]) -> (Option<i32>, String, String) {
+fn stint(args: &[&str], env_vars: &[(&str, &str)]) -> (Option<i32>, String, String) {
     let run = Command::new(STINT)
         .args(args)
-        .envs(variables.iter().copied())
+        .envs(env_vars.iter().copied())
         .stdin(Stdio::null())
         .output()
         .expect("spawn failed");
@@ -22,8 +22,8 @@ fn stint(args: &[&str], variables: &[(&str, &str)]) -> (Option<i32>, String, Str
 fn file_environment_and_flags_are_layered() {
     let cluster = Cluster::prepare(&Options::one_replica());
     let file = cluster.replicas[0].config.to_str().expect("invalid path");
-    let variables = [("STINT_CONFIG", file), ("STINT_LOG__FORMAT", "json"), ("STINT_LOG", "info")];
-    let (code, out, err) = stint(&["config", "show", "--set", "raft.heartbeat=70ms"], &variables);
+    let env_vars = [("STINT_CONFIG", file), ("STINT_LOG__FORMAT", "json"), ("STINT_LOG", "info")];
+    let (code, out, err) = stint(&["config", "show", "--set", "raft.heartbeat=70ms"], &env_vars);
     assert_eq!(code, Some(0), "{err}");
     for (key, origin) in [
         ("heartbeat = \"70ms\" ", "# --set raft.heartbeat"),
@@ -36,7 +36,7 @@ fn file_environment_and_flags_are_layered() {
         assert!(line.is_some_and(|line| line.contains(origin)), "{key}{origin}: {out}");
     }
     // `serve` uses the same layers. Its stdin is empty, so it exits at once.
-    let (code, _, log) = stint(&["serve", "--stop-on-stdin-eof"], &variables);
+    let (code, _, log) = stint(&["serve", "--stop-on-stdin-eof"], &env_vars);
     assert_eq!(code, Some(0), "{log}");
     assert!(log.lines().count() > 0 && log.lines().all(|line| line.starts_with('{')), "{log}");
 }
@@ -68,30 +68,30 @@ fn check_rejects_unusable_actions_but_serve_starts() {
         assert!(err.contains("user not found: \"nosuchuser\""), "{verb:?}: {err}");
     }
     cluster.wait_for_log(0, "user not found");
-    for (level, expected, words) in
+    for (level, expected, expected_text) in
         [("warning", 0, ""), ("wran", 2, "not a log level or a stint target")]
     {
         let level = format!("log.level={level}");
         let sets = ["config", "check", "--set", &level, "--set", "worker.enabled=false"];
         let (code, _, err) = stint(&[&sets[..], &config].concat(), &[]);
-        assert!(code == Some(expected) && err.contains(words), "{level}: {code:?} {err}");
+        assert!(code == Some(expected) && err.contains(expected_text), "{level}: {code:?} {err}");
     }
 }
 
 #[test]
 fn check_detects_what_would_fail_at_startup() {
     let cluster = Cluster::prepare(&Options { replicas: 2, tls: true, ..Options::default() });
-    let [ours, other] = &cluster.replicas[..] else { panic!("two replicas") };
-    let file = ours.config.to_str().expect("invalid path");
+    let [replica, other] = &cluster.replicas[..] else { panic!("two replicas") };
+    let file = replica.config.to_str().expect("invalid path");
     let check = |set: &str| stint(&["config", "check", "--config", file, "--set", set], &[]);
     let (code, out, err) = check("raft.heartbeat=70ms");
     assert_eq!((code, err.as_str()), (Some(0), ""), "{err}");
-    assert!(out.contains(&format!("replica {} can start", ours.id)), "{out}");
+    assert!(out.contains(&format!("replica {} can start", replica.id)), "{out}");
 
-    let theirs = other.data_dir.to_str().expect("invalid path");
-    let (code, _, err) = check(&format!("replica.data_dir={theirs}"));
+    let other_data_dir = other.data_dir.to_str().expect("invalid path");
+    let (code, _, err) = check(&format!("replica.data_dir={other_data_dir}"));
     assert_eq!(code, Some(1), "{err}");
-    assert!(err.contains(&other.id) && err.contains(&ours.id), "{err}");
+    assert!(err.contains(&other.id) && err.contains(&replica.id), "{err}");
     let (code, _, err) = check("replica.data_dir=not-there");
     assert_eq!(code, Some(0), "{err}");
     assert!(err.contains("not initialized") && err.contains("stint init"), "{err}");
@@ -112,28 +112,28 @@ fn check_detects_what_would_fail_at_startup() {
 }
 
 #[test]
-fn a_job_of_an_own_action_waits_until_the_worker_can_run_it() {
+fn job_of_a_local_action_waits_until_the_worker_can_run_it() {
     let cluster = Cluster::for_remote_workers(Options::one_replica()).start_replicas();
     let config = "[worker]\nsecrets_dir = '.'\n\
                   [actions.dump]\ncommand = ['true']\nenvironment.A = '{secret:db}'\n\
                   [actions.stranger]\ncommand = ['true']\nuser = 'no-such'\n\
                   [actions.plain]\ncommand = ['true']";
-    let machine = RemoteWorker::new(&cluster, config).start(&cluster);
+    let remote = RemoteWorker::new(&cluster, config).start(&cluster);
     let submit = |action: &str| cluster.submit(0, &format!(r#"{{"action": "{action}"}}"#));
-    let (dump, stranger) = (submit("dump"), submit("stranger"));
+    let (dump, unknown_user) = (submit("dump"), submit("stranger"));
     // Once a later job has run, the worker must have skipped both of these.
     cluster.wait_for_status(0, &submit("plain"), "done");
     for (id, reason) in [
         (&dump, "refuses the action \"dump\": the secret \"db\""),
-        (&stranger, "user not found: \"no-such\""),
+        (&unknown_user, "user not found: \"no-such\""),
     ] {
         assert_eq!(cluster.job(0, id)["status"], "waiting");
-        let shown = cluster.stint_with_retry(&["job", "get", id]);
-        assert!(shown.contains(reason), "{shown}");
+        let printed = cluster.stint_with_retry(&["job", "get", id]);
+        assert!(printed.contains(reason), "{printed}");
     }
     let status = cluster.stint(&["status"]);
     assert!(status.out.contains("refuses the action \"dump\""), "{status:?}");
 
-    machine.write("db", "hunter2");
+    remote.write("db", "hunter2");
     cluster.wait_for_status(0, &dump, "done");
 }

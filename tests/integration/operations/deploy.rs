@@ -14,7 +14,7 @@ use crate::support::read_repository_file;
 const HASH: &str = "0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a";
 /// Asserts that `stint config check` accepts this configuration and environment. Creates the replica's
 /// certificates where the configuration expects them.
-fn check(text: &str, variables: &[(String, String)], id: &str) {
+fn check(text: &str, env_vars: &[(String, String)], id: &str) {
     let dir = TempDir::new().expect("I/O error");
     let authority = Authority::new(dir.path());
     authority.sign("localhost", &dir.path().join("client"));
@@ -23,7 +23,8 @@ fn check(text: &str, variables: &[(String, String)], id: &str) {
     for name in ["ca.pem", "peer-ca.pem"] {
         fs::write(dir.path().join(name), &trusted).expect("I/O error");
     }
-    let at = |path: &str| path.replace("/etc/stint/tls/", &format!("{}/", dir.path().display()));
+    let localize =
+        |path: &str| path.replace("/etc/stint/tls/", &format!("{}/", dir.path().display()));
     let text = text.replace("\"../tls/", &format!("\"{}/", dir.path().display()));
     let file = dir.path().join("stint.toml");
     fs::write(&file, text).expect("I/O error");
@@ -32,7 +33,7 @@ fn check(text: &str, variables: &[(String, String)], id: &str) {
         .env("STINT_CONFIG", &file)
         .env("STINT_CLUSTER__ID", CLUSTER_ID)
         .env("STINT_CLUSTER__ADMIN_TOKEN_HASH", HASH)
-        .envs(variables.iter().map(|(name, value)| (name, at(value))))
+        .envs(env_vars.iter().map(|(name, value)| (name, localize(value))))
         .stdin(Stdio::null())
         .output()
         .expect("spawn failed");
@@ -49,7 +50,7 @@ fn compose_replicas_can_start() {
 }
 
 /// Extracts the literal environment variables of a manifest's first container, for pod `number`.
-fn variables(manifest: &str, number: usize) -> Vec<(String, String)> {
+fn env_vars(manifest: &str, number: usize) -> Vec<(String, String)> {
     let lines = manifest.lines().filter_map(|line| {
         let line = line.trim().strip_prefix("- { name: ")?.strip_suffix("\" }")?;
         let (name, value) = line.split_once(", value: \"")?;
@@ -61,17 +62,17 @@ fn variables(manifest: &str, number: usize) -> Vec<(String, String)> {
 #[test]
 fn kubernetes_replicas_can_start() {
     let map = read_repository_file("deploy/kubernetes/base/configuration.yaml");
-    let (_, text) = map.split_once("stint.toml: |\n").expect("config I/O failed");
+    let (_, text) = map.split_once("stint.toml: |\n").expect("no stint.toml");
     let text: Vec<_> = text.lines().map(|line| line.strip_prefix("    ").unwrap_or(line)).collect();
     for manifest in ["base/replicas.yaml", "found/prepare.yaml"] {
         let manifest = read_repository_file(&format!("deploy/kubernetes/{manifest}"));
         for number in 0..3 {
-            let mut variables = variables(&manifest, number);
-            assert!(variables.len() >= 2, "{variables:?}");
-            for (_, value) in &mut variables {
+            let mut env_vars = env_vars(&manifest, number);
+            assert!(env_vars.len() >= 2, "{env_vars:?}");
+            for (_, value) in &mut env_vars {
                 *value = value.replace(&format!("peer-{number}."), "peer.");
             }
-            check(&text.join("\n"), &variables, &format!("00000000001{number}"));
+            check(&text.join("\n"), &env_vars, &format!("00000000001{number}"));
         }
     }
 }
@@ -105,7 +106,7 @@ fn kubernetes_workers_can_start() {
 #[test]
 fn kubernetes_runs_jobs_only_in_guaranteed_worker_pods() {
     let map = read_repository_file("deploy/kubernetes/base/configuration.yaml");
-    let (_, text) = map.split_once("stint.toml: |\n").expect("config I/O failed");
+    let (_, text) = map.split_once("stint.toml: |\n").expect("no stint.toml");
     let config: toml::Table = text.parse().expect("TOML");
     assert_eq!(config["worker"]["enabled"].as_bool(), Some(false));
     for kind in ["workers", "nodes"] {

@@ -24,7 +24,7 @@ fn cluster_with_logged_request(format: &str) -> (Cluster, String) {
 #[test]
 fn json_log_lines_have_the_request_and_job_ids() {
     let (cluster, job) = cluster_with_logged_request("json");
-    let answered = wait_for("the request's log line", || {
+    let line_json = wait_for("the request's log line", || {
         let log = cluster.log(0);
         // The last line may be incomplete.
         let complete = log.rsplit_once('\n').map_or("", |(complete, _)| complete);
@@ -38,9 +38,9 @@ fn json_log_lines_have_the_request_and_job_ids() {
         let is_request = |line: &&Value| line["span"]["id"] == "called-so";
         lines.iter().find(is_request).cloned().ok_or(log)
     });
-    assert_eq!(answered["span"]["job"], job.as_str(), "{answered}");
-    assert_eq!(answered["span"]["method"], "POST", "{answered}");
-    assert_eq!(answered["fields"]["code"], "202", "{answered}");
+    assert_eq!(line_json["span"]["job"], job.as_str(), "{line_json}");
+    assert_eq!(line_json["span"]["method"], "POST", "{line_json}");
+    assert_eq!(line_json["fields"]["code"], "202", "{line_json}");
 }
 
 #[test]

@@ -18,7 +18,7 @@ fn large() -> String {
 }
 
 /// Returns whether a submission was rejected because replica `id` is low on memory. A 503 is inconclusive.
-fn is_refused(response: &Response, id: &str) -> bool {
+fn is_rejected(response: &Response, id: &str) -> bool {
     if [202, 503].contains(&response.status) {
         return false;
     }
@@ -44,7 +44,7 @@ fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
 
     let large = large();
     let submit = |i: usize| cluster.post(i, "/api/v0/jobs", &large).expect("request failed");
-    let accepted = (0..JOBS_MAX).take_while(|n| !is_refused(&submit(n % 3), &id)).count();
+    let accepted = (0..JOBS_MAX).take_while(|n| !is_rejected(&submit(n % 3), &id)).count();
     assert!((100..JOBS_MAX).contains(&accepted), "{accepted} jobs were accepted");
     let used = anonymous_kib(cluster.pid(limited)).expect("not running");
     assert!(used < MEMORY_MIB * 1024, "the replica uses {used} KiB");
@@ -52,7 +52,7 @@ fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
     for i in 0..3 {
         wait_for("a refusal", || {
             let response = submit(i);
-            if is_refused(&response, &id) { Ok(()) } else { Err(format!("{response:?}")) }
+            if is_rejected(&response, &id) { Ok(()) } else { Err(format!("{response:?}")) }
         });
     }
     let status = cluster.get(limited, "/api/v0/meta/cluster_status").expect("request failed").body;
@@ -65,8 +65,11 @@ fn new_jobs_are_rejected_while_any_replica_lacks_memory() {
     cluster.kill(limited);
     cluster.spawn(limited);
     cluster.wait_until_healthy();
-    let again = anonymous_kib(cluster.pid(limited)).expect("not running");
-    assert!(again < MEMORY_MIB * 1024, "{again} KiB after a restart, {used} before");
+    let after_restart = anonymous_kib(cluster.pid(limited)).expect("not running");
+    assert!(
+        after_restart < MEMORY_MIB * 1024,
+        "{after_restart} KiB after a restart, {used} before"
+    );
 
     let bulk = r#"{"operation":"delete","all":true}"#;
     wait_for("all jobs to be deleted", || {

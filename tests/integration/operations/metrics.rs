@@ -36,7 +36,9 @@ fn parse(text: &str) -> Page {
             let family = name.split('{').next().expect("invalid name");
             let family = ["_bucket", "_sum", "_count"]
                 .iter()
-                .find_map(|end| family.strip_suffix(end).filter(|name| families.contains(*name)))
+                .find_map(|suffix| {
+                    family.strip_suffix(suffix).filter(|name| families.contains(*name))
+                })
                 .unwrap_or(family);
             assert!(families.contains(family), "{line} has no type");
             let value = value.parse().expect(line);
@@ -59,8 +61,9 @@ fn pages(cluster: &Cluster) -> Vec<Page> {
 fn wait_for_sums(cluster: &Cluster, expected: &[(&str, f64)]) -> Vec<Page> {
     wait_for("the metrics to add up", || {
         let pages = pages(cluster);
-        let errors = expected.iter().find(|(name, value)| (sum(&pages, name) - value).abs() > 1e-9);
-        match errors {
+        let mismatch =
+            expected.iter().find(|(name, value)| (sum(&pages, name) - value).abs() > 1e-9);
+        match mismatch {
             None => Ok(pages),
             Some((name, value)) => {
                 Err(format!("{name}: {} instead of {value}: {pages:#?}", sum(&pages, name)))
@@ -78,9 +81,9 @@ fn events_are_counted_once_across_replicas() {
         cluster.wait_for_status(0, id, "done");
     }
     cluster.wait_for_status(0, &bad, "error");
-    let refused =
+    let rejected =
         cluster.post(2, "/api/v0/jobs", r#"{"action":"unheard-of"}"#).expect("request failed");
-    assert_eq!(refused.status, 404);
+    assert_eq!(rejected.status, 404);
 
     let pages = wait_for_sums(
         &cluster,
@@ -102,7 +105,7 @@ fn events_are_counted_once_across_replicas() {
         ],
     );
     for page in &pages {
-        for (name, least) in [
+        for (name, minimum) in [
             ("stint_log_commit_seconds_count", 7.0),
             ("stint_log_commit_seconds_bucket{le=\"+Inf\"}", 7.0),
             ("stint_log_applied_index", 10.0),
@@ -115,7 +118,7 @@ fn events_are_counted_once_across_replicas() {
             ("process_open_fds", 5.0),
         ] {
             let value = page.get(name).copied().unwrap_or_else(|| panic!("no {name}: {page:#?}"));
-            assert!(value >= least, "{name} is {value}");
+            assert!(value >= minimum, "{name} is {value}");
         }
     }
 }
@@ -136,11 +139,12 @@ fn queue_age_and_lost_runs_are_reported() {
         let all = pages.iter().map(|page| page.get("stint_jobs_due{action=\"sleep\"}").copied());
         let ages = pages.iter().map(|page| page["stint_jobs_due_age_seconds{action=\"sleep\"}"]);
         let age = ages.fold(f64::INFINITY, f64::min);
-        let is_seen = all.clone().all(|count| count == Some(1.0)) && age > 0.0;
-        if is_seen { Ok(age) } else { Err((all.collect::<Vec<_>>(), age)) }
+        let is_reported = all.clone().all(|count| count == Some(1.0)) && age > 0.0;
+        if is_reported { Ok(age) } else { Err((all.collect::<Vec<_>>(), age)) }
     });
-    let real = at.expect("time out of range").elapsed().expect("time out of range").as_secs_f64();
-    assert!(age <= real + 0.01, "{age} s of {real} s");
+    let true_age =
+        at.expect("time out of range").elapsed().expect("time out of range").as_secs_f64();
+    assert!(age <= true_age + 0.01, "{age} s of {true_age} s");
 
     let leader = wait_for("a leader", || {
         let leads = |i: &usize| parse(&text(&cluster, *i))["stint_raft_is_leader"] > 0.5;

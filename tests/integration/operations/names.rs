@@ -7,9 +7,9 @@ use crate::support::{Cluster, Options, read_repository_file};
 
 /// Returns the metric names in a text.
 fn names_in(text: &str) -> BTreeSet<String> {
-    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    let tokens = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let is_name = |word: &&str| word.starts_with("stint_") || word.starts_with("process_");
-    words.filter(is_name).map(str::to_owned).collect()
+    tokens.filter(is_name).map(str::to_owned).collect()
 }
 
 /// Returns the metric families on a page, and all names that a query can use.

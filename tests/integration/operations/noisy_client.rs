@@ -52,18 +52,18 @@ const FLOODS: [Flood; 5] =
     [Flood::Submissions, Flood::Lists, Flood::Streams, Flood::Listeners, Flood::LargeBodies];
 
 /// The sorted latencies of the rounds and of each of their three steps.
-struct Figures {
+struct Latencies {
     round: Vec<Duration>,
     steps: [Vec<Duration>; 3],
 }
 
-impl Figures {
+impl Latencies {
     fn p99(&self) -> Duration {
         percentile(&self.round, 99)
     }
 }
 
-impl fmt::Display for Figures {
+impl fmt::Display for Latencies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = |times: &[Duration], percent| percentile(times, percent).as_secs_f64() * 1e3;
         write!(f, "p50 {:7.1} ms  p99 {:7.1} ms", ms(&self.round, 50), ms(&self.round, 99))?;
@@ -94,27 +94,27 @@ fn noop() -> v0::SubmitJobRequest {
 
 /// Measures the quiet client's rounds. It runs on its own thread, like a remote client would, so that it does
 /// not queue behind the flood's tasks.
-async fn rounds(target: &Target) -> Figures {
+async fn rounds(target: &Target) -> Latencies {
     let target = target.clone();
     let measure = move || runtime().block_on(measure_rounds(&target));
     tokio::task::spawn_blocking(measure).await.expect("thread panicked")
 }
 
-async fn measure_rounds(target: &Target) -> Figures {
+async fn measure_rounds(target: &Target) -> Latencies {
     let client = target.client();
     let (mut round, mut steps) = (Vec::new(), [Vec::new(), Vec::new(), Vec::new()]);
-    let end = Instant::now() + TIMEOUT;
-    while round.len() < ROUNDS && (round.len() < ROUNDS_MIN || Instant::now() < end) {
-        let mut at = vec![Instant::now()];
+    let deadline = Instant::now() + TIMEOUT;
+    while round.len() < ROUNDS && (round.len() < ROUNDS_MIN || Instant::now() < deadline) {
+        let mut timestamps = vec![Instant::now()];
         let job = client.submit_job(noop()).await.expect("no job");
-        at.push(Instant::now());
+        timestamps.push(Instant::now());
         client.get_job(&job.id).await.expect("no job");
-        at.push(Instant::now());
+        timestamps.push(Instant::now());
         let list = v0::ListJobsRequest { limit: Some(10), ..Default::default() };
         client.list_jobs(list).await.expect("no list");
-        at.push(Instant::now());
-        round.push(at[3] - at[0]);
-        for (step, times) in steps.iter_mut().zip(at.windows(2)) {
+        timestamps.push(Instant::now());
+        round.push(timestamps[3] - timestamps[0]);
+        for (step, times) in steps.iter_mut().zip(timestamps.windows(2)) {
             step.push(times[1] - times[0]);
         }
     }
@@ -122,7 +122,7 @@ async fn measure_rounds(target: &Target) -> Figures {
     for step in &mut steps {
         step.sort_unstable();
     }
-    Figures { round, steps }
+    Latencies { round, steps }
 }
 
 /// Returns the index of the next log entry.
@@ -228,12 +228,12 @@ async fn flooding_client_does_not_starve_others() {
                 Arc::clone(&served),
             ));
         }
-        let begun = async {
+        let has_started = async {
             while served.load(Ordering::Relaxed) < 20 {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        tokio::time::timeout(TIMEOUT, begun).await.expect("the flood did not start");
+        tokio::time::timeout(TIMEOUT, has_started).await.expect("the flood did not start");
         let (start, before) = (Instant::now(), served.load(Ordering::Relaxed));
         let under_load = rounds(&quiet).await;
         let served = served.load(Ordering::Relaxed) - before;

@@ -48,7 +48,7 @@ fn health_command_works_with_and_without_tls() {
         let ready = send();
         assert_eq!((ready.code, ready.out.as_str()), (Some(0), "ready\n"), "{ready:?}");
         cluster.kill(0);
-        let gone = send().assert_code(1);
-        assert!(gone.err.contains(&address), "{gone:?}");
+        let unreachable = send().assert_code(1);
+        assert!(unreachable.err.contains(&address), "{unreachable:?}");
     }
 }

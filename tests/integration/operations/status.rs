@@ -16,12 +16,12 @@ fn status_shows_each_replica_and_its_problems() {
     };
     let is_healthy =
         |row: &str| row.contains(" OK ") && row.contains("GiB (") && row.contains("running");
-    let row = |shown: &str, id: &str| {
-        shown.lines().find(|line| line.starts_with(id)).unwrap_or_default().to_owned()
+    let row = |printed: &str, id: &str| {
+        printed.lines().find(|line| line.starts_with(id)).unwrap_or_default().to_owned()
     };
     wait_for("all replicas to be healthy", || {
-        let shown = show_status(&[]).map_err(|run| format!("{run:?}"))?;
-        if ids.iter().all(|id| is_healthy(&row(&shown, id))) { Ok(()) } else { Err(shown) }
+        let printed = show_status(&[]).map_err(|run| format!("{run:?}"))?;
+        if ids.iter().all(|id| is_healthy(&row(&printed, id))) { Ok(()) } else { Err(printed) }
     });
     let json: Value =
         serde_json::from_str(&show_status(&["--output", "json"]).expect("invalid JSON"))
@@ -32,19 +32,19 @@ fn status_shows_each_replica_and_its_problems() {
     let dead = cluster.leader();
     cluster.kill(dead);
     wait_for("the dead replica to be reported", || {
-        let shown = show_status(&[]).map_err(|run| format!("{run:?}"))?;
+        let printed = show_status(&[]).map_err(|run| format!("{run:?}"))?;
         let not_responding = format!("\n{}: not responding", ids[dead]);
         // The new leader may have had contact with it before, so the rest of the line varies.
         let since = format!("\nreplica {} has been unreachable ", ids[dead]);
         let margin =
             "only 2 of 3 voters are reachable and 2 are needed: one more loss stops all writes";
         let others = ids.iter().enumerate().filter(|(i, _)| *i != dead);
-        let is_warned = shown.contains(&since) && shown.contains(margin);
+        let is_warned = printed.contains(&since) && printed.contains(margin);
         let is_reported = is_warned
-            && shown.contains(&not_responding)
-            && row(&shown, &ids[dead]).contains("see below");
-        let others_healthy = others.map(|(_, id)| row(&shown, id)).all(|row| is_healthy(&row));
-        if is_reported && others_healthy { Ok(()) } else { Err(shown) }
+            && printed.contains(&not_responding)
+            && row(&printed, &ids[dead]).contains("see below");
+        let others_healthy = others.map(|(_, id)| row(&printed, id)).all(|row| is_healthy(&row));
+        if is_reported && others_healthy { Ok(()) } else { Err(printed) }
     });
 }
 
@@ -59,10 +59,16 @@ fn blocked_work_causes_warnings_on_both_protocols() {
     let warnings = || {
         let status = cluster.status(0);
         let all = status["clusterWarnings"].as_array().expect("warnings").clone();
-        all.iter().map(|one| one.as_str().expect("not a string").to_owned()).collect::<Vec<_>>()
+        all.iter()
+            .map(|warning| warning.as_str().expect("not a string").to_owned())
+            .collect::<Vec<_>>()
     };
-    let alone = "the cluster has only one voter, so it tolerates no failure";
-    assert!(matches!(&*warnings(), [one] if one.starts_with(alone)), "{:?}", warnings());
+    let single_voter = "the cluster has only one voter, so it tolerates no failure";
+    assert!(
+        matches!(&*warnings(), [warning] if warning.starts_with(single_voter)),
+        "{:?}",
+        warnings()
+    );
 
     cluster.submit(0, r#"{"action":"say","capacityMap":{"gpu":1}}"#);
     let pause = r#"{"reason":"the disk is full"}"#;
@@ -70,20 +76,20 @@ fn blocked_work_causes_warnings_on_both_protocols() {
     let worker = &cluster.replicas[0].id;
     let drain = format!("/api/v0/workers/{worker}/drain");
     cluster.assert_post(0, &drain, "", 202);
-    let words = [
-        alone,
+    let expected_text = [
+        single_voter,
         &format!("worker {worker} is draining and takes no jobs"),
         "the queue of the action \"hush\" is paused (the disk is full): no new jobs start",
         "1 job of the action \"say\" cannot run on any worker: no live worker has the capacity",
     ];
     let all = warnings();
-    assert_eq!(all.len(), words.len(), "{all:?}");
-    for (found, words) in all.iter().zip(words) {
-        assert!(found.starts_with(words), "{found}");
+    assert_eq!(all.len(), expected_text.len(), "{all:?}");
+    for (warning_text, expected_text) in all.iter().zip(expected_text) {
+        assert!(warning_text.starts_with(expected_text), "{warning_text}");
     }
     let run = cluster.stint(&["cluster", "status"]);
-    for words in words {
-        assert!(run.out.contains(&format!("\n{words}")), "{words}: {run:?}");
+    for expected_text in expected_text {
+        assert!(run.out.contains(&format!("\n{expected_text}")), "{expected_text}: {run:?}");
     }
 }
 
@@ -95,9 +101,10 @@ fn cron_without_a_worker_for_its_action_causes_a_warning() {
     cluster.assert_post(0, "/api/v0/crons", cron, 202);
     let is_warned = || {
         let status = cluster.get(0, "/api/v0/meta/cluster_status")?.json();
-        let words = "no live worker offers the action \\\"report\\\", so the jobs of its cron";
+        let expected_text =
+            "no live worker offers the action \\\"report\\\", so the jobs of its cron";
         let all = status["clusterWarnings"].to_string();
-        Ok::<_, String>((all.contains(words), all))
+        Ok::<_, String>((all.contains(expected_text), all))
     };
     assert!(!is_warned().expect("request failed").0);
     cluster.edit_config(0, "[actions.report]", "[actions.other]");

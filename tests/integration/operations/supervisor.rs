@@ -34,22 +34,24 @@ impl Systemd {
     }
 
     /// Returns the replica's next message, or `None` on timeout.
-    fn receive(&self, within: Duration) -> Option<String> {
-        self.socket.set_read_timeout(Some(within)).expect("setsockopt failed");
+    fn receive(&self, timeout: Duration) -> Option<String> {
+        self.socket.set_read_timeout(Some(timeout)).expect("setsockopt failed");
         let mut bytes = [0; 1_024];
         let length = self.socket.recv(&mut bytes).ok()?;
         Some(String::from_utf8_lossy(&bytes[..length]).into_owned())
     }
 
-    /// Waits for a message that contains `word`.
-    fn wait_for_message(&self, word: &str) -> String {
-        let end = Instant::now() + TIMEOUT;
-        while Instant::now() < end {
-            if let Some(output) = self.receive(TIMEOUT).filter(|output| output.contains(word)) {
-                return output;
+    /// Waits for a message that contains `expected`.
+    fn wait_for_message(&self, expected: &str) -> String {
+        let deadline = Instant::now() + TIMEOUT;
+        while Instant::now() < deadline {
+            if let Some(message) =
+                self.receive(TIMEOUT).filter(|message| message.contains(expected))
+            {
+                return message;
             }
         }
-        panic!("the replica did not send {word}");
+        panic!("the replica did not send {expected}");
     }
 
     fn send_signal(&self, signal: Signal) {
@@ -88,7 +90,7 @@ fn watchdog_messages_stop_while_the_replica_hangs() {
     // Earlier messages are still in the socket. After them, nothing arrives.
     let silent = std::iter::repeat_with(|| systemd.receive(2 * WATCHDOG))
         .take(100)
-        .any(|output| output.is_none());
+        .any(|message| message.is_none());
     assert!(silent, "a paused process still sends messages");
     systemd.send_signal(Signal::CONT);
     systemd.wait_for_message("WATCHDOG=1");

@@ -17,9 +17,9 @@ pub(super) struct Example {
     pub(super) by_http: ExampleRequest,
     pub(super) by_grpc: ExampleRequest,
     /// The expected error code, if the request should fail.
-    pub(super) refusal: Option<&'static str>,
+    pub(super) error_code: Option<&'static str>,
     /// Response fields that differ between any two calls.
-    pub(super) differs: &'static [&'static str],
+    pub(super) volatile_fields: &'static [&'static str],
     /// Maximum number of stream messages to read.
     pub(super) count_max: usize,
 }
@@ -34,12 +34,12 @@ pub(super) struct ExampleRequest {
 }
 
 /// Builds a request without parameters.
-fn plain() -> ExampleRequest {
+fn empty_request() -> ExampleRequest {
     ExampleRequest::default()
 }
 
 /// Builds a request for the resource with this ID.
-fn about(id: impl Into<String>) -> ExampleRequest {
+fn with_id(id: impl Into<String>) -> ExampleRequest {
     ExampleRequest { id: Some(id.into()), ..ExampleRequest::default() }
 }
 
@@ -64,28 +64,28 @@ impl ExampleRequest {
 }
 
 /// Sends the same request over both protocols.
-fn same(request: ExampleRequest) -> Example {
+fn both(request: ExampleRequest) -> Example {
     separate(request.clone(), request)
 }
 
 /// Sends a separate but equivalent request over each protocol.
 fn separate(by_http: ExampleRequest, by_grpc: ExampleRequest) -> Example {
-    Example { by_http, by_grpc, refusal: None, differs: &[], count_max: 10_000 }
+    Example { by_http, by_grpc, error_code: None, volatile_fields: &[], count_max: 10_000 }
 }
 
 impl Example {
     /// Expects this error code.
-    fn refused(self, code: &'static str) -> Self {
-        Self { refusal: Some(code), ..self }
+    fn fails_with(self, code: &'static str) -> Self {
+        Self { error_code: Some(code), ..self }
     }
 
     /// Compares only the presence of these response fields, not their values.
-    fn ignoring(self, differs: &'static [&'static str]) -> Self {
-        Self { differs, ..self }
+    fn ignoring(self, volatile_fields: &'static [&'static str]) -> Self {
+        Self { volatile_fields, ..self }
     }
 
     /// Reads at most this many messages.
-    fn first(self, count_max: usize) -> Self {
+    fn limit_messages(self, count_max: usize) -> Self {
         Self { count_max, ..self }
     }
 }
@@ -99,70 +99,71 @@ const LATER: &str = "2199-01-02T03:04:05.678Z";
 const WORKER: &str = "000000000001";
 
 /// Returns the examples for this operation.
-pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
+pub(super) fn for_operation(operation: &str, cluster: &Cluster) -> Vec<Example> {
     match operation {
         "ListJobs" => list_jobs(cluster),
         "SubmitJob" => submit_job(),
         "SubmitJobs" => submit_jobs(),
         "GetJob" => vec![
-            same(about(ended(cluster))),
-            same(about(waiting(cluster))),
-            same(about(UNKNOWN_ID)).refused("NO_SUCH_JOB"),
-            same(about("x")).refused("NO_SUCH_JOB"),
-            same(about(ended(cluster).to_uppercase().replace('-', ""))),
-            same(about(unique_prefix(&ended(cluster)))),
-            same(about(ambiguous_prefix(cluster))).refused("INVALID_PARAMETERS"),
+            both(with_id(finished_job(cluster))),
+            both(with_id(waiting_job(cluster))),
+            both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB"),
+            both(with_id("x")).fails_with("NO_SUCH_JOB"),
+            both(with_id(finished_job(cluster).to_uppercase().replace('-', ""))),
+            both(with_id(unique_prefix(&finished_job(cluster)))),
+            both(with_id(ambiguous_prefix(cluster))).fails_with("INVALID_PARAMETERS"),
         ],
         "DeleteJob" => vec![
-            separate(about(waiting(cluster)), about(waiting(cluster))),
-            separate(about(ended(cluster)), about(ended(cluster))),
-            same(about(UNKNOWN_ID)).refused("NO_SUCH_JOB"),
+            separate(with_id(waiting_job(cluster)), with_id(waiting_job(cluster))),
+            separate(with_id(finished_job(cluster)), with_id(finished_job(cluster))),
+            both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB"),
         ],
         "CancelJob" => vec![
-            separate(about(waiting(cluster)), about(waiting(cluster))),
-            same(about(ended(cluster))).refused("CONFLICT"),
-            same(about(UNKNOWN_ID)).refused("NO_SUCH_JOB"),
+            separate(with_id(waiting_job(cluster)), with_id(waiting_job(cluster))),
+            both(with_id(finished_job(cluster))).fails_with("CONFLICT"),
+            both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB"),
         ],
         "GetJobLogs" => get_job_logs(cluster),
         "ListJobAttempts" => vec![
-            same(about(ended(cluster))),
-            same(about(waiting(cluster))),
-            same(about(UNKNOWN_ID)).refused("NO_SUCH_JOB"),
+            both(with_id(finished_job(cluster))),
+            both(with_id(waiting_job(cluster))),
+            both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB"),
         ],
         "ListWorkers" | "InviteWorker" | "RevokeWorker" | "ConfirmWorkerOff" => {
-            workers::of(operation)
+            workers::for_operation(operation)
         }
         "SetWorkerCapacity" => vec![
-            same(about(WORKER).with_body(json!({"capacityMap": {"scan": 3}}))),
-            same(about(WORKER).with_body(json!({}))),
-            same(about(WORKER).with_body(json!({"capacityMap": {"scan": -1}})))
-                .refused("INVALID_PARAMETERS"),
-            same(about("00000000ffff").with_body(json!({"capacityMap": {}})))
-                .refused("NO_SUCH_WORKER"),
+            both(with_id(WORKER).with_body(json!({"capacityMap": {"scan": 3}}))),
+            both(with_id(WORKER).with_body(json!({}))),
+            both(with_id(WORKER).with_body(json!({"capacityMap": {"scan": -1}})))
+                .fails_with("INVALID_PARAMETERS"),
+            both(with_id("00000000ffff").with_body(json!({"capacityMap": {}})))
+                .fails_with("NO_SUCH_WORKER"),
         ],
         "DrainWorker" => vec![
-            same(about(WORKER).with_body(json!({"limit": "soon"}))).refused("INVALID_PARAMETERS"),
-            same(about("00000000ffff").with_body(json!({}))).refused("NO_SUCH_WORKER"),
-            same(about(WORKER).with_body(json!({"limit": "1h"}))),
-            same(about(WORKER).with_body(json!({}))),
+            both(with_id(WORKER).with_body(json!({"limit": "soon"})))
+                .fails_with("INVALID_PARAMETERS"),
+            both(with_id("00000000ffff").with_body(json!({}))).fails_with("NO_SUCH_WORKER"),
+            both(with_id(WORKER).with_body(json!({"limit": "1h"}))),
+            both(with_id(WORKER).with_body(json!({}))),
         ],
         "ResumeWorker" => {
-            vec![same(about(WORKER)), same(about("00000000ffff")).refused("NO_SUCH_WORKER")]
+            vec![both(with_id(WORKER)), both(with_id("00000000ffff")).fails_with("NO_SUCH_WORKER")]
         }
         "Watch" => watch(cluster),
         "GetClusterStatus" | "GetDiagnostics" | "GetStatistics" | "InviteReplica"
         | "RemoveReplica" | "TransferLeader" => member_examples(operation),
-        "GetSettings" => vec![same(plain())],
+        "GetSettings" => vec![both(empty_request())],
         "ChangeSettings" => vec![
-            same(body(json!({}))),
-            same(body(json!({
+            both(body(json!({}))),
+            both(body(json!({
                 "jobHistoryCompactionEnabled": false,
                 "jobHistoryToKeep": 1_000_000,
                 "jobHistoryMaxAge": "48h",
                 "forgetWorkersAfter": "2d",
             }))),
-            same(body(json!({"forgetWorkersAfter": "0s"}))).refused("INVALID_PARAMETERS"),
-            same(body(json!({"jobHistoryMaxAge": "soon"}))).refused("INVALID_PARAMETERS"),
+            both(body(json!({"forgetWorkersAfter": "0s"}))).fails_with("INVALID_PARAMETERS"),
+            both(body(json!({"jobHistoryMaxAge": "soon"}))).fails_with("INVALID_PARAMETERS"),
         ],
         other => queue_examples(other, cluster),
     }
@@ -185,10 +186,11 @@ fn queue_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
                 "waitDetail",
             ];
             vec![
-                separate(about(ended(cluster)), about(ended(cluster))).ignoring(generated),
-                same(about(waiting(cluster))).refused("CONFLICT"),
-                same(about(UNKNOWN_ID)).refused("NO_SUCH_JOB"),
-                same(about("x")).refused("NO_SUCH_JOB"),
+                separate(with_id(finished_job(cluster)), with_id(finished_job(cluster)))
+                    .ignoring(generated),
+                both(with_id(waiting_job(cluster))).fails_with("CONFLICT"),
+                both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB"),
+                both(with_id("x")).fails_with("NO_SUCH_JOB"),
             ]
         }
         "BulkJobs" => bulk_jobs(cluster),
@@ -200,18 +202,18 @@ fn queue_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
                 let running = running.json();
                 if running["jobs"] == json!([]) { Ok(()) } else { Err(running) }
             });
-            vec![same(plain())]
+            vec![both(empty_request())]
         }
         "PauseQueue" => vec![
-            same(about("noop").with_body(json!({"reason": "why not"}))),
-            same(about("noop")),
-            same(about("noop").with_body(json!({"reason": "x".repeat(257)})))
-                .refused("INVALID_PARAMETERS"),
-            same(about("x")).refused("NO_SUCH_ACTION"),
+            both(with_id("noop").with_body(json!({"reason": "why not"}))),
+            both(with_id("noop")),
+            both(with_id("noop").with_body(json!({"reason": "x".repeat(257)})))
+                .fails_with("INVALID_PARAMETERS"),
+            both(with_id("x")).fails_with("NO_SUCH_ACTION"),
         ],
         "ResumeQueue" => {
             cluster.post(0, "/api/v0/queues/noop/pause", "").expect("request failed");
-            vec![same(about("noop")), same(about("x")).refused("NO_SUCH_ACTION")]
+            vec![both(with_id("noop")), both(with_id("x")).fails_with("NO_SUCH_ACTION")]
         }
         "GetAttention"
         | "ListChecks"
@@ -219,7 +221,7 @@ fn queue_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
         | "CreateCheckUrl"
         | "ListNotifiers"
         | "TestNotifier"
-        | "ListJobNotifications" => attention::of(operation, cluster),
+        | "ListJobNotifications" => attention::for_operation(operation, cluster),
         other => crons::cron_examples(other, cluster),
     }
 }
@@ -229,13 +231,13 @@ fn member_examples(operation: &str) -> Vec<Example> {
         // A sampling interval may end between the two calls.
         "GetStatistics" => {
             vec![
-                same(plain()).ignoring(&["samples", "jobs"]),
-                same(query([("since", LATER)])).ignoring(&["jobs"]),
+                both(empty_request()).ignoring(&["samples", "jobs"]),
+                both(query([("since", LATER)])).ignoring(&["jobs"]),
             ]
         }
         "GetClusterStatus" => {
             // Other tests write to the same disk, and the feature level rises in the first seconds.
-            vec![same(plain()).ignoring(&[
+            vec![both(empty_request()).ignoring(&[
                 "lastLogIndex",
                 "committedIndex",
                 "appliedIndex",
@@ -251,32 +253,39 @@ fn member_examples(operation: &str) -> Vec<Example> {
             ])]
         }
         "GetDiagnostics" => {
-            vec![same(plain()).ignoring(&["at", "log", "logLinesBefore", "metrics", "machine"])]
+            vec![both(empty_request()).ignoring(&[
+                "at",
+                "log",
+                "logLinesBefore",
+                "metrics",
+                "machine",
+            ])]
         }
         "InviteReplica" => vec![
-            same(body(json!({"expiresIn": "2h"}))).ignoring(&["invitation", "expiresAt"]),
-            same(body(json!({}))).ignoring(&["invitation", "expiresAt"]),
-            same(body(json!({"expiresIn": "169h"}))).refused("INVALID_PARAMETERS"),
-            same(body(json!({"expiresIn": "soon"}))).refused("INVALID_PARAMETERS"),
+            both(body(json!({"expiresIn": "2h"}))).ignoring(&["invitation", "expiresAt"]),
+            both(body(json!({}))).ignoring(&["invitation", "expiresAt"]),
+            both(body(json!({"expiresIn": "169h"}))).fails_with("INVALID_PARAMETERS"),
+            both(body(json!({"expiresIn": "soon"}))).fails_with("INVALID_PARAMETERS"),
         ],
         _ => vec![
-            same(about("00000000ffff")).refused("NO_SUCH_MEMBER"),
-            same(about("x")).refused("NO_SUCH_MEMBER"),
+            both(with_id("00000000ffff")).fails_with("NO_SUCH_MEMBER"),
+            both(with_id("x")).fails_with("NO_SUCH_MEMBER"),
         ],
     }
 }
 
 fn access_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
     match operation {
-        "ListTokens" | "GetCaller" => vec![same(plain())],
+        "ListTokens" | "GetCaller" => vec![both(empty_request())],
         "CreateToken" => {
             let user = json!({"user": "ann", "role": "viewer", "expiresIn": "1h",
                               "description": "to look"});
             vec![
-                same(body(user)).ignoring(&["id", "secret", "createdAt", "expiresAt"]),
-                same(body(json!({"user": "ann", "role": "king"}))).refused("INVALID_PARAMETERS"),
-                same(body(json!({"role": "viewer"}))).refused("INVALID_PARAMETERS"),
-                same(body(json!({"user": "a:b", "role": "viewer"}))).refused("INVALID_PARAMETERS"),
+                both(body(user)).ignoring(&["id", "secret", "createdAt", "expiresAt"]),
+                both(body(json!({"user": "ann", "role": "king"}))).fails_with("INVALID_PARAMETERS"),
+                both(body(json!({"role": "viewer"}))).fails_with("INVALID_PARAMETERS"),
+                both(body(json!({"user": "a:b", "role": "viewer"})))
+                    .fails_with("INVALID_PARAMETERS"),
             ]
         }
         "RevokeToken" => {
@@ -284,67 +293,67 @@ fn access_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
             let first = cluster.get_json(0, "/api/v0/tokens");
             let first = first["tokens"][0]["id"].as_str().expect("no ID").to_owned();
             vec![
-                separate(about(token()), about(token())),
-                same(about(first)).refused("CONFLICT"),
-                same(about(UNKNOWN_ID)).refused("NO_SUCH_TOKEN"),
+                separate(with_id(token()), with_id(token())),
+                both(with_id(first)).fails_with("CONFLICT"),
+                both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_TOKEN"),
             ]
         }
         "ListAudit" => vec![
-            same(plain()),
-            same(query([("start", "1"), ("limit", "2"), ("user", "admin")])),
-            same(query([("user", "nobody")])),
-            same(query([("since", "2026-01-01T00:00:00Z")])),
-            same(query([("since", LATER)])),
-            same(query([("start", "1000001")])).refused("INVALID_PARAMETERS"),
+            both(empty_request()),
+            both(query([("start", "1"), ("limit", "2"), ("user", "admin")])),
+            both(query([("user", "nobody")])),
+            both(query([("since", "2026-01-01T00:00:00Z")])),
+            both(query([("since", LATER)])),
+            both(query([("start", "1000001")])).fails_with("INVALID_PARAMETERS"),
         ],
         other => panic!("{other}: add examples to tests/integration/parity/examples.rs"),
     }
 }
 
 fn list_jobs(cluster: &Cluster) -> Vec<Example> {
-    ended(cluster);
-    waiting(cluster);
+    finished_job(cluster);
+    waiting_job(cluster);
     let filters = [("action", "say"), ("worker", WORKER), ("running", "false")];
     vec![
-        same(plain()),
-        same(query(filters)),
-        same(query([("action", "any"), ("worker", "any"), ("running", "any")])),
-        same(query([("start", "1"), ("limit", "1")])),
-        same(query([("limit", "0")])),
-        same(query([("worker", "nobody")])),
-        same(query([("running", "maybe")])).refused("INVALID_PARAMETERS"),
-        same(query([("status", "waiting,done"), ("limit", "2")])),
-        same(query([("status", "deleted")])).refused("INVALID_PARAMETERS"),
-        same(query([("parent", UNKNOWN_ID), ("cron", UNKNOWN_ID)])),
-        same(query([("parent", "me")])).refused("INVALID_PARAMETERS"),
-        same(query([("text", "nothing"), ("failed", "true")])),
-        same(query([("since", LATER), ("until", LATER)])),
-        same(query([("startedSince", LATER)])),
-        same(query([("endedUntil", "2026-01-01T00:00:00Z")])),
-        same(query([("priority", "50"), ("limit", "2")])),
-        same(query([("priority", "101")])).refused("INVALID_PARAMETERS"),
-        same(query([("order", "oldest"), ("limit", "3")])),
-        same(query([("order", "newest"), ("limit", "3")])),
-        same(query([("order", "up")])).refused("INVALID_PARAMETERS"),
-        same(query([("after", "here")])).refused("INVALID_PARAMETERS"),
-        same(query([("start", "1000001")])).refused("INVALID_PARAMETERS"),
+        both(empty_request()),
+        both(query(filters)),
+        both(query([("action", "any"), ("worker", "any"), ("running", "any")])),
+        both(query([("start", "1"), ("limit", "1")])),
+        both(query([("limit", "0")])),
+        both(query([("worker", "nobody")])),
+        both(query([("running", "maybe")])).fails_with("INVALID_PARAMETERS"),
+        both(query([("status", "waiting,done"), ("limit", "2")])),
+        both(query([("status", "deleted")])).fails_with("INVALID_PARAMETERS"),
+        both(query([("parent", UNKNOWN_ID), ("cron", UNKNOWN_ID)])),
+        both(query([("parent", "me")])).fails_with("INVALID_PARAMETERS"),
+        both(query([("text", "nothing"), ("failed", "true")])),
+        both(query([("since", LATER), ("until", LATER)])),
+        both(query([("startedSince", LATER)])),
+        both(query([("endedUntil", "2026-01-01T00:00:00Z")])),
+        both(query([("priority", "50"), ("limit", "2")])),
+        both(query([("priority", "101")])).fails_with("INVALID_PARAMETERS"),
+        both(query([("order", "oldest"), ("limit", "3")])),
+        both(query([("order", "newest"), ("limit", "3")])),
+        both(query([("order", "up")])).fails_with("INVALID_PARAMETERS"),
+        both(query([("after", "here")])).fails_with("INVALID_PARAMETERS"),
+        both(query([("start", "1000001")])).fails_with("INVALID_PARAMETERS"),
     ]
 }
 
 fn bulk_jobs(cluster: &Cluster) -> Vec<Example> {
-    waiting(cluster);
-    ended(cluster);
+    waiting_job(cluster);
+    finished_job(cluster);
     let bulk = |operation: &str, filter: Value| json!({"operation": operation, "filter": filter, "dryRun": true});
     vec![
-        same(body(bulk("cancel", json!({"status": "waiting", "action": "noop"})))),
-        same(body(bulk("retry", json!({"failed": true})))),
-        same(body(json!({"operation": "delete", "filter": {"text": "nothing", "failed": true}}))),
-        same(body(json!({"operation": "delete", "all": true, "dryRun": true}))),
-        same(body(json!({"operation": "delete"}))).refused("INVALID_PARAMETERS"),
-        same(body(bulk("burn", json!({"failed": true})))).refused("INVALID_PARAMETERS"),
-        same(body(bulk("cancel", json!({"status": "sad"})))).refused("INVALID_PARAMETERS"),
-        same(body(json!({"operation": "cancel", "all": true, "next": "there"})))
-            .refused("INVALID_PARAMETERS"),
+        both(body(bulk("cancel", json!({"status": "waiting", "action": "noop"})))),
+        both(body(bulk("retry", json!({"failed": true})))),
+        both(body(json!({"operation": "delete", "filter": {"text": "nothing", "failed": true}}))),
+        both(body(json!({"operation": "delete", "all": true, "dryRun": true}))),
+        both(body(json!({"operation": "delete"}))).fails_with("INVALID_PARAMETERS"),
+        both(body(bulk("burn", json!({"failed": true})))).fails_with("INVALID_PARAMETERS"),
+        both(body(bulk("cancel", json!({"status": "sad"})))).fails_with("INVALID_PARAMETERS"),
+        both(body(json!({"operation": "cancel", "all": true, "next": "there"})))
+            .fails_with("INVALID_PARAMETERS"),
     ]
 }
 
@@ -361,65 +370,67 @@ fn submit_job() -> Vec<Example> {
         ExampleRequest { body: Some(body), ..ExampleRequest::default() }
     };
     vec![
-        same(body(full)).ignoring(GENERATED),
-        same(with("capacityMap", json!({}))).ignoring(GENERATED),
-        same(body(json!({}))).refused("INVALID_PARAMETERS"),
-        same(with("action", json!("unheard-of"))).refused("NO_SUCH_ACTION"),
-        same(with("retries", json!(1_001))).refused("INVALID_PARAMETERS"),
-        same(with("where", json!("gpu &&"))).refused("INVALID_PARAMETERS"),
-        same(with("prefer", json!("nearest"))).refused("INVALID_PARAMETERS"),
-        same(with("deadline", json!("soon"))).refused("INVALID_PARAMETERS"),
-        same(with("stopTimeout", json!("-1s"))).refused("INVALID_PARAMETERS"),
-        same(with("capacityMap", json!({"scan": -1}))).refused("INVALID_PARAMETERS"),
-        same(with("parameters", json!({"A": "x".repeat(300_000)}))).refused("INVALID_PARAMETERS"),
-        same(with("parameters", json!({"A": "x".repeat(600_000)}))).refused("INVALID_PARAMETERS"),
+        both(body(full)).ignoring(GENERATED),
+        both(with("capacityMap", json!({}))).ignoring(GENERATED),
+        both(body(json!({}))).fails_with("INVALID_PARAMETERS"),
+        both(with("action", json!("unheard-of"))).fails_with("NO_SUCH_ACTION"),
+        both(with("retries", json!(1_001))).fails_with("INVALID_PARAMETERS"),
+        both(with("where", json!("gpu &&"))).fails_with("INVALID_PARAMETERS"),
+        both(with("prefer", json!("nearest"))).fails_with("INVALID_PARAMETERS"),
+        both(with("deadline", json!("soon"))).fails_with("INVALID_PARAMETERS"),
+        both(with("stopTimeout", json!("-1s"))).fails_with("INVALID_PARAMETERS"),
+        both(with("capacityMap", json!({"scan": -1}))).fails_with("INVALID_PARAMETERS"),
+        both(with("parameters", json!({"A": "x".repeat(300_000)})))
+            .fails_with("INVALID_PARAMETERS"),
+        both(with("parameters", json!({"A": "x".repeat(600_000)})))
+            .fails_with("INVALID_PARAMETERS"),
     ]
 }
 
 fn submit_jobs() -> Vec<Example> {
     let first = json!({"action": "noop", "scheduledAt": LATER});
-    let batch_with = |job: Value| same(body(json!({"jobs": [first, job]})));
+    let batch_with = |job: Value| both(body(json!({"jobs": [first, job]})));
     vec![
         batch_with(first.clone()).ignoring(&["id"]),
-        batch_with(json!({"action": "unheard-of"})).refused("NO_SUCH_ACTION"),
-        batch_with(json!({})).refused("INVALID_PARAMETERS"),
-        batch_with(json!({"action": "noop", "retries": 1_001})).refused("INVALID_PARAMETERS"),
+        batch_with(json!({"action": "unheard-of"})).fails_with("NO_SUCH_ACTION"),
+        batch_with(json!({})).fails_with("INVALID_PARAMETERS"),
+        batch_with(json!({"action": "noop", "retries": 1_001})).fails_with("INVALID_PARAMETERS"),
         batch_with(json!({"action": "noop", "idempotencyKey": "a b"}))
-            .refused("INVALID_PARAMETERS"),
-        same(body(json!({}))).refused("INVALID_PARAMETERS"),
-        same(body(json!({"jobs": vec![json!({"action": "noop"}); 10_001]})))
-            .refused("INVALID_PARAMETERS"),
+            .fails_with("INVALID_PARAMETERS"),
+        both(body(json!({}))).fails_with("INVALID_PARAMETERS"),
+        both(body(json!({"jobs": vec![json!({"action": "noop"}); 10_001]})))
+            .fails_with("INVALID_PARAMETERS"),
     ]
 }
 
 fn get_job_logs(cluster: &Cluster) -> Vec<Example> {
-    let job = ended(cluster);
+    let job = finished_job(cluster);
     let with = |query: &[(&'static str, &'static str)]| ExampleRequest {
         query: query.to_vec(),
-        ..about(job.clone())
+        ..with_id(job.clone())
     };
     // Only the JSON response repeats the line in `Data`.
     vec![
-        same(with(&[])).ignoring(&["Data?"]),
-        same(with(&[("stream", "true")])).ignoring(&["Data?"]),
-        same(with(&[("offset", "1"), ("limit", "1")])).ignoring(&["Data?"]),
-        same(with(&[("offset", "1000")])),
-        same(about(UNKNOWN_ID)).refused("NO_SUCH_JOB"),
-        same(about(UNKNOWN_ID).with_query([("stream", "true")])).refused("NO_SUCH_JOB"),
+        both(with(&[])).ignoring(&["Data?"]),
+        both(with(&[("stream", "true")])).ignoring(&["Data?"]),
+        both(with(&[("offset", "1"), ("limit", "1")])).ignoring(&["Data?"]),
+        both(with(&[("offset", "1000")])),
+        both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB"),
+        both(with_id(UNKNOWN_ID).with_query([("stream", "true")])).fails_with("NO_SUCH_JOB"),
     ]
 }
 
 fn watch(cluster: &Cluster) -> Vec<Example> {
     // Past events are the same on every read. These are the last ones that the examples need.
     cluster.post(0, "/api/v0/crons", crons::YEARLY).expect("request failed");
-    ended(cluster);
+    finished_job(cluster);
     vec![
-        same(query([("from", "0")])).first(12),
-        same(query([("from", "0"), ("kinds", "jobs")])).first(6),
-        same(query([("from", "0"), ("kinds", "crons,workers")])).first(3),
-        same(query([("fromIndex", "0")])).first(3),
-        same(query([("from", "0"), ("fromIndex", "1")])).refused("INVALID_PARAMETERS"),
-        same(query([("kinds", "jobs,stars")])).refused("INVALID_PARAMETERS"),
+        both(query([("from", "0")])).limit_messages(12),
+        both(query([("from", "0"), ("kinds", "jobs")])).limit_messages(6),
+        both(query([("from", "0"), ("kinds", "crons,workers")])).limit_messages(3),
+        both(query([("fromIndex", "0")])).limit_messages(3),
+        both(query([("from", "0"), ("fromIndex", "1")])).fails_with("INVALID_PARAMETERS"),
+        both(query([("kinds", "jobs,stars")])).fails_with("INVALID_PARAMETERS"),
     ]
 }
 
@@ -431,17 +442,21 @@ fn unique_prefix(id: &str) -> String {
 
 /// Returns a prefix that two job IDs share. IDs start with a timestamp.
 fn ambiguous_prefix(cluster: &Cluster) -> String {
-    let (one, other) = (ended(cluster), ended(cluster));
-    let alike = one.chars().zip(other.chars()).take_while(|(one, other)| one == other).count();
-    one[..alike].to_owned()
+    let (first_id, other) = (finished_job(cluster), finished_job(cluster));
+    let common_len = first_id
+        .chars()
+        .zip(other.chars())
+        .take_while(|(first_id, other)| first_id == other)
+        .count();
+    first_id[..common_len].to_owned()
 }
 
 /// Submits a job that waits for the whole test.
-fn waiting(cluster: &Cluster) -> String {
+fn waiting_job(cluster: &Cluster) -> String {
     cluster.submit(0, &format!(r#"{{"action":"noop","scheduledAt":"{LATER}"}}"#))
 }
 
 /// Runs a job that writes output, and returns its ID once it is done.
-fn ended(cluster: &Cluster) -> String {
+fn finished_job(cluster: &Cluster) -> String {
     cluster.run_job(0, r#"{"action":"say"}"#)
 }

@@ -62,9 +62,9 @@ fn compare(
     message: &MessageDescriptor,
     errors: &mut Vec<String>,
 ) {
-    let none = serde_json::Map::new();
+    let no_properties = serde_json::Map::new();
     let schema = document.resolve(schema);
-    let properties = schema["properties"].as_object().unwrap_or(&none);
+    let properties = schema["properties"].as_object().unwrap_or(&no_properties);
     let http_fields = properties.keys().map(String::as_str).filter(|name| *name != JSON_ONLY_FIELD);
     let http_fields: BTreeSet<_> = http_fields.collect();
     let fields: Vec<_> = message.fields().collect();

@@ -114,7 +114,7 @@ pub(super) fn by_grpc(
 
 /// Normalizes a successful response. A missing body equals an empty message.
 fn success(values: Vec<Value>, example: &Example) -> Outcome {
-    let values = values.into_iter().map(|value| shape::normalized(value, example.differs));
+    let values = values.into_iter().map(|value| shape::normalized(value, example.volatile_fields));
     Outcome::Success(values.filter(|value| *value != Value::Object(Map::new())).collect())
 }
 

@@ -90,12 +90,12 @@ fn value(kind: &Kind, json: &Json) -> Value {
             Value::Message(message)
         }
         Kind::Message(inner) => {
-            let mut made = DynamicMessage::new(inner.clone());
+            let mut built = DynamicMessage::new(inner.clone());
             match entries(inner) {
-                Some(field) => made.set_field(&field, map(&field, json)),
-                None => made = message(inner, json.as_object().expect("not an object")),
+                Some(field) => built.set_field(&field, map(&field, json)),
+                None => built = message(inner, json.as_object().expect("not an object")),
             }
-            Value::Message(made)
+            Value::Message(built)
         }
         other @ (Kind::Double
         | Kind::Float
@@ -128,7 +128,7 @@ pub(super) fn json(message: &DynamicMessage) -> Json {
 
 fn value_to_json(value: &Value) -> Json {
     match value {
-        Value::Bool(is) => Json::from(*is),
+        Value::Bool(flag) => Json::from(*flag),
         Value::I32(number) | Value::EnumNumber(number) => Json::from(*number),
         Value::I64(number) => Json::from(*number),
         Value::U32(number) => Json::from(*number),
@@ -147,20 +147,22 @@ fn value_to_json(value: &Value) -> Json {
 }
 
 /// Normalizes JSON so that both protocols can be compared. Drops default values, formats timestamps uniformly
-/// and masks the values of the fields in `differs`. A field listed as `name?` is dropped entirely, because it
+/// and masks the values of the fields in `volatile_fields`. A field listed as `name?` is dropped entirely, because it
 /// may have its default value.
-pub(super) fn normalized(json: Json, differs: &[&str]) -> Json {
+pub(super) fn normalized(json: Json, volatile_fields: &[&str]) -> Json {
     match json {
         Json::Object(fields) => {
             let fields = fields.into_iter().map(|(name, field)| {
-                let field = normalized(field, differs);
-                let is_masked = differs.contains(&name.as_str()) && !is_default(&field);
+                let field = normalized(field, volatile_fields);
+                let is_masked = volatile_fields.contains(&name.as_str()) && !is_default(&field);
                 (name, if is_masked { Json::from("masked") } else { field })
             });
-            let may_lack = |name: &str| differs.contains(&format!("{name}?").as_str());
-            fields.filter(|(name, field)| !is_default(field) && !may_lack(name)).collect()
+            let is_optional = |name: &str| volatile_fields.contains(&format!("{name}?").as_str());
+            fields.filter(|(name, field)| !is_default(field) && !is_optional(name)).collect()
         }
-        Json::Array(items) => items.into_iter().map(|item| normalized(item, differs)).collect(),
+        Json::Array(items) => {
+            items.into_iter().map(|item| normalized(item, volatile_fields)).collect()
+        }
         Json::String(text) => match text.parse::<Timestamp>() {
             Ok(at) => Json::from(at.to_string()),
             Err(_) => Json::String(text),
@@ -172,7 +174,7 @@ pub(super) fn normalized(json: Json, differs: &[&str]) -> Json {
 fn is_default(json: &Json) -> bool {
     match json {
         Json::Null => true,
-        Json::Bool(is) => !is,
+        Json::Bool(flag) => !flag,
         Json::Number(number) => number.as_f64() == Some(0.0),
         Json::String(text) => text.is_empty(),
         Json::Array(items) => items.is_empty(),

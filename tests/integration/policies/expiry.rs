@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::support::records::unix_ms;
 use crate::support::{Cluster, Options, http, wait_for};
 
-fn after(time: Duration) -> (SystemTime, String) {
+fn time_from_now(time: Duration) -> (SystemTime, String) {
     let at = SystemTime::now() + time;
     (at, DateTime::<Utc>::from(at).to_rfc3339_opts(SecondsFormat::Millis, true))
 }
@@ -32,15 +32,15 @@ fn runs(out: &Path, id: &str) -> usize {
 
 /// Starts a job with an expiry time. Returns its ID, that time and the index of its replica. Retries with
 /// more time if the machine was too slow to start it.
-fn running_until_it_expires(cluster: &Cluster, out: &Path) -> (String, SystemTime, usize) {
+fn start_expiring_job(cluster: &Cluster, out: &Path) -> (String, SystemTime, usize) {
     for seconds in [6, 12, 25, 50] {
-        let (at, text) = after(Duration::from_secs(seconds));
+        let (at, text) = time_from_now(Duration::from_secs(seconds));
         let id = cluster.submit(0, &format!(r#"{{"action":"long","expiresAt":"{text}"}}"#));
         let job = wait_for("the job to run, or to expire", || {
             let job = cluster.job(0, &id);
             // The status is `running` before the process starts.
-            let has_begun = job["status"] == "running" && runs(out, &id) == 1;
-            if has_begun || job["status"] == "cancel" { Ok(job) } else { Err(job) }
+            let has_started = job["status"] == "running" && runs(out, &id) == 1;
+            if has_started || job["status"] == "cancel" { Ok(job) } else { Err(job) }
         });
         if job["status"] == "running" && SystemTime::now() + Duration::from_secs(3) < at {
             return (id, at, cluster.replica_running(&job));
@@ -59,9 +59,9 @@ fn job_that_expires_during_an_outage_never_runs_again() {
     let out = tempfile::TempDir::new().expect("no temp dir");
     let mut cluster =
         Cluster::start(&Options { actions: actions(out.path()), ..Options::default() });
-    let (lost, expires, worker) = running_until_it_expires(&cluster, out.path());
-    let (_, due) = after(Duration::from_secs(2));
-    let (late, text) = after(Duration::from_secs(4));
+    let (lost, expires, worker) = start_expiring_job(&cluster, out.path());
+    let (_, due) = time_from_now(Duration::from_secs(2));
+    let (late, text) = time_from_now(Duration::from_secs(4));
     let submit_short = |action: &str, expires: &str| {
         let body = format!(r#"{{"action":"{action}","scheduledAt":"{due}"{expires}}}"#);
         cluster.post(0, "/api/v0/jobs", &body).expect("request failed")
@@ -76,8 +76,8 @@ fn job_that_expires_during_an_outage_never_runs_again() {
 
     let end = expires.max(late);
     wait_for("both expiry times to pass", || {
-        let left = end.duration_since(SystemTime::now());
-        if left.is_err() { Ok(()) } else { Err(left) }
+        let remaining = end.duration_since(SystemTime::now());
+        if remaining.is_err() { Ok(()) } else { Err(remaining) }
     });
     let third = 3 - worker - other;
     let response = cluster.get(third, &format!("/api/v0/jobs/{lost}")).expect("request failed");
@@ -100,8 +100,8 @@ fn job_that_expires_during_an_outage_never_runs_again() {
         assert!(is_expired(&job) || (job["status"] == "done" && *id != lost), "{job}");
         let expires_ms = job["expiresAt"].as_str().map(unix_ms).expect("invalid time");
         for attempt in job["attempts"].as_array().expect("no attempts") {
-            let began_ms = attempt["startedAt"].as_str().map(unix_ms).expect("invalid time");
-            assert!(began_ms < expires_ms, "an attempt began too late: {job}");
+            let started_ms = attempt["startedAt"].as_str().map(unix_ms).expect("invalid time");
+            assert!(started_ms < expires_ms, "an attempt began too late: {job}");
         }
     }
     // If an expired job were going to run, it would have run before this one.

@@ -57,7 +57,7 @@ fn urgent_jobs_overtake_only_within_their_head_start() {
         ..Options::one_replica()
     });
     let should_stop = AtomicBool::new(false);
-    let end = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     let (low, urgent) = thread::scope(|scope| {
         let flooding = scope.spawn(|| flood(&cluster, &should_stop));
         // Submit the low-priority job once there is a backlog.
@@ -68,7 +68,7 @@ fn urgent_jobs_overtake_only_within_their_head_start() {
         let low = submit(&cluster, 0);
         let job = loop {
             let job = cluster.job(0, &low);
-            if job["status"] == "done" || Instant::now() > end {
+            if job["status"] == "done" || Instant::now() > deadline {
                 break job;
             }
             thread::sleep(POLL_INTERVAL);
@@ -78,13 +78,13 @@ fn urgent_jobs_overtake_only_within_their_head_start() {
     });
     assert_eq!(low["status"], "done", "the job starved: {low}");
     let scheduled_ms = low["scheduledAt"].as_str().map(unix_ms).expect("invalid time");
-    let began_ms = started_ms(&low).expect("the job did not run");
-    let mut passed = 0;
+    let low_started_ms = started_ms(&low).expect("the job did not run");
+    let mut overtakers = 0;
     for id in &urgent {
         let job = cluster.job(0, id);
         let job_scheduled_ms = job["scheduledAt"].as_str().map(unix_ms).expect("invalid time");
-        let is_before = started_ms(&job).is_some_and(|at| at < began_ms);
-        let is_after = started_ms(&job).is_none_or(|at| at > began_ms);
+        let is_before = started_ms(&job).is_some_and(|at| at < low_started_ms);
+        let is_after = started_ms(&job).is_none_or(|at| at > low_started_ms);
         assert!(
             !is_before || job_scheduled_ms < scheduled_ms + STEP_MS,
             "a late urgent job overtook {low}: {job}"
@@ -93,7 +93,7 @@ fn urgent_jobs_overtake_only_within_their_head_start() {
             !is_after || job_scheduled_ms >= scheduled_ms + STEP_MS,
             "an early urgent job was overtaken by {low}: {job}"
         );
-        passed += usize::from(is_before && job_scheduled_ms > scheduled_ms);
+        overtakers += usize::from(is_before && job_scheduled_ms > scheduled_ms);
     }
-    assert!(passed > 20, "only {passed} of {} urgent jobs overtook it", urgent.len());
+    assert!(overtakers > 20, "only {overtakers} of {} urgent jobs overtook it", urgent.len());
 }

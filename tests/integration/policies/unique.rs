@@ -12,10 +12,10 @@ const SUBMISSIONS_PER_CLIENT: usize = 15;
 
 /// Submits to the replicas in turn until one accepts, and returns the response.
 fn submit(addresses: &[String], first: usize, body: &str) -> Value {
-    let mut at = first;
+    let mut next_address = first;
     wait_for("a submission to be accepted", || {
-        let address = &addresses[at % addresses.len()];
-        at += 1;
+        let address = &addresses[next_address % addresses.len()];
+        next_address += 1;
         let response = http::post(address, "/api/v0/jobs", body)?;
         match response.status {
             202 => Ok(response.json()),

@@ -47,12 +47,12 @@ fn compact_with_kills() -> bool {
     }
     let keep = format!(r#"{{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":{KEPT}}}"#);
     settings(&cluster, &keep);
-    let gc = cluster.submit(0, r#"{"action":"onlinegc_joblogs"}"#);
+    let compaction = cluster.submit(0, r#"{"action":"onlinegc_joblogs"}"#);
     let mut killed = Vec::new();
     for round in 0..2 {
         let alive = (0..3).find(|i| !killed.contains(i)).expect("no live replica");
         let job = wait_for("the compaction to run", || {
-            let job = cluster.job(alive, &gc);
+            let job = cluster.job(alive, &compaction);
             if job["status"] == "running" || job["status"] == "done" { Ok(job) } else { Err(job) }
         });
         let victim = if round == 0 { cluster.replica_running(&job) } else { cluster.leader() };
@@ -65,12 +65,12 @@ fn compact_with_kills() -> bool {
         }
     }
     let alive = (0..3).find(|i| !killed.contains(i)).expect("no live replica");
-    let job = cluster.wait_for_status(alive, &gc, "done");
+    let job = cluster.wait_for_status(alive, &compaction, "done");
     cluster.spawn(killed[0]);
     cluster.wait_until_healthy();
-    let left = agreed_jobs(&cluster);
-    let ids = left.iter().map(|job| job["id"].as_str().expect("no ID"));
-    let left: Vec<_> = ids.filter(|id| *id != gc).collect();
-    assert_eq!(left, newest, "{job}");
+    let remaining = agreed_jobs(&cluster);
+    let ids = remaining.iter().map(|job| job["id"].as_str().expect("no ID"));
+    let remaining: Vec<_> = ids.filter(|id| *id != compaction).collect();
+    assert_eq!(remaining, newest, "{job}");
     job["attempt"].as_u64() >= Some(2)
 }

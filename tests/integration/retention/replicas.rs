@@ -26,18 +26,18 @@ fn newest_jobs_stay_intact_and_others_are_erased() {
     assert_eq!(agreed_jobs(&cluster).len(), 40, "nothing is removed while compaction is disabled");
 
     settings(&cluster, r#"{"jobHistoryCompactionEnabled":true,"jobHistoryToKeep":10}"#);
-    let (gc, lines) = compact(&cluster);
+    let (compaction, lines) = compact(&cluster);
     assert_eq!(lines[0], "the settings keep at most 10 jobs");
     // There are 39 jobs, plus the first compaction job with its two output lines.
     let removed = "removed 30 jobs with 60 lines of output, and 0 tombstones of deleted jobs";
     assert!(lines[1].starts_with(removed), "{lines:?}");
-    let left: Vec<_> = agreed_jobs(&cluster).iter().map(|job| job["id"].clone()).collect();
+    let remaining: Vec<_> = agreed_jobs(&cluster).iter().map(|job| job["id"].clone()).collect();
     // The first compaction job is one of the ten kept jobs. The second was still running when it counted the
     // finished jobs, so it is kept too.
-    assert_eq!(left.len(), 11, "{left:?}");
-    assert!(left.contains(&gc["id"]));
+    assert_eq!(remaining.len(), 11, "{remaining:?}");
+    assert!(remaining.contains(&compaction["id"]));
     for (n, id) in &jobs {
-        let is_kept = left.iter().any(|one| one == id.as_str());
+        let is_kept = remaining.iter().any(|kept_id| kept_id == id.as_str());
         assert_eq!(is_kept, *n >= 130 && id != deleted, "{n}");
         for i in 0..3 {
             let job = cluster.get(i, &format!("/api/v0/jobs/{id}")).expect("request failed");
@@ -54,7 +54,7 @@ fn newest_jobs_stay_intact_and_others_are_erased() {
             }
         }
     }
-    let kept = jobs.iter().find(|(n, _)| *n == 132).expect("I/O error").0;
+    let kept = jobs.iter().find(|(n, _)| *n == 132).expect("no job").0;
     for replica in &cluster.replicas {
         let output = replica.data_dir.join("output");
         wait_for("the removed output to leave the disk", || {
@@ -81,8 +81,8 @@ fn enabling_compaction_creates_an_editable_cron() {
     );
     let next = cron["nextRun"].as_str().expect("no next run");
     assert!(next.ends_with("T03:30:00Z"), "{next}");
-    let own = r#"{"action":"onlinegc_joblogs","schedule":"@hourly"}"#;
-    cluster.assert_post(0, "/api/v0/crons", own, 202);
+    let custom = r#"{"action":"onlinegc_joblogs","schedule":"@hourly"}"#;
+    cluster.assert_post(0, "/api/v0/crons", custom, 202);
     settings(&cluster, r#"{"jobHistoryCompactionEnabled":false}"#);
     settings(&cluster, r#"{"jobHistoryCompactionEnabled":true}"#);
     assert_eq!(crons()[0]["schedule"], "@hourly", "the operator's schedule should be kept");

@@ -19,12 +19,13 @@ fn built_in_cron_compacts_history() {
     cluster.assert_post(2, "/api/v0/crons", soon, 202);
     wait_for_compaction(&cluster, &ids);
     // It keeps firing after a leader change.
-    let more: Vec<_> = (0..30).map(|i| cluster.submit(i % 3, r#"{"action":"noop"}"#)).collect();
+    let later_ids: Vec<_> =
+        (0..30).map(|i| cluster.submit(i % 3, r#"{"action":"noop"}"#)).collect();
     let leader = cluster.leader();
     cluster.kill(leader);
     cluster.spawn(leader);
     cluster.wait_until_healthy();
-    for id in &more {
+    for id in &later_ids {
         wait_for("the job to finish or be removed", || {
             let response = cluster.get(0, &format!("/api/v0/jobs/{id}"))?;
             let is_finished = response.status == 404
@@ -32,7 +33,7 @@ fn built_in_cron_compacts_history() {
             if is_finished { Ok(()) } else { Err(format!("{response:?}")) }
         });
     }
-    wait_for_compaction(&cluster, &more);
+    wait_for_compaction(&cluster, &later_ids);
 }
 
 /// Waits until each replica keeps at most the configured number of these jobs, and a cron tick has run a
@@ -42,9 +43,13 @@ fn wait_for_compaction(cluster: &Cluster, ids: &[String]) {
         wait_for(&format!("the history of replica {i} to be compacted"), || {
             let list = cluster.get(i, "/api/v0/jobs?action=noop&limit=0")?.json();
             let jobs = list["jobs"].as_array().ok_or("no jobs")?;
-            let left = jobs.iter().filter(|job| ids.iter().any(|id| job["id"] == id.as_str()));
-            let left = left.count();
-            if left <= 5 { Ok(()) } else { Err(format!("{left} of {} are left", ids.len())) }
+            let remaining = jobs.iter().filter(|job| ids.iter().any(|id| job["id"] == id.as_str()));
+            let remaining = remaining.count();
+            if remaining <= 5 {
+                Ok(())
+            } else {
+                Err(format!("{remaining} of {} are left", ids.len()))
+            }
         });
         wait_for("a compaction started by the cron", || {
             let path = "/api/v0/jobs?action=onlinegc_joblogs&limit=0";

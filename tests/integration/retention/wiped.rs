@@ -19,8 +19,8 @@ fn snapshot_of(cluster: &Cluster, i: usize, ids: &[String]) -> Vec<(String, Stri
     let send = |path: String| {
         let response = wait_for(&path, || {
             let response = cluster.get(i, &path)?;
-            let is_answer = response.status == 200 || response.status == 404;
-            if is_answer { Ok(response) } else { Err(format!("{response:?}")) }
+            let is_definite = response.status == 200 || response.status == 404;
+            if is_definite { Ok(response) } else { Err(format!("{response:?}")) }
         });
         // Strip the `replicaID` at the end of the settings.
         let body = response.body.split(",\"replicaID\"").next().unwrap_or_default().to_owned();
@@ -48,21 +48,21 @@ fn new_replica_gets_only_the_compacted_history() {
     compact(&cluster);
 
     let leader = cluster.leader();
-    let gone = if leader == 1 { 2 } else { 1 };
-    let (by, other) = (0, 3 - gone);
-    cluster.kill(gone);
-    cluster.remove_with_retry(by, gone);
-    let new = cluster.add_replica(by, 4, &options);
+    let removed = if leader == 1 { 2 } else { 1 };
+    let (via, other) = (0, 3 - removed);
+    cluster.kill(removed);
+    cluster.remove_with_retry(via, removed);
+    let new = cluster.add_replica(via, 4, &options);
 
-    let expected = snapshot_of(&cluster, by, &ids);
+    let expected = snapshot_of(&cluster, via, &ids);
     let jobs: Value = serde_json::from_str(&expected[0].1).expect("invalid JSON");
-    let left = jobs["jobs"].as_array().expect("no jobs");
+    let remaining = jobs["jobs"].as_array().expect("no jobs");
     // The compaction job was still running when it counted the finished jobs, so it is kept too.
-    assert_eq!(left.len(), 11, "{jobs}");
+    assert_eq!(remaining.len(), 11, "{jobs}");
     assert_eq!(snapshot_of(&cluster, new, &ids), expected, "the new replica differs");
     assert_eq!(snapshot_of(&cluster, other, &ids), expected, "an original replica differs");
     for (path, body) in &expected {
-        let is_kept = left.iter().any(|job| path.contains(job["id"].as_str().expect("no ID")));
+        let is_kept = remaining.iter().any(|job| path.contains(job["id"].as_str().expect("no ID")));
         let is_missing = body.contains("NO_SUCH_JOB");
         let is_list = path.contains('?') || !path.contains("/jobs/");
         assert!(is_list || is_kept != is_missing || path.contains(deleted), "{path}: {body}");
@@ -70,7 +70,7 @@ fn new_replica_gets_only_the_compacted_history() {
     // The new replica compacts like the others.
     settings(&cluster, r#"{"jobHistoryToKeep":3}"#);
     compact(&cluster);
-    let expected = snapshot_of(&cluster, by, &ids);
+    let expected = snapshot_of(&cluster, via, &ids);
     assert_eq!(snapshot_of(&cluster, new, &ids), expected, "after another compaction");
     assert_eq!(list(&cluster, new).matches("\"id\":").count(), 4, "{}", list(&cluster, new));
 }

@@ -187,10 +187,11 @@ fn a_bad_program_leaves_the_old_one_running() {
     let cluster = replica(&installation, long_lease());
     let job =
         script(&cluster, "sh", &format!("echo a; {}; echo b", installation.shell_wait("end")));
-    let assert_rejected = |words: &str| {
+    let assert_rejected = |expected_text: &str| {
         let run = upgrade(cluster.pid(0));
-        let explains = run.err.contains(words) && run.err.contains("the old program keeps running");
-        assert!(run.code == Some(1) && explains, "{words}: {run:?}");
+        let explains =
+            run.err.contains(expected_text) && run.err.contains("the old program keeps running");
+        assert!(run.code == Some(1) && explains, "{expected_text}: {run:?}");
     };
     let file = &cluster.replicas[0].config;
     let config = fs::read_to_string(file).expect("I/O error");
@@ -203,7 +204,7 @@ fn a_bad_program_leaves_the_old_one_running() {
 
     fs::remove_file(installation.program()).expect("I/O error");
     assert_rejected("No such file");
-    for (script, words) in [
+    for (script, expected_text) in [
         ("exit 0", "it gave no answer"),
         ("kill -KILL $$", "SIGKILL"),
         (r#"sed 's/"format":/&99/' | "$REAL" "$@""#, "handover format 99"),
@@ -211,7 +212,7 @@ fn a_bad_program_leaves_the_old_one_running() {
         (r#"rm "$0"; exec "$REAL" "$@""#, "No such file"),
     ] {
         installation.install(script);
-        assert_rejected(words);
+        assert_rejected(expected_text);
     }
     installation.install(r#"exec "$REAL" "$@""#);
     let run = upgrade(cluster.pid(0));

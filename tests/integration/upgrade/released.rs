@@ -23,7 +23,7 @@ fn data_and_configuration_of_each_release_open() {
         let cluster = Cluster::prepare(&one_replica());
         let replica = &cluster.replicas[0];
         let host = replica.address.strip_suffix(":7400").expect("no port");
-        let config = fs::read_to_string(release.join("stint.toml")).expect("config I/O failed");
+        let config = fs::read_to_string(release.join("stint.toml")).expect("I/O error");
         fs::write(&replica.config, config.replace(HOST, host)).expect("I/O error");
         let data = GzDecoder::new(File::open(release.join("data.tar.gz")).expect("I/O error"));
         tar::Archive::new(data).unpack(cluster.dir().join("data")).expect("I/O error");
@@ -62,8 +62,8 @@ fn assert_compatible(mut cluster: Cluster, release: &Path) {
             let level = get(&cluster, "meta/cluster_status")["featureLevel"].clone();
             if level == Level::NEWEST.get() { Ok(()) } else { Err(level) }
         });
-        for (route, then) in recorded.as_object().expect("not an object") {
-            assert_kept(then, &get(&cluster, route), &format!("{}: {route}", path(release)));
+        for (route, old) in recorded.as_object().expect("not an object") {
+            assert_superset(old, &get(&cluster, route), &format!("{}: {route}", path(release)));
         }
     }
 
@@ -82,20 +82,20 @@ fn get(cluster: &Cluster, route: &str) -> Value {
     cluster.get_with_retry(0, &format!("/api/v0/{route}"))
 }
 
-/// Asserts that `now` equals `then`, except that objects may have gained fields.
-fn assert_kept(then: &Value, now: &Value, json_path: &str) {
-    match (then, now) {
-        (Value::Object(then), Value::Object(now)) => {
-            for (key, then) in then {
-                let now = now.get(key).unwrap_or_else(|| panic!("{json_path}.{key} is missing"));
-                assert_kept(then, now, &format!("{json_path}.{key}"));
+/// Asserts that `new` equals `old`, except that objects may have gained fields.
+fn assert_superset(old: &Value, new: &Value, json_path: &str) {
+    match (old, new) {
+        (Value::Object(old), Value::Object(new)) => {
+            for (key, old) in old {
+                let new = new.get(key).unwrap_or_else(|| panic!("{json_path}.{key} is missing"));
+                assert_superset(old, new, &format!("{json_path}.{key}"));
             }
         }
-        (Value::Array(then), Value::Array(now)) if then.len() == now.len() => {
-            for (i, (then, now)) in then.iter().zip(now).enumerate() {
-                assert_kept(then, now, &format!("{json_path}[{i}]"));
+        (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
+            for (i, (old, new)) in old.iter().zip(new).enumerate() {
+                assert_superset(old, new, &format!("{json_path}[{i}]"));
             }
         }
-        _ => assert_eq!(then, now, "{json_path}"),
+        _ => assert_eq!(old, new, "{json_path}"),
     }
 }

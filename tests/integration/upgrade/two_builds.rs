@@ -48,13 +48,13 @@ fn wait_for_level(cluster: &Cluster, i: usize, level: u64) {
 /// Returns the size and modification time of every file in a data directory.
 fn files(dir: &Path) -> BTreeMap<PathBuf, (u64, std::time::SystemTime)> {
     let mut all = BTreeMap::new();
-    let mut left = vec![dir.to_owned()];
-    while let Some(dir) = left.pop() {
+    let mut unvisited = vec![dir.to_owned()];
+    while let Some(dir) = unvisited.pop() {
         for entry in fs::read_dir(dir).expect("I/O error") {
             let entry = entry.expect("I/O error");
             let metadata = entry.metadata().expect("I/O error");
             if metadata.is_dir() {
-                left.push(entry.path());
+                unvisited.push(entry.path());
             } else {
                 let modified = metadata.modified().expect("invalid time");
                 all.insert(entry.path(), (metadata.len(), modified));
@@ -90,11 +90,11 @@ fn feature_level_rises_once_all_replicas_support_it() {
 
     restart_as(&mut cluster, first, &new);
     let id = cluster.replicas[leader].id.clone();
-    let seen =
+    let report =
         wait_for_warning(&cluster, first, "the feature level stays at 6 although 7 is available");
-    assert!(warnings(&seen).contains(&format!("replica {id} runs version")), "{seen}");
-    assert!(warnings(&seen).contains("replicas run different versions"), "{seen}");
-    assert_eq!((&seen["featureLevel"], &seen["newestFeatureLevel"]), (&6.into(), &7.into()));
+    assert!(warnings(&report).contains(&format!("replica {id} runs version")), "{report}");
+    assert!(warnings(&report).contains("replicas run different versions"), "{report}");
+    assert_eq!((&report["featureLevel"], &report["newestFeatureLevel"]), (&6.into(), &7.into()));
     wait_for_warning(&cluster, leader, "replicas run different versions");
     assert_feature_rejected(&cluster, first);
 
@@ -142,14 +142,14 @@ fn feature_level_rises_once_all_replicas_support_it() {
 fn assert_downgrade_rejected(cluster: &mut Cluster, i: usize, old: &Path, new: &Path) {
     assert_eq!(cluster.stop(i), Some(0));
     let dir = cluster.replicas[i].data_dir.clone();
-    let left = files(&dir);
+    let before = files(&dir);
     old.clone_into(&mut cluster.replicas[i].program);
     cluster.spawn(i);
     let code = cluster.wait_for_exit(i);
     let log = cluster.log_tail(i);
     assert!(code != Some(0) && log.contains("feature level 7 is needed"), "{code:?} {log}");
     assert!(log.contains("supports levels up to 6"), "{log}");
-    assert_eq!(files(&dir), left, "the data directory was modified");
+    assert_eq!(files(&dir), before, "the data directory was modified");
 
     new.clone_into(&mut cluster.replicas[i].program);
     cluster.spawn(i);
@@ -159,20 +159,20 @@ fn assert_downgrade_rejected(cluster: &mut Cluster, i: usize, old: &Path, new: &
 
 fn assert_old_replica_cannot_join(
     cluster: &mut Cluster,
-    by: usize,
+    via: usize,
     options: &Options,
     old: &Path,
     new: &Path,
 ) {
     let newcomer = cluster.new_replica(4, options);
     old.clone_into(&mut cluster.replicas[newcomer].program);
-    let invitation = cluster.invite(by, "5m");
+    let invitation = cluster.invite(via, "5m");
     let run = cluster.join(newcomer, &invitation);
     assert!(run.code != Some(0) && run.err.contains("the cluster has feature level 7"), "{run:?}");
     assert!(run.err.contains("supports levels up to 6"), "{run:?}");
     let is_logged = (0..3).any(|i| cluster.log(i).contains("the new replica's version is too old"));
     assert!(is_logged, "the rejecting member should log the reason");
-    assert_eq!(cluster.members(by).expect("no members").len(), 3);
+    assert_eq!(cluster.members(via).expect("no members").len(), 3);
 
     // The same invitation works with the newer version.
     new.clone_into(&mut cluster.replicas[newcomer].program);
@@ -184,14 +184,14 @@ fn assert_old_replica_cannot_join(
 
 fn assert_old_version_cannot_restore(cluster: &Cluster, i: usize, old: &Path, new: &Path) {
     let file = cluster.dir().join("stint.backup");
-    let name = file.to_str().expect("invalid name");
+    let name = file.to_str().expect("invalid path");
     // The older program can take the backup that it cannot restore.
     let run = run_program(old, &["backup", name, "--address", &cluster.replicas[i].address])
         .assert_code(0);
     assert!(run.err.contains("feature level 7"), "{run:?}");
     let dir = cluster.dir().join("restored");
     let config = cluster.restore_config(&dir);
-    let args = ["restore", "--config", config.to_str().expect("invalid name"), name];
+    let args = ["restore", "--config", config.to_str().expect("invalid path"), name];
     let run = run_program(old, &args);
     assert!(run.code != Some(0) && run.err.contains("feature level 7 is needed"), "{run:?}");
     assert!(!dir.join("format.toml").exists(), "no data directory should be created");

@@ -76,8 +76,9 @@ fn a_job_waits_until_its_worker_has_the_secret() {
     assert!(cluster.stint_with_retry(&["job", "get", &id]).contains(&reason));
     let status = cluster.stint(&["status"]);
     assert!(status.out.contains("the secret \"db\""), "{status:?}");
-    let lists = |names: Value| move |worker: &Value| worker["declaredActions"] == names;
-    remote.wait_for(&cluster, "one declared action", lists(json!(["plain"])));
+    let has_declared_actions =
+        |names: Value| move |worker: &Value| worker["declaredActions"] == names;
+    remote.wait_for(&cluster, "one declared action", has_declared_actions(json!(["plain"])));
 
     remote.write("db", "hunter2");
     cluster.wait_for_status(0, &id, "done");
@@ -85,7 +86,7 @@ fn a_job_waits_until_its_worker_has_the_secret() {
 }
 
 #[test]
-fn a_refusal_by_rule_is_not_blamed_on_a_label() {
+fn wait_reason_distinguishes_rules_from_labels() {
     let cluster = small_cluster();
     let rule = "[worker]\nlabels.db = ''\ndeclared_actions.users = ['4321']";
     let _strict = RemoteWorker::new(&cluster, rule).start(&cluster);
@@ -102,7 +103,7 @@ fn a_refusal_by_rule_is_not_blamed_on_a_label() {
 }
 
 #[test]
-fn an_unprivileged_worker_leaves_privileged_jobs() {
+fn unprivileged_worker_does_not_claim_privileged_jobs() {
     let cluster = small_cluster();
     let socket = "containers = { socket = '/nonexistent', require_fencing = true }";
     let _remote = unprivileged(&cluster, &format!("{ACCEPTS_ALL}{socket}"), UNPRIVILEGED);
@@ -147,12 +148,12 @@ fn an_action_without_a_user_runs_as_the_default_user() {
     let rule = "declared_actions.users = ['daemon']";
     remote.write("worker.toml", &format!("[worker]\ndefault_user = 'daemon'\n{rule}"));
     remote.signal(rustix::process::Signal::HUP);
-    remote.wait_for(&cluster, "the reload", |it| it["declaredActions"] == json!(["plain"]));
+    remote.wait_for(&cluster, "the reload", |worker| worker["declaredActions"] == json!(["plain"]));
     assert_eq!(output_of(&cluster, "plain"), ["daemon"]);
 }
 
 #[test]
-fn a_memory_kill_is_reported_as_one() {
+fn out_of_memory_kill_is_reported_as_such() {
     let has_cgroups = ["/sys/fs/cgroup/memory", "/sys/fs/cgroup/memory.stat"]
         .iter()
         .any(|path| fs::metadata(path).is_ok());
@@ -167,9 +168,9 @@ fn a_memory_kill_is_reported_as_one() {
     for (action, is_memory_kill) in [("greedy", true), ("killed", false)] {
         let job = submit_and_wait(&cluster, "error", &json!({"action": action}));
         let id = text(&job["id"]);
-        let (shown, notes) =
+        let (printed, notes) =
             (cluster.stint_with_retry(&["job", "get", id]), wait_for_finish(&cluster, id).rest);
-        assert_eq!(shown.contains("out of memory"), is_memory_kill, "{shown}");
+        assert_eq!(printed.contains("out of memory"), is_memory_kill, "{printed}");
         assert_eq!(notes.contains("out of memory"), is_memory_kill, "{notes}");
     }
 }

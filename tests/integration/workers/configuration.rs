@@ -24,7 +24,7 @@ fn configuration_errors_have_line_numbers() {
     assert!(run.out.contains("a worker can start") && run.err.contains("not joined"), "{run:?}");
     let run = config("show", &example.replace("\n#     ", "\n"));
     assert!(run.out.contains("keep_images") && !run.out.contains("[raft]"), "{run:?}");
-    for (text, words) in [
+    for (text, expected_text) in [
         ("[machine]\naddress = 'a:1'", "addresses"),
         ("[machine]\naddresses = ['a']", "a host and a port"),
         ("[machine]\nid = 'web-1'", "12 lower-case hexadecimal digits"),
@@ -36,12 +36,17 @@ fn configuration_errors_have_line_numbers() {
     ] {
         let run = config("check", text);
         assert_eq!(run.code, Some(2), "{text}: {run:?}");
-        assert!(run.err.contains("worker.toml:2:") && run.err.contains(words), "{text}: {run:?}");
+        assert!(
+            run.err.contains("worker.toml:2:") && run.err.contains(expected_text),
+            "{text}: {run:?}"
+        );
     }
-    for (invitation, words) in [("", "stint worker invite"), ("stint_abc", "copied completely")] {
+    for (invitation, expected_text) in
+        [("", "stint worker invite"), ("stint_abc", "copied completely")]
+    {
         let run =
             stint(&["worker", "run", "--data-dir", path(dir.path()), "--invitation", invitation]);
-        assert!(run.code == Some(2) && run.err.contains(words), "{run:?}");
+        assert!(run.code == Some(2) && run.err.contains(expected_text), "{run:?}");
     }
 }
 

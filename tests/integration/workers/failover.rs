@@ -29,30 +29,30 @@ fn worker_switches_replicas_without_losing_jobs_or_output() {
     let epoch = remote.wait_for_status(&cluster, "running")["epoch"].clone();
     let job = submit_and_wait(&cluster, "running", &json!({"action": "count"}));
 
-    for how in ["kill", "pause", "stop"] {
-        let own = remote.replica(&cluster);
-        match how {
-            "kill" => cluster.kill(own),
-            "pause" => cluster.pause(own),
-            _ => assert_eq!(cluster.stop(own), Some(0)),
+    for fault in ["kill", "pause", "stop"] {
+        let current = remote.replica(&cluster);
+        match fault {
+            "kill" => cluster.kill(current),
+            "pause" => cluster.pause(current),
+            _ => assert_eq!(cluster.stop(current), Some(0)),
         }
         wait_for("the worker to switch replicas", || {
-            (remote.replica(&cluster) != own).then_some(()).ok_or(how)
+            (remote.replica(&cluster) != current).then_some(()).ok_or(fault)
         });
-        if how == "pause" {
-            cluster.resume(own);
+        if fault == "pause" {
+            cluster.resume(current);
         } else {
-            cluster.spawn(own);
+            cluster.spawn(current);
         }
-        cluster.wait_until_ready(own);
+        cluster.wait_until_ready(current);
     }
     remote.write("enough", "");
     let job = cluster.wait_for_status(0, text(&job["id"]), "done");
     assert_eq!(job["attempt"], 1, "{job}");
     assert_eq!(remote.wait_for_status(&cluster, "running")["epoch"], epoch);
     let number = |text: &String| text.trim().parse::<u32>().unwrap();
-    let counted: Vec<_> = output_lines(&cluster, 0, text(&job["id"])).iter().map(number).collect();
-    assert_eq!(counted, (1..=number(&remote.read("last"))).collect::<Vec<_>>());
+    let numbers: Vec<_> = output_lines(&cluster, 0, text(&job["id"])).iter().map(number).collect();
+    assert_eq!(numbers, (1..=number(&remote.read("last"))).collect::<Vec<_>>());
 
     remote.wait_for_text("data/identity.json", &cluster.replicas[2].address);
     remote.stop();

@@ -4,7 +4,7 @@
 //! `STINT_FLEET_SECONDS` sets the duration and `STINT_FLEET_SEED` the random seed. The test sends no requests
 //! during the faults, and does not depend on the cluster's speed.
 
-mod verdict;
+mod checks;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -45,7 +45,7 @@ const FAULTS: [WorkerFault; 11] = [
 ];
 
 /// An action and its schedule.
-struct Planned {
+struct ScheduledAction {
     action: &'static str,
     period_seconds: u64,
     /// Number of heartbeats of a first attempt, two seconds apart.
@@ -54,8 +54,8 @@ struct Planned {
     is_everywhere: bool,
 }
 
-const PLAN: [Planned; 3] = [
-    Planned {
+const SCHEDULED_ACTIONS: [ScheduledAction; 3] = [
+    ScheduledAction {
         action: "brief",
         period_seconds: 2,
         heartbeats: 0,
@@ -63,14 +63,14 @@ const PLAN: [Planned; 3] = [
         is_everywhere: false,
     },
     // Longer than a lease, so that an unfenced run would overlap the next attempt.
-    Planned {
+    ScheduledAction {
         action: "long",
         period_seconds: 2,
         heartbeats: 9,
         placement: "prefer = 'spread'",
         is_everywhere: false,
     },
-    Planned {
+    ScheduledAction {
         action: "each",
         period_seconds: 30,
         heartbeats: 1,
@@ -118,11 +118,11 @@ fn forty_workers_run_each_tick_once_under_faults() {
     for remote in &remotes {
         remote.wait_for_status(&cluster, "running");
     }
-    for planned in &PLAN {
-        pause_after(&cluster, planned, until);
+    for scheduled in &SCHEDULED_ACTIONS {
+        pause_after(&cluster, scheduled, until);
     }
     let mut jobs = Vec::new();
-    for Planned { action, .. } in &PLAN {
+    for ScheduledAction { action, .. } in &SCHEDULED_ACTIONS {
         jobs.extend(wait_for("all jobs to finish", || {
             // Listing an hour's jobs is too expensive to repeat without a pause.
             std::thread::sleep(STEP / 4);
@@ -136,14 +136,20 @@ fn forty_workers_run_each_tick_once_under_faults() {
         let mut events = recorded.iter().rev().filter_map(|(_, event)| event.as_ref());
         events.any(|event| event.name == marker).then_some(()).ok_or(recorded.len())
     });
-    let errors = verdict::judge(cluster.dir(), &jobs, &watcher.events(), from + 1..until);
+    let violations = checks::violations(cluster.dir(), &jobs, &watcher.events(), from + 1..until);
     watcher.stop();
-    let shown = errors[..errors.len().min(30)].join("\n");
-    assert!(errors.is_empty(), "{} violations:\n{shown}", errors.len());
+    let first_violations = violations[..violations.len().min(30)].join("\n");
+    assert!(violations.is_empty(), "{} violations:\n{first_violations}", violations.len());
 }
 
 fn file(dir: &Path, has_schedules: bool) -> String {
-    let one = |Planned { action, period_seconds, heartbeats, placement, is_everywhere }| {
+    let declare = |ScheduledAction {
+                       action,
+                       period_seconds,
+                       heartbeats,
+                       placement,
+                       is_everywhere,
+                   }| {
         let schedule = format!(
             "[[actions.{action}.schedules]]\nschedule = '*/{period_seconds} * * * * *'\n\
              missed_window = '10m'\neverywhere = {is_everywhere}\n"
@@ -154,7 +160,7 @@ fn file(dir: &Path, has_schedules: bool) -> String {
             if has_schedules { &schedule } else { "" }
         )
     };
-    PLAN.map(one).concat()
+    SCHEDULED_ACTIONS.map(declare).concat()
 }
 
 /// Starts all workers with one invitation.
@@ -180,27 +186,27 @@ fn inject_faults(
 ) {
     let ids: Vec<_> = remotes.iter().map(RemoteWorker::id).collect();
     let mut faulty: BTreeMap<usize, (u64, ActiveFault)> = BTreeMap::new();
-    let (began, mut replica) = (Instant::now(), 0);
+    let (started, mut replica) = (Instant::now(), 0);
     for (step, worker_fault) in (0_u64..).zip(FAULTS.into_iter().cycle()) {
         std::thread::sleep(STEP);
-        let is_finished = began.elapsed() >= length && step % REPLICA_STEPS > 3;
+        let is_last_step = started.elapsed() >= length && step % REPLICA_STEPS > 3;
         for (i, (_, active_fault)) in
-            faulty.extract_if(.., |_, (end, _)| *end <= step || is_finished)
+            faulty.extract_if(.., |_, (heal_step, _)| *heal_step <= step || is_last_step)
         {
             active_fault.heal(&mut remotes[i], cluster);
         }
         assert!((0..3).all(|i| !cluster.reap_if_exited(i)), "a replica exited unexpectedly");
-        if is_finished {
+        if is_last_step {
             let rounds = step.div_ceil(REPLICA_STEPS);
             return print(&format!("{step} worker faults, {rounds} replica faults"));
         }
         let busy = ids.iter().position(|id| Some(id) == last_to_claim(watcher).as_ref());
-        let generated = rng.index(WORKERS);
-        let others = (0..WORKERS).map(|next| (generated + next) % WORKERS);
-        let mut all = busy.filter(|_| step % 3 != 2).into_iter().chain(others);
-        let victim = all.find(|i| !faulty.contains_key(i)).expect("no healthy worker");
-        let end = step + 1 + rng.below(FAULT_STEPS_MAX);
-        faulty.insert(victim, (end, worker_fault.inject(&mut remotes[victim], cluster)));
+        let random_start = rng.index(WORKERS);
+        let others = (0..WORKERS).map(|next| (random_start + next) % WORKERS);
+        let mut candidates = busy.filter(|_| step % 3 != 2).into_iter().chain(others);
+        let victim = candidates.find(|i| !faulty.contains_key(i)).expect("no healthy worker");
+        let heal_step = step + 1 + rng.below(FAULT_STEPS_MAX);
+        faulty.insert(victim, (heal_step, worker_fault.inject(&mut remotes[victim], cluster)));
         match (step % REPLICA_STEPS, step / REPLICA_STEPS % 2) {
             (0, 0) => cluster.kill(replica),
             (3, 0) => cluster.spawn(replica),
@@ -210,7 +216,7 @@ fn inject_faults(
             _ => {}
         }
         if step % 150 == 149 {
-            print(&format!("{} s, {} events", began.elapsed().as_secs(), watcher.events().len()));
+            print(&format!("{} s, {} events", started.elapsed().as_secs(), watcher.events().len()));
         }
     }
 }
@@ -224,11 +230,11 @@ fn last_to_claim(watcher: &Watcher) -> Option<String> {
 }
 
 /// Pauses a schedule once its ticks up to `until` are decided.
-fn pause_after(cluster: &Cluster, planned: &Planned, until: u64) {
-    let path = format!("/api/v0/crons/{}", planned.action);
+fn pause_after(cluster: &Cluster, scheduled: &ScheduledAction, until: u64) {
+    let path = format!("/api/v0/crons/{}", scheduled.action);
     wait_for("the last tick", || {
         let cron = cluster.get(0, &path)?.json();
         (cron["nextRun"].as_str().map(unix_ms) >= Some(until)).then_some(()).ok_or(cron.to_string())
     });
-    cluster.stint_with_retry(&["cron", "pause", planned.action]);
+    cluster.stint_with_retry(&["cron", "pause", scheduled.action]);
 }

@@ -30,11 +30,11 @@ fn invited_worker_keeps_its_id_and_has_no_api_access() {
 
     let file = "data/identity.json";
     assert_eq!(fs::metadata(remote.file(file)).unwrap().mode() & 0o777, 0o600);
-    let saved: Value = serde_json::from_str(&remote.read(file)).unwrap();
-    let bearer = format!("Bearer {}", text(&saved["token"]));
+    let identity: Value = serde_json::from_str(&remote.read(file)).unwrap();
+    let bearer = format!("Bearer {}", text(&identity["token"]));
     let response = http::request(&cluster.addresses(), "GET", "/api/v0/jobs", Some(&bearer), None);
     assert_eq!(response.unwrap().status, 401);
-    assert!(!remote.read("log").contains(text(&saved["token"])));
+    assert!(!remote.read("log").contains(text(&identity["token"])));
 
     // Restart as if the join response had been lost, and then without any invitation.
     remote.stop();
@@ -55,35 +55,36 @@ fn join_errors_appear_on_the_worker_and_in_the_list() {
     let used = cluster.invite_workers(&[]);
     let first = RemoteWorker::with_args(&used).start(&cluster);
     let good = cluster.invite_workers(&[]);
-    let foreign: Vec<_> = good.iter().map(|word| word.replace("/0001", "/ffff")).collect();
+    let other_cluster: Vec<_> = good.iter().map(|word| word.replace("/0001", "/ffff")).collect();
     let with_id = |id: &str| [good.clone(), vec![format!("--set=machine.id={id}")]].concat();
     wait_for("the invitation to expire", || {
         (now_ms() > invited_at + 2_000).then_some(()).ok_or("not yet")
     });
     let mut second = RemoteWorker::with_args(&good);
-    for (args, words) in [
+    for (args, expected_text) in [
         (used, "used up".to_owned()),
         (short_lived, "has expired".to_owned()),
-        (foreign.clone(), "another cluster".to_owned()),
+        (other_cluster.clone(), "another cluster".to_owned()),
         (with_id(&first.id()), format!("{} is in use", first.id())),
         (with_id("000000000001"), "000000000001 is in use".to_owned()),
     ] {
         second.args = args;
-        second.assert_rejected(&cluster, &words);
-        wait_for_list_text(&cluster, &words);
+        second.assert_rejected(&cluster, &expected_text);
+        wait_for_list_text(&cluster, &expected_text);
     }
     // None of these failures has spoiled the data directory or the invitation.
     second.args = good;
     let mut second = second.start(&cluster);
     second.stop();
-    second.args = foreign;
+    second.args = other_cluster;
     second.assert_rejected(&cluster, "the invitation is for cluster ffff");
 
-    for (dir, words) in [
+    for (dir, expected_text) in [
         (first.file("data"), "another worker is using"),
         (cluster.replicas[0].data_dir.clone(), "data directory of a replica"),
     ] {
-        RemoteWorker::with_args(&["--data-dir", path(&dir)]).assert_rejected(&cluster, words);
+        RemoteWorker::with_args(&["--data-dir", path(&dir)])
+            .assert_rejected(&cluster, expected_text);
     }
     second.args.clear();
     second.write("data/identity.json", "{");
@@ -107,8 +108,8 @@ fn copied_identity_cannot_displace_a_running_worker() {
 #[test]
 fn workers_ca_requires_a_client_certificate() {
     let cluster = Cluster::for_remote_workers(Options { tls: true, ..Options::one_replica() });
-    let (ours, other) = (Authority::new(cluster.dir()), Authority::new(cluster.dir()));
-    let table = format!("[tls]\nworkers_ca = '{}'\n", ours.certificate.display());
+    let (trusted, other) = (Authority::new(cluster.dir()), Authority::new(cluster.dir()));
+    let table = format!("[tls]\nworkers_ca = '{}'\n", trusted.certificate.display());
     cluster.edit_config(0, "[tls]\n", &table);
     let cluster = cluster.start_replicas();
 
@@ -121,7 +122,7 @@ fn workers_ca_requires_a_client_certificate() {
     remote.wait_for_text("log", "cannot connect");
     remote.wait_for(&cluster, "no such worker", Value::is_null);
 
-    ours.sign("worker", &remote.file("own"));
+    trusted.sign("worker", &remote.file("own"));
     remote.wait_for_status(&cluster, "running");
     submit_and_wait(&cluster, "done", &json!({"action": "noop"}));
 }

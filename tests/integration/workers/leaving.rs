@@ -13,32 +13,39 @@ fn jobs_of_a_departing_worker_move_without_overlap() {
     let heartbeats = Heartbeats::new(cluster.dir());
     cluster.apply(&format!("{}stop_timeout = '1s'\n", heartbeats.action()));
     let invited = cluster.invite_workers(&["--uses", "9"]);
-    let [mut one, other] = [(); 2].map(|()| RemoteWorker::with_args(&invited).start(&cluster));
-    for how in ["drain", "stop", "revoke"] {
+    let [mut departing, other] =
+        [(); 2].map(|()| RemoteWorker::with_args(&invited).start(&cluster));
+    for method in ["drain", "stop", "revoke"] {
         cluster.stint_with_retry(&["worker", "drain", &other.id()]);
-        cluster.stint_with_retry(&["worker", "resume", &one.id()]);
+        cluster.stint_with_retry(&["worker", "resume", &departing.id()]);
         let id = cluster.submit(0, r#"{"action":"beat"}"#);
         heartbeats.wait_for(&id);
         cluster.stint_with_retry(&["worker", "resume", &other.id()]);
-        match how {
+        match method {
             "drain" => {
-                drop(cluster.stint_with_retry(&["worker", "drain", &one.id(), "--limit", "1s"]));
+                drop(cluster.stint_with_retry(&[
+                    "worker",
+                    "drain",
+                    &departing.id(),
+                    "--limit",
+                    "1s",
+                ]));
             }
-            "stop" => one.stop(),
-            _ => drop(cluster.stint_with_retry(&["worker", "revoke", &one.id()])),
+            "stop" => departing.stop(),
+            _ => drop(cluster.stint_with_retry(&["worker", "revoke", &departing.id()])),
         }
         let job = cluster.wait_for_status(0, &id, "done");
         heartbeats.assert_fenced(&job);
-        assert_eq!(job["attempts"][0]["workerID"], one.id(), "{how}");
-        assert_eq!(job["workerID"], other.id(), "{how}");
-        if how == "stop" {
-            one.spawn(&cluster);
+        assert_eq!(job["attempts"][0]["workerID"], departing.id(), "{method}");
+        assert_eq!(job["workerID"], other.id(), "{method}");
+        if method == "stop" {
+            departing.spawn(&cluster);
         }
     }
-    assert_eq!(one.wait_for_exit(), Some(2));
-    one.wait_for_text("log", "was revoked");
-    one.wait_for(&cluster, "no such worker", Value::is_null);
-    one.assert_rejected(&cluster, "was revoked");
+    assert_eq!(departing.wait_for_exit(), Some(2));
+    departing.wait_for_text("log", "was revoked");
+    departing.wait_for(&cluster, "no such worker", Value::is_null);
+    departing.assert_rejected(&cluster, "was revoked");
 }
 
 #[test]
@@ -65,23 +72,23 @@ fn forgotten_worker_rejoins_only_with_an_invitation() {
     let forget_after =
         |time| cluster.stint_with_retry(&["settings", "set", "--forget-workers-after", time]);
     let printed = cluster.stint_with_retry(&["worker", "invite", "--uses", "9"]);
-    let [with, mut without] = [(); 2].map(|()| {
+    let [invited_worker, mut uninvited_worker] = [(); 2].map(|()| {
         let remote =
             RemoteWorker::with_args(&["--invitation-file=invited", "--set=worker.lease_ttl=2s"]);
         remote.write("invited", &printed);
         remote.start(&cluster)
     });
-    let id = with.id();
-    with.signal(Signal::STOP);
-    without.kill();
-    std::fs::remove_file(without.file("invited")).unwrap();
+    let id = invited_worker.id();
+    invited_worker.signal(Signal::STOP);
+    uninvited_worker.kill();
+    std::fs::remove_file(uninvited_worker.file("invited")).unwrap();
     forget_after("1s");
-    with.wait_for(&cluster, "the worker to be forgotten", Value::is_null);
-    without.wait_for(&cluster, "the worker to be forgotten", Value::is_null);
+    invited_worker.wait_for(&cluster, "the worker to be forgotten", Value::is_null);
+    uninvited_worker.wait_for(&cluster, "the worker to be forgotten", Value::is_null);
     forget_after("1h");
 
-    without.assert_rejected(&cluster, "forgotten");
-    with.signal(Signal::CONT);
-    with.wait_for_status(&cluster, "running");
+    uninvited_worker.assert_rejected(&cluster, "forgotten");
+    invited_worker.signal(Signal::CONT);
+    invited_worker.wait_for_status(&cluster, "running");
     assert_eq!(submit_and_wait(&cluster, "done", &json!({"action": "noop"}))["workerID"], id);
 }

@@ -23,16 +23,16 @@ fn job_runs_only_where_both_selectors_match() {
         let job = cluster.job(0, &id).to_string();
         if job.contains(r#""label":"gpu""#) { Ok(()) } else { Err(job) }
     });
-    let far = labeled(&cluster, "gpu=a100,zone=us");
+    let us_worker = labeled(&cluster, "gpu=a100,zone=us");
     assert_eq!(
         submit_and_wait(&cluster, "done", &json!({"action": "train"}))["workerID"],
-        far.id()
+        us_worker.id()
     );
     assert_eq!(cluster.job(0, &id)["status"], "waiting");
-    let near = labeled(&cluster, "gpu=h100,zone=eu");
-    assert_eq!(cluster.wait_for_status(0, &id, "done")["workerID"], near.id());
+    let eu_worker = labeled(&cluster, "gpu=h100,zone=eu");
+    assert_eq!(cluster.wait_for_status(0, &id, "done")["workerID"], eu_worker.id());
     let listed = cluster.stint_with_retry(&["worker", "list", "--where", "zone == us"]);
-    assert!(listed.contains(&far.id()) && !listed.contains(&near.id()), "{listed}");
+    assert!(listed.contains(&us_worker.id()) && !listed.contains(&eu_worker.id()), "{listed}");
 }
 
 #[test]

@@ -72,7 +72,7 @@ async fn check_all_voters(trace: &Trace, host: &str) {
         let (_, status) = request_with_retry(host, Method::GET, "/meta/cluster_status").await;
         let members = status.get("members").and_then(Value::as_array);
         let is_voter = |member: &Value| member.get("isVoter") == Some(&Value::Bool(true));
-        if members.is_some_and(|members| members.iter().jobs(is_voter)) {
+        if members.is_some_and(|members| members.iter().all(is_voter)) {
             return;
         }
         if now() > deadline {

@@ -34,7 +34,7 @@ pub(crate) struct Client {
 /// The target and start time of a request.
 struct RequestStart {
     via: String,
-    began: Duration,
+    started: Duration,
 }
 
 /// A response or a transport error. After an error, the request may or may not have taken effect.
@@ -103,7 +103,7 @@ impl Client {
         key: Option<&str>,
     ) -> (RequestStart, Response) {
         let host = self.rng.one_of(&self.hosts).clone();
-        let began = now();
+        let started = now();
         let result = send(&host, method.clone(), path, body, key).await;
         let summary = match &result {
             Ok((status, body)) => {
@@ -113,7 +113,7 @@ impl Client {
             Err(error) => format!("unknown: {error}"),
         };
         self.trace.log(now(), &self.name, &format!("{host} {method} {path}: {summary}"));
-        (RequestStart { via: host, began }, result)
+        (RequestStart { via: host, started }, result)
     }
 
     fn record_call(
@@ -123,8 +123,15 @@ impl Client {
         kind: CallKind,
         result: CallResult,
     ) {
-        let RequestStart { via, began } = start;
-        self.trace.observations().calls.push(Call { via, began, ended: now(), job, kind, result });
+        let RequestStart { via, started } = start;
+        self.trace.observations().calls.push(Call {
+            via,
+            started,
+            ended: now(),
+            job,
+            kind,
+            result,
+        });
     }
 
     /// Submits a job, retrying a few times with the same idempotency key until it is accepted.

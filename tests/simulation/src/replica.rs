@@ -303,7 +303,7 @@ impl RunGuard {
         let (job, lease, worker) = (job.id, attempt.lease, attempt.worker);
         trace.log(now(), "run", &format!("begins {job} {lease}"));
         let mut observations = trace.observations();
-        observations.runs.push(Run { job, lease, worker, began: now(), ended: None, code: None });
+        observations.runs.push(Run { job, lease, worker, started: now(), ended: None, code: None });
         let index = observations.runs.len() - 1;
         Self { trace: trace.clone(), index }
     }

@@ -76,13 +76,13 @@ impl Observer {
         let events: Vec<_> = outcome.events.iter().filter(is_known).cloned().collect();
         let jobs = after.jobs().map(|job| JobSnapshot::of(job)).collect();
         let entry = Entry { jobs, ..Entry::after(after, &events) };
-        let mut wrong = Vec::new();
-        let say = &mut |what| wrong.push(what);
-        self.leases.check_entry(&entry, say);
-        self.capacities.check_entry(&entry, say);
-        self.statuses.check_entry(&entry, say);
-        check_jobs(&outcome.events, say);
-        ensure(wrong.is_empty(), || wrong.join("\n"))
+        let mut violations = Vec::new();
+        let report = &mut |violation| violations.push(violation);
+        self.leases.check_entry(&entry, report);
+        self.capacities.check_entry(&entry, report);
+        self.statuses.check_entry(&entry, report);
+        check_jobs(&outcome.events, report);
+        ensure(violations.is_empty(), || violations.join("\n"))
     }
 
     /// Checks that a new or rescheduled cron gets an unused generation.

@@ -134,7 +134,7 @@ fn submit_twice(history: &mut History) {
 
 fn accept_early(history: &mut History) {
     for call in &mut history.calls {
-        (call.began, call.ended) = (Duration::ZERO, Duration::ZERO);
+        (call.started, call.ended) = (Duration::ZERO, Duration::ZERO);
     }
 }
 
@@ -179,7 +179,7 @@ fn keep_lease_after_finish(history: &mut History) {
     edit_events(history, |events| {
         for event in events {
             if let Event::Ended(job) = event {
-                *job = modified(job, |job| {;
+                *job = modified(job, |job| {
                     job.attempts.iter_mut().for_each(|attempt| attempt.end = None)
                 });
             }
@@ -268,20 +268,20 @@ fn replace_attempt_results(history: &mut History, end: &AttemptEnd) {
 
 fn overlap(history: &mut History) {
     let mut next = history.runs.first().expect("a run").clone();
-    (next.lease, next.began) = (LeaseId(99), next.began + Duration::from_micros(1));
+    (next.lease, next.started) = (LeaseId(99), next.started + Duration::from_micros(1));
     history.runs.push(next);
 }
 
 fn overlap_endless_run(history: &mut History) {
     let first = history.runs.first_mut().expect("a run");
     let mut next = first.clone();
-    (next.lease, next.began) = (LeaseId(99), next.began + Duration::from_secs(100));
+    (next.lease, next.started) = (LeaseId(99), next.started + Duration::from_secs(100));
     first.ended = None;
     history.runs.push(next);
 }
 
 fn run_early(history: &mut History) {
-    history.runs.iter_mut().for_each(|run| run.began = Duration::ZERO);
+    history.runs.iter_mut().for_each(|run| run.started = Duration::ZERO);
 }
 
 fn run_twice(history: &mut History) {
@@ -401,7 +401,7 @@ fn ignore_cancel(history: &mut History) {
 
 /// Models a cancellation while the job's worker is returning, which sets a flag but emits no event.
 pub(super) fn set_cancel_flag(history: &mut History, is_canceling: bool) {
-    edit_events(history, |events| {;
+    edit_events(history, |events| {
         events.retain(|event| !matches!(event, Event::CancelRequested(_)))
     });
     for snapshot in history.entries.values_mut().flat_map(|entry| entry.jobs.iter_mut()) {

@@ -73,10 +73,17 @@ impl Scenario {
 
     /// Records a call that started shortly before now.
     fn call(&mut self, job: JobId, kind: CallKind, result: CallResult) {
-        let began = self.now.saturating_sub(STEP / 2);
+        let started = self.now.saturating_sub(STEP / 2);
         self.now += STEP / 4;
         let via = "one".to_owned();
-        self.history.calls.push(Call { via, began, ended: self.now, job: Some(job), kind, result });
+        self.history.calls.push(Call {
+            via,
+            started,
+            ended: self.now,
+            job: Some(job),
+            kind,
+            result,
+        });
         self.now += STEP;
     }
 
@@ -118,7 +125,7 @@ impl Scenario {
             job: job.id,
             lease,
             worker: worker(worker_number),
-            began: self.now,
+            started: self.now,
             ended: None,
             code: None,
         };

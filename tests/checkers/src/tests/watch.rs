@@ -58,7 +58,7 @@ fn invalid_reads_are_detected() {
     let read = |result: fn(&mut CallResult)| {
         move |history: &mut History| {
             let mut call = last_read(history);
-            (call.began, call.ended) = (call.ended * 2, call.ended * 2);
+            (call.started, call.ended) = (call.ended * 2, call.ended * 2);
             result(&mut call.result);
             history.calls.push(call);
         }
@@ -79,7 +79,7 @@ fn invalid_reads_are_detected() {
     let deleted = |history: &mut History| {
         let mut call = last_read(history);
         (call.job, call.result) = (Some(id(3)), CallResult::NotFound);
-        (call.began, call.ended) = (call.ended * 2, call.ended * 2);
+        (call.started, call.ended) = (call.ended * 2, call.ended * 2);
         history.calls.push(call);
     };
     assert_violation(deleted, "matches no version");
@@ -131,7 +131,7 @@ fn out_of_order_watch_is_detected() {
 fn lost_job_is_detected_without_the_log() {
     let call = |key: &str, job: JobId| Call {
         via: "one".to_owned(),
-        began: Duration::ZERO,
+        started: Duration::ZERO,
         ended: Duration::ZERO,
         job: Some(job),
         kind: CallKind::Submit(key.to_owned()),

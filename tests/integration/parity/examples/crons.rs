@@ -2,7 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::{Example, ExampleRequest, about, access_examples, body, plain, query, same, separate};
+use super::{
+    Example, ExampleRequest, access_examples, body, both, empty_request, query, separate, with_id,
+};
 use crate::support::Cluster;
 
 pub(super) const YEARLY: &str =
@@ -15,11 +17,11 @@ pub(super) fn cron_examples(operation: &str, cluster: &Cluster) -> Vec<Example> 
             put_cron()
         }
         "ListCrons" => vec![
-            same(plain()),
-            same(query([("after", "o")])),
-            same(query([("all", "true")])),
-            same(query([("all", "true"), ("after", "noop"), ("afterName", "daily")])),
-            same(query([("afterName", "a/b")])).refused("INVALID_PARAMETERS"),
+            both(empty_request()),
+            both(query([("after", "o")])),
+            both(query([("all", "true")])),
+            both(query([("all", "true"), ("after", "noop"), ("afterName", "daily")])),
+            both(query([("afterName", "a/b")])).fails_with("INVALID_PARAMETERS"),
         ],
         "DeleteCron" => {
             for action in ["noop", "say"] {
@@ -29,20 +31,20 @@ pub(super) fn cron_examples(operation: &str, cluster: &Cluster) -> Vec<Example> 
             put_named(cluster);
             vec![
                 separate(named("weekly"), named("daily")),
-                same(named("weekly")).refused("NO_SUCH_CRON"),
-                separate(about("noop"), about("say")),
-                same(about("noop")).refused("NO_SUCH_CRON"),
+                both(named("weekly")).fails_with("NO_SUCH_CRON"),
+                separate(with_id("noop"), with_id("say")),
+                both(with_id("noop")).fails_with("NO_SUCH_CRON"),
             ]
         }
         "GetCron" | "PauseCron" | "ResumeCron" | "GetCronHistory" => {
             cluster.post(0, "/api/v0/crons", YEARLY).expect("request failed");
             put_named(cluster);
             vec![
-                same(about("noop")),
-                same(about("x")).refused("NO_SUCH_CRON"),
-                same(named("weekly")),
-                same(named("monthly")).refused("NO_SUCH_CRON"),
-                same(named("a/b")).refused("INVALID_PARAMETERS"),
+                both(with_id("noop")),
+                both(with_id("x")).fails_with("NO_SUCH_CRON"),
+                both(named("weekly")),
+                both(named("monthly")).fails_with("NO_SUCH_CRON"),
+                both(named("a/b")).fails_with("INVALID_PARAMETERS"),
             ]
         }
         "RunCron" => {
@@ -51,26 +53,26 @@ pub(super) fn cron_examples(operation: &str, cluster: &Cluster) -> Vec<Example> 
             let generated = &["id", "retryFromID", "lastUpdated", "scheduledAt"];
             put_named(cluster);
             vec![
-                same(about("noop")).ignoring(generated),
-                same(about("x")).refused("NO_SUCH_CRON"),
-                same(named("weekly")).ignoring(generated),
+                both(with_id("noop")).ignoring(generated),
+                both(with_id("x")).fails_with("NO_SUCH_CRON"),
+                both(named("weekly")).ignoring(generated),
             ]
         }
         "PreviewSchedule" => {
             cluster.post(0, "/api/v0/crons", YEARLY).expect("request failed");
             vec![
-                same(query([("schedule", "@yearly"), ("timeZone", "Europe/Berlin")])),
-                same(query([("action", "noop"), ("n", "2")])),
-                same(plain()).refused("INVALID_PARAMETERS"),
-                same(query([("schedule", "@never")])).refused("INVALID_PARAMETERS"),
-                same(query([("schedule", "@daily"), ("n", "0")])).refused("INVALID_PARAMETERS"),
-                same(query([("schedule", "@daily"), ("action", "noop")]))
-                    .refused("INVALID_PARAMETERS"),
-                same(query([("schedule", "@daily"), ("only", "x,y")]))
-                    .refused("INVALID_PARAMETERS"),
-                same(query([("action", "noop"), ("except", "x")])).refused("INVALID_PARAMETERS"),
-                same(query([("action", "x")])).refused("NO_SUCH_CRON"),
-                same(query([("action", "noop"), ("name", "x")])).refused("NO_SUCH_CRON"),
+                both(query([("schedule", "@yearly"), ("timeZone", "Europe/Berlin")])),
+                both(query([("action", "noop"), ("n", "2")])),
+                both(empty_request()).fails_with("INVALID_PARAMETERS"),
+                both(query([("schedule", "@never")])).fails_with("INVALID_PARAMETERS"),
+                both(query([("schedule", "@daily"), ("n", "0")])).fails_with("INVALID_PARAMETERS"),
+                both(query([("schedule", "@daily"), ("action", "noop")]))
+                    .fails_with("INVALID_PARAMETERS"),
+                both(query([("schedule", "@daily"), ("only", "x,y")]))
+                    .fails_with("INVALID_PARAMETERS"),
+                both(query([("action", "noop"), ("except", "x")])).fails_with("INVALID_PARAMETERS"),
+                both(query([("action", "x")])).fails_with("NO_SUCH_CRON"),
+                both(query([("action", "noop"), ("name", "x")])).fails_with("NO_SUCH_CRON"),
             ]
         }
         other => config_examples(other, cluster),
@@ -80,42 +82,43 @@ pub(super) fn cron_examples(operation: &str, cluster: &Cluster) -> Vec<Example> 
 fn config_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
     match operation {
         "ListActionConfigs" | "ListActions" => {
-            vec![same(plain()), same(query([("after", "o")]))]
+            vec![both(empty_request()), both(query([("after", "o")]))]
         }
-        "GetAction" => vec![same(about("say")), same(about("x")).refused("NO_SUCH_ACTION")],
+        "GetAction" => vec![both(with_id("say")), both(with_id("x")).fails_with("NO_SUCH_ACTION")],
         "GetDeclarations" => {
             put_named(cluster);
             vec![
-                same(plain()),
-                same(query([("set", "x")])),
-                same(query([("set", "a/b")])).refused("INVALID_PARAMETERS"),
+                both(empty_request()),
+                both(query([("set", "x")])),
+                both(query([("set", "a/b")])).fails_with("INVALID_PARAMETERS"),
             ]
         }
         "Declare" => {
             put_named(cluster);
             let with = |text: &str| body(json!({"text": text, "dryRun": true, "prune": true}));
             vec![
-                same(with(
+                both(with(
                     "[actions.a]\nshell = 'a'\n[[actions.a.schedules]]\nschedule = '@daily'\n",
                 )),
-                same(with("[calendars.a]\ndates = ['2026-12-25']\n")),
-                same(body(json!({"text": "set = 'x'"}))),
-                same(with("[actions.a]\nshall = 'a'\n[actions.b]\n")).refused("INVALID_PARAMETERS"),
-                same(body(json!({"text": "", "set": "x"}))).refused("INVALID_PARAMETERS"),
-                same(body(json!({"text": "set = 'x'", "set": "a b"})))
-                    .refused("INVALID_PARAMETERS"),
+                both(with("[calendars.a]\ndates = ['2026-12-25']\n")),
+                both(body(json!({"text": "set = 'x'"}))),
+                both(with("[actions.a]\nshall = 'a'\n[actions.b]\n"))
+                    .fails_with("INVALID_PARAMETERS"),
+                both(body(json!({"text": "", "set": "x"}))).fails_with("INVALID_PARAMETERS"),
+                both(body(json!({"text": "set = 'x'", "set": "a b"})))
+                    .fails_with("INVALID_PARAMETERS"),
             ]
         }
         "PutActionConfig" => vec![
-            same(body(json!({"action": "noop", "parameters": {"A": "b"}}))).ignoring(&["id"]),
-            same(body(json!({"action": "noop"}))).ignoring(&["id"]),
-            same(body(json!({"parameters": {"A": "b"}}))).refused("INVALID_PARAMETERS"),
-            same(body(json!({"action": "unheard-of"}))).refused("NO_SUCH_ACTION"),
+            both(body(json!({"action": "noop", "parameters": {"A": "b"}}))).ignoring(&["id"]),
+            both(body(json!({"action": "noop"}))).ignoring(&["id"]),
+            both(body(json!({"parameters": {"A": "b"}}))).fails_with("INVALID_PARAMETERS"),
+            both(body(json!({"action": "unheard-of"}))).fails_with("NO_SUCH_ACTION"),
         ],
         "GetActionConfig" => {
             let config = r#"{"action":"say","parameters":{"A":"b"}}"#;
             cluster.post(0, "/api/v0/action_configs", config).expect("request failed");
-            vec![same(about("say")), same(about("x")).refused("NO_SUCH_ACTION_CONFIG")]
+            vec![both(with_id("say")), both(with_id("x")).fails_with("NO_SUCH_ACTION_CONFIG")]
         }
         "DeleteActionConfig" => {
             for action in ["noop", "say"] {
@@ -123,8 +126,8 @@ fn config_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
                 cluster.post(0, "/api/v0/action_configs", &config).expect("request failed");
             }
             vec![
-                separate(about("noop"), about("say")),
-                same(about("noop")).refused("NO_SUCH_ACTION_CONFIG"),
+                separate(with_id("noop"), with_id("say")),
+                both(with_id("noop")).fails_with("NO_SUCH_ACTION_CONFIG"),
             ]
         }
         other => access_examples(other, cluster),
@@ -133,7 +136,7 @@ fn config_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
 
 /// Builds a request for the `noop` cron with this name.
 fn named(name: &'static str) -> ExampleRequest {
-    about("noop").with_query([("name", name)])
+    with_id("noop").with_query([("name", name)])
 }
 
 /// Creates two named crons, retrying until the feature level supports names.
@@ -158,18 +161,18 @@ fn put_cron() -> Vec<Example> {
         ExampleRequest { body: Some(body), ..ExampleRequest::default() }
     };
     vec![
-        same(body(full)).ignoring(&["id"]),
-        same(with("capacityMap", json!({}))).ignoring(&["id"]),
-        same(with("name", json!("a b"))).refused("INVALID_PARAMETERS"),
-        same(with("schedule", json!("99 * * * *"))).refused("INVALID_PARAMETERS"),
-        same(with("schedule", json!(""))).refused("INVALID_PARAMETERS"),
-        same(with("timeZone", json!("Europe/Atlantis"))).refused("INVALID_PARAMETERS"),
-        same(with("missed", json!("some"))).refused("INVALID_PARAMETERS"),
-        same(with("missedWindow", json!("25h"))).refused("INVALID_PARAMETERS"),
-        same(with("overlap", json!("ALLOW"))).refused("INVALID_PARAMETERS"),
-        same(with("jitter", json!("-1s"))).refused("INVALID_PARAMETERS"),
-        same(with("except", json!(["unheard-of"]))).refused("INVALID_PARAMETERS"),
-        same(with("only", json!(["unheard-of"]))).refused("INVALID_PARAMETERS"),
-        same(with("action", json!("unheard-of"))).refused("NO_SUCH_ACTION"),
+        both(body(full)).ignoring(&["id"]),
+        both(with("capacityMap", json!({}))).ignoring(&["id"]),
+        both(with("name", json!("a b"))).fails_with("INVALID_PARAMETERS"),
+        both(with("schedule", json!("99 * * * *"))).fails_with("INVALID_PARAMETERS"),
+        both(with("schedule", json!(""))).fails_with("INVALID_PARAMETERS"),
+        both(with("timeZone", json!("Europe/Atlantis"))).fails_with("INVALID_PARAMETERS"),
+        both(with("missed", json!("some"))).fails_with("INVALID_PARAMETERS"),
+        both(with("missedWindow", json!("25h"))).fails_with("INVALID_PARAMETERS"),
+        both(with("overlap", json!("ALLOW"))).fails_with("INVALID_PARAMETERS"),
+        both(with("jitter", json!("-1s"))).fails_with("INVALID_PARAMETERS"),
+        both(with("except", json!(["unheard-of"]))).fails_with("INVALID_PARAMETERS"),
+        both(with("only", json!(["unheard-of"]))).fails_with("INVALID_PARAMETERS"),
+        both(with("action", json!("unheard-of"))).fails_with("NO_SUCH_ACTION"),
     ]
 }

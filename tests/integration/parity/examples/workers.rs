@@ -2,30 +2,30 @@
 
 use serde_json::json;
 
-use super::{Example, WORKER, about, body, plain, query, same};
+use super::{Example, WORKER, body, both, empty_request, query, with_id};
 
-pub(super) fn of(operation: &str) -> Vec<Example> {
+pub(super) fn for_operation(operation: &str) -> Vec<Example> {
     match operation {
         "ListWorkers" => vec![
-            same(plain()).ignoring(&["heartbeatExpiration"]),
-            same(query([("where", "os"), ("status", "running"), ("id", WORKER), ("limit", "1")]))
+            both(empty_request()).ignoring(&["heartbeatExpiration"]),
+            both(query([("where", "os"), ("status", "running"), ("id", WORKER), ("limit", "1")]))
                 .ignoring(&["heartbeatExpiration"]),
-            same(query([("where", "!os")])),
-            same(query([("after", WORKER), ("limit", "1")])),
-            same(query([("where", "(os")])).refused("INVALID_PARAMETERS"),
-            same(query([("status", "tired")])).refused("INVALID_PARAMETERS"),
+            both(query([("where", "!os")])),
+            both(query([("after", WORKER), ("limit", "1")])),
+            both(query([("where", "(os")])).fails_with("INVALID_PARAMETERS"),
+            both(query([("status", "tired")])).fails_with("INVALID_PARAMETERS"),
         ],
         "InviteWorker" => vec![
-            same(plain()).ignoring(&["invitation", "expiresAt"]),
-            same(body(json!({"labels": {"gpu": ""}, "uses": 40, "expiresIn": "30d"})))
+            both(empty_request()).ignoring(&["invitation", "expiresAt"]),
+            both(body(json!({"labels": {"gpu": ""}, "uses": 40, "expiresIn": "30d"})))
                 .ignoring(&["invitation", "expiresAt"]),
-            same(body(json!({"labels": {"a b": "c"}}))).refused("INVALID_PARAMETERS"),
-            same(body(json!({"uses": 0}))).refused("INVALID_PARAMETERS"),
-            same(body(json!({"expiresIn": "400d"}))).refused("INVALID_PARAMETERS"),
+            both(body(json!({"labels": {"a b": "c"}}))).fails_with("INVALID_PARAMETERS"),
+            both(body(json!({"uses": 0}))).fails_with("INVALID_PARAMETERS"),
+            both(body(json!({"expiresIn": "400d"}))).fails_with("INVALID_PARAMETERS"),
         ],
         _ => vec![
-            same(about(WORKER)).refused("CONFLICT"),
-            same(about("00000000ffff")).refused("NO_SUCH_WORKER"),
+            both(with_id(WORKER)).fails_with("CONFLICT"),
+            both(with_id("00000000ffff")).fails_with("NO_SUCH_WORKER"),
         ],
     }
 }

@@ -10,27 +10,27 @@ use serde_json::Value;
 use stint_checkers::{DURABILITY, History, LEASE, TRANSITIONS, check_heartbeats, check_order};
 use stint_core::{CapacityMap, LeaseId};
 
-use super::{PLAN, Planned, WORKERS};
+use super::{SCHEDULED_ACTIONS, ScheduledAction, WORKERS};
 use crate::support::records::{entries, final_job, tick_record, unix_ms};
 use crate::support::watcher::WatchRecord;
 use crate::support::{print, text};
 
 /// A line that a run wrote.
-struct Written<'a> {
+struct RunLine<'a> {
     lease: u64,
     worker: &'a str,
     word: &'a str,
 }
 
 /// Returns all violations. The schedules were active for at least `span_ms`.
-pub(super) fn judge(
+pub(super) fn violations(
     dir: &Path,
     jobs: &[Value],
     recorded: &[WatchRecord],
     span_ms: Range<u64>,
 ) -> Vec<String> {
     let events = recorded.iter().filter_map(|(_, event)| event.as_ref());
-    let mut errors = check_order(events.map(|event| (event.index, event.number)));
+    let mut violations = check_order(events.map(|event| (event.index, event.number)));
     let history = History {
         entries: entries(recorded, &CapacityMap::default()),
         final_jobs: jobs.iter().map(|job| final_job("the list", job)).collect(),
@@ -38,31 +38,33 @@ pub(super) fn judge(
         is_from_watch: true,
         ..History::default()
     };
-    errors.extend(stint_checkers::check_history(&history, &[LEASE, TRANSITIONS, DURABILITY]));
-    let ticks: usize = PLAN
+    violations.extend(stint_checkers::check_history(&history, &[LEASE, TRANSITIONS, DURABILITY]));
+    let ticks: usize = SCHEDULED_ACTIONS
         .iter()
-        .map(|planned| check_ticks(planned, jobs, recorded, &span_ms, &mut errors))
+        .map(|scheduled| check_ticks(scheduled, jobs, recorded, &span_ms, &mut violations))
         .sum();
 
     let written = fs::read_to_string(dir.join("written")).expect("no job ran");
-    let mut lines_by_job: BTreeMap<&str, Vec<Written<'_>>> = BTreeMap::new();
+    let mut lines_by_job: BTreeMap<&str, Vec<RunLine<'_>>> = BTreeMap::new();
     for line in written.lines() {
         let [job, lease, worker, word] = line.split(' ').collect::<Vec<_>>()[..] else {
             panic!("malformed line: {line}")
         };
         let lease = lease.parse().expect("no lease");
-        lines_by_job.entry(job).or_default().push(Written { lease, worker, word });
+        lines_by_job.entry(job).or_default().push(RunLine { lease, worker, word });
     }
     let workers: BTreeSet<_> = lines_by_job.values().flatten().map(|line| line.worker).collect();
     for job in jobs {
         let lines = lines_by_job.remove(text(&job["id"])).unwrap_or_default();
-        errors.extend(check_runs(dir, job, &lines).iter().map(|what| format!("{what}: {job}")));
+        violations.extend(
+            check_runs(dir, job, &lines).iter().map(|violation| format!("{violation}: {job}")),
+        );
     }
-    errors.extend(lines_by_job.keys().map(|job| format!("job {job} ran but is not listed")));
+    violations.extend(lines_by_job.keys().map(|job| format!("job {job} ran but is not listed")));
     let runs = written.matches("begins").count();
     let interrupted = runs - written.matches("ends").count();
     if interrupted == 0 {
-        errors.push("no fault interrupted a run".to_owned());
+        violations.push("no fault interrupted a run".to_owned());
     }
     print(&format!(
         "{ticks} ticks, {} jobs, {runs} runs on {} workers, {interrupted} of them interrupted, {} events with {} gaps",
@@ -71,82 +73,91 @@ pub(super) fn judge(
         recorded.len(),
         recorded.iter().filter(|(_, event)| event.is_none()).count()
     ));
-    errors
+    violations
 }
 
 /// Checks that each tick has one job or, with `everywhere`, one job or skip reason per worker. Returns the
 /// number of ticks.
 fn check_ticks(
-    planned: &Planned,
+    scheduled: &ScheduledAction,
     jobs: &[Value],
     recorded: &[WatchRecord],
     span_ms: &Range<u64>,
-    errors: &mut Vec<String>,
+    violations: &mut Vec<String>,
 ) -> usize {
-    let (action, period_ms) = (planned.action, planned.period_seconds * 1_000);
-    let mut served: BTreeMap<u64, Vec<&str>> = BTreeMap::new();
+    let (action, period_ms) = (scheduled.action, scheduled.period_seconds * 1_000);
+    let mut outcomes: BTreeMap<u64, Vec<&str>> = BTreeMap::new();
     for job in jobs.iter().filter(|job| job["action"] == action) {
         let worker = job["pinnedWorkerID"].as_str().unwrap_or_default();
-        served.entry(unix_ms(text(&job["cronTick"]))).or_default().push(worker);
+        outcomes.entry(unix_ms(text(&job["cronTick"]))).or_default().push(worker);
     }
     let events = recorded.iter().filter_map(|(_, event)| event.as_ref());
     let records =
         events.filter(|event| event.name == action).filter_map(|event| event.tick.as_ref());
-    for skipped in records.filter(|it| !it.skip_reason.is_empty() && !it.worker_id.is_empty()) {
-        served.entry(tick_record(skipped).last.as_ms()).or_default().push(&skipped.worker_id);
+    for skipped in
+        records.filter(|record| !record.skip_reason.is_empty() && !record.worker_id.is_empty())
+    {
+        outcomes.entry(tick_record(skipped).last.as_ms()).or_default().push(&skipped.worker_id);
     }
     // Skip reasons come only from the watch, so a gap can hide some.
     let has_gap = recorded.iter().any(|(_, event)| event.is_none());
-    let per_tick = if planned.is_everywhere { WORKERS } else { 1 };
+    let per_tick = if scheduled.is_everywhere { WORKERS } else { 1 };
     let expected = if has_gap { 1..=per_tick } else { per_tick..=per_tick };
     let ticks = span_ms.start.div_ceil(period_ms)..span_ms.end.div_ceil(period_ms);
     for at in ticks.clone().map(|number| number * period_ms) {
-        let all = served.remove(&at).unwrap_or_default();
-        let different = all.iter().collect::<BTreeSet<_>>().len();
-        if different != all.len() || !expected.contains(&different) {
-            errors.push(format!("{action}: tick {at} has {} jobs or reasons: {all:?}", all.len()));
+        let all = outcomes.remove(&at).unwrap_or_default();
+        let distinct = all.iter().collect::<BTreeSet<_>>().len();
+        if distinct != all.len() || !expected.contains(&distinct) {
+            violations
+                .push(format!("{action}: tick {at} has {} jobs or reasons: {all:?}", all.len()));
         }
     }
-    errors.extend(
-        served.range(span_ms.clone()).map(|(at, _)| format!("{action}: {at} is not a tick")),
+    violations.extend(
+        outcomes.range(span_ms.clone()).map(|(at, _)| format!("{action}: {at} is not a tick")),
     );
     ticks.count()
 }
 
 /// Checks that a job's runs do not overlap, that each has its own lease, and that the last one finished.
-fn check_runs(dir: &Path, job: &Value, lines: &[Written<'_>]) -> Vec<String> {
+fn check_runs(dir: &Path, job: &Value, lines: &[RunLine<'_>]) -> Vec<String> {
     let attempts = job["attempts"].as_array().cloned().unwrap_or_default();
-    let belongs_to =
-        |line: &Written<'_>, it: &Value| it["lease"] == line.lease && it["workerID"] == line.worker;
-    let begun = lines.iter().filter(|line| line.word == "begins").map(|line| line.lease);
+    let belongs_to = |line: &RunLine<'_>, record: &Value| {
+        record["lease"] == line.lease && record["workerID"] == line.worker
+    };
+    let started_leases = lines.iter().filter(|line| line.word == "begins").map(|line| line.lease);
     let pinned = job["pinnedWorkerID"].as_str().unwrap_or_default();
     let last = lines.last().zip(attempts.last());
     let lock = File::open(dir.join(format!("{}.lock", text(&job["id"]))));
     let is_free =
         lock.is_ok_and(|lock| flock(lock, FlockOperation::NonBlockingLockExclusive).is_ok());
-    let facts = [
+    let conditions = [
         (job["status"] == "done", "the job is not done"),
         (
             lines.iter().all(|line| line.word != "overlaps"),
             "a run overlapped a process of another run",
         ),
         (
-            lines.iter().all(|line| attempts.iter().any(|it| belongs_to(line, it))),
+            lines.iter().all(|line| attempts.iter().any(|record| belongs_to(line, record))),
             "a run had no lease",
         ),
-        (begun.is_sorted_by(|one, next| one < next), "a lease was run twice"),
+        (started_leases.is_sorted_by(|previous, next| previous < next), "a lease was run twice"),
         (
             pinned.is_empty() || lines.iter().all(|line| line.worker == pinned),
             "the job ran on the wrong worker",
         ),
         (
-            last.is_some_and(|(line, it)| line.word == "ends" && belongs_to(line, it)),
+            last.is_some_and(|(line, record)| line.word == "ends" && belongs_to(line, record)),
             "the last run did not finish",
         ),
         (is_free, "a process is still alive, or none started"),
     ];
-    let mut errors =
+    let mut violations =
         check_heartbeats(&lines.iter().map(|line| LeaseId(line.lease)).collect::<Vec<_>>());
-    errors.extend(facts.into_iter().filter(|(holds, _)| !holds).map(|(_, what)| what.to_owned()));
-    errors
+    violations.extend(
+        conditions
+            .into_iter()
+            .filter(|(holds, _)| !holds)
+            .map(|(_, violation)| violation.to_owned()),
+    );
+    violations
 }

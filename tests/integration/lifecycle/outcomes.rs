@@ -14,15 +14,15 @@ command = ["/nonexistent/program"]
 command = ["/etc/passwd"]
 "#;
 
-/// Submits a script. `more` adds fields to the request.
-fn submit(cluster: &Cluster, script: &str, more: &str) -> String {
-    cluster.submit(0, &format!(r#"{{"action":"sh","parameters":{{"DO":"{script}"}}{more}}}"#))
+/// Submits a script. `extra` adds fields to the request.
+fn submit(cluster: &Cluster, script: &str, extra: &str) -> String {
+    cluster.submit(0, &format!(r#"{{"action":"sh","parameters":{{"DO":"{script}"}}{extra}}}"#))
 }
 
 #[test]
 fn each_end_is_recorded_with_its_cause() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
-    let ignore = "trap '' TERM; while :; do sleep 0.1; done";
+    let ignores_sigterm = "trap '' TERM; while :; do sleep 0.1; done";
     let missing = cluster.submit(0, r#"{"action":"nowhere"}"#);
     let not_executable = cluster.submit(0, r#"{"action":"not_mine"}"#);
     let cases = [
@@ -37,7 +37,7 @@ fn each_end_is_recorded_with_its_cause() {
             "it ran longer than its deadline",
         ),
         (
-            submit(&cluster, ignore, r#","deadline":"200ms","stopTimeout":"300ms""#),
+            submit(&cluster, ignores_sigterm, r#","deadline":"200ms","stopTimeout":"300ms""#),
             "error",
             "deadline",
             "it ran longer than its deadline",
@@ -45,31 +45,40 @@ fn each_end_is_recorded_with_its_cause() {
         (missing, "error", "could_not_start", "No such file or directory"),
         (not_executable, "error", "could_not_start", "Permission denied"),
     ];
-    for (id, status, end, words) in cases {
+    for (id, status, outcome, expected_text) in cases {
         let job = cluster.wait_for_finish(1, &id);
         let attempt = &job["attempts"][0];
-        assert_eq!((&job["status"], &attempt["end"]), (&status.into(), &end.into()), "{job}");
-        assert!(attempt["reason"].as_str().is_some_and(|why| why.contains(words)), "{job}");
+        assert_eq!((&job["status"], &attempt["end"]), (&status.into(), &outcome.into()), "{job}");
+        assert!(
+            attempt["reason"].as_str().is_some_and(|reason| reason.contains(expected_text)),
+            "{job}"
+        );
     }
 }
 
 #[test]
 fn cancel_is_idempotent_in_every_job_state() {
     let cluster = Cluster::start(&Options { actions: ACTIONS, ..Options::default() });
-    let ignore = "trap '' TERM; while :; do sleep 0.1; done";
+    let ignores_sigterm = "trap '' TERM; while :; do sleep 0.1; done";
     let later = cluster.submit(0, r#"{"action":"noop","scheduledAt":"2090-01-01T00:00:00Z"}"#);
     let runs = submit(&cluster, "sleep 600", "");
-    let ignores = submit(&cluster, ignore, r#","stopTimeout":"300ms""#);
+    let ignores = submit(&cluster, ignores_sigterm, r#","stopTimeout":"300ms""#);
     for id in [&runs, &ignores] {
         cluster.wait_for_status(0, id, "running");
     }
-    for (id, ends) in [(&later, vec![]), (&runs, vec!["canceled"]), (&ignores, vec!["canceled"])] {
+    for (id, attempt_outcomes) in
+        [(&later, vec![]), (&runs, vec!["canceled"]), (&ignores, vec!["canceled"])]
+    {
         let path = format!("/api/v0/jobs/{id}/cancel");
         cluster.assert_post(1, &path, "", 204);
         let second = cluster.post(2, &path, "").expect("request failed");
         assert!([204, 409].contains(&second.status), "{second:?}");
         let job = cluster.wait_for_finish(1, id);
-        assert_eq!((&job["status"], super::ends(&job)), (&"cancel".into(), ends), "{job}");
+        assert_eq!(
+            (&job["status"], super::attempt_outcomes(&job)),
+            (&"cancel".into(), attempt_outcomes),
+            "{job}"
+        );
         cluster.assert_post(2, &path, "", 409);
     }
     // Deleting a running job cancels it first, and removes its output.
@@ -85,7 +94,7 @@ fn cancel_is_idempotent_in_every_job_state() {
         );
     }
     let job = cluster.wait_for_status(2, &id, "deleted");
-    assert_eq!(super::ends(&job), ["canceled"], "{job}");
+    assert_eq!(super::attempt_outcomes(&job), ["canceled"], "{job}");
     assert_eq!(super::output_lines(&cluster, 2, &id), Vec::<String>::new());
 }
 
