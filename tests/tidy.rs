@@ -101,8 +101,8 @@ const CRATES: &[Crate] = &[
 /// which differ between machines.
 const CORE_DEPENDENCIES: &[&str] = &["thiserror", "uuid"];
 
-/// The layered modules of a crate, from the top. Each may import those below it. Any module may import
-/// unlisted ones.
+/// The layered modules of a crate, from the top. Each may import those below it. Unlisted modules only
+/// have to be free of cycles, as in every crate.
 const LAYERS: &[(&str, &[&str])] = &[
     ("core", &["change", "state", "record"]),
     (
@@ -125,7 +125,27 @@ const LAYERS: &[(&str, &[&str])] = &[
         "gateway",
         &["serve", "http", "grpc", "handlers", "shape", "api", "metrics", "admission", "identity"],
     ),
+    (
+        "worker",
+        &[
+            "worker",
+            "agent",
+            "executors",
+            "run",
+            "requirements",
+            "config",
+            "output",
+            "handover",
+            "host",
+        ],
+    ),
 ];
+
+/// More modules than this at a crate's root no longer give an overview.
+const ROOT_MODULES_MAX: usize = 20;
+
+/// The names of modules that hold only test code, which may import anything.
+const TEST_MODULES: &[&str] = &["tests", "testing", "fuzz", "golden", "samples"];
 
 const FILE_LINES_MAX: usize = 500;
 
@@ -133,11 +153,17 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("no workspace root").to_owned()
 }
 
+fn source_dir(krate: &str) -> PathBuf {
+    root().join("crates").join(krate).join("src")
+}
+
+fn read(path: &Path) -> String {
+    fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
 fn manifest(dir: &str) -> toml::Table {
     let path = root().join("crates").join(dir).join("Cargo.toml");
-    let text =
-        fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    text.parse().unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+    read(&path).parse().unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 fn names(manifest: &toml::Table, section: &str) -> BTreeSet<String> {
@@ -179,32 +205,101 @@ fn dependency_table_lists_every_crate() {
 }
 
 #[test]
+fn crate_roots_have_few_modules() {
+    for krate in CRATES {
+        let count = declared_modules(&read(&source_dir(krate.dir).join("lib.rs"))).len();
+        assert!(
+            count <= ROOT_MODULES_MAX,
+            "crates/{} has {count} modules at its root, more than {ROOT_MODULES_MAX}: group them by purpose",
+            krate.dir
+        );
+    }
+}
+
+#[test]
 fn modules_import_only_lower_layers() {
     for (krate, layers) in LAYERS {
-        let src = root().join("crates").join(krate).join("src");
-        let exported = exported(&fs::read_to_string(src.join("lib.rs")).expect("I/O error"));
-        let rank = |name: &str| layers.iter().position(|layer| *layer == name);
-        let mut imports = 0;
-        for path in sources(&src) {
-            let inside = path.strip_prefix(&src).expect("I/O error");
-            let first =
-                inside.components().next().expect("invalid name").as_os_str().to_string_lossy();
-            let Some(own) = rank(first.trim_end_matches(".rs")) else { continue };
-            for name in imported(&fs::read_to_string(&path).expect("I/O error")) {
-                // A name that lib.rs re-exports counts as an import of the module that defines it.
-                let home = exported.get(&name).or_else(|| exported.get("*"));
-                let other = rank(&name).or_else(|| home.and_then(|layer| rank(layer)));
-                let Some(other) = other else { continue };
-                imports += 1;
+        let graph = import_graph(krate);
+        for (rank, layer) in layers.iter().enumerate() {
+            let imports =
+                graph.get(*layer).unwrap_or_else(|| panic!("{krate} has no module {layer}"));
+            assert!(rank > 0 || !imports.is_empty(), "no imports were found in {krate}::{layer}");
+            for higher in layers.iter().take(rank) {
                 assert!(
-                    other >= own,
-                    "{} imports {name} from a higher layer: see LAYERS in tests/tidy.rs",
-                    path.display()
+                    !imports.contains(*higher),
+                    "{krate}::{layer} imports {higher}, a higher layer: see LAYERS in tests/tidy.rs"
                 );
             }
         }
-        assert!(imports > 50, "only {imports} imports were found in {krate}");
     }
+}
+
+#[test]
+fn modules_have_no_import_cycles() {
+    for krate in CRATES {
+        let cycles = cycles(import_graph(krate.dir));
+        assert!(
+            cycles.is_empty(),
+            "modules of crates/{} import each other; move what they share to a lower one: {cycles:?}",
+            krate.dir
+        );
+    }
+}
+
+#[test]
+fn a_cycle_through_nested_imports_is_found() {
+    let imports = imported("use crate::{b::{X, Y}, c};\nfn f() { crate::d::g() }\n// crate::e\n");
+    assert_eq!(imports, ["b", "c", "d"].map(str::to_owned).into());
+    let node = |name: &str, import: &str| (name.to_owned(), BTreeSet::from([import.to_owned()]));
+    let graph = [("a".to_owned(), imports), node("b", "a"), node("c", "d"), node("top", "a")];
+    assert_eq!(cycles(graph.into()), [node("a", "b"), node("b", "a")].into());
+}
+
+/// The top-level modules of a crate, each with the others that it imports.
+type ImportGraph = BTreeMap<String, BTreeSet<String>>;
+
+/// Returns the part of a graph that lies on or between cycles.
+fn cycles(mut graph: ImportGraph) -> ImportGraph {
+    loop {
+        let before = graph.clone();
+        graph.retain(|module, imports| {
+            imports.retain(|import| before.contains_key(import));
+            !imports.is_empty() && before.values().any(|others| others.contains(module))
+        });
+        if graph == before {
+            return graph;
+        }
+    }
+}
+
+/// Reads the imports between a crate's top-level modules, excluding test code.
+fn import_graph(krate: &str) -> ImportGraph {
+    let src = source_dir(krate);
+    let lib = read(&src.join("lib.rs"));
+    let (modules, exported) = (declared_modules(&lib), exported(&lib));
+    let mut graph = ImportGraph::new();
+    for path in sources(&src) {
+        let relative = path.strip_prefix(&src).expect("outside the crate").with_extension("");
+        let parts: Vec<_> = relative.iter().map(|part| part.to_string_lossy()).collect();
+        let is_test = parts.iter().any(|part| TEST_MODULES.contains(&&**part));
+        let Some(own) = parts.first().and_then(|part| modules.get(&**part)) else { continue };
+        if is_test {
+            continue;
+        }
+        let text = read(&path).replace(&"super::".repeat(parts.len()), "crate::");
+        // A name that lib.rs re-exports counts as an import of the module that defines it.
+        let home = |name: String| modules.get(&name).or(exported.get(&name)).or(exported.get("*"));
+        let imports = imported(&text).into_iter().filter_map(home).filter(|other| *other != own);
+        graph.entry(own.clone()).or_default().extend(imports.cloned());
+    }
+    graph
+}
+
+fn declared_modules(lib: &str) -> BTreeSet<String> {
+    let name = |line: &str| {
+        Some(line.trim_start_matches("pub ").strip_prefix("mod ")?.strip_suffix(';')?.to_owned())
+    };
+    lib.lines().filter_map(name).collect()
 }
 
 /// Maps each name that a `lib.rs` re-exports to its top-level module. `*` stands for a glob.
@@ -222,21 +317,30 @@ fn exported(lib: &str) -> BTreeMap<String, String> {
 
 /// Returns the top-level names that a source file imports from its own crate, excluding its tests.
 fn imported(text: &str) -> BTreeSet<String> {
-    let code = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
+    let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
     let code: Vec<_> = code.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
     let code = code.join(" ");
     let mut names = BTreeSet::new();
-    for (at, prefix) in code.match_indices("crate::") {
-        let rest = &code[at + prefix.len()..];
-        let list = rest.strip_prefix('{').and_then(|list| list.split_once("};"));
-        let parts: Vec<_> = list.map_or_else(|| vec![rest], |(list, _)| list.split(',').collect());
-        let word = |part: &str| {
-            let is_name_char = |c: char| c.is_ascii_alphanumeric() || c == '_';
-            part.trim_start().chars().take_while(|c| is_name_char(*c)).collect::<String>()
-        };
-        names.extend(parts.into_iter().map(word));
+    for rest in code.split("crate::").skip(1) {
+        names.insert(first_word(rest));
+        // In `crate::{a::{B, C}, d}`, only the entries of the outer list are top-level names.
+        let mut depth = 0;
+        for (at, c) in rest.char_indices() {
+            depth += i32::from(c == '{') - i32::from(c == '}');
+            if depth <= 0 {
+                break;
+            }
+            if depth == 1 && matches!(c, '{' | ',') {
+                names.insert(first_word(&rest[at + 1..]));
+            }
+        }
     }
+    names.remove("");
     names
+}
+
+fn first_word(text: &str) -> String {
+    text.trim_start().chars().take_while(|c| c.is_ascii_alphanumeric() || *c == '_').collect()
 }
 
 #[test]
@@ -261,9 +365,9 @@ fn exclusive_dependencies_stay_in_their_crate() {
 #[test]
 fn sled_is_confined_to_one_file() {
     // redb's errors and tables are used throughout the store, but sled stays in one module.
-    let sled: Vec<_> = sources(&root().join("crates/storage/src"))
+    let sled: Vec<_> = sources(&source_dir("storage"))
         .into_iter()
-        .filter(|path| fs::read_to_string(path).expect("I/O error").contains("sled::"))
+        .filter(|path| read(path).contains("sled::"))
         .collect();
     assert!(sled.len() <= 1, "sled is used in {sled:?}");
     assert!(!sled.is_empty(), "sled is not used at all");
@@ -279,8 +383,8 @@ fn core_is_pure() {
             "crates/core must not depend on {name}: its state is a pure function of the log"
         );
     }
-    for path in sources(&root().join("crates/core/src")) {
-        let text = fs::read_to_string(&path).expect("I/O error");
+    for path in sources(&source_dir("core")) {
+        let text = read(&path);
         let code = text.split("#[cfg(test)]").next().unwrap_or_default();
         for word in [
             "std::fs",
@@ -330,7 +434,7 @@ fn source_files_are_short_and_have_a_header() {
     all.extend(sources(&root().join("tests")));
     assert!(all.len() > 100, "only {} sources were found", all.len());
     for path in all {
-        let text = fs::read_to_string(&path).expect("I/O error");
+        let text = read(&path);
         let lines = text.lines().count();
         assert!(lines <= FILE_LINES_MAX, "{path:?} has {lines} lines, more than {FILE_LINES_MAX}");
         assert!(!path.ends_with("mod.rs"), "{path:?}: modules are foo.rs and foo/");
@@ -345,8 +449,8 @@ const CONTINUATIONS: &[&str] = &["next"];
 #[test]
 fn every_client_call_has_an_example() {
     let mut calls = 0;
-    for path in sources(&root().join("crates/client/src")) {
-        let text = fs::read_to_string(&path).expect("I/O error");
+    for path in sources(&source_dir("client")) {
+        let text = read(&path);
         let mut has_example = false;
         for line in text.lines().map(str::trim) {
             if let Some((name, _)) =
