@@ -9,15 +9,19 @@ use stint_core::{
     limits as core_limits,
 };
 
-use crate::command_line::CommandLine;
-use crate::confinement::Confinement;
-use crate::container::Container;
 use crate::error::KeyError;
+use crate::limits;
 use crate::problem::Problem;
 use crate::schema::Table as _;
-use crate::{limits, parameters};
+use command_line::CommandLine;
+use confinement::Confinement;
+use container::Container;
 
 mod backoff;
+pub(crate) mod command_line;
+pub(crate) mod confinement;
+pub(crate) mod container;
+pub(crate) mod parameters;
 mod raw;
 mod read;
 

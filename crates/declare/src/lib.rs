@@ -5,9 +5,6 @@
 //! [`read`], which reports all problems in a file at once.
 
 mod action;
-mod command_line;
-mod confinement;
-mod container;
 mod error;
 mod file;
 mod foreign;
@@ -17,8 +14,6 @@ mod limits;
 mod memory;
 mod names;
 mod notify;
-mod parameters;
-mod positions;
 mod problem;
 mod schema;
 mod sender;
@@ -26,10 +21,11 @@ mod source;
 mod text;
 mod toml_text;
 
+pub use action::command_line::{BadCommand, CommandLine};
+pub use action::confinement::Confinement;
+pub use action::container::{Container, Pull, Volume};
+pub use action::parameters::validate_parameters;
 pub use action::{Action, OutputLimits, Raw as RawAction, action};
-pub use command_line::{BadCommand, CommandLine};
-pub use confinement::Confinement;
-pub use container::{Container, Pull, Volume};
 pub use error::KeyError;
 pub use file::{
     CHECK_OCCASIONS, Calendar, Difference, File, Schedule, Subject, differences, misplaced, read,
@@ -38,7 +34,6 @@ pub use file::{
 pub use foreign::{Foreign, foreign};
 pub use memory::memory_to_read;
 pub use names::{capacity, is_name};
-pub use parameters::validate_parameters;
 pub use problem::Problem;
 pub use sender::{
     Destination, Encoding, Field, Form, Mail, MailTls, Mailbox, Sender, Template, Webhook,

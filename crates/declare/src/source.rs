@@ -1,5 +1,7 @@
 //! Loads declarations from a file, a directory or standard input.
 
+mod positions;
+
 use std::borrow::Cow;
 use std::fs;
 use std::io;

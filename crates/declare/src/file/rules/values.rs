@@ -7,7 +7,7 @@ use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer};
 use stint_core::{KeyPart, Rate, Span, limits};
 
-use crate::command_line::key_parts;
+use crate::action::command_line::key_parts;
 use crate::schema::value;
 use crate::text::{Time, duration, with_unit};
 use crate::toml_text::line;
