@@ -36,6 +36,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "stint/v0/queues.proto",
         "stint/v0/attention.proto",
         "stint/log/v1/log.proto",
+        "stint/log/v1/workflow.proto",
         "stint/peer/v1/peer.proto",
         "stint/work/v1/work.proto",
     ];
@@ -62,6 +63,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     json::derive_serialize(tonic_prost_build::configure(), &descriptors, &pool)
         .codec_path("crate::codec::Codec")
         .btree_map(".")
+        .boxed(".stint.log.v1.Job.flow")
         .bytes(".stint.log.v1.Entry.proposal")
         .bytes(".stint.v0.BackupResponse.data")
         .bytes(".stint.peer.v1.AppendEntriesRequest.entries")

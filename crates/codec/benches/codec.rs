@@ -35,6 +35,7 @@ fn commands() -> [(&'static str, Command); 3] {
         policy: Policy::default(),
         retry_from: None,
         retry_chain: None,
+        start: None,
     });
     let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
     let runs = (1..=64)

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use stint_core::{
     Bulk, Command, CronKey, Declare, DeclaredChange, Disconnect, JobId, MembersChange, NewJob,
-    Refusal, RemoteWorkersChange, Timestamp, TokenId,
+    Refusal, RemoteWorkersChange, Start, Timestamp, TokenId,
 };
 
 /// The client that requested a change.
@@ -55,10 +55,17 @@ fn subject(command: &Command) -> (&'static str, String) {
         Command::Tick => ("Tick", String::new()),
         Command::Submit(new) => match new.retry_from {
             None => ("Submit", new.id.to_string()),
+            Some(job) if matches!(new.start.as_deref(), Some(Start::Resume(_))) => {
+                ("ResumeRun", job.to_string())
+            }
             Some(job) => ("Retry", job.to_string()),
         },
         Command::SubmitAll(jobs) => ("SubmitBatch", batch(jobs)),
         Command::Cancel { job } => ("Cancel", job.to_string()),
+        Command::ForceCancel { job } => ("ForceCancel", job.to_string()),
+        Command::Decide { job, decision } => {
+            (if decision.is_approved { "Approve" } else { "Reject" }, job.to_string())
+        }
         Command::Delete { job } => ("Delete", job.to_string()),
         Command::Bulk(bulk) => match &**bulk {
             Bulk::Cancel(jobs) => ("BulkCancel", jobs_of(jobs)),

@@ -104,6 +104,8 @@ oneof! {
         PauseQueue { action, by, reason } => PauseQueue(PauseQueue),
         ResumeQueue { action } => ResumeQueue(ActionRef),
         Cancel { job } => Cancel(JobRef),
+        ForceCancel { job } => ForceCancel(JobRef),
+        Decide { job, decision } => Decide(Decide),
         Delete { job } => Delete(JobRef),
         SetCapacity { worker, capacity } => SetCapacity(SetCapacity),
         Drain { worker, limit: limit_ms } => Drain(Drain),

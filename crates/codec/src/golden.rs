@@ -17,6 +17,7 @@ use super::{
 const COMMANDS: &str = include_str!("../tests/golden/commands.hex");
 const RULES: &str = include_str!("../tests/golden/rules.hex");
 const MACHINES: &str = include_str!("../tests/golden/machines.hex");
+const WORKFLOWS: &str = include_str!("../tests/golden/workflows.hex");
 const JOB: &str = include_str!("../tests/golden/job.hex");
 const CHECKPOINT: &str = include_str!("../tests/golden/checkpoint.hex");
 
@@ -154,6 +155,12 @@ fn level_five_matches_the_golden_file() {
 fn disconnected_runs_need_level_six_and_round_trip() {
     let (commands, parts) = (samples::disconnect::commands(), samples::disconnect::parts());
     of_level(Level::SIXTH, commands, &parts);
+}
+
+#[test]
+fn workflows_match_the_golden_file() {
+    let (commands, parts) = (samples::workflows::commands(), samples::workflows::parts());
+    assert_golden(WORKFLOWS, &of_level(Level::SIXTH, commands, &parts));
 }
 
 /// Encodes commands that need `level` and the first chunk of `parts`, and checks that all round-trip.

@@ -12,3 +12,4 @@ mod placement;
 mod rule;
 mod token;
 mod work;
+mod workflow;

@@ -96,6 +96,11 @@ tagged! {
         502 => NoWorkerFor(text),
         503 => InBatch { index: a, refusal: why },
         620 => WorkerAlive(worker),
+        700 => BadStep { workflow: text, error: texts },
+        701 => BadRun { action: text, problem },
+        702 => BadPredecessor { job, problem: text },
+        703 => PredecessorEnded(job),
+        704 => NotAwaitingApproval(job),
     }
     encode {
         Self::BadParameter { action, parameter, problem } => {

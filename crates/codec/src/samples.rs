@@ -9,6 +9,7 @@ mod members;
 mod refusals;
 mod replies;
 pub(crate) mod rules;
+pub(crate) mod workflows;
 
 use std::sync::Arc;
 
@@ -99,6 +100,7 @@ fn full_offer() -> ActionOffer {
             is_closed: true,
         },
         placement: None,
+        workflow: None,
     }
 }
 
@@ -114,6 +116,8 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::Notch => "notch",
         Command::Submit(_) => "submit",
         Command::Cancel { .. } => "cancel",
+        Command::ForceCancel { .. } => "force_cancel",
+        Command::Decide { .. } => "decide",
         Command::Delete { .. } => "delete",
         Command::Bulk(bulk) => match **bulk {
             Bulk::Cancel(_) => "bulk_cancel",
@@ -237,6 +241,7 @@ fn queue_commands() -> Vec<Command> {
         retry_from: Some(JOB),
         retry_chain: None,
         parent: None,
+        start: None,
     };
     vec![
         Command::Bulk(Box::new(Bulk::Cancel(vec![JOB, JobId::from_bytes([1; 16])]))),
@@ -275,6 +280,7 @@ fn job_commands() -> Vec<Command> {
             policy: Policy::default(),
             retry_from: None,
             retry_chain: None,
+            start: None,
         }),
         Command::Cancel { job },
         Command::Delete { job },
@@ -366,6 +372,7 @@ pub(crate) fn job() -> Job {
         defaulted: [DefaultedField::Deadline, DefaultedField::Retries].into_iter().collect(),
         policy: policy(),
         more: JobExtra {
+            flow: None,
             worker: Some(worker_id()),
             cron: Some(CronLink {
                 id: CronId::from_bytes([2; 16]),

@@ -47,6 +47,7 @@ pub use recovery::restore::{BackupInfo, read_backup, restore, verify_backup};
 pub use replica::Replica;
 pub use replica::audit::{AuditFilter, AuditPage};
 pub use replica::compaction::CompactionBatch;
+pub use replica::runs::Gathered;
 pub use replica::stats::RaftStats;
 pub use requests::backup::Backup;
 pub use requests::page::{JobPage, List, PageStart};

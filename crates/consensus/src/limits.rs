@@ -399,3 +399,7 @@ pub(crate) const RULES_BYTES_MAX: usize = 16;
 // The largest command fits a log entry, together with its origin and log ID.
 const _: () =
     assert!(stint_codec::DECLARATIONS_BYTES_MAX + 64 * 1024 < stint_storage::ENTRY_BYTES_MAX);
+
+/// The size after which a page of gathered results ends. One more result, even with every byte escaped, keeps the page
+/// under 1 MiB.
+pub(crate) const GATHERED_PAGE_BYTES: usize = 512 * 1024;

@@ -5,6 +5,7 @@ pub(crate) mod compaction;
 mod count;
 mod job_status;
 mod jobs;
+pub(crate) mod runs;
 pub(crate) mod stats;
 
 use std::sync::Arc;

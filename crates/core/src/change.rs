@@ -36,6 +36,7 @@ mod saturation;
 mod settings;
 mod submit;
 mod token;
+mod workflow;
 
 impl State {
     /// Applies one committed command at the timestamp of its log entry.
@@ -48,6 +49,7 @@ impl State {
         self.sequence += 1;
         advance::advance(self, at, &mut events);
         let reply = self.execute(command, &mut events);
+        workflow::settle(self, &mut events);
         self.update_revision(&events);
         health::forget_gone(self, &events);
         rule::wake_if_limit_freed(self, &mut events);
@@ -65,6 +67,10 @@ impl State {
             Command::Submit(job) => submit::submit(self, events, job),
             Command::SubmitAll(jobs) => batch::submit_all(self, events, jobs),
             Command::Cancel { job } => cancel::cancel(self, events, job),
+            Command::ForceCancel { job } => cancel::force(self, events, job),
+            Command::Decide { job, decision } => {
+                workflow::approval::decide(self, events, job, *decision)
+            }
             Command::Delete { job } => Ok(cancel::delete(self, events, job)),
             Command::Bulk(bulk) => bulk::apply(self, events, *bulk),
             Command::PauseQueue { action, by, reason } => {

@@ -35,6 +35,7 @@
 //! 9. No claim exceeds a [`Limit`] that is in force when the claim is applied.
 //! 10. Each notifier reports a job's final failure once, individually or in a [`Storm`] summary.
 //! 11. A job is only claimed by a worker that its own and its action's [`Placement`] allow.
+//! 12. Each step of a [`Workflow`] is released once, after its predecessors, or ends with a recorded reason.
 //!
 //! [`invariant::check`] verifies these in code.
 //!

@@ -16,6 +16,7 @@ mod disconnect;
 mod environment;
 mod event;
 mod family;
+mod flow;
 #[cfg(test)]
 mod fuzz;
 mod health;
@@ -45,6 +46,7 @@ mod throttle;
 mod time;
 mod token;
 mod worker;
+mod workflow;
 
 pub use action::{ActionConfig, ActionOffer, ActionTraits, BUILT_IN_ACTIONS, OnWorkerLoss};
 pub use alert::{
@@ -70,6 +72,10 @@ pub use disconnect::{
 pub use environment::{check_environment, variable_name};
 pub use event::{Event, Topic};
 pub use family::{Children, Ending, Parent};
+pub use flow::{
+    After, Approval, Conclusion, Decision, EndKind, EndReason, FanOut, Flow, Item, ItemCounts,
+    JobRole, Predecessor, Run, Start, StepFailure, StepLink, StepRecord, StepState,
+};
 pub use health::{Alarm, CheckRun, Failing, Health, LastRun, Report};
 pub use id::{
     ActionConfigId, CronId, Epoch, Generation, Incarnation, JobId, LeaseId, ParseIdError, TokenId,
@@ -103,3 +109,5 @@ pub use throttle::{ActionLimits, Bucket, KeyPart, Limit, PerKey, Rate};
 pub use time::{ParseTimeoutError, Span, Timeout, Timestamp};
 pub use token::{FIRST_USER, NewToken, RUN_TOKEN_PREFIX, Role, Token, TokenHash};
 pub use worker::{Draining, Profile, Worker, WorkerStatus};
+pub use workflow::{Adopted, ForEach, Step, StepError, StepKind, Template, When, Workflow};
+pub(crate) use workflow::{BoundTemplate, Scope, items_of};

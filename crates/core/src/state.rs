@@ -15,6 +15,7 @@ mod crons;
 mod declared;
 mod disconnected;
 mod family;
+mod flows;
 mod healths;
 mod index;
 pub mod invariant;
@@ -39,6 +40,7 @@ use crons::Crons;
 use declared::Declared;
 pub(crate) use declared::Entries;
 use family::Family;
+use flows::{FlowKeys, Flows};
 use healths::Healths;
 use index::Index;
 use limiters::Limiters;
@@ -49,7 +51,7 @@ use recent::Recent;
 use remote_workers::RemoteWorkers;
 use retained::Retained;
 use roster::Roster;
-pub(crate) use shape::Shape;
+pub(crate) use shape::{Runner, Shape};
 use storms::Storms;
 
 pub use parts::Parts;
@@ -87,6 +89,7 @@ pub struct State {
     pub(crate) preferences: Preferences,
     pub(crate) recent: Recent,
     pub(crate) family: Family,
+    pub(crate) flows: Flows,
     pub(crate) crons: Crons,
     pub(crate) last_generation: Generation,
     /// Keyed by action.
@@ -123,7 +126,9 @@ impl State {
         let all =
             [due, expires, overdue, missing, self.storms.first_end(), self.limiters.next_opening()];
         let of_workers = [self.next_reservation_check(), self.next_forgotten().map(|(at, _)| at)];
-        all.into_iter().chain(of_workers).flatten().min()
+        let times_out = self.flows.timeouts.first().map(|(at, _)| *at);
+        let of_flows = [times_out, self.next_run_to_start().map(|_| self.now)];
+        all.into_iter().chain(of_workers).chain(of_flows).flatten().min()
     }
 
     /// Returns the time at which the next cron is due. The leader proposes
@@ -211,6 +216,7 @@ impl State {
         let job = Arc::new(job);
         assert!(job.status == Status::Waiting, "new job {} has status {}", job.id, job.status);
         self.index.insert(&job);
+        self.flows.insert(&job);
         self.alarms.update(Alarm::Off, &job);
         self.parameter_bytes += job.parameter_bytes();
         let previous = self.jobs.insert(job.id, Arc::clone(&job));
@@ -224,7 +230,7 @@ impl State {
             });
         }
         events.push(Event::Submitted(Arc::clone(&job)));
-        if self.enqueue(&job) {
+        if job.is_claimable() && self.enqueue(&job) {
             events.push(Event::Due(Arc::clone(&job)));
         }
         job
@@ -235,15 +241,17 @@ impl State {
         let slot = self.jobs.get_mut(&id).expect("the caller checked that the job is live");
         let (worker, was_claimable) = (slot.worker, slot.is_claimable());
         let before = (slot.token, slot.ending.is_some());
-        let (status, alarm, had_run) = (slot.status, slot.alarm, slot.run().is_some());
+        let (status, alarm, had_run) = (slot.status, slot.alarm, slot.holds_slot());
+        let flow_keys = FlowKeys::of(slot);
         f(Arc::make_mut(slot));
         let job = Arc::clone(slot);
         self.index.set_running(&job.spec.action, status.is_running(), job.status.is_running());
         self.index.set_status(Some(status), Some(job.status));
         self.index.set_worker(ListKey::of(&job), worker, job.worker);
         self.family.update(before, &job);
+        self.flows.update(flow_keys, &job);
         self.alarms.update(alarm, &job);
-        if had_run != job.run().is_some() {
+        if had_run != job.holds_slot() {
             self.limiters.count_run(&job.spec.action, !had_run);
             if had_run {
                 self.queue.end_run(&job);
@@ -257,6 +265,13 @@ impl State {
             (true, true) | (false, false) => {}
         }
         job
+    }
+
+    /// Like [`Self::change`], for a change to the parameters or results that a job holds.
+    pub(crate) fn resize(&mut self, id: JobId, f: impl FnOnce(&mut Job)) {
+        let before = self.expect_job(id).parameter_bytes();
+        let after = self.change(id, f).parameter_bytes();
+        self.parameter_bytes = self.parameter_bytes + after - before;
     }
 
     /// Removes a live job from the state with its final status. Its children must have finished. Only
@@ -279,6 +294,7 @@ impl State {
             self.dequeue(&job);
         }
         self.index.remove(&job);
+        self.flows.remove(&job);
         self.jobs.remove(&id);
         if let Some(parent) = job.parent {
             self.family.remove(root, parent, id);

@@ -114,6 +114,7 @@ impl Action {
             defaults: self.defaults.clone(),
             declarations: self.all_declarations(),
             placement: self.placement.clone(),
+            workflow: None,
         }
     }
 

@@ -298,6 +298,7 @@ impl From<Error> for ApiError {
 }
 
 impl From<Refusal> for ApiError {
+    #[expect(clippy::too_many_lines, reason = "one arm for each refusal")]
     fn from(refusal: Refusal) -> Self {
         let message = refusal.to_string();
         match refusal {
@@ -339,6 +340,8 @@ impl From<Refusal> for ApiError {
             | Refusal::WorkerInUse(_)
             | Refusal::WorkerAlive(_)
             | Refusal::NoWorkerFor(_)
+            | Refusal::PredecessorEnded(_)
+            | Refusal::NotAwaitingApproval(_)
             | Refusal::NotFinished(_) => Self::Conflict(message),
             Refusal::Members(reason) => Self::from_members_refusal(&reason, message),
             Refusal::RemoteWorkers(reason) => Self::from_machines_refusal(&reason, message),
@@ -351,6 +354,9 @@ impl From<Refusal> for ApiError {
             ),
             Refusal::OverLimit { .. }
             | Refusal::BuiltInAction(_)
+            | Refusal::BadStep { .. }
+            | Refusal::BadRun { .. }
+            | Refusal::BadPredecessor { .. }
             | Refusal::BadUser(_)
             | Refusal::BadCronName(_)
             | Refusal::NoSuchCalendar { .. }

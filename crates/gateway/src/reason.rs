@@ -44,12 +44,14 @@ pub(crate) fn describe(end: &AttemptEnd) -> Cow<'static, str> {
 
 /// Returns the job's `endReason`, if it ended without running to completion or being canceled by a client.
 pub(crate) fn end_reason(job: &Job) -> Option<&'static str> {
-    job.is_expired.then_some("expired")
+    job.is_expired.then_some("expired").or_else(|| Some(job.end_reason()?.kind.name()))
 }
 
 /// Returns the API name of a wait reason.
 pub(crate) const fn wait(reason: &WaitReason) -> &'static str {
     match reason {
+        WaitReason::After(_) => "after",
+        WaitReason::Approval { .. } => "approval",
         WaitReason::NotDue(_) => "not_due",
         WaitReason::NoWorkerOffers(_) | WaitReason::Refused { .. } => "no_worker_offers",
         WaitReason::NoWorkerHas(_) => "no_worker_has",

@@ -191,6 +191,10 @@ fn wait_detail(cause: &WaitReason) -> v0::WaitDetail {
     let detail =
         v0::WaitDetail { kind: reason::wait(cause).to_owned(), ..v0::WaitDetail::default() };
     match cause {
+        WaitReason::After(jobs) => {
+            v0::WaitDetail { job_ids: jobs.iter().map(ToString::to_string).collect(), ..detail }
+        }
+        WaitReason::Approval { until } => v0::WaitDetail { until: until.map(timestamp), ..detail },
         WaitReason::NotDue(at) => v0::WaitDetail { until: Some(timestamp(*at)), ..detail },
         WaitReason::NoWorkerOffers(action) | WaitReason::Paused(action) => {
             v0::WaitDetail { action: action.into(), ..detail }

@@ -217,12 +217,17 @@ impl StateStore {
 
     /// Returns up to `limit` records with the earliest end times, without tombstones.
     pub fn oldest(&self, limit: usize) -> Result<Oldest, Error> {
-        self.database().read(|txn| history::oldest(txn, false, limit))
+        self.oldest_after(None, limit)
+    }
+
+    /// Like [`Self::oldest`], but starts after a position. The count still includes the records before it.
+    pub fn oldest_after(&self, after: Option<Ended>, limit: usize) -> Result<Oldest, Error> {
+        self.database().read(|txn| history::oldest(txn, false, after, limit))
     }
 
     /// Returns up to `limit` tombstones with the earliest end times.
     pub fn oldest_tombstones(&self, limit: usize) -> Result<Oldest, Error> {
-        self.database().read(|txn| history::oldest(txn, true, limit))
+        self.database().read(|txn| history::oldest(txn, true, None, limit))
     }
 
     /// Returns for each job whether it has a record that is not a tombstone.

@@ -101,11 +101,19 @@ fn is_valid_event(before: Status, status: Status, event: &Event) -> bool {
         Event::Ended(job) if status == Deleted && job.delete_requested => {
             is_allowed(before, status) || matches!(before, CancelRequest | WorkerResurrection)
         }
+        // A step can end without a process, and a process can skip its step. Both pass a status within one entry.
+        Event::Ended(job) if job.flow.is_some() && !is_allowed(before, status) => {
+            let is_skipped = job.end_reason().is_some_and(|reason| reason.kind.is_skip());
+            let is_at_once = before == Waiting && job.attempts.is_empty();
+            is_at_once && is_allowed(Running, status)
+                || is_skipped && (before, status) == (Running, Cancel)
+        }
         // These events may leave the status unchanged: a repeated request, a waiting job that becomes due,
         // and a job that waits for its children.
         Event::CancelRequested(_)
         | Event::Deleted(_)
         | Event::Due(_)
+        | Event::Released(_)
         | Event::AwaitsChildren(_)
             if before == status =>
         {

@@ -21,6 +21,7 @@ record! {
         retry_from,
         retry_chain: former,
         parent,
+        start,
     }
     Job => Job {
         id,
@@ -55,6 +56,7 @@ record! {
             alarm,
             slow: slow_ms,
             result,
+            flow,
         },
     }
     JobSpec => JobSpec { action, parameters, capacity_map, deadline, stop_timeout }

@@ -17,6 +17,7 @@ record! {
         traits = ActionTraits::default(),
         description,
         placement,
+        workflow,
         defaults as JobOptions { deadline, stop_timeout, capacity_map, retries with RETRIES },
         declarations as Declarations { parameters, is_closed },
     }

@@ -58,10 +58,15 @@ pub(crate) fn refusal_number(refusal: &Refusal) -> usize {
         Refusal::InBatch { .. } => 56,
         Refusal::RemoteWorkers(refused) => 57 + machines::refusal_number(refused),
         Refusal::WorkerAlive(_) => 67,
+        Refusal::BadStep { .. } => 68,
+        Refusal::BadRun { .. } => 69,
+        Refusal::BadPredecessor { .. } => 70,
+        Refusal::PredecessorEnded(_) => 71,
+        Refusal::NotAwaitingApproval(_) => 72,
     }
 }
 
-pub(crate) const REFUSALS: usize = 68;
+pub(crate) const REFUSALS: usize = 73;
 
 pub(crate) fn refusals() -> Vec<Refusal> {
     let (job, worker) = (JOB, worker_id());
@@ -129,5 +134,6 @@ pub(crate) fn refusals() -> Vec<Refusal> {
         Refusal::Undeclared(RuleKey::Pool("database".to_owned())),
     ];
     all.extend(members::refusals().into_iter().chain(machines::refusals()));
+    all.extend(super::workflows::refusals());
     all
 }

@@ -32,6 +32,8 @@ fn of_event(event: &Event) -> usize {
     match event {
         Event::Submitted(job)
         | Event::Due(job)
+        | Event::Released(job)
+        | Event::Started(job)
         | Event::Claimed(job)
         | Event::CancelRequested(job)
         | Event::WorkerLost(job)
@@ -111,6 +113,7 @@ fn of_job(job: &Job) -> usize {
         alarm: _,
         slow: _,
         result,
+        flow,
     } = &**more;
     size_of::<Job>()
         + size_of::<JobExtra>()
@@ -120,6 +123,7 @@ fn of_job(job: &Job) -> usize {
         + of_strings(from_config.iter())
         + attempts.iter().map(of_attempt).sum::<usize>()
         + result.as_deref().map_or(0, JobResult::text_bytes)
+        + flow.as_ref().map_or(0, |flow| flow.bytes())
 }
 
 fn of_attempt(attempt: &Attempt) -> usize {
@@ -224,7 +228,7 @@ fn of_worker(worker: &Worker) -> usize {
 }
 
 fn of_offer(offer: &ActionOffer) -> usize {
-    let ActionOffer { traits: _, description, defaults, declarations, placement } = offer;
+    let ActionOffer { traits: _, description, defaults, declarations, placement, workflow } = offer;
     let JobOptions { deadline, stop_timeout, retries: _, capacity_map } = defaults;
     size_of::<ActionOffer>()
         + description.len()
@@ -232,6 +236,7 @@ fn of_offer(offer: &ActionOffer) -> usize {
         + capacity_map.as_ref().map_or(0, of_capacity)
         + of_strings(declarations.parameters.keys())
         + declarations.parameters.values().map(of_declaration).sum::<usize>()
+        + workflow.as_ref().map_or(0, |workflow| workflow.bytes())
         + placement.as_deref().map_or(0, of_placement)
 }
 

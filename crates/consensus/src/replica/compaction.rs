@@ -1,10 +1,18 @@
 //! Selects the history records that a retention policy removes, oldest first and in batches.
+//!
+//! A run and its steps are kept together. A step ends before its run, so the policy would remove it first. Instead it
+//! stays until its outermost run is gone, and the next batch removes it. In the same way a run stays for as long as the
+//! run that resumes it, which has adopted its steps.
 
-use stint_core::{JobId, Retention, Timestamp};
+use std::collections::BTreeMap;
+
+use stint_core::{Job, JobId, Retention, Status, Timestamp};
 use stint_storage::{Oldest, StateStore};
 
+use crate::apply::applied::Applied;
 use crate::error::Error;
 use crate::replica::Replica;
+use crate::replica::runs::find_job;
 use crate::requests::read::decoded;
 
 /// A batch of jobs to remove from history.
@@ -22,14 +30,14 @@ pub struct CompactionBatch {
 
 impl Replica {
     /// Returns up to `limit` jobs that the policy removes, oldest first. Reads local data, which may be
-    /// stale. The cost is proportional to the result.
+    /// stale. The cost is proportional to the result, plus the older steps that their runs keep.
     pub async fn outdated(&self, by: Retention, limit: usize) -> Result<CompactionBatch, Error> {
         let requests = self.requests();
         requests.node.flush_history().await?;
         let now = requests.node.applied.read().state.now();
         let state = requests.node.applied.store().state.clone();
-        let found = requests.node.blocking(move || {
-            let mut ids = select(&state.oldest(limit)?, &by, now);
+        let found = self.read_local(move |applied| {
+            let mut ids = select_jobs(applied, &by, now, limit)?;
             let jobs = ids.len();
             ids.extend(select(&state.oldest_tombstones(limit - jobs)?, &by, now));
             let records = records(&state, &ids)?;
@@ -47,6 +55,70 @@ impl Replica {
             outdated.lines += lines?;
         }
         Ok(outdated)
+    }
+}
+
+/// Returns up to `limit` jobs that exceed the policy and that no run keeps.
+fn select_jobs(
+    applied: &Applied,
+    by: &Retention,
+    now: Timestamp,
+    limit: usize,
+) -> Result<Vec<[u8; 16]>, Error> {
+    let mut runs = Runs { applied, statuses: BTreeMap::new() };
+    let (mut ids, mut after, mut examined, mut first_kept_at) = (Vec::new(), None, 0, None);
+    loop {
+        let mut page = applied.store().state.oldest_after(after, limit)?;
+        page.count = page.count.saturating_sub(examined);
+        let outdated = select(&page, by, now).len();
+        for (rank, end) in page.first.iter().enumerate() {
+            // The last step ends at the same time as its run, and may sort after it.
+            let is_outdated = rank < outdated;
+            if ids.len() == limit || !is_outdated && *first_kept_at.get_or_insert(end.at) != end.at
+            {
+                return Ok(ids);
+            }
+            let Some(job) = find_job(applied, JobId::from_bytes(end.id))? else { continue };
+            if runs.may_remove(&job, is_outdated)? {
+                ids.push(end.id);
+            }
+            examined += 1;
+        }
+        after = page.first.last().copied();
+        if after.is_none() {
+            return Ok(ids);
+        }
+    }
+}
+
+/// Looks up the runs that keep other jobs in history.
+struct Runs<'a> {
+    applied: &'a Applied,
+    /// The status of each outermost run that was looked up, or `None` if the run is gone.
+    statuses: BTreeMap<JobId, Option<Status>>,
+}
+
+impl Runs<'_> {
+    fn may_remove(&mut self, job: &Job, is_outdated: bool) -> Result<bool, Error> {
+        if let Some(step) = job.step() {
+            let status = self.status_of(step.root)?;
+            return Ok(status.is_none() || is_outdated && status == Some(Status::Deleted));
+        }
+        let Some(next) = job.retried_by.filter(|_| is_outdated && job.workflow_run().is_some())
+        else {
+            return Ok(is_outdated);
+        };
+        let next = find_job(self.applied, next)?.filter(|next| next.status != Status::Deleted);
+        Ok(!next.is_some_and(|next| next.workflow_run().is_some_and(|run| run.is_resumed)))
+    }
+
+    fn status_of(&mut self, run: JobId) -> Result<Option<Status>, Error> {
+        if let Some(status) = self.statuses.get(&run) {
+            return Ok(*status);
+        }
+        let status = find_job(self.applied, run)?.map(|run| run.status);
+        self.statuses.insert(run, status);
+        Ok(status)
     }
 }
 

@@ -51,6 +51,8 @@ impl SpaceClass {
             Command::TestNotifier { .. } | Command::CreateToken(_) => Self::Work,
             Command::Tick
             | Command::Cancel { .. }
+            | Command::ForceCancel { .. }
+            | Command::Decide { .. }
             | Command::PauseQueue { .. }
             | Command::ResumeQueue { .. }
             | Command::Delete { .. }

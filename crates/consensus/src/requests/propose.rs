@@ -41,11 +41,13 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::Report { .. }
         | Command::ReportConditions(_)
         | Command::Disconnect(_)
+        | Command::Decide { .. }
         | Command::Compact(_) => false,
         Command::Tick
         | Command::Submit(_)
         | Command::SubmitAll(_)
         | Command::Cancel { .. }
+        | Command::ForceCancel { .. }
         | Command::Delete { .. }
         | Command::Bulk(_)
         | Command::PauseQueue { .. }

@@ -110,6 +110,7 @@ pub(crate) fn new_job(replica: &Replica) -> (JobId, Command) {
         retry_from: None,
         retry_chain: None,
         parent: None,
+        start: None,
     };
     (id, Command::Submit(new))
 }

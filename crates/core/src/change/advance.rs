@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::change::{alarm, family, notify, remote_workers};
+use crate::change::{alarm, family, notify, remote_workers, workflow};
 use crate::record::{Event, Events, JobId, Status, Timestamp, limits};
 use crate::state::{ListKey, State};
 
@@ -10,6 +10,7 @@ use crate::state::{ListKey, State};
 pub(crate) fn advance(state: &mut State, at: Timestamp, events: &mut Events) {
     state.now = state.now.max(at);
     expire_due(state, events);
+    workflow::time_out_due(state, events);
     remote_workers::forget_absent(state, events);
     promote_due(state, events);
     notify::end_storms(state, events);
@@ -49,7 +50,7 @@ fn expire_due(state: &mut State, events: &mut Events) {
     }
 }
 
-/// Cancels a claimable job and marks it as expired.
+/// Cancels a claimable or blocked job and marks it as expired.
 pub(crate) fn expire(state: &mut State, events: &mut Events, id: JobId) {
     state.change(id, |job| job.is_expired = true);
     family::end(state, events, id, Status::Cancel);

@@ -3,29 +3,44 @@
 //! The deadlines are part of the state, so each alarm is raised once, by the first entry that reaches its
 //! deadline.
 
+use std::sync::Arc;
+
 use crate::change::{expected, notify};
 use crate::record::{
-    Alarm, Events, Job, JobId, Notification, Occasion, Subject, Timestamp, limits,
+    Alarm, Events, Job, JobId, Notification, Occasion, Span, Subject, Timestamp, limits,
 };
 use crate::state::State;
 
-/// Sets the `late` and `slow` alarms of a new job from its schedule or action.
+/// Sets the `late` and `slow` alarms of a new job from its schedule or action. A blocked job gets them at its release.
 pub(crate) fn set(state: &State, job: &mut Job) {
-    if state.has_no_rules() {
-        return;
+    if let Some(alarms) = alarms_of(state, job) {
+        (job.alarm, job.slow) = alarms;
+    }
+}
+
+/// Sets the alarms of a job that has just been released, and returns the job.
+pub(crate) fn start(state: &mut State, id: JobId) -> Arc<Job> {
+    match alarms_of(state, state.expect_job(id)) {
+        Some(alarms) => state.change(id, |job| (job.alarm, job.slow) = alarms),
+        None => Arc::clone(state.expect_job(id)),
+    }
+}
+
+/// Returns the `late` alarm and the `slow` duration, if the job needs either.
+fn alarms_of(state: &State, job: &Job) -> Option<(Alarm, Option<Span>)> {
+    if state.has_no_rules() || job.is_blocked() {
+        return None;
     }
     let subject = state.subject_of(job);
     let late = state.span_of(&subject, |alerts| alerts.late);
     let slow = state.span_of(&subject, |alerts| alerts.slow);
-    if late.is_some() || slow.is_some() {
-        (job.alarm, job.slow) = (Alarm::after(due_at(job), late), slow);
-    }
+    (late.is_some() || slow.is_some()).then(|| (Alarm::after(due_at(job), late), slow))
 }
 
 /// Returns the time from which lateness is measured: the tick for a cron job, even when catching up. A job
 /// that a client backdates is only due from its creation.
 fn due_at(job: &Job) -> Timestamp {
-    if job.cron.is_some() { job.scheduled_at } else { job.scheduled_at.max(job.created_at) }
+    if job.cron.is_some() { job.scheduled_at } else { job.due_since().max(job.created_at) }
 }
 
 /// Raises the alarms that are due.
@@ -45,8 +60,10 @@ pub(crate) fn raise_due(state: &mut State, events: &mut Events) {
 
 fn raise_of_job(state: &mut State, events: &mut Events, id: JobId, at: Timestamp) {
     let job = state.change(id, |job| job.alarm = Alarm::Raised(at));
-    let (occasion, detail) = match job.run() {
-        Some(run) => slow(run.started_at, at),
+    let of_workflow = || job.started_at().filter(|_| job.is_started_run());
+    let started_at = job.run().map(|run| run.started_at).or_else(of_workflow);
+    let (occasion, detail) = match started_at {
+        Some(started_at) => slow(started_at, at),
         None => (Occasion::Late, format!("not started within {}", at.since(due_at(&job)))),
     };
     notify::notify_job(state, events, &job, occasion, detail);

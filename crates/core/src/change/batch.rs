@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::change::submit;
+use crate::change::{submit, workflow};
 use crate::record::bounds::{at_most, count};
 use crate::record::{
     Accepted, ActionName, Answer, CronLink, Events, Job, JobId, NewJob, Refusal, Reply, limits,
@@ -31,7 +31,7 @@ pub(crate) fn admit_all(
     events.reserve(2 * batch.jobs.len());
     for job in batch.jobs {
         let retried = Some(job.retry_from).filter(|previous| *previous != job.id);
-        submit::insert_job(state, events, job, retried);
+        submit::insert_job(state, events, job, retried, &[]);
     }
     Ok(answers)
 }
@@ -49,6 +49,8 @@ struct Batch {
     /// The number of descendants of each root job, including those in the batch.
     descendants: BTreeMap<JobId, usize>,
     parameter_bytes: u64,
+    /// The number of jobs that its runs create for their steps.
+    steps: usize,
 }
 
 impl Batch {
@@ -86,7 +88,10 @@ impl Batch {
 
     /// Counts the job against the limits, together with the earlier jobs of the batch.
     fn count(&mut self, state: &State, job: &Job) -> Result<(), Refusal> {
-        if state.jobs.len() + self.jobs.len() >= limits::LIVE_JOBS_MAX {
+        let steps = workflow::check::step_count(state, &job.spec.action, 0)?;
+        self.steps += steps;
+        at_most("number of steps in the batch", count(self.steps), count(limits::BATCH_STEPS_MAX))?;
+        if state.jobs.len() + self.jobs.len() + self.steps >= limits::LIVE_JOBS_MAX {
             return Err(Refusal::QueueFull { limit: limits::LIVE_JOBS_MAX });
         }
         self.parameter_bytes += job.parameter_bytes();
@@ -102,7 +107,7 @@ impl Batch {
         if let Some(root) = job.parent.map(|parent| state.root_of(parent)) {
             let live = state.family.descendants.get(&root).copied().unwrap_or(0);
             let all = self.descendants.entry(root).or_insert(live);
-            *all += 1;
+            *all += 1 + steps;
             if *all > limits::DESCENDANTS_MAX {
                 return Err(Refusal::TooManyChildren { root, limit: limits::DESCENDANTS_MAX });
             }

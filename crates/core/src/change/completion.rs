@@ -6,12 +6,13 @@
 
 use std::sync::Arc;
 
-use crate::change::{family, finish, health};
-use crate::record::{Ending, Events, Job, JobId, Status};
+use crate::change::{family, finish, health, workflow};
+use crate::record::{Conclusion, Ending, Events, Job, JobId, Status};
 use crate::state::State;
 
 /// Finishes a job that has no run and no unfinished children.
 pub(crate) fn complete(state: &mut State, events: &mut Events, id: JobId, ending: Ending) {
+    workflow::before_end(state, id);
     let job = Arc::clone(state.expect_job(id));
     let status = final_status(&job, ending);
     let is_failure = status == Status::Error && !matches!(ending, Ending::Final(_));
@@ -24,8 +25,11 @@ pub(crate) fn complete(state: &mut State, events: &mut Events, id: JobId, ending
         Some(retry) => finish::retry(state, events, &job, retry),
         None => health::job_ended(state, events, &ended),
     }
+    workflow::job_ended(state, &ended);
     if let Some(parent) = job.parent {
-        let has_failed = status != Status::Done && retry.is_none();
+        // `status` is from before a requested deletion, which does not undo a success.
+        let is_skipped = ended.conclusion() == Conclusion::Skipped;
+        let has_failed = status != Status::Done && !is_skipped && retry.is_none();
         family::child_ended(state, events, parent, has_failed);
     }
 }

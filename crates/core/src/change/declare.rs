@@ -1,8 +1,9 @@
 //! Applies a set of declarations atomically.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::change::{action_config, calendar, cron, rule};
+use crate::change::{action_config, calendar, cron, rule, workflow};
 use crate::record::bounds::{at_most, count, declared_within_limits, truncated};
 use crate::record::{
     Answer, BUILT_IN_ACTIONS, Calendar, Declare, DeclaredAction, DeclaredChange, DeclaredRule,
@@ -50,6 +51,7 @@ fn apply_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Cha
     }
     at_most("length of the set name", count(new.set.len()), count(limits::NAME_BYTES_MAX))?;
     let candidates = Candidates::of(state, &new.changes)?;
+    let removed = removed_actions(&new.changes);
     let mut undo_log = Vec::with_capacity(new.changes.len());
     let (last_generation, event_count) = (state.last_generation, events.len());
     let (mut has_actions, number) = (false, state.revision + 1);
@@ -72,6 +74,9 @@ fn apply_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Cha
     if has_rules {
         made = made.and_then(|()| rule::check_consistent(state));
     }
+    if has_rules || has_actions {
+        made = made.and_then(|()| workflow::check::declarations(state, number, &removed));
+    }
     if let Err(refusal) = made {
         // Undo in reverse order, because two changes may affect the same item.
         undo_log.into_iter().rev().for_each(|previous| previous.restore(state));
@@ -80,6 +85,17 @@ fn apply_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Cha
         return Err(refusal);
     }
     Ok(Changed { candidates, undo_log, has_actions, has_rules })
+}
+
+fn removed_actions(changes: &[DeclaredChange]) -> BTreeSet<String> {
+    let name_of = |change: &DeclaredChange| {
+        if let DeclaredChange::RemoveAction { name } = change {
+            Some(name.to_string())
+        } else {
+            None
+        }
+    };
+    changes.iter().filter_map(name_of).collect()
 }
 
 /// Applies one change. Returns false if there was nothing to change.
@@ -140,6 +156,7 @@ fn put(state: &mut State, new: DeclaredAction) -> Result<bool, Refusal> {
         return Err(Refusal::BuiltInAction(truncated(&new.name)));
     }
     declared_within_limits(&new)?;
+    workflow::check::replacement(state, &new)?;
     let new = Arc::new(new);
     state.declared.put(new);
     let (actions, most) = (count(state.declared.len()), count(limits::DECLARED_ACTIONS_MAX));

@@ -73,7 +73,7 @@ pub(crate) fn conclude(state: &mut State, events: &mut Events, id: JobId, ending
 pub(crate) fn cancel_children(state: &mut State, events: &mut Events, parent: JobId) {
     let children: Vec<_> = state.children(parent).collect();
     for child in children {
-        if !state.expect_job(child).is_unwanted() {
+        if state.expect_job(child).needs_cancel() {
             cancel::cancel_one(state, events, child);
         }
     }

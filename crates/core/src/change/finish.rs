@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::change::{family, lease, submit};
+use crate::change::{family, lease, submit, workflow};
 use crate::record::bounds::{count, result_within_limits};
 use crate::record::{
     Answer, AttemptEnd, Backoff, Ending, Epoch, Events, Exit, ExitCause, Finished, Job, JobId,
@@ -23,11 +23,12 @@ pub(crate) fn finish(
     let answers = runs
         .into_iter()
         .map(|run| {
-            state.job_under_lease(worker, epoch, run.job, run.lease)?;
+            let bytes_max =
+                state.job_under_lease(worker, epoch, run.job, run.lease)?.result_bytes_max();
             // An interrupted run is repeated, and the result comes from the next run.
             let is_cut_short = matches!(run.exit.cause, ExitCause::Shutdown | ExitCause::LeaseLost);
             if let Some(result) = run.result.filter(|_| !is_cut_short) {
-                result_within_limits(&result)?;
+                result_within_limits(&result, bytes_max)?;
                 state.parameter_bytes += count(result.text_bytes());
                 state.change(run.job, |job| job.result = Some(result));
             }
@@ -47,9 +48,13 @@ fn finish_one(state: &mut State, events: &mut Events, id: JobId, exit: Exit) {
         ExitCause::Own | ExitCause::AskedToWait(_) => {
             let end = exit.signal.map_or(AttemptEnd::Exited(exit.code), AttemptEnd::Signaled);
             let is_success = end == AttemptEnd::Exited(0);
-            end_run(state, id, end);
+            let job = end_run(state, id, end);
+            let skipped = workflow::run::skipped_by_exit(state, &job);
+            drop(job);
             if is_success {
                 family::conclude(state, events, id, Ending::Success);
+            } else if let Some(reason) = skipped {
+                workflow::skip(state, events, id, reason);
             } else {
                 fail(state, events, id);
             }

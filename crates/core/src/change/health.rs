@@ -14,9 +14,12 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     if state.level < Level::FOURTH || job.status == Status::Deleted {
         return;
     }
-    let end = job.attempts.last().and_then(|run| run.end.as_ref()).map(|(_, end)| end);
-    let exit_code = if let Some(AttemptEnd::Exited(code)) = end { Some(*code) } else { None };
+    let of_step = || job.workflow_run()?.failure.as_ref()?.exit_code;
+    let exit_code = job.exit_code().or_else(of_step);
     let run = LastRun { job: Some(job.id), at: state.now, status: job.status, exit_code };
+    if job.step().is_some() {
+        return step_ended(state, events, job, run);
+    }
     let retried = job.retry_chain.filter(|_| job.cron.is_none());
     let retried = retried.and_then(|previous| state.healths.failing_subject(previous.first));
     let subject = retried.cloned().unwrap_or_else(|| state.subject_of(job));
@@ -36,13 +39,26 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
         let what = fail(state, subject, run, Some(job.first()));
         if is_reported {
             let host = notify::host_of(state, job);
-            notify::notify(state, events, &Notification { detail: cause(job, end), host, ..what });
+            notify::notify(state, events, &Notification { detail: cause(job), host, ..what });
         }
     } else {
         state.healths.change(&subject, |health| health.last = Some(run));
         if job.is_expired {
             let detail = "the job expired before it started".to_owned();
             notify::notify_job(state, events, job, Occasion::Skipped, detail);
+        }
+    }
+}
+
+/// Counts the success of a step for its action. The run reports everything else, once for all its steps.
+fn step_ended(state: &mut State, events: &mut Events, job: &Job, run: LastRun) {
+    if job.status != Status::Done || !job.has_process() && job.workflow_run().is_none() {
+        return;
+    }
+    let subject = state.subject_of(job);
+    if state.health(&subject).is_some() {
+        for subject in succeed(state, &subject, run) {
+            notify::notify(state, events, &notification_for(Occasion::Recovery, subject, run));
         }
     }
 }
@@ -134,7 +150,11 @@ fn notification_for(occasion: Occasion, subject: Subject, run: LastRun) -> Notif
 }
 
 /// Describes why a job failed. This text is stored in the state, so changing it needs a new feature level.
-fn cause(job: &Job, end: Option<&AttemptEnd>) -> String {
+pub(crate) fn cause(job: &Job) -> String {
+    if let Some(reason) = job.end_reason() {
+        return reason.detail.clone();
+    }
+    let end = job.attempts.last().and_then(|run| run.end.as_ref()).map(|(_, end)| end);
     match end.filter(|_| !job.is_expired) {
         None => format!("job {} failed, and its retry expired before it started", job.retry_from),
         Some(AttemptEnd::Exited(0)) => format!("{} of its children failed", job.children.failed),

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use crate::change::{alarm, family, offer};
+use crate::change::{alarm, family, offer, workflow};
 use crate::record::bounds::{
     at_most, completed_within_limits, count, run_within_limits, truncated,
 };
 use crate::record::{
-    Answer, BUILT_IN_ACTIONS, CronLink, Event, Events, Job, JobExtra, JobId, JobSpec, Level,
-    NewJob, Policy, Priority, Refusal, Reply, SENDER_PREFIX, Span, Status, Timestamp, limits,
+    Adopted, Answer, BUILT_IN_ACTIONS, CronLink, Event, Events, Flow, Job, JobExtra, JobId,
+    JobSpec, Level, NewJob, Policy, Priority, Refusal, Reply, SENDER_PREFIX, Span, Start, Status,
+    Timestamp, limits,
 };
 use crate::state::{Shape, State};
 
@@ -45,30 +46,46 @@ pub(crate) fn find_duplicate(
 pub(crate) fn admit(
     state: &mut State,
     events: &mut Events,
-    new: NewJob,
+    mut new: NewJob,
     cron: Option<CronLink>,
 ) -> Result<Arc<Job>, Refusal> {
     let retried = new.retry_from;
-    let job = build_job(state, new, cron)?;
+    let resume = new.start.take_if(|start| matches!(**start, Start::Resume(_)));
+    let mut job = build_job(state, new, cron)?;
+    let adopted = match resume.map(|start| *start) {
+        Some(Start::Resume(adopted)) => {
+            workflow::create::mark_resumed(&mut job).map(|()| adopted)?
+        }
+        Some(Start::After(_)) | None => Vec::new(),
+    };
     if !state.index.has_shape(&job.spec.action, &Shape::unpinned(&job)) {
         fits_shapes(state, &job.spec.action, 1)?;
     }
     has_free_space(state, job.parameter_bytes())?;
-    Ok(insert_job(state, events, job, retried))
+    Ok(insert_job(state, events, job, retried, &adopted))
 }
 
-/// Inserts a validated job. `retried` is the finished job that it retries, if any.
+/// Inserts a validated job. `retried` is the finished job that it retries, if any, and `adopted` has the steps that a
+/// run takes over from it.
 pub(crate) fn insert_job(
     state: &mut State,
     events: &mut Events,
     mut new: Job,
     retried: Option<JobId>,
+    adopted: &[Adopted],
 ) -> Arc<Job> {
     state.index.share(&mut new);
     if let Some(job) = retried {
         events.push(Event::Retried { job, by: new.id });
     }
-    state.insert(events, new)
+    if new.after().is_some() {
+        state.flows.to_review.insert(new.id);
+    }
+    if new.workflow_run().is_some() {
+        workflow::create::insert_run(state, events, new, adopted)
+    } else {
+        state.insert(events, new)
+    }
 }
 
 /// Validates a submission and builds its job. The caller still has to check the shape and byte limits.
@@ -97,6 +114,15 @@ pub(crate) fn build_job(
     let parent = new.parent.map(|parent| parent.job);
     job.more =
         JobExtra { retry_chain: new.retry_chain, parent, cron, ..JobExtra::default() }.into();
+    workflow::create::prepare(state, &mut job)?;
+    match new.start.map(|start| *start) {
+        Some(Start::After(after)) => workflow::after::block(state, &mut job, after)?,
+        Some(Start::Resume(_)) => {
+            let problem = "a batch cannot resume a run".to_owned();
+            return Err(Refusal::BadRun { action: job.spec.action.to_string(), problem });
+        }
+        None => {}
+    }
     alarm::set(state, &mut job);
     Ok(job)
 }
@@ -127,6 +153,10 @@ pub(crate) fn retry(state: &mut State, events: &mut Events, failed: &Job, id: Jo
     job.more =
         JobExtra { retry_chain, parent: failed.parent, cron: failed.cron, ..JobExtra::default() }
             .into();
+    if let Some(flow) = failed.flow.as_ref().filter(|flow| flow.step.is_some()) {
+        *job.flow_mut() =
+            Flow { step: flow.step.clone(), inputs: flow.inputs.clone(), ..Flow::default() };
+    }
     alarm::set(state, &mut job);
     state.insert(events, job);
 }
@@ -162,7 +192,7 @@ pub(crate) fn free_id(state: &State, of: JobId, at: Timestamp, mut why: String) 
 }
 
 /// Builds a job that is due now and has no alarm yet. Its `sequence` is assigned on insertion.
-fn waiting_job(
+pub(crate) fn waiting_job(
     state: &State,
     id: JobId,
     spec: JobSpec,
@@ -238,10 +268,16 @@ pub(crate) fn action_is_known(state: &State, action: &str) -> Result<(), Refusal
     }
 }
 
-/// Checks that clients may create jobs of this action. Only the cluster creates jobs of a sender action.
+/// Checks that clients may create jobs of this action. Only the cluster creates jobs of a sender action, and
+/// only a run creates those of a step's own command.
 pub(crate) fn action_is_open(state: &State, action: &str) -> Result<(), Refusal> {
     if action.starts_with(SENDER_PREFIX) {
         return Err(Refusal::NoSuchAction(truncated(action)));
+    }
+    if let Some(workflow) = state.workflow_of_step(action) {
+        let problem =
+            format!("it is a step of the workflow \"{workflow}\"; use that action instead");
+        return Err(Refusal::BadRun { action: action.to_owned(), problem });
     }
     action_is_known(state, action)
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionConfigId, ActionName, Backoff, COMPACTION_ACTION, Declarations, JobOptions, Parameters,
-    Placement, Selector, Span, Worker,
+    Placement, Selector, Span, Worker, Workflow,
 };
 
 /// The actions that every replica has without configuration.
@@ -23,6 +23,8 @@ pub struct ActionOffer {
     pub declarations: Declarations,
     /// The constraints on where its jobs run. A change also applies to jobs that are already queued.
     pub placement: Option<Arc<Placement>>,
+    /// The steps, if the action is a workflow. Only a declared action can have them, and no worker runs it.
+    pub workflow: Option<Arc<Workflow>>,
 }
 
 impl ActionOffer {

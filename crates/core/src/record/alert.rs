@@ -38,6 +38,8 @@ pub enum Occasion {
     Skipped,
     /// The worker that ran a job died.
     WorkerLost,
+    /// A step of a workflow waits for a person.
+    Approval,
     /// A user is testing the notifier.
     Test,
 }
@@ -48,7 +50,7 @@ pub type Notify = BTreeMap<Occasion, BTreeSet<String>>;
 /// The alert settings of a subject. A schedule inherits unset values from its action.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Alerts {
-    /// The notifiers for each occasion. An alarm that is configured nowhere uses the `failure` notifiers.
+    /// The notifiers for each occasion. An alarm or approval that is configured nowhere uses the `failure` notifiers.
     pub notify: Notify,
     /// The longest acceptable delay between a job becoming due and starting. Not used for checks.
     pub late: Option<Span>,
@@ -120,7 +122,7 @@ impl fmt::Display for Subject {
 
 impl Occasion {
     /// The occasions that can appear in a [`Notify`].
-    pub const DECLARED: [Self; 8] = [
+    pub const DECLARED: [Self; 9] = [
         Self::Failure,
         Self::Recovery,
         Self::Success,
@@ -129,6 +131,7 @@ impl Occasion {
         Self::Missing,
         Self::Skipped,
         Self::WorkerLost,
+        Self::Approval,
     ];
 
     /// Returns the name used in files, the API and the log.
@@ -142,6 +145,7 @@ impl Occasion {
             Self::Missing => "missing",
             Self::Skipped => "skipped",
             Self::WorkerLost => "worker_lost",
+            Self::Approval => "approval",
             Self::Test => "test",
         }
     }

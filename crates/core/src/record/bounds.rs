@@ -98,9 +98,9 @@ pub(crate) fn truncate_profile(mut profile: Arc<Profile>) -> Result<Arc<Profile>
     Ok(profile)
 }
 
-pub(crate) fn result_within_limits(result: &JobResult) -> Result<(), Refusal> {
+pub(crate) fn result_within_limits(result: &JobResult, inline_max: usize) -> Result<(), Refusal> {
     let (what, most) = match result {
-        JobResult::Inline(_) => ("bytes of the result", limits::RESULT_BYTES_MAX),
+        JobResult::Inline(_) => ("bytes of the result", inline_max),
         JobResult::Reference { .. } => {
             ("length of the result location", limits::RESULT_LOCATION_BYTES_MAX)
         }
@@ -195,6 +195,7 @@ pub(crate) fn bytes_of(offer: &ActionOffer) -> usize {
     let declared = &offer.declarations.parameters;
     let capacity = offer.defaults.capacity_map.iter().flat_map(CapacityMap::iter);
     offer.description.len()
+        + offer.workflow.as_ref().map_or(0, |workflow| workflow.bytes())
         + offer.placement.as_ref().map_or(0, |placement| placement.bytes())
         + declared.iter().map(|(name, declared)| name.len() + declared.bytes()).sum::<usize>()
         + capacity.map(|(name, _)| name.len()).sum::<usize>()

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, ActionName, ActionOffer, CapacityMap, Compaction, CronKey, Declare,
+    ActionConfig, ActionName, ActionOffer, CapacityMap, Compaction, CronKey, Decision, Declare,
     DeclaredOffer, Disconnect, Epoch, Firing, Incarnation, JobId, JobResult, JobSpec, LeaseId,
     Level, Line, MembersChange, NewCron, NewToken, Parent, Policy, Previous, Profile,
-    RemoteWorkersChange, Report, RetryChain, Saturation, SettingsChange, Span, Timestamp,
+    RemoteWorkersChange, Report, RetryChain, Saturation, SettingsChange, Span, Start, Timestamp,
     TokenHash, TokenId, WorkerId,
 };
 
@@ -24,6 +24,10 @@ pub enum Command {
     SubmitAll(Vec<NewJob>),
     /// Cancels a queued or running job.
     Cancel { job: JobId },
+    /// Cancels a job and all its descendants, including the steps of a workflow that always run.
+    ForceCancel { job: JobId },
+    /// Approves or rejects an approval step.
+    Decide { job: JobId, decision: Box<Decision> },
     /// Cancels, deletes or retries several jobs. Rare commands are boxed to keep the enum small.
     Bulk(Box<Bulk>),
     /// Stops claims for an action. Its jobs can still be submitted.
@@ -241,6 +245,8 @@ pub struct NewJob {
     pub retry_from: Option<JobId>,
     /// The earlier tries of a manual retry. See [`crate::JobExtra::retry_chain`].
     pub retry_chain: Option<RetryChain>,
+    /// The jobs that it waits for, or the steps that it takes over from the run in `retry_from`.
+    pub start: Option<Box<Start>>,
 }
 
 impl NewJob {
@@ -258,6 +264,7 @@ impl NewJob {
             policy,
             retry_from,
             retry_chain,
+            start: None,
         }
     }
 }

@@ -14,6 +14,10 @@ pub enum Event {
     Submitted(Arc<Job>),
     /// A job is due and can be claimed.
     Due(Arc<Job>),
+    /// A blocked job no longer waits for its predecessors.
+    Released(Arc<Job>),
+    /// A run or a fan-out has started. No worker is involved.
+    Started(Arc<Job>),
     /// A worker got a lease on the job and should start it.
     Claimed(Arc<Job>),
     /// The job's worker should stop it, or confirm that none of its processes is running.
@@ -115,6 +119,8 @@ impl Event {
         match self {
             Self::Submitted(job) => ("job_submitted", Topic::Job(job)),
             Self::Due(job) => ("job_due", Topic::Job(job)),
+            Self::Released(job) => ("job_released", Topic::Job(job)),
+            Self::Started(job) => ("job_started", Topic::Job(job)),
             Self::Claimed(job) => ("job_claimed", Topic::Job(job)),
             Self::CancelRequested(job) => ("job_cancel_requested", Topic::Job(job)),
             Self::WorkerLost(job) => ("job_worker_lost", Topic::Job(job)),

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::record::bounds::count;
 use crate::record::{
     ActionName, ActionTraits, Alarm, CapacityMap, Children, CronId, DefaultedField,
-    DefaultedFields, Ending, Epoch, JobId, JobResult, LeaseId, Names, NewJob, OnWorkerLoss,
-    Parameters, Policy, Span, Status, Timeout, Timestamp, TokenHash, WorkerId,
+    DefaultedFields, Ending, Epoch, Flow, JobId, JobResult, LeaseId, Names, NewJob, OnWorkerLoss,
+    Parameters, Policy, Run, Span, Status, Timeout, Timestamp, TokenHash, WorkerId,
 };
 
 /// The submitter's description of the work to run.
@@ -100,6 +100,8 @@ pub struct JobExtra {
     /// The run time after which a `slow` notification is sent.
     pub slow: Option<Span>,
     pub result: Option<Arc<JobResult>>,
+    /// Its predecessors and its place in a workflow, if it has either.
+    pub flow: Option<Box<Flow>>,
 }
 
 /// A summary of the earlier jobs in a retry chain.
@@ -132,6 +134,7 @@ impl JobExtra {
         alarm: Alarm::Off,
         slow: None,
         result: None,
+        flow: None,
     };
 }
 
@@ -229,11 +232,12 @@ pub enum AttemptEnd {
 }
 
 impl Job {
-    /// Returns the size of the parameter names and values, plus any result that it holds while waiting for
-    /// children.
+    /// Returns the size of the parameter names and values, plus the results that it holds for its steps
+    /// or while waiting for children.
     pub(crate) fn parameter_bytes(&self) -> u64 {
         let result = self.result.as_deref().map_or(0, JobResult::text_bytes);
-        self.spec.parameters.as_ref().map_or(0, Parameters::bytes) + count(result)
+        let of_steps = self.workflow_run().map_or(0, Run::result_bytes);
+        self.spec.parameters.as_ref().map_or(0, Parameters::bytes) + count(result + of_steps)
     }
 
     /// Returns the first job of its retry chain, which may be this job.
@@ -340,8 +344,14 @@ impl Job {
         }
     }
 
-    /// Checks whether the job is waiting for a claim, whether or not it is due yet.
+    /// Checks whether the job is waiting for a claim, whether or not it is due yet. For a run, the start takes the
+    /// place of the claim.
     pub fn is_claimable(&self) -> bool {
+        self.is_unstarted() && self.flow.as_ref().is_none_or(|flow| flow.is_queued())
+    }
+
+    /// Checks whether the job is claimable, blocked or waiting for an approval. Nothing has to be stopped to end it.
+    pub(crate) fn is_unstarted(&self) -> bool {
         matches!(self.status, Status::Waiting | Status::WorkerDead | Status::WorkerShutdown)
             && self.ending.is_none()
     }
@@ -349,6 +359,18 @@ impl Job {
     /// Checks whether the job is being canceled, or is already bound to end without success.
     pub(crate) fn is_unwanted(&self) -> bool {
         self.cancel_requested || self.ending.is_some_and(|ending| ending != Ending::Success)
+    }
+
+    /// Checks whether the job has yet to be canceled when its parent is. A step that is about to fail has, or it would
+    /// be retried.
+    pub(crate) fn needs_cancel(&self) -> bool {
+        if self.step().is_some() { !self.cancel_requested } else { !self.is_unwanted() }
+    }
+
+    /// Returns the exit code of its last attempt, if that process exited.
+    pub(crate) fn exit_code(&self) -> Option<i32> {
+        let (_, end) = self.attempts.last()?.end.as_ref()?;
+        if let AttemptEnd::Exited(code) = end { Some(*code) } else { None }
     }
 
     /// Returns its sort key in the queue of its shape, lowest first. Backdating a job does not move it

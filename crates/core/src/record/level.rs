@@ -23,7 +23,8 @@ pub const LEVELS: &[&str] = &[
     "several crons of one action, each with a name, and actions and calendars that are declared in the cluster",
     "notifiers, alarms, checks and limits of the cluster, and how the last run of each schedule ended",
     "workers without a vote, labels and placement, results of jobs, and batches",
-    "saturated workers, runs that outlive a disconnect, rules that outlive a prune, and alerts about the cluster",
+    "saturated workers, runs that outlive a disconnect, rules that outlive a prune, workflows, \
+     and alerts about the cluster",
     #[cfg(feature = "next-level")]
     "a counter that only tests use, to observe a feature level upgrade",
 ];

@@ -374,7 +374,7 @@ pub const FORGOTTEN_PER_ENTRY_MAX: usize = 64;
 /// dropped last.
 pub const TICK_WORKERS_KEPT: usize = 256;
 
-/// The number of jobs and skips from `everywhere` ticks after which an entry defers the remaining ticks. A
+/// The number of steps of runs, and of jobs and skips from `everywhere` ticks, after which an entry defers the remaining ticks. A
 /// tick is never split.
 pub const EVERYWHERE_PER_ENTRY_MAX: usize = 4_096;
 
@@ -386,3 +386,48 @@ pub const RESULT_BYTES_MAX: usize = 64 * 1024;
 
 /// The longest location of a larger result, enough for a host name and the longest path.
 pub const RESULT_LOCATION_BYTES_MAX: usize = 8 * 1024;
+
+/// The most steps of one workflow. The end of a step costs one pass over them, and the run's record lists them all.
+pub const STEPS_MAX: usize = 256;
+
+/// The longest name of a step.
+pub const STEP_NAME_BYTES_MAX: usize = 64;
+
+/// The total size of the names and templates in one workflow. The record of each run has a copy.
+pub const WORKFLOW_BYTES_MAX: usize = 128 * 1024;
+
+/// The most items of a `for_each` step. Its record lists their jobs, at about 20 bytes each.
+pub const ITEMS_MAX: usize = 10_000;
+
+/// The largest result that a `for_each` reads: about 50 bytes for each of [`ITEMS_MAX`] items, and half of an entry.
+pub const ITEM_LIST_BYTES_MAX: usize = 512 * 1024;
+
+/// The total size of the results that a run keeps for its later steps. They must fit into the entry that resumes it.
+pub const RUN_RESULTS_BYTES_MAX: usize = 640 * 1024;
+
+/// The default for the number of unfinished items of a `for_each` step, enough to fill four full claims.
+pub const ITEMS_AT_ONCE_DEFAULT: u32 = 1_024;
+
+/// The largest `max_running` of a `for_each` step: half of [`DESCENDANTS_MAX`], which the whole run shares.
+pub const ITEMS_AT_ONCE_MAX: u32 = 2_048;
+
+/// The number of items and of steps of started runs after which an entry starts no further run, and gives each fan-out
+/// only one item. Later entries continue.
+pub const RELEASES_PER_ENTRY_MAX: usize = 16_384;
+
+/// The most steps that the runs of one batch may have together, because the entry creates a job for each.
+pub const BATCH_STEPS_MAX: usize = 50_000;
+
+/// The most deadlines of runs, timeouts of approvals and expiries of blocked jobs that one entry handles. The next entry
+/// continues.
+pub const TIMEOUTS_PER_ENTRY_MAX: usize = 256;
+
+/// The longest message of an approval step, and the longest comment on its decision.
+pub const APPROVAL_TEXT_BYTES_MAX: usize = 1_024;
+
+/// The most jobs that one submission can wait for.
+pub const PREDECESSORS_MAX: usize = 256;
+
+/// The most dependencies of submitted jobs on unfinished jobs. The end of one job can release or skip all their
+/// dependants, and does so in one entry.
+pub const DEPENDENCIES_MAX: usize = 65_536;

@@ -6,7 +6,7 @@ use thiserror::Error;
 
 use crate::record::{
     CronKey, Epoch, Event, Job, JobId, LeaseId, MembersRefusal, RemoteWorkerRefusal, RuleKey,
-    Timestamp, TokenId, WorkerId,
+    StepError, Timestamp, TokenId, WorkerId,
 };
 
 /// The result of applying one command.
@@ -340,6 +340,20 @@ pub enum Refusal {
         "action \"{0}\": no available worker offers it and matches its `where`; see: stint worker list"
     )]
     NoWorkerFor(String),
+    /// A workflow does not fit the other declarations.
+    #[error("workflow \"{workflow}\": {error}")]
+    BadStep { workflow: String, error: Box<StepError> },
+    /// A submission does not suit a workflow, or needs one.
+    #[error("action \"{action}\": {problem}")]
+    BadRun { action: String, problem: String },
+    /// A new job may not wait for this job.
+    #[error("cannot wait for job {job}: {problem}")]
+    BadPredecessor { job: JobId, problem: String },
+    /// The job to wait for is no longer live. The proposer has to look up its conclusion in history.
+    #[error("job {0} finished while a job that waits for it was submitted; submit that job again")]
+    PredecessorEnded(JobId),
+    #[error("job {0} is not waiting for an approval")]
+    NotAwaitingApproval(JobId),
     /// One job of a batch was refused, so none was created.
     #[error("jobs[{index}]: {refusal}")]
     InBatch {

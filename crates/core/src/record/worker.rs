@@ -153,6 +153,12 @@ impl Worker {
         given.or_else(|| self.profile.as_ref()?.labels.get(name)).map(String::as_str)
     }
 
+    /// Checks whether it can fetch the gathered results of a fan-out, which came with the same level as
+    /// [`Profile::keeps_runs`].
+    pub(crate) fn fetches_inputs(&self) -> bool {
+        self.profile.as_ref().is_some_and(|profile| profile.keeps_runs)
+    }
+
     /// Checks whether it is a revoked remote worker.
     pub fn is_revoked(&self) -> bool {
         self.remote.as_ref().is_some_and(|remote| remote.is_revoked)

@@ -168,7 +168,7 @@ impl State {
     pub(crate) fn declared_offer_by(&self, worker: &Worker, action: &str) -> Option<&ActionOffer> {
         let looked = worker.declared.as_ref()?;
         let action = self.declared.for_jobs(action)?;
-        looked.accepts(action).then_some(&action.offer)
+        (action.offer.workflow.is_none() && looked.accepts(action)).then_some(&action.offer)
     }
 
     /// Increments the revision if the events changed a declaration, and drops removed actions whose last job

@@ -39,6 +39,8 @@ pub enum Violation {
     Ending(JobId),
     #[error("job {0} has inconsistent parent or child links")]
     Family(JobId),
+    #[error("job {0} does not match its run, fan-out or predecessors, or waits for nothing")]
+    Flow(JobId),
     #[error("the run token of job {0} is not indexed, or outlived its run")]
     RunToken(JobId),
     #[error("jobs {0} and {1} have the same unique key")]
@@ -135,6 +137,9 @@ pub fn check(state: &State) -> Result<(), Violation> {
     }
     state.workers.keys().try_for_each(|id| check_worker(state, *id))?;
     check_family(state)?;
+    if let Some(job) = state.invalid_flow() {
+        return Err(Violation::Flow(job));
+    }
     check_configuration(state)?;
     check_declared(state)?;
     if !state.rules_are_valid() {
@@ -171,7 +176,7 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
         return Err(Violation::Pinned(job.id));
     }
     let is_open = job.attempts.last().is_some_and(|attempt| attempt.end.is_none());
-    if is_open != (job.status.is_running() && job.ending.is_none()) {
+    if is_open != (job.status.is_running() && job.ending.is_none() && job.has_process()) {
         return Err(Violation::Attempt(job.id, job.status));
     }
     if let Some(run) = job.run() {

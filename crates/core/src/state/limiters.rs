@@ -1,7 +1,8 @@
 //! Tracks the usage of cluster-wide limits. A job can start only if every limiter of its action admits it.
 //!
 //! A job counts while it holds a lease. Its processes end before the log releases the lease, so a limit also
-//! holds for actual processes. A job that is only waiting for its children does not count.
+//! holds for actual processes. A job that is only waiting for its children does not count, but
+//! the run of a workflow counts from its start to its end.
 
 use std::collections::{BTreeMap, BTreeSet};
 

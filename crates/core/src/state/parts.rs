@@ -165,20 +165,7 @@ impl State {
             }
         }
         for job in parts.jobs {
-            if let Some(key) = &job.policy.unique_key
-                && let Some(twin) = state.index.unique(&job.spec.action, key)
-            {
-                return Err(Violation::Unique(job.id, twin));
-            }
-            state.index.insert(&job);
-            if job.is_claimable() {
-                state.enqueue(&job);
-            }
-            state.alarms.update(Alarm::Off, &job);
-            state.family.index_token(&job);
-            state.family.index_ending(&job);
-            state.parameter_bytes += job.parameter_bytes();
-            state.jobs.insert(job.id, job);
+            state.restore_job(job)?;
         }
         for (child, parent) in state.jobs.values().filter_map(|job| Some((job.id, job.parent?))) {
             state.family.insert(state.root_of(child), parent, child);
@@ -194,6 +181,26 @@ impl State {
         state.apply_limits(parts.buckets);
         invariant::check(&state)?;
         Ok(state)
+    }
+
+    /// Adds a job from a checkpoint to the state and to the indexes that depend on that job alone.
+    fn restore_job(&mut self, job: Arc<Job>) -> Result<(), Violation> {
+        if let Some(key) = &job.policy.unique_key
+            && let Some(twin) = self.index.unique(&job.spec.action, key)
+        {
+            return Err(Violation::Unique(job.id, twin));
+        }
+        self.index.insert(&job);
+        self.flows.insert(&job);
+        if job.is_claimable() {
+            self.enqueue(&job);
+        }
+        self.alarms.update(Alarm::Off, &job);
+        self.family.index_token(&job);
+        self.family.index_ending(&job);
+        self.parameter_bytes += job.parameter_bytes();
+        self.jobs.insert(job.id, job);
+        Ok(())
     }
 }
 

@@ -107,7 +107,7 @@ impl Filter {
             && self.since.is_none_or(|since| job.scheduled_at >= since)
             && self.until.is_none_or(|until| job.scheduled_at <= until)
             && within(self.started_since, self.started_until, || {
-                job.attempts.last().map(|attempt| attempt.started_at)
+                job.attempts.last().map(|attempt| attempt.started_at).or_else(|| job.started_at())
             })
             && within(self.ended_since, self.ended_until, || {
                 job.is_finished().then_some(job.last_updated)
@@ -393,6 +393,7 @@ impl State {
             .values()
             .flat_map(|worker| worker.runs.keys())
             .chain(&self.family.ending)
+            .chain(&self.flows.running)
             .map(|id| self.expect_job(*id))
             .filter(|job| filter.matches(job))
             .filter(|job| {

@@ -9,10 +9,11 @@ use std::ops::Bound;
 use crate::record::{
     ActionName, BUILT_IN_ACTIONS, Job, JobId, PerKey, QueuePause, QueueStatus, Timestamp,
 };
-use crate::state::{Shape, State};
+use crate::state::{Runner, Shape, State};
 
 mod keyed;
 mod pick;
+mod runs;
 
 use keyed::Keyed;
 
@@ -45,10 +46,15 @@ pub(crate) struct Queue {
     keyed: BTreeMap<ActionName, Keyed>,
     /// The number of queued jobs of each action.
     counts: BTreeMap<ActionName, usize>,
+    /// The actions that have queued runs.
+    workflows: BTreeSet<ActionName>,
 }
 
 impl Queue {
     pub(crate) fn insert(&mut self, job: &Job) {
+        if job.workflow_run().is_some() {
+            self.workflows.insert(job.spec.action.clone());
+        }
         if let Some(count) = self.counts.get_mut(&job.spec.action) {
             *count += 1;
         } else {
@@ -72,12 +78,15 @@ impl Queue {
         let open = lines.get_mut(&shape).and_then(|line| line.open.remove(&job.place()));
         let mut was_in = open.is_some();
         match (self.keyed.get_mut(&job.spec.action), open) {
-            (Some(keyed), Some((_, key))) if job.run().is_some() => keyed.start(lines, job, key),
+            (Some(keyed), Some((_, key))) if job.holds_slot() => keyed.start(lines, job, key),
             (Some(keyed), _) => was_in = keyed.remove(lines, job),
             (None, _) => {}
         }
         if lines.get(&shape).is_some_and(|line| line.len() == 0) {
             lines.remove(&shape);
+            if shape.runner == Runner::Cluster {
+                self.workflows.remove(&job.spec.action);
+            }
         }
         if lines.is_empty() {
             self.shapes.remove(&job.spec.action);
@@ -109,7 +118,8 @@ impl Queue {
         self.shapes.remove(action);
         self.keyed.remove(action);
         self.counts.remove(action);
-        let running = jobs.clone().filter(|job| job.run().is_some());
+        self.workflows.remove(action);
+        let running = jobs.clone().filter(|job| job.holds_slot());
         self.keyed.extend(limit.map(|limit| (action.into(), Keyed::new(limit, running))));
         jobs.filter(|job| job.is_claimable()).for_each(|job| self.insert(job));
     }
@@ -193,10 +203,10 @@ impl State {
             action: action.into(),
             pause: self.paused.get(action).cloned(),
             due,
-            // This also counts jobs that briefly wait for a returned worker to confirm.
+            // This also counts blocked jobs, and jobs that briefly wait for a returned worker to confirm.
             scheduled: live.saturating_sub(due + running),
             running,
-            oldest_due: oldest.map(|job| job.scheduled_at),
+            oldest_due: oldest.map(|job| job.due_since()),
         }
     }
 }

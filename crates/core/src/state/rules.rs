@@ -93,7 +93,10 @@ impl State {
         }
         let notifiers_for =
             |occasion| self.notify_tables(subject).find_map(|all| all.get(&occasion));
-        let is_alarm = matches!(occasion, Occasion::Late | Occasion::Slow | Occasion::Missing);
+        let is_alarm = matches!(
+            occasion,
+            Occasion::Late | Occasion::Slow | Occasion::Missing | Occasion::Approval
+        );
         let names = notifiers_for(occasion)
             .or_else(|| notifiers_for(Occasion::Failure).filter(|_| is_alarm));
         names.cloned().unwrap_or_default()
@@ -194,7 +197,8 @@ impl State {
         });
         let mut limiters = Limiters::new(pools, limits, buckets);
         let runs = self.workers.values().flat_map(|worker| worker.runs.keys());
-        for job in runs.filter_map(|id| self.jobs.get(id)) {
+        let started = self.flows.running.iter().filter(|id| self.expect_job(**id).holds_slot());
+        for job in runs.chain(started).filter_map(|id| self.jobs.get(id)) {
             limiters.count_run(&job.spec.action, true);
         }
         limiters

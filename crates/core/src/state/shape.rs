@@ -14,6 +14,18 @@ pub(crate) struct Shape {
     pub(crate) need: CapacityMap,
     /// The placement without its pinned worker.
     pub(crate) placement: Option<Arc<Placement>>,
+    pub(crate) runner: Runner,
+}
+
+/// The party that can start a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub(crate) enum Runner {
+    #[default]
+    AnyWorker,
+    /// The job needs gathered results, which workers of older releases cannot fetch.
+    WorkerWithInputs,
+    /// The job is a run, which the state machine starts.
+    Cluster,
 }
 
 impl Shape {
@@ -28,15 +40,26 @@ impl Shape {
             Some(own) if own.worker.is_some() => own.unpinned(),
             own => own.clone(),
         };
-        Self { worker: None, need: job.need(), placement }
+        let runner = match &job.flow {
+            Some(_) if job.workflow_run().is_some() => Runner::Cluster,
+            Some(flow) if !flow.inputs.is_empty() => Runner::WorkerWithInputs,
+            Some(_) | None => Runner::AnyWorker,
+        };
+        Self { worker: None, need: job.need(), placement, runner }
     }
 
     pub(crate) fn selector(&self) -> Option<&Selector> {
         self.placement.as_ref()?.selector.as_ref()
     }
 
-    /// Checks whether the worker matches the jobs' own selector. The action's selector is not checked.
+    /// Checks whether the worker can start such jobs and matches their own selector. The action's selector is not
+    /// checked.
     pub(crate) fn selects(&self, worker: &Worker) -> bool {
-        self.selector().is_none_or(|selector| selector.selects(worker))
+        let can_start = match self.runner {
+            Runner::AnyWorker => true,
+            Runner::WorkerWithInputs => worker.fetches_inputs(),
+            Runner::Cluster => false,
+        };
+        can_start && self.selector().is_none_or(|selector| selector.selects(worker))
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::record::limits::SHARED_MAX;
-use crate::record::{CapacityMap, Job, Placement, Timeout};
+use crate::record::{CapacityMap, Job, JobRole, Placement, Timeout, Workflow};
 
 /// An interner for the values of decoded jobs, each of which initially has its own copies.
 #[derive(Debug, Default)]
@@ -12,6 +12,7 @@ pub struct Shared {
     capacity_maps: BTreeSet<CapacityMap>,
     timeouts: BTreeSet<Timeout>,
     placements: BTreeSet<Arc<Placement>>,
+    workflows: BTreeSet<Arc<Workflow>>,
 }
 
 impl Shared {
@@ -22,11 +23,21 @@ impl Shared {
         share(&mut self.capacity_maps, &mut spec.capacity_map);
         share(&mut self.timeouts, &mut spec.deadline);
         share(&mut self.timeouts, &mut spec.stop_timeout);
+        if job.flow.is_some()
+            && let JobRole::Run(run) = &mut job.flow_mut().role
+        {
+            share_value(&mut self.workflows, &mut run.workflow);
+        }
     }
 }
 
 fn share<T: Ord + Clone>(known: &mut BTreeSet<T>, own: &mut Option<T>) {
-    let Some(value) = own else { return };
+    if let Some(value) = own {
+        share_value(known, value);
+    }
+}
+
+fn share_value<T: Ord + Clone>(known: &mut BTreeSet<T>, value: &mut T) {
     if let Some(same) = known.get(value) {
         value.clone_from(same);
     } else if known.len() < SHARED_MAX {

@@ -8,11 +8,18 @@ use crate::record::{
     Worker, WorkerId, limits,
 };
 use crate::state::limiters::Passed;
-use crate::state::{ListKey, Shape, State};
+use crate::state::{ListKey, Runner, Shape, State};
 
-/// The reason why a claimable job has not been claimed.
+/// The reason why a waiting job has not started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WaitReason {
+    /// It is blocked. Lists up to [`limits::WAIT_NAMES_MAX`] unfinished predecessors, or else the job's run.
+    After(Vec<JobId>),
+    /// It is a step that a person has to approve.
+    Approval {
+        /// The time at which it fails without a decision.
+        until: Option<Timestamp>,
+    },
     /// It is scheduled for later.
     NotDue(Timestamp),
     /// Its action's queue is paused.
@@ -80,6 +87,11 @@ pub enum WaitReason {
 impl fmt::Display for WaitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::After(jobs) => match jobs.as_slice() {
+                [job] => write!(f, "it waits for job {job}"),
+                _ => f.write_str("it waits for other jobs to finish"),
+            },
+            Self::Approval { .. } => f.write_str("it waits for an approval"),
             Self::NotDue(_) => f.write_str("it is scheduled for later"),
             Self::Paused(action) => write!(f, "the queue of the action \"{action}\" is paused"),
             Self::NoWorkerOffers(action) => {
@@ -144,8 +156,11 @@ impl<'a> Waits<'a> {
     /// Returns the reason why a job is waiting, or `None` if it is not.
     pub fn why(&mut self, job: &Job) -> Option<WaitReason> {
         let state = self.state;
-        if !job.is_claimable() || !state.jobs.contains_key(&job.id) {
+        if !job.is_unstarted() || !state.jobs.contains_key(&job.id) {
             return None;
+        }
+        if !job.is_claimable() {
+            return state.why_held(job);
         }
         if state.later.contains(&ListKey::of(job)) {
             return Some(WaitReason::NotDue(job.scheduled_at));
@@ -237,6 +252,13 @@ impl State {
             offer.ok_or_else(|| shape.worker.map_or_else(not_offered, WaitReason::Worker))?;
         let allowed =
             filter_by_selector(&offering, offer.selector(), |worker| self.may_run(worker, action))?;
+        if let Some(first) = allowed.first().filter(|_| shape.runner == Runner::WorkerWithInputs)
+            && !allowed.iter().any(|worker| worker.fetches_inputs())
+        {
+            let reason =
+                "its release cannot fetch the results of a for_each step; upgrade it".to_owned();
+            return Err(WaitReason::Refused { action: action.into(), worker: first.id, reason });
+        }
         filter_by_selector(&allowed, shape.selector(), |worker| shape.selects(worker))
     }
 
@@ -276,6 +298,9 @@ impl State {
 
     /// Returns the wait reason for a due job with this action and shape.
     fn why_due(&self, action: &str, shape: &Shape) -> WaitReason {
+        if shape.runner == Runner::Cluster {
+            return WaitReason::Soon;
+        }
         // Fast path: every submission calls this, and usually one of the first workers can take the job.
         let could_take = |worker: &Worker| {
             worker.is_ready()

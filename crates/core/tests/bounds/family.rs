@@ -49,3 +49,15 @@ fn descendants_are_limited_and_canceled_together() {
     assert_eq!(cluster.state.jobs().len(), 1, "the root's process is still running");
     cluster.check();
 }
+
+#[test]
+fn a_child_that_succeeds_while_deleted_has_not_failed() {
+    let mut cluster = Cluster::with_worker(&[]);
+    cluster.submit(new_job(0));
+    let parent = cluster.claim(1).remove(0);
+    cluster.submit(child(1, &parent));
+    let child = cluster.claim(1).remove(0);
+    cluster.ok(Command::Delete { job: child.id });
+    cluster.finish(&child, exit(0));
+    assert_eq!(cluster.state.job(parent.id).unwrap().children.failed, 0);
+}

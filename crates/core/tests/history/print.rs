@@ -124,6 +124,8 @@ impl Names {
                 )
             }
             Event::Due(job) => format!("due {}", self.of(job.id)),
+            Event::Released(job) => format!("released {}", self.of(job.id)),
+            Event::Started(job) => format!("started {}", self.job(job)),
             Event::Claimed(job) => format!("claimed {}", self.job(job)),
             Event::CancelRequested(job) => format!("cancel requested {}", self.job(job)),
             Event::WorkerLost(job) => format!("worker lost {}", self.job(job)),

@@ -102,6 +102,8 @@ impl Model {
             Command::Notch => unreachable!("no history uses this command"),
             Command::SubmitAll(_)
             | Command::Renew(_)
+            | Command::ForceCancel { .. }
+            | Command::Decide { .. }
             | Command::ReportSaturation { .. }
             | Command::RemoteWorkers(_)
             | Command::Report { .. }

@@ -26,6 +26,8 @@ pub(super) fn catalog(
     replica.with_state(|state| {
         let declared = state.declared_actions().map(|action| (action, false));
         let all = declared.chain(state.leaving_actions().map(|action| (action, true)));
+        // No worker runs a workflow, and those of older releases could not parse its definition.
+        let all = all.filter(|(action, _)| action.offer.workflow.is_none());
         let mut rest: Vec<_> = all.filter(|(action, _)| action.name.as_str() > after).collect();
         rest.sort_by_key(|&(action, _)| &action.name);
         let mut page =
@@ -93,7 +95,13 @@ async fn last_note(replica: &Replica, job: &Job) -> Option<String> {
 
 async fn last_lines(replica: &Replica, id: JobId) -> Result<Vec<String>, Error> {
     let mut texts = Vec::new();
-    let Some(job) = replica.job(id).await.map_err(failed)? else { return Ok(texts) };
+    let mut job = replica.job(id).await.map_err(failed)?;
+    // A run has no output of its own.
+    if let Some(step) = job.as_ref().and_then(|job| Some(job.workflow_run()?.failure.as_ref()?.job))
+    {
+        job = replica.job(step).await.map_err(failed)?;
+    }
+    let Some(job) = job else { return Ok(texts) };
     let mut next = job.line_count.saturating_sub(BACKGROUND_LINES_MAX.into());
     loop {
         let wanted = usize::from(BACKGROUND_LINES_MAX) - texts.len();

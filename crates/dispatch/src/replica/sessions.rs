@@ -97,7 +97,7 @@ impl Sessions {
                 // Close its streams. The worker learns the reason when it reconnects.
                 self.of(worker.id).into_iter().for_each(|session| self.detach(session));
             }
-            Event::Due(job) => {
+            Event::Due(job) if job.has_process() => {
                 if let Some(worker) = job.policy.pinned_to() {
                     self.of(worker)
                         .into_iter()

@@ -264,6 +264,7 @@ impl Api {
             retry_from: Some(job.id),
             retry_chain: keep_attempts.then(|| job.chain_for_retry()),
             parent: None,
+            start: None,
         }
     }
 }

@@ -52,6 +52,7 @@ impl Submission {
             policy,
             retry_from,
             retry_chain,
+            start: None,
         }
     }
 }

@@ -171,7 +171,7 @@ impl Jobs {
         if let [first] = job.attempts.as_slice()
             && job.attempt_count == 1
         {
-            metrics.waits.record(between(job.scheduled_at.max(job.created_at), first.started_at));
+            metrics.waits.record(between(job.due_since().max(job.created_at), first.started_at));
         }
     }
 }

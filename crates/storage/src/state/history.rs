@@ -1,6 +1,6 @@
 //! The history tables: records by ID, four indexes for listing them, and two indexes by end time.
 
-use std::ops::RangeInclusive;
+use std::ops::{Bound, RangeInclusive};
 
 use crate::{
     Error,
@@ -286,11 +286,14 @@ pub struct Oldest {
 pub(super) fn oldest(
     txn: &ReadTransaction,
     are_tombstones: bool,
+    after: Option<Ended>,
     limit: usize,
 ) -> Result<Oldest, Fault> {
     let table = txn.open_table(if are_tombstones { TOMBSTONES } else { BY_END })?;
     let mut first = Vec::new();
-    for entry in table.iter()?.take(limit) {
+    let after = after.map(Ended::encode);
+    let start = after.as_ref().map_or(Bound::Unbounded, |key| Bound::Excluded(key.as_slice()));
+    for entry in table.range::<&[u8]>((start, Bound::Unbounded))?.take(limit) {
         let end = Ended::decode(entry?.0.value());
         first.push(end.ok_or_else(|| Fault::damaged("an index key is too short"))?);
     }

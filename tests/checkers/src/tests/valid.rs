@@ -105,6 +105,7 @@ impl Scenario {
             policy: Policy::default(),
             retry_from: None,
             retry_chain: None,
+            start: None,
         };
         self.apply(Command::Submit(new));
         self.call(id(number), CallKind::Submit(key), CallResult::Success(None));

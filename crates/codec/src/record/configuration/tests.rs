@@ -121,6 +121,7 @@ fn state() -> State {
         policy: Policy::default(),
         retry_from: None,
         retry_chain: None,
+        start: None,
     });
     let spec = JobSpec { action: "sleep".into(), ..spec_with(None, None) };
     let other = Command::PutCron(Box::new(some_cron(spec, None)));

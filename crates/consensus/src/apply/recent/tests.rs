@@ -31,6 +31,7 @@ fn submitted(bytes: usize) -> Event {
         retry_from: None,
         retry_chain: None,
         parent: None,
+        start: None,
     };
     let outcome = State::default().apply(Timestamp::from_ms(1_000), Command::Submit(new));
     let is_submission = |event: &Event| matches!(event, Event::Submitted(_));

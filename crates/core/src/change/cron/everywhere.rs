@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use crate::change::workflow;
 use crate::record::{
-    Firing, Placement, Policy, SkipReason, Worker, WorkerId, WorkerStatus, limits,
+    Cron, Firing, Placement, Policy, SkipReason, Worker, WorkerId, WorkerStatus, limits,
 };
 use crate::state::State;
 
@@ -52,15 +53,22 @@ impl Budget {
     pub(super) const FULL: Self = Self(limits::EVERYWHERE_PER_ENTRY_MAX);
 
     /// Truncates a firing to the ticks that fit the budget, and returns false if none fit. The other ticks
-    /// stay due, and the leader proposes them again.
-    pub(super) fn admits(&mut self, state: &State, firing: &mut Firing) -> bool {
-        let workers = state.workers.len().max(1);
-        let ticks = self.0.div_ceil(workers);
+    /// stay due, and the leader proposes them again. A tick that creates a single job is free.
+    pub(super) fn admits(&mut self, state: &State, cron: &Cron, firing: &mut Firing) -> bool {
+        let jobs = if cron.policy.everywhere {
+            state.workers.len().max(1)
+        } else {
+            workflow::check::step_count(state, &cron.spec.action, 0).unwrap_or(0)
+        };
+        if jobs == 0 {
+            return true;
+        }
+        let ticks = self.0.div_ceil(jobs);
         if let Some(next) = firing.ticks.get(ticks).copied() {
             firing.ticks.truncate(ticks);
             (firing.next_run, firing.has_more) = (Some(next), true);
         }
-        self.0 = self.0.saturating_sub(firing.ticks.len() * workers);
+        self.0 = self.0.saturating_sub(firing.ticks.len() * jobs);
         ticks > 0
     }
 }

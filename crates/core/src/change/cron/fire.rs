@@ -22,7 +22,7 @@ pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>)
     for mut firing in firings {
         let cron = state.crons.get(&firing.cron).map(Arc::clone);
         if let Some(cron) = cron.filter(|cron| firing.is_valid_for(cron, state.now))
-            && (!cron.policy.everywhere || budget.admits(state, &mut firing))
+            && budget.admits(state, &cron, &mut firing)
         {
             execute(state, events, &cron, &firing);
         }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::record::{
-    ActionName, ActionOffer, Bulk, Change, Command, DeclaredChange, ExitCause, Finished, Firing,
-    Level, NewJob, Previous, Profile, RuleKey, Subject,
+    ActionName, ActionOffer, Alerts, Bulk, Change, Command, DeclaredChange, ExitCause, Finished,
+    Firing, Level, NewJob, Occasion, Previous, Profile, Rule, RuleKey, Subject,
 };
 
 impl Command {
@@ -14,16 +14,19 @@ impl Command {
         match self {
             Self::ReportSaturation { .. }
             | Self::Disconnect(_)
+            | Self::ForceCancel { .. }
+            | Self::Decide { .. }
             | Self::ReportConditions(_)
             | Self::Report { run: Some(_), .. } => Level::SIXTH,
-            Self::Declare(new) if new.changes.iter().any(is_of_cluster_alerts) => Level::SIXTH,
+            Self::Declare(new) if new.changes.iter().any(is_of_sixth) => Level::SIXTH,
+            Self::SubmitAll(all) => newest_of(all).max(Level::FIFTH),
             Self::Register(new) if new.previous != Previous::default() => Level::SIXTH,
             Self::Register(new) if needs_sixth(new.profile.as_deref(), &new.actions) => {
                 Level::SIXTH
             }
             Self::Offer(new) if needs_sixth(new.profile.as_deref(), &new.actions) => Level::SIXTH,
             Self::Finish { runs, .. } if runs.iter().any(lost_lease) => Level::SIXTH,
-            Self::SubmitAll(_) | Self::Renew(_) | Self::RemoteWorkers(_) => Level::FIFTH,
+            Self::Renew(_) | Self::RemoteWorkers(_) => Level::FIFTH,
             Self::Register(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
             Self::Offer(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
             Self::Finish { runs, .. } if runs.iter().any(|run| run.result.is_some()) => {
@@ -85,14 +88,16 @@ impl Bulk {
     fn needs_level(&self) -> Level {
         match self {
             Self::Cancel(_) | Self::Delete(_) => Level::FIRST,
-            Self::Retry(jobs) => jobs.iter().map(NewJob::needs_level).max().unwrap_or(Level::FIRST),
+            Self::Retry(jobs) => newest_of(jobs),
         }
     }
 }
 
 impl NewJob {
     fn needs_level(&self) -> Level {
-        if self.policy.placement.is_some() {
+        if self.start.is_some() {
+            Level::SIXTH
+        } else if self.policy.placement.is_some() {
             Level::FIFTH
         } else if self.retry_chain.is_some() {
             Level::SECOND
@@ -102,6 +107,10 @@ impl NewJob {
     }
 }
 
+fn newest_of(jobs: &[NewJob]) -> Level {
+    jobs.iter().map(NewJob::needs_level).max().unwrap_or(Level::FIRST)
+}
+
 fn is_placed(actions: &BTreeMap<ActionName, ActionOffer>) -> bool {
     actions.values().any(|offer| offer.placement.is_some())
 }
@@ -109,10 +118,15 @@ fn is_placed(actions: &BTreeMap<ActionName, ActionOffer>) -> bool {
 fn needs_sixth(profile: Option<&Profile>, actions: &BTreeMap<ActionName, ActionOffer>) -> bool {
     profile.is_some_and(|profile| profile.keeps_runs || !profile.unable.is_empty())
         || actions.values().any(|offer| offer.traits.disconnect_timeout.is_some())
+        || actions.values().any(|offer| offer.workflow.is_some())
 }
 
 fn lost_lease(run: &Finished) -> bool {
     run.exit.cause == ExitCause::LeaseLost
+}
+
+fn is_of_sixth(change: &DeclaredChange) -> bool {
+    is_of_cluster_alerts(change) || is_of_workflows(change)
 }
 
 fn is_of_cluster_alerts(change: &DeclaredChange) -> bool {
@@ -120,4 +134,13 @@ fn is_of_cluster_alerts(change: &DeclaredChange) -> bool {
         |key: &RuleKey| matches!(key, RuleKey::Cluster | RuleKey::Alerts(Subject::Condition(_)));
     matches!(change, DeclaredChange::PutRule(rule) if is_new(&rule.key()))
         || matches!(change, DeclaredChange::RemoveRule(key) if is_new(key))
+}
+
+fn is_of_workflows(change: &DeclaredChange) -> bool {
+    let asks_for_approval = |rule: &Rule| {
+        matches!(rule, Rule::Default(_, notify) | Rule::Alerts(_, Alerts { notify, .. })
+            if notify.contains_key(&Occasion::Approval))
+    };
+    matches!(change, DeclaredChange::PutAction { offer, .. } if offer.workflow.is_some())
+        || matches!(change, DeclaredChange::PutRule(rule) if asks_for_approval(rule))
 }

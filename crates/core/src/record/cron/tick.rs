@@ -120,13 +120,13 @@ impl SkipReason {
 
     /// Maps the refusal of a tick's job to a skip reason.
     pub(crate) fn of(refusal: &Refusal) -> Self {
-        if matches!(refusal, Refusal::NoSuchAction(_)) {
+        if matches!(refusal, Refusal::NoSuchAction(_) | Refusal::BadStep { .. }) {
             Self::NoSuchAction
         } else if matches!(refusal, Refusal::QueueFull { .. } | Refusal::QueueTooLarge { .. }) {
             Self::QueueFull
         } else if matches!(refusal, Refusal::TooManyShapes { .. }) {
             Self::TooManyShapes
-        } else if matches!(refusal, Refusal::BadParameter { .. }) {
+        } else if matches!(refusal, Refusal::BadParameter { .. } | Refusal::BadRun { .. }) {
             Self::BadParameters
         } else {
             // The cron's own values were validated when it was created, so only added parameters can exceed a

@@ -56,5 +56,6 @@ fn tuned() -> ActionOffer {
             is_closed: true,
         },
         placement: None,
+        workflow: None,
     }
 }

@@ -211,6 +211,7 @@ fn submit(state: &mut State, number: u8, need: (&str, u64)) {
         retry_from: None,
         retry_chain: None,
         parent: None,
+        start: None,
     };
     apply(state, Command::Submit(new));
 }

@@ -176,6 +176,7 @@ fn ntfy(message: &Message) -> Body {
     let (priority, tag) = match message.notification.occasion {
         Occasion::Failure | Occasion::Missing => ("high", "rotating_light"),
         Occasion::Recovery | Occasion::Success | Occasion::Test => ("default", "white_check_mark"),
+        Occasion::Approval => ("default", "raised_hand"),
         Occasion::Late | Occasion::Slow | Occasion::Skipped | Occasion::WorkerLost => {
             ("default", "warning")
         }

@@ -76,6 +76,7 @@ impl Message {
             (Occasion::Missing, _) => format!("{name} has not succeeded in time"),
             (Occasion::Skipped, _) => format!("{name} was skipped"),
             (Occasion::WorkerLost, _) => format!("{name} lost its worker"),
+            (Occasion::Approval, _) => format!("{name} needs approval"),
             (Occasion::Test, _) => format!("Test of the notifier {notifier}"),
         };
         let count = if *folded > 1 { format!(" (the last of {folded})") } else { String::new() };

@@ -1,0 +1,139 @@
+//! Encodes workflows, and the parts of a job that tie it to a run or to other jobs.
+
+use std::sync::Arc;
+
+use stint_core::{
+    Adopted, After, Approval, Conclusion, Decision, EndKind, EndReason, FanOut, Flow, ForEach,
+    Item, ItemCounts, JobRole, Predecessor, Run, Start, Step, StepError, StepFailure, StepKind,
+    StepLink, StepRecord, StepState, Template, When, Workflow,
+};
+use stint_proto::log::v1 as pb;
+
+use crate::DecodeError;
+use crate::convert::{Convert, from_wire, or_default, required};
+
+record! {
+    Step => Step { name, kind, action, after, when, may_fail, skip_exit_codes, parameters, for_each }
+    ForEach => ForEach { items, max_running }
+    Flow => Flow {
+        role: (run, fan_out, approval),
+        step,
+        after,
+        is_blocked,
+        released_at: released_at_ms,
+        started_at: started_at_ms,
+        end_reason,
+        inputs,
+    }
+    StepLink => StepLink { run, root, name, index, item, lists_items }
+    Run => WorkflowRun { workflow, steps, failure, is_resumed, is_past_deadline }
+    StepRecord => StepRecord {
+        state,
+        job,
+        is_adopted,
+        reason,
+        released_at: released_at_ms,
+        started_at: started_at_ms,
+        ended_at: ended_at_ms,
+        items,
+        result,
+        result_bytes,
+    }
+    StepFailure => StepFailure { step, job, detail, exit_code }
+    FanOut => FanOut { items, pending, counts, failure }
+    Item => Item { job, conclusion }
+    (usize, String) => PendingItem (index, value)
+    ItemCounts => ItemCounts { total, succeeded, failed, skipped }
+    Approval => Approval { message, times_out_at: times_out_at_ms, decision }
+    Decision => Decision { is_approved, by, comment }
+    EndReason => EndReason { kind, detail }
+    After => After { jobs, when }
+    Predecessor => Predecessor { job, conclusion }
+    Adopted => Adopted { step, record, items, steps }
+}
+
+numbered! {
+    When, "condition" { Success = 0, Failure = 1, Always = 2 }
+    Conclusion, "conclusion" { Succeeded = 0, Failed = 1, Skipped = 2 }
+    StepState, "step state" {
+        Blocked = 0,
+        Waiting = 1,
+        Running = 2,
+        Succeeded = 3,
+        Failed = 4,
+        Canceled = 5,
+        Skipped = 6,
+    }
+    EndKind, "end reason" {
+        UpstreamFailed = 0,
+        UpstreamSkipped = 1,
+        NothingFailed = 2,
+        RunCanceled = 3,
+        Skipped = 4,
+        BadInput = 5,
+        Rejected = 6,
+        ApprovalTimeout = 7,
+        Deadline = 8,
+        StepFailed = 9,
+    }
+}
+
+tagged! {
+    StepKind => StepKind by wire.kind, "step kind" {
+        0 => Action {},
+        1 => Command {},
+        2 => Approval { timeout: timeout_ms, message },
+    }
+}
+
+oneof! {
+    Start => Start.start: start::Start, "start" {
+        After(after) => After,
+        Resume(steps) => Resume(AdoptedSteps),
+    }
+}
+
+/// The role of a job, of which at most one is present.
+type Roles = (Option<pb::WorkflowRun>, Option<pb::FanOut>, Option<pb::Approval>);
+
+convert! {
+    /// Decoding validates the graph again, and derives its edges.
+    Workflow => pb::Workflow {
+        |workflow| pb::Workflow { steps: workflow.steps().iter().map(Convert::to_wire).collect() },
+        |wire| Self::new(from_wire(wire.steps)?).map_err(|error| DecodeError::new("workflow", error)),
+    }
+    Workflow => Option<pb::Workflow> { |own| Some(own.to_wire()), |wire| required(wire, "workflow") }
+    Template => String {
+        |template| template.text().to_owned(),
+        |text| Self::parse(&text).map_err(|problem| DecodeError::new("template", problem)),
+    }
+    JobRole => Roles {
+        |role| match role {
+            Self::Process => (None, None, None),
+            Self::Run(run) => (Some(run.to_wire()), None, None),
+            Self::FanOut(fan_out) => (None, Some(fan_out.to_wire()), None),
+            Self::Approval(approval) => (None, None, Some(approval.to_wire())),
+        },
+        |wire| match wire {
+            (None, None, None) => Ok(Self::Process),
+            (Some(run), None, None) => from_wire(run).map(Self::Run),
+            (None, Some(fan_out), None) => from_wire(fan_out).map(Self::FanOut),
+            (None, None, Some(approval)) => from_wire(approval).map(Self::Approval),
+            _ => Err(DecodeError::new("job", "it has more than one role")),
+        },
+    }
+    /// The message is boxed, so that it adds little to the many jobs that have none.
+    Flow => Box<pb::Flow> { |flow| Box::new(flow.to_wire()), |wire| from_wire(*wire) }
+    StepKind => Option<pb::StepKind> { |kind| Some(kind.to_wire()), |wire| or_default(wire) }
+    ItemCounts => Option<pb::ItemCounts> { |counts| Some(counts.to_wire()), |wire| or_default(wire) }
+    Decision => Option<pb::Decision> { |own| Some(own.to_wire()), |wire| required(wire, "decision") }
+    Arc<str> => String { |text| text.to_string(), |text| Ok(text.into()) }
+    /// The arguments of a refusal.
+    StepError => Vec<String> {
+        |Self { step, key, problem }| vec![step.clone(), key.clone(), problem.clone()],
+        |texts| match <[String; 3]>::try_from(texts) {
+            Ok([step, key, problem]) => Ok(Self { step, key, problem }),
+            Err(texts) => Err(DecodeError::new("refusal", format!("{} texts", texts.len()))),
+        },
+    }
+}

@@ -1,0 +1,102 @@
+//! Reads the jobs that belong to the run of a workflow, whether they are unfinished or in history.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stint_core::{Conclusion, Item, Job, JobId, Status};
+
+use crate::apply::applied::Applied;
+use crate::error::Error;
+use crate::limits::GATHERED_PAGE_BYTES;
+use crate::replica::Replica;
+use crate::requests::read::decoded;
+
+/// One page of the results of a fan-out. All pages together are one JSON array.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Gathered {
+    /// The next part of the array's text.
+    pub text: String,
+    /// The item at which the next page starts, or `None` after the last page.
+    pub next: Option<usize>,
+}
+
+impl Replica {
+    /// Returns a run and the jobs of its steps, including adopted steps and those of nested runs, but not the items
+    /// of fan-outs. Jobs that no longer exist are left out. The read is linearizable.
+    pub async fn run_jobs(&self, run: JobId) -> Result<BTreeMap<JobId, Arc<Job>>, Error> {
+        self.read_jobs(move |applied| {
+            let (mut jobs, mut wanted) = (BTreeMap::new(), vec![run]);
+            while let Some(id) = wanted.pop() {
+                let Some(job) = find_job(applied, id)? else { continue };
+                let steps = job.workflow_run().into_iter().flat_map(|run| &run.steps);
+                wanted.extend(steps.map(|step| step.job).filter(|id| !jobs.contains_key(id)));
+                jobs.insert(id, job);
+            }
+            Ok(jobs)
+        })
+        .await
+    }
+
+    /// Returns the results of a finished fan-out in input order, starting at the item `from`. An item that has no
+    /// result or did not succeed is `null`. Returns `None` if a record is no longer in history.
+    pub async fn gathered(&self, fan_out: JobId, from: usize) -> Result<Option<Gathered>, Error> {
+        self.read_jobs(move |applied| {
+            let job = find_job(applied, fan_out)?;
+            let Some(own) = job.as_ref().and_then(|job| job.fan_out()) else { return Ok(None) };
+            let mut text = if from == 0 { "[".to_owned() } else { String::new() };
+            for (index, item) in own.items.iter().enumerate().skip(from) {
+                if text.len() >= GATHERED_PAGE_BYTES {
+                    return Ok(Some(Gathered { text, next: Some(index) }));
+                }
+                let Some(result) = result_of(applied, item)? else { return Ok(None) };
+                text.extend([if index == 0 { "" } else { ",\n" }, &result]);
+            }
+            Ok(Some(Gathered { text: text + "]\n", next: None }))
+        })
+        .await
+    }
+
+    /// Runs `read` on a blocking thread, after this replica has applied everything that is committed.
+    async fn read_jobs<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Applied) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        self.barrier().await?;
+        self.read_local(read).await
+    }
+
+    /// Runs `read` on a blocking thread. Its data may be stale.
+    pub(super) async fn read_local<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Applied) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let node = &self.requests().node;
+        let applied = Arc::clone(&node.applied);
+        let work = move || match read(&applied) {
+            Err(Error::Storage(error)) => Err(error),
+            other => Ok(other),
+        };
+        node.blocking(work).await?
+    }
+}
+
+/// Returns the JSON text for one item, or `None` if its record is gone.
+fn result_of(applied: &Applied, item: &Item) -> Result<Option<String>, Error> {
+    let null = || "null".to_owned();
+    let Some(id) = item.job.filter(|_| item.conclusion == Some(Conclusion::Succeeded)) else {
+        return Ok(Some(null()));
+    };
+    let job = find_job(applied, id)?.filter(|job| job.status != Status::Deleted);
+    Ok(job.map(|job| job.result.as_ref().map_or_else(null, |result| result.to_json())))
+}
+
+/// Looks up a job in the order in which it moves from the state to history, so that it cannot be missed.
+pub(super) fn find_job(applied: &Applied, id: JobId) -> Result<Option<Arc<Job>>, Error> {
+    {
+        let view = applied.read();
+        if let Some(job) = view.state.job(id).or_else(|| view.leaving.get(&id)) {
+            return Ok(Some(Arc::clone(job)));
+        }
+    }
+    applied.store().state.get(&id.to_bytes())?.map(|body| decoded(&body)).transpose()
+}

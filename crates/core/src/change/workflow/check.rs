@@ -1,0 +1,155 @@
+//! Checks workflows against the other declarations: their actions must exist, their nesting must be bounded, and a run
+//! must not hold a limit that its own steps need.
+
+use std::collections::BTreeSet;
+
+use crate::change::submit;
+use crate::record::{
+    DeclaredAction, Refusal, Rule, RuleKey, SENDER_PREFIX, Step, StepError, StepKind, Workflow,
+    limits,
+};
+use crate::state::State;
+
+/// Checks all workflows after a change of declarations. `number` is the revision of that change, and `removed` has the
+/// actions that it removed.
+pub(crate) fn declarations(
+    state: &State,
+    number: u64,
+    removed: &BTreeSet<String>,
+) -> Result<(), Refusal> {
+    for action in state.declared.values() {
+        let Some(workflow) = &action.offer.workflow else { continue };
+        // An action disappears with the last worker that offers it, which must not block unrelated changes.
+        let must_exist = |name: &str| action.number == number || removed.contains(name);
+        Walk::new(state, &must_exist).measure(&action.name, workflow, 0)?;
+    }
+    for declared in state.rules() {
+        let Rule::Notifier(name, notifier) = &declared.rule else { break };
+        if state.workflow(&notifier.action).is_some() {
+            let problem = format!("the notifier \"{name}\" cannot send with a workflow");
+            return Err(refusal(&notifier.action, StepError::of_workflow(problem)));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses to turn an action into a workflow while it has jobs, which no worker could run afterwards.
+pub(crate) fn replacement(state: &State, new: &DeclaredAction) -> Result<(), Refusal> {
+    let was_workflow =
+        state.declared.for_jobs(&new.name).is_some_and(|old| old.offer.workflow.is_some());
+    if new.offer.workflow.is_some() && !was_workflow && state.index.has_jobs_of(&new.name) {
+        let problem = "the action has unfinished jobs that need its command; wait for them or cancel them, and \
+                       then give it steps";
+        return Err(refusal(&new.name, StepError::of_workflow(problem)));
+    }
+    Ok(())
+}
+
+/// Returns the number of jobs that a submission of this action creates besides its own, which is 0 unless it is a
+/// workflow. `ancestors` is the number of jobs above the submitted one.
+pub(crate) fn step_count(state: &State, action: &str, ancestors: usize) -> Result<usize, Refusal> {
+    let Some(workflow) = state.workflow(action) else { return Ok(0) };
+    Walk::new(state, &|_| true).measure(action, workflow, ancestors)
+}
+
+fn refusal(workflow: &str, error: StepError) -> Refusal {
+    Refusal::BadStep { workflow: workflow.to_owned(), error: Box::new(error) }
+}
+
+/// A visit to all steps of a workflow, including those of nested workflows.
+struct Walk<'a> {
+    state: &'a State,
+    must_exist: &'a dyn Fn(&str) -> bool,
+    /// The workflows that enclose the current step, outermost first.
+    path: Vec<&'a str>,
+    steps: usize,
+}
+
+impl<'a> Walk<'a> {
+    fn new(state: &'a State, must_exist: &'a dyn Fn(&str) -> bool) -> Self {
+        Self { state, must_exist, path: Vec::new(), steps: 0 }
+    }
+
+    /// Returns the number of steps. A problem in a nested workflow is reported at the step that includes it.
+    fn measure(
+        mut self,
+        name: &'a str,
+        workflow: &'a Workflow,
+        ancestors: usize,
+    ) -> Result<usize, Refusal> {
+        self.path.push(name);
+        for step in workflow.steps() {
+            let visited = self.visit(step, ancestors + 1);
+            visited.map_err(|problem| refusal(name, step.error("action", problem)))?;
+        }
+        Ok(self.steps)
+    }
+
+    fn visit(&mut self, step: &'a Step, ancestors: usize) -> Result<(), String> {
+        self.steps += 1;
+        let action = step.action.as_str();
+        if self.steps > limits::DESCENDANTS_MAX {
+            let most = limits::DESCENDANTS_MAX;
+            return Err(format!(
+                "a run would have more than {most} steps with its nested workflows"
+            ));
+        }
+        if self.path.contains(&action) && step.kind == StepKind::Action {
+            return Err(format!(
+                "these workflows contain each other: {} -> {action}",
+                self.route()
+            ));
+        }
+        if ancestors + usize::from(step.for_each.is_some()) > limits::GENERATIONS_MAX {
+            let (route, most) = (self.route(), limits::GENERATIONS_MAX);
+            return Err(format!(
+                "the jobs of {route} would be nested more than {most} levels deep"
+            ));
+        }
+        if matches!(step.kind, StepKind::Approval { .. }) {
+            return Ok(());
+        }
+        let exists = !action.starts_with(SENDER_PREFIX)
+            && submit::action_is_known(self.state, action).is_ok();
+        if !exists && (self.must_exist)(action) {
+            return Err(format!("the action {action:?} is not declared, and no worker offers it"));
+        }
+        self.check_shared_limits(action)?;
+        let Some(nested) = self.state.workflow(action) else { return Ok(()) };
+        if step.kind == StepKind::Command {
+            return Err(format!("its command needs the name \"{action}\", which a workflow has"));
+        }
+        if step.for_each.is_some() || !step.skip_exit_codes.is_empty() {
+            return Err(format!(
+                "`for_each` and `skip_exit_codes` do not apply to the workflow \"{action}\""
+            ));
+        }
+        self.path.push(action);
+        nested.steps().iter().try_for_each(|step| self.visit(step, ancestors + 1))?;
+        self.path.pop();
+        Ok(())
+    }
+
+    fn check_shared_limits(&self, action: &str) -> Result<(), String> {
+        for limit in self.shared_limits(action) {
+            let is_holder = |run: &&&str| self.shared_limits(run).any(|held| held == limit);
+            if let Some(run) = self.path.iter().find(is_holder) {
+                return Err(format!(
+                    "\"{run}\" and its step's action \"{action}\" both use the limit \"{limit}\", so the step could \
+                     wait for its own run; remove the limit from one of them"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn shared_limits(&self, action: &str) -> impl Iterator<Item = &'a String> + use<'a> {
+        let rule = self.state.rule(&RuleKey::Limits(action.into())).map(|declared| &declared.rule);
+        let uses = if let Some(Rule::Limits(_, limits)) = rule { Some(&limits.uses) } else { None };
+        uses.into_iter().flatten()
+    }
+
+    fn route(&self) -> String {
+        self.path.join(" -> ")
+    }
+}

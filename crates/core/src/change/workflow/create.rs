@@ -1,0 +1,155 @@
+//! Creates a run together with a blocked job for each of its steps.
+//!
+//! All steps exist from the submission on. So a full queue refuses the run and never a step, and the actions, limits and
+//! notifiers of its steps stay in force like those of any unfinished job.
+
+use std::sync::Arc;
+
+use crate::change::workflow::check;
+use crate::change::{offer, submit};
+use crate::record::{
+    Adopted, Approval, Events, FanOut, Flow, Item, Job, JobId, JobRole, JobSpec, Policy, Refusal,
+    Run, Step, StepKind, StepLink, StepRecord, Workflow, limits,
+};
+use crate::state::State;
+
+/// Turns a new job into a run if its action is a workflow, and checks that its steps fit into the state.
+pub(crate) fn prepare(state: &State, job: &mut Job) -> Result<(), Refusal> {
+    let Some(workflow) = state.workflow(&job.spec.action) else { return Ok(()) };
+    let misplaced = [
+        ("retries", job.retries_total > 0),
+        ("a capacity", !job.need().is_empty()),
+        ("a stop timeout", job.spec.stop_timeout.is_some()),
+        ("a choice of workers", job.policy.placement.is_some()),
+    ];
+    if let Some((what, _)) = misplaced.into_iter().find(|(_, is_set)| *is_set) {
+        let problem = format!("a workflow cannot have {what}; set this on its steps");
+        return Err(Refusal::BadRun { action: job.spec.action.to_string(), problem });
+    }
+    let ancestors = job.parent.map_or(0, |parent| state.ancestors(parent).count() + 1);
+    let steps = check::step_count(state, &job.spec.action, ancestors)?;
+    if state.jobs.len() + steps >= limits::LIVE_JOBS_MAX {
+        return Err(Refusal::QueueFull { limit: limits::LIVE_JOBS_MAX });
+    }
+    if let Some(root) = job.parent.map(|parent| state.root_of(parent)) {
+        let live = state.family.descendants.get(&root).copied().unwrap_or(0);
+        if live + steps >= limits::DESCENDANTS_MAX {
+            return Err(Refusal::TooManyChildren { root, limit: limits::DESCENDANTS_MAX });
+        }
+    }
+    job.flow_mut().role = new_run(workflow);
+    Ok(())
+}
+
+/// Marks a prepared job as a run that resumes another one.
+pub(crate) fn mark_resumed(job: &mut Job) -> Result<(), Refusal> {
+    if job.workflow_run().is_none() {
+        let problem =
+            "it is no longer a workflow, so its run cannot be resumed; retry the job".to_owned();
+        return Err(Refusal::BadRun { action: job.spec.action.to_string(), problem });
+    }
+    job.run_mut().is_resumed = true;
+    Ok(())
+}
+
+fn new_run(workflow: &Arc<Workflow>) -> JobRole {
+    JobRole::Run(Box::new(Run {
+        workflow: Arc::clone(workflow),
+        steps: Vec::new(),
+        failure: None,
+        is_resumed: false,
+        is_past_deadline: false,
+    }))
+}
+
+/// Inserts a prepared run and the jobs of the steps that it does not adopt.
+pub(crate) fn insert_run(
+    state: &mut State,
+    events: &mut Events,
+    mut job: Job,
+    adopted: &[Adopted],
+) -> Arc<Job> {
+    let (id, run) = (job.id, job.run_mut());
+    let workflow = Arc::clone(&run.workflow);
+    let mut parts = Vec::with_capacity(workflow.steps().len());
+    for (index, step) in workflow.steps().iter().enumerate() {
+        // The proposer chose from a graph that may have been replaced since.
+        let is_adopted = |before: &usize| run.steps.get(*before).is_some_and(|it| it.is_adopted);
+        let has_same_input = workflow.predecessors(index).iter().all(is_adopted);
+        let part = adopted.iter().find(|part| has_same_input && part.step == step.name);
+        let whole = part.and_then(|part| part.record.as_ref()).filter(|it| it.state.is_final());
+        let record = whole.map_or_else(
+            || {
+                StepRecord::new(submit::free_id(
+                    state,
+                    id,
+                    state.now,
+                    format!("step {}", step.name),
+                ))
+            },
+            |record| StepRecord { is_adopted: true, ..record.clone() },
+        );
+        run.steps.push(record);
+        run.limit_results(index);
+        parts.push(part);
+    }
+    let run = state.insert(events, job);
+    for (index, part) in parts.into_iter().enumerate() {
+        let Some(job) = step_job(state, &run, index, part) else { continue };
+        if job.workflow_run().is_some() {
+            insert_run(state, events, job, part.map_or(&[], |part| &part.steps));
+        } else {
+            state.insert(events, job);
+        }
+    }
+    Arc::clone(state.expect_job(id))
+}
+
+/// Builds the blocked job of a step, unless the step is adopted. It gets its own parameters when it is released.
+fn step_job(state: &State, parent: &Job, index: usize, part: Option<&Adopted>) -> Option<Job> {
+    let run = parent.workflow_run()?;
+    let (step, record) = run.records().nth(index).filter(|(_, record)| !record.is_adopted)?;
+    let role = role_of(state, step, part);
+    let mut spec = JobSpec::of(step.action.clone());
+    let (retries, given) = match role {
+        JobRole::Approval(_) => (0, offer::AppliedDefaults::default()),
+        JobRole::Process | JobRole::Run(_) | JobRole::FanOut(_) => {
+            offer::complete(state, &mut spec, None)
+        }
+    };
+    let policy = Policy { priority: parent.policy.priority, ..Policy::default() };
+    let mut job = submit::waiting_job(state, record.job, spec, policy, retries, given);
+    let link = StepLink {
+        run: parent.id,
+        root: parent.step().map_or(parent.id, |link| link.root),
+        name: step.name.clone(),
+        index,
+        item: None,
+        lists_items: run.workflow.lists_items(index),
+    };
+    let inputs = step.parameters.iter().filter_map(|(name, template)| {
+        let source: JobId = run.steps.get(run.workflow.gathered_by(template)?)?.job;
+        Some((name.clone(), source))
+    });
+    *job.flow_mut() = Flow {
+        role,
+        step: Some(link),
+        is_blocked: true,
+        inputs: inputs.collect(),
+        ..Flow::default()
+    };
+    (job.parent, job.scheduled_at) = (Some(parent.id), parent.scheduled_at);
+    Some(job)
+}
+
+fn role_of(state: &State, step: &Step, part: Option<&Adopted>) -> JobRole {
+    if let StepKind::Approval { message, .. } = &step.kind {
+        JobRole::Approval(Box::new(Approval { message: message.clone(), ..Approval::default() }))
+    } else if step.for_each.is_some() {
+        let items = part.into_iter().flat_map(|part| &part.items).take(limits::ITEMS_MAX);
+        let items = items.map(Item::if_adoptable).collect();
+        JobRole::FanOut(Box::new(FanOut { items, ..FanOut::default() }))
+    } else {
+        state.workflow(&step.action).map_or(JobRole::Process, new_run)
+    }
+}

@@ -1,0 +1,200 @@
+//! The ways in which a step or a dependent job ends, and their meaning for the jobs after it.
+
+use crate::record::{Job, JobId, Status, StepRecord, When};
+
+/// The outcome of a finished job, as its dependants see it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Conclusion {
+    Succeeded,
+    /// It failed or was canceled, or it did not run because of an earlier failure.
+    Failed,
+    /// It skipped itself, or was not needed.
+    Skipped,
+}
+
+/// The stage of a step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StepState {
+    /// It waits for its predecessors.
+    Blocked,
+    /// It waits for a worker, a limit, a retry or a person.
+    Waiting,
+    Running,
+    Succeeded,
+    Failed,
+    /// It was canceled or deleted.
+    Canceled,
+    /// It did not run or it skipped itself, for the reason in [`StepRecord::reason`].
+    Skipped,
+}
+
+/// The reason why a job ended, where its status and attempts do not say.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EndReason {
+    pub kind: EndKind,
+    /// A description for people, such as `step "load" failed: exit code 3`.
+    pub detail: String,
+}
+
+/// The kind of an [`EndReason`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EndKind {
+    /// It did not run, because a predecessor failed.
+    UpstreamFailed,
+    /// It did not run, because a predecessor was skipped.
+    UpstreamSkipped,
+    /// It runs only after a failure, and there was none.
+    NothingFailed,
+    /// It did not run, because its run was canceled or reached its deadline.
+    RunCanceled,
+    /// Its process exited with one of the step's `skip_exit_codes`.
+    Skipped,
+    /// Its parameters or its list of items could not be built.
+    BadInput,
+    /// A person rejected the approval.
+    Rejected,
+    ApprovalTimeout,
+    /// The run reached its deadline.
+    Deadline,
+    /// A step of the run, or an item of the fan-out, failed.
+    StepFailed,
+}
+
+/// The failure that a run or fan-out reports.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StepFailure {
+    /// The path of the step, such as `load`, `inner/load` or `export[17]`.
+    pub step: String,
+    /// The job that has the output of the failure.
+    pub job: JobId,
+    pub detail: String,
+    pub exit_code: Option<i32>,
+}
+
+impl When {
+    /// Judges the conclusions of all predecessors. Returns the reason for not running, if there is one.
+    pub(crate) fn obstacle(self, conclusions: &[Conclusion]) -> Option<EndKind> {
+        let has_failed = conclusions.contains(&Conclusion::Failed);
+        match self {
+            Self::Success if has_failed => Some(EndKind::UpstreamFailed),
+            Self::Success => {
+                conclusions.contains(&Conclusion::Skipped).then_some(EndKind::UpstreamSkipped)
+            }
+            Self::Failure => (!has_failed).then_some(EndKind::NothingFailed),
+            Self::Always => None,
+        }
+    }
+}
+
+impl Job {
+    /// Returns the outcome of a finished job.
+    pub fn conclusion(&self) -> Conclusion {
+        match self.end_reason() {
+            _ if self.status == Status::Done => Conclusion::Succeeded,
+            Some(reason) if reason.kind.is_harmless() => Conclusion::Skipped,
+            Some(_) | None => Conclusion::Failed,
+        }
+    }
+
+    /// Returns the state of a finished step.
+    pub(crate) fn final_step_state(&self) -> StepState {
+        let is_canceled = matches!(self.status, Status::Cancel | Status::Deleted);
+        match self.end_reason() {
+            _ if self.status == Status::Done => StepState::Succeeded,
+            Some(reason) if reason.kind.is_skip() => StepState::Skipped,
+            _ if is_canceled && !self.is_expired => StepState::Canceled,
+            Some(_) | None => StepState::Failed,
+        }
+    }
+}
+
+impl StepRecord {
+    /// Returns the outcome of the step, or `None` if it has not finished.
+    pub fn conclusion(&self) -> Option<Conclusion> {
+        match self.state {
+            StepState::Blocked | StepState::Waiting | StepState::Running => None,
+            StepState::Succeeded => Some(Conclusion::Succeeded),
+            StepState::Skipped if self.reason.is_some_and(EndKind::is_harmless) => {
+                Some(Conclusion::Skipped)
+            }
+            StepState::Failed | StepState::Canceled | StepState::Skipped => {
+                Some(Conclusion::Failed)
+            }
+        }
+    }
+}
+
+impl StepState {
+    pub const ALL: [Self; 7] = [
+        Self::Blocked,
+        Self::Waiting,
+        Self::Running,
+        Self::Succeeded,
+        Self::Failed,
+        Self::Canceled,
+        Self::Skipped,
+    ];
+
+    pub const fn is_final(self) -> bool {
+        !matches!(self, Self::Blocked | Self::Waiting | Self::Running)
+    }
+
+    /// Checks whether the step itself failed, which `may_fail` can excuse.
+    pub const fn is_failure(self) -> bool {
+        matches!(self, Self::Failed | Self::Canceled)
+    }
+
+    /// Returns the name used in the API.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Blocked => "blocked",
+            Self::Waiting => "waiting",
+            Self::Running => "running",
+            Self::Succeeded => "succeeded",
+            Self::Failed => "failed",
+            Self::Canceled => "canceled",
+            Self::Skipped => "skipped",
+        }
+    }
+}
+
+impl EndKind {
+    pub const ALL: [Self; 10] = [
+        Self::UpstreamFailed,
+        Self::UpstreamSkipped,
+        Self::NothingFailed,
+        Self::RunCanceled,
+        Self::Skipped,
+        Self::BadInput,
+        Self::Rejected,
+        Self::ApprovalTimeout,
+        Self::Deadline,
+        Self::StepFailed,
+    ];
+
+    /// Checks whether the job was skipped, and nothing failed to cause that.
+    pub const fn is_harmless(self) -> bool {
+        matches!(self, Self::UpstreamSkipped | Self::NothingFailed | Self::Skipped)
+    }
+
+    /// Checks whether the job was skipped, for whatever reason.
+    pub const fn is_skip(self) -> bool {
+        self.is_harmless() || matches!(self, Self::UpstreamFailed | Self::RunCanceled)
+    }
+
+    /// Returns the name used in the API.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::UpstreamFailed => "upstream_failed",
+            Self::UpstreamSkipped => "upstream_skipped",
+            Self::NothingFailed => "nothing_failed",
+            Self::RunCanceled => "run_canceled",
+            Self::Skipped => "skipped",
+            Self::BadInput => "bad_input",
+            Self::Rejected => "rejected",
+            Self::ApprovalTimeout => "approval_timeout",
+            Self::Deadline => "deadline",
+            Self::StepFailed => "step_failed",
+        }
+    }
+}

@@ -1,0 +1,388 @@
+//! The definition of a workflow: a graph of steps.
+//!
+//! A [`Workflow`] is sorted so that each step comes after its predecessors. It therefore has no cycle, and one pass
+//! over its steps evaluates it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::num::NonZeroU32;
+
+use crate::record::bounds::truncated;
+use crate::record::{ActionName, Span, limits};
+
+mod adopt;
+mod json;
+mod template;
+
+pub use adopt::Adopted;
+pub(crate) use json::items_of;
+pub use template::Template;
+pub(crate) use template::{BoundTemplate, Scope};
+
+/// A valid graph of steps.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Workflow {
+    steps: Vec<Step>,
+    /// The edges of each step, derived from `steps`.
+    links: Vec<Links>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+struct Links {
+    predecessors: Vec<usize>,
+    /// Whether a template reads the step's result.
+    is_read: bool,
+    /// Whether a `for_each` reads the step's result.
+    lists_items: bool,
+}
+
+/// One step of a workflow.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Step {
+    pub name: String,
+    pub kind: StepKind,
+    /// The action of its jobs. For an own command or an approval, this is [`Step::own_action`].
+    pub action: ActionName,
+    /// The steps that it waits for, besides those whose results it reads.
+    pub after: Vec<String>,
+    pub when: When,
+    /// Whether the run continues and can succeed if this step fails.
+    pub may_fail: bool,
+    /// The exit codes that skip the step without failing it.
+    pub skip_exit_codes: BTreeSet<i32>,
+    pub parameters: BTreeMap<String, Template>,
+    pub for_each: Option<ForEach>,
+}
+
+/// The work that a step does.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StepKind {
+    /// It runs another action, which may be a workflow.
+    Action,
+    /// It runs its own command, which is declared as a separate action. It gets all parameters of the run.
+    Command,
+    /// It waits for a person.
+    Approval {
+        /// The time after which the step fails without a decision.
+        timeout: Option<Span>,
+        /// The question to the person. May be empty.
+        message: String,
+    },
+}
+
+/// The condition on its predecessors under which a job runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum When {
+    /// All of them succeeded.
+    #[default]
+    Success,
+    /// At least one of them failed, or did not run because of an earlier failure.
+    Failure,
+    /// They have finished, in whatever way.
+    Always,
+}
+
+/// The settings of a step that runs one job for each item of a list.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ForEach {
+    /// The list, which must expand to a JSON array.
+    pub items: Template,
+    /// The most unfinished items. `None` means [`limits::ITEMS_AT_ONCE_DEFAULT`].
+    pub max_running: Option<NonZeroU32>,
+}
+
+/// A problem with the definition of a workflow.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StepError {
+    /// The name of the step, or empty if the problem concerns the whole workflow.
+    pub step: String,
+    /// The key in the jobs file that has the problem.
+    pub key: String,
+    pub problem: String,
+}
+
+impl Workflow {
+    /// Validates the steps, and sorts each one after its predecessors. Otherwise they keep their order.
+    pub fn new(steps: Vec<Step>) -> Result<Self, StepError> {
+        check_size(&steps)?;
+        let mut by_name = BTreeMap::new();
+        for step in &steps {
+            if by_name.insert(step.name.as_str(), step).is_some() {
+                return Err(step.error("steps", "another step has the same name"));
+            }
+        }
+        for step in &steps {
+            step.check()?;
+            step.check_references(&by_name)?;
+        }
+        let steps = sorted(steps)?;
+        let links = links_of(&steps);
+        Ok(Self { steps, links })
+    }
+
+    /// Returns the steps, each after its predecessors.
+    pub fn steps(&self) -> &[Step] {
+        &self.steps
+    }
+
+    /// Returns the index of the step with this name.
+    pub fn position(&self, name: &str) -> Option<usize> {
+        self.steps.iter().position(|step| step.name == name)
+    }
+
+    /// Returns the indexes of the steps that a step waits for, including those whose results it reads.
+    pub fn predecessors(&self, step: usize) -> &[usize] {
+        self.links.get(step).map_or(&[], |links| &links.predecessors)
+    }
+
+    /// Checks whether a later step needs this step's result.
+    pub(crate) fn is_result_read(&self, step: usize) -> bool {
+        self.links.get(step).is_some_and(|links| links.is_read)
+    }
+
+    /// Checks whether a `for_each` reads this step's result.
+    pub(crate) fn lists_items(&self, step: usize) -> bool {
+        self.links.get(step).is_some_and(|links| links.lists_items)
+    }
+
+    /// Returns the index of the fan-out whose gathered results this template stands for.
+    pub(crate) fn gathered_by(&self, template: &Template) -> Option<usize> {
+        let index = self.position(template.whole_result()?)?;
+        self.steps.get(index)?.for_each.as_ref().map(|_| index)
+    }
+
+    /// Returns the approximate size of the definition in memory.
+    pub fn bytes(&self) -> usize {
+        self.steps.iter().map(Step::bytes).sum()
+    }
+}
+
+impl Step {
+    /// Creates a step without predecessors or parameters.
+    pub fn new(name: &str, kind: StepKind, action: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            kind,
+            action: action.into(),
+            after: Vec::new(),
+            when: When::default(),
+            may_fail: false,
+            skip_exit_codes: BTreeSet::new(),
+            parameters: BTreeMap::new(),
+            for_each: None,
+        }
+    }
+
+    /// Returns the name of the action that holds a step's own command.
+    pub fn own_action(workflow: &str, step: &str) -> String {
+        format!("{workflow}.{step}")
+    }
+
+    pub(crate) fn error(&self, key: &str, problem: impl Into<String>) -> StepError {
+        StepError { step: truncated(&self.name), key: key.to_owned(), problem: problem.into() }
+    }
+
+    /// Returns its templates, each with the key that holds it.
+    fn templates(&self) -> impl Iterator<Item = (&'static str, &Template)> {
+        let items = self.for_each.iter().map(|for_each| ("for_each", &for_each.items));
+        items.chain(self.parameters.values().map(|template| ("parameters", template)))
+    }
+
+    /// Returns the names of its predecessors, each with the key that names it.
+    fn references(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let read = self.templates().flat_map(|(key, it)| it.results().map(move |name| (key, name)));
+        self.after.iter().map(|name| ("after", name.as_str())).chain(read)
+    }
+
+    fn bytes(&self) -> usize {
+        let message =
+            if let StepKind::Approval { message, .. } = &self.kind { message.len() } else { 0 };
+        let names = self.after.iter().chain(self.parameters.keys()).map(|name| name.len() + 2);
+        self.name.len()
+            + self.action.len()
+            + message
+            + names.sum::<usize>()
+            + self.templates().map(|(_, template)| template.text().len()).sum::<usize>()
+            + self.skip_exit_codes.len() * size_of::<i32>()
+    }
+
+    fn check(&self) -> Result<(), StepError> {
+        let is_of_name = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-');
+        let most = limits::STEP_NAME_BYTES_MAX;
+        if !(1..=most).contains(&self.name.len()) || !self.name.bytes().all(is_of_name) {
+            let problem =
+                format!("a step name must be 1 to {most} letters, digits, \"_\" or \"-\"");
+            return Err(self.error("steps", problem));
+        }
+        if self.action.len() > limits::NAME_BYTES_MAX {
+            let most = limits::NAME_BYTES_MAX;
+            return Err(
+                self.error("action", format!("the name of its action exceeds {most} bytes"))
+            );
+        }
+        if let Some(code) = self.skip_exit_codes.iter().find(|code| !(1..=255).contains(*code)) {
+            return Err(self.error("skip_exit_codes", format!("{code} is not from 1 to 255")));
+        }
+        if self.when == When::Failure && self.references().next().is_none() {
+            return Err(self.error("when", "\"failure\" needs a step in `after`"));
+        }
+        let misplaced = |(key, template): &(&str, &Template)| {
+            template.reads_item() && (self.for_each.is_none() || *key == "for_each")
+        };
+        if let Some((key, _)) = self.templates().find(misplaced) {
+            return Err(
+                self.error(key, "{item} exists only in the parameters of a `for_each` step")
+            );
+        }
+        let at_once = self.for_each.as_ref().and_then(|for_each| for_each.max_running);
+        if at_once.is_some_and(|count| count.get() > limits::ITEMS_AT_ONCE_MAX) {
+            let most = limits::ITEMS_AT_ONCE_MAX;
+            return Err(self.error("max_running", format!("at most {most} items can run at once")));
+        }
+        self.check_approval()
+    }
+
+    fn check_approval(&self) -> Result<(), StepError> {
+        let StepKind::Approval { message, timeout } = &self.kind else { return Ok(()) };
+        let exit_codes = (!self.skip_exit_codes.is_empty()).then_some("skip_exit_codes");
+        if let Some(key) = self.templates().map(|(key, _)| key).chain(exit_codes).next() {
+            return Err(self.error(key, "an approval runs no command, so remove this key"));
+        }
+        if *timeout == Some(Span::ZERO) {
+            return Err(self.error("approval", "the timeout must be longer than zero"));
+        }
+        let most = limits::APPROVAL_TEXT_BYTES_MAX;
+        if message.len() > most || message.contains('\0') {
+            let problem = format!("the message must have at most {most} bytes, and no NUL");
+            return Err(self.error("approval", problem));
+        }
+        Ok(())
+    }
+
+    fn check_references(&self, steps: &BTreeMap<&str, &Self>) -> Result<(), StepError> {
+        if let Some((key, name)) = self.references().find(|(_, name)| !steps.contains_key(name)) {
+            return Err(self.error(key, format!("there is no step {:?}", truncated(name))));
+        }
+        for (key, template) in self.templates() {
+            let is_whole_parameter = key == "parameters" && template.whole_result().is_some();
+            for source in template.results().filter_map(|name| steps.get(name)) {
+                let name = &source.name;
+                if matches!(source.kind, StepKind::Approval { .. }) {
+                    return Err(self.error(key, format!("the approval \"{name}\" has no result")));
+                }
+                if source.for_each.is_some() && !is_whole_parameter {
+                    let problem = format!(
+                        "the results of \"{name}\" are gathered in a file, so {{result:{name}}} must be the whole \
+                         value of a parameter, which then holds the file's path"
+                    );
+                    return Err(self.error(key, problem));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn check_size(steps: &[Step]) -> Result<(), StepError> {
+    let (count, bytes) = (steps.len(), steps.iter().map(Step::bytes).sum::<usize>());
+    let (count_max, bytes_max) = (limits::STEPS_MAX, limits::WORKFLOW_BYTES_MAX);
+    let problem = if !(1..=count_max).contains(&count) {
+        format!("a workflow must have 1 to {count_max} steps, not {count}")
+    } else if bytes > bytes_max {
+        format!(
+            "the names and parameters of its steps have {bytes} bytes; the limit is {bytes_max}"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(StepError::of_workflow(problem))
+}
+
+/// Sorts the steps topologically, or names a cycle.
+fn sorted(mut rest: Vec<Step>) -> Result<Vec<Step>, StepError> {
+    let (mut steps, mut placed) = (Vec::with_capacity(rest.len()), BTreeSet::new());
+    while !rest.is_empty() {
+        let is_ready = |step: &Step| step.references().all(|(_, name)| placed.contains(name));
+        let Some(next) = rest.iter().position(is_ready) else { return Err(cycle_in(&rest)) };
+        let step = rest.remove(next);
+        placed.insert(step.name.clone());
+        steps.push(step);
+    }
+    Ok(steps)
+}
+
+/// Describes a cycle among steps of which each waits for another one.
+fn cycle_in(steps: &[Step]) -> StepError {
+    let find = |name: &str| steps.iter().find(|step| step.name == name);
+    let mut path: Vec<(&Step, &str)> = Vec::new();
+    let mut step = steps.first().expect("a cycle has steps");
+    loop {
+        let mut cycle = path.iter().skip_while(|(seen, _)| seen.name != step.name).peekable();
+        if let Some((_, key)) = cycle.peek().copied() {
+            let names: Vec<_> = cycle.map(|(step, _)| step.name.as_str()).collect();
+            let (names, first) = (names.join(" -> "), &step.name);
+            return step.error(key, format!("these steps wait for each other: {names} -> {first}"));
+        }
+        let next = step.references().find_map(|(key, name)| Some((key, find(name)?)));
+        let (key, next) = next.expect("a step that cannot be placed waits for another such step");
+        path.push((step, key));
+        step = next;
+    }
+}
+
+fn links_of(steps: &[Step]) -> Vec<Links> {
+    let indexes: BTreeMap<_, _> = steps.iter().map(|step| step.name.as_str()).zip(0..).collect();
+    let mut links = vec![Links::default(); steps.len()];
+    for (index, step) in steps.iter().enumerate() {
+        let mut predecessors = BTreeSet::new();
+        for (key, name) in step.references() {
+            let source: usize = *indexes.get(name).expect("the references were checked");
+            predecessors.insert(source);
+            if let Some(source) = links.get_mut(source) {
+                source.is_read |= key != "after";
+                source.lists_items |= key == "for_each";
+            }
+        }
+        if let Some(own) = links.get_mut(index) {
+            own.predecessors = predecessors.into_iter().collect();
+        }
+    }
+    links
+}
+
+impl When {
+    pub const ALL: [Self; 3] = [Self::Success, Self::Failure, Self::Always];
+
+    /// Returns the name used in files and the API.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Success => "success",
+            Self::Failure => "failure",
+            Self::Always => "always",
+        }
+    }
+
+    /// Looks up a condition by name.
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|when| when.name() == name)
+    }
+}
+
+impl StepError {
+    pub(crate) fn of_workflow(problem: impl Into<String>) -> Self {
+        Self { step: String::new(), key: "steps".to_owned(), problem: problem.into() }
+    }
+}
+
+impl fmt::Display for StepError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { step, key, problem } = self;
+        match (step.is_empty(), key.as_str()) {
+            (true, _) => f.write_str(problem),
+            (false, "steps") => write!(f, "step {step:?}: {problem}"),
+            (false, _) => write!(f, "step {step:?}: {key}: {problem}"),
+        }
+    }
+}
+
+impl std::error::Error for StepError {}

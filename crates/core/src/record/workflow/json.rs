@@ -1,0 +1,75 @@
+//! Reads fields and items from results in JSON.
+//!
+//! Values are copied as text and never converted to numbers, so they arrive exactly as they were written. The
+//! messages become part of the state, so they do not quote the parser, whose wording may differ between versions.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use crate::record::{JobResult, limits};
+
+/// The number of characters of an unexpected text that a message shows.
+const EXCERPT_CHARS_MAX: usize = 40;
+
+/// Returns the value at a path of field names and array indexes. A string loses its quotes.
+pub(super) fn value_at(text: &str, path: &[String]) -> Result<String, String> {
+    let mut value: &RawValue =
+        serde_json::from_str(text).map_err(|_| format!("is not JSON: {}", excerpt(text)))?;
+    for name in path {
+        let missing = || format!("has no field {name:?} in {}", excerpt(value.get()));
+        value = member(value, name).ok_or_else(missing)?;
+    }
+    Ok(serde_json::from_str(value.get()).unwrap_or_else(|_| value.get().to_owned()))
+}
+
+fn member<'a>(value: &'a RawValue, name: &str) -> Option<&'a RawValue> {
+    if let Ok(index) = name.parse::<usize>()
+        && let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(value.get())
+    {
+        return items.get(index).copied();
+    }
+    serde_json::from_str::<BTreeMap<String, &RawValue>>(value.get()).ok()?.remove(name)
+}
+
+/// Splits a JSON array into the JSON texts of its items.
+pub(crate) fn items_of(text: &str) -> Result<Vec<String>, String> {
+    let items: Vec<&RawValue> = serde_json::from_str(text)
+        .map_err(|_| format!("is not a JSON array: {}", excerpt(text)))?;
+    if items.len() > limits::ITEMS_MAX {
+        return Err(format!("has {} items; the limit is {}", items.len(), limits::ITEMS_MAX));
+    }
+    Ok(items.into_iter().map(|item| item.get().to_owned()).collect())
+}
+
+/// Removes the line break that `echo` puts at the end of a result.
+pub(super) fn without_last_newline(text: &str) -> &str {
+    text.strip_suffix('\n').unwrap_or(text)
+}
+
+/// Quotes the start of a text, with control characters escaped.
+fn excerpt(text: &str) -> String {
+    let text = without_last_newline(text);
+    let start: String = text.chars().take(EXCERPT_CHARS_MAX).collect();
+    let more = if start.len() < text.len() { "..." } else { "" };
+    format!("{}{more}", Value::String(start))
+}
+
+impl JobResult {
+    /// Returns the result as one element of the gathered results of a fan-out: unchanged if it is JSON, and
+    /// otherwise as a string.
+    pub fn to_json(&self) -> String {
+        match self {
+            Self::Inline(text) => serde_json::from_str::<&RawValue>(text).map_or_else(
+                |_| Value::from(without_last_newline(text)).to_string(),
+                |value| value.get().to_owned(),
+            ),
+            Self::Reference { location, bytes, sha256 } => {
+                let location = Value::from(location.as_str());
+                let sha256 = sha256.map(|byte| format!("{byte:02x}")).concat();
+                format!(r#"{{"location":{location},"bytes":{bytes},"sha256":"{sha256}"}}"#)
+            }
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! The templates in the parameters and the `for_each` of a step.
+//!
+//! The log stores a template as text, so a change to this grammar needs a new feature level.
+
+use super::json;
+use crate::record::bounds::truncated;
+use crate::record::{Parameters, Run, limits};
+
+/// A text with placeholders: `{result:STEP}`, `{item}`, either of them followed by `.field`, and `{NAME}` for a
+/// parameter of the run. `{{x}}` is the literal `{x}`. Other braces are text, so JSON needs no escaping.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Template {
+    text: String,
+    parts: Vec<Part>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Part {
+    Text(String),
+    Parameter(String),
+    Result { step: String, path: Vec<String> },
+    Item { path: Vec<String> },
+}
+
+/// The values that the templates of a run refer to.
+#[derive(Clone, Copy)]
+pub(crate) struct Scope<'a> {
+    pub(crate) run: &'a Run,
+    pub(crate) parameters: Option<&'a Parameters>,
+}
+
+/// A template in which only `{item}` is left, so that a fan-out reads a result once and not for each item.
+pub(crate) struct BoundTemplate(Vec<BoundPart>);
+
+enum BoundPart {
+    Text(String),
+    Item { path: Vec<String> },
+}
+
+impl Template {
+    /// Parses a template. The error describes the first unknown placeholder.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let (mut parts, mut literal, mut rest) = (Vec::new(), String::new(), text);
+        while let Some((before, after)) = rest.split_once('{') {
+            literal.push_str(before);
+            let escaped = after.strip_prefix('{').and_then(|inner| name_before(inner, "}}"));
+            if let Some((name, after)) = escaped {
+                literal.extend(["{", name, "}"]);
+                rest = after;
+            } else if let Some((name, after)) = name_before(after, "}") {
+                parts.extend(
+                    (!literal.is_empty()).then(|| Part::Text(std::mem::take(&mut literal))),
+                );
+                parts.push(Part::named(name)?);
+                rest = after;
+            } else {
+                literal.push('{');
+                rest = after;
+            }
+        }
+        literal.push_str(rest);
+        parts.extend((!literal.is_empty()).then_some(Part::Text(literal)));
+        Ok(Self { text: text.to_owned(), parts })
+    }
+
+    /// Returns the template as it was written.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns the names of the run's parameters that it reads.
+    pub fn parameters(&self) -> impl Iterator<Item = &str> {
+        self.parts.iter().filter_map(|part| {
+            if let Part::Parameter(name) = part { Some(name.as_str()) } else { None }
+        })
+    }
+
+    /// Returns the names of the steps whose results it reads.
+    pub fn results(&self) -> impl Iterator<Item = &str> {
+        self.parts.iter().filter_map(|part| {
+            if let Part::Result { step, .. } = part { Some(step.as_str()) } else { None }
+        })
+    }
+
+    /// Returns the step if the template is exactly `{result:STEP}`.
+    pub(super) fn whole_result(&self) -> Option<&str> {
+        let [Part::Result { step, path }] = self.parts.as_slice() else { return None };
+        path.is_empty().then_some(step)
+    }
+
+    pub(super) fn reads_item(&self) -> bool {
+        self.parts.iter().any(|part| matches!(part, Part::Item { .. }))
+    }
+
+    /// Fills in the parameters and results of a run.
+    pub(crate) fn bind(&self, scope: Scope<'_>) -> Result<BoundTemplate, String> {
+        let (mut parts, mut bytes) = (Vec::new(), 0);
+        for part in &self.parts {
+            let text = match part {
+                Part::Text(text) => text.clone(),
+                Part::Parameter(name) => scope.parameter(name)?,
+                Part::Result { step, path } => scope.result(step, path)?,
+                Part::Item { path } => {
+                    parts.push(BoundPart::Item { path: path.clone() });
+                    continue;
+                }
+            };
+            bytes += text.len();
+            check_length(bytes)?;
+            parts.push(BoundPart::Text(text));
+        }
+        Ok(BoundTemplate(parts))
+    }
+}
+
+/// Splits `text` into a placeholder's name and the text after `end`.
+fn name_before<'a>(text: &'a str, end: &str) -> Option<(&'a str, &'a str)> {
+    let is_of_name = |c: char| c.is_ascii_alphanumeric() || "_-.:".contains(c);
+    let (name, rest) = text.split_at(text.find(|c| !is_of_name(c))?);
+    Some((name, rest.strip_prefix(end)?)).filter(|_| !name.is_empty())
+}
+
+/// Stops an expansion early, because a short template can repeat a large result thousands of times.
+fn check_length(bytes: usize) -> Result<(), String> {
+    let most = limits::ITEM_LIST_BYTES_MAX;
+    if bytes > most { Err(format!("the value exceeds {most} bytes")) } else { Ok(()) }
+}
+
+impl Part {
+    fn named(name: &str) -> Result<Self, String> {
+        let mut names = name.strip_prefix("result:").unwrap_or(name).split('.').map(str::to_owned);
+        let first = names.next().unwrap_or_default();
+        let path: Vec<_> = names.collect();
+        let is_complete = !first.is_empty() && path.iter().all(|name| !name.is_empty());
+        match name.split_once(':') {
+            Some(("result", _)) if is_complete => Ok(Self::Result { step: first, path }),
+            Some(("scheduled", "date" | "time")) => Ok(Self::Text(format!("{{{name}}}"))),
+            None if first == "item" && is_complete => Ok(Self::Item { path }),
+            None if first != "item" => Ok(Self::Parameter(name.to_owned())),
+            Some(_) | None => Err(format!(
+                "{{{name}}} is not a placeholder: use {{result:STEP}}, {{result:STEP.field}}, {{item}}, \
+                 {{scheduled:date}}, {{scheduled:time}} or a parameter's name, or write {{{{{name}}}}} for the text",
+                name = truncated(name)
+            )),
+        }
+    }
+}
+
+impl Scope<'_> {
+    fn parameter(self, name: &str) -> Result<String, String> {
+        let value = self.parameters.and_then(|all| all.get(name));
+        value.map(str::to_owned).ok_or_else(|| format!("the run has no parameter \"{name}\""))
+    }
+
+    fn result(self, step: &str, path: &[String]) -> Result<String, String> {
+        let record = self.run.workflow.position(step).and_then(|index| self.run.steps.get(index));
+        let record = record.expect("a workflow has the steps that its templates read");
+        let value = match &record.result {
+            Some(text) if path.is_empty() && !text.starts_with('"') => {
+                Ok(json::without_last_newline(text).to_owned())
+            }
+            Some(text) if path.is_empty() => json::value_at(text, path)
+                .or_else(|_| Ok(json::without_last_newline(text).to_owned())),
+            Some(text) => json::value_at(text, path),
+            None if record.result_bytes == 0 => {
+                Err("is missing; the step must write it to the file $STINT_RESULT".to_owned())
+            }
+            None => Err(format!(
+                "has {} bytes, too many to pass on: the limits are {} for a result, {} for the list of a for_each, \
+                 and {} for a whole run",
+                record.result_bytes,
+                limits::RESULT_BYTES_MAX,
+                limits::ITEM_LIST_BYTES_MAX,
+                limits::RUN_RESULTS_BYTES_MAX
+            )),
+        };
+        value.map_err(|problem| format!("the result of step \"{step}\" {problem}"))
+    }
+}
+
+impl BoundTemplate {
+    /// Returns a template that expands to this text.
+    pub(crate) fn literal(text: &str) -> Self {
+        Self(vec![BoundPart::Text(text.to_owned())])
+    }
+
+    /// Returns its size without the items.
+    pub(crate) fn text_bytes(&self) -> usize {
+        self.0
+            .iter()
+            .map(|part| if let BoundPart::Text(text) = part { text.len() } else { 0 })
+            .sum()
+    }
+
+    /// Returns the final text. `item` is the JSON text of the current item, or empty outside a fan-out.
+    pub(crate) fn expand(&self, item: &str) -> Result<String, String> {
+        let mut value = String::new();
+        for part in &self.0 {
+            match part {
+                BoundPart::Text(text) => value.push_str(text),
+                BoundPart::Item { path } => value.push_str(
+                    &json::value_at(item, path).map_err(|problem| format!("the item {problem}"))?,
+                ),
+            }
+            check_length(value.len())?;
+        }
+        Ok(value)
+    }
+}

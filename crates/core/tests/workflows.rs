@@ -1,0 +1,12 @@
+//! Tests workflows and jobs that wait for other jobs: an example for each rule, and random graphs under faults.
+
+mod workflows {
+    mod after;
+    mod cancel;
+    mod cluster;
+    mod declare;
+    mod random;
+    mod results;
+    mod resume;
+    mod steps;
+}

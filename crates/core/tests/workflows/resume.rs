@@ -1,0 +1,135 @@
+//! Runs that adopt the successful steps of an earlier run.
+
+use stint_core::{JobId, Status, Step, When};
+
+use super::cluster::{
+    Cluster, FLOW, calling, fan_out, parameter, put_workflow, reading, step, when,
+};
+
+/// Returns a run in which `b` failed, and `side` and the cleanup succeeded.
+fn failed() -> (Cluster, JobId) {
+    let mut cluster = Cluster::with(vec![
+        step("a", &[]),
+        reading("b", "{result:a}"),
+        step("c", &["b"]),
+        step("side", &["a"]),
+        when(When::Always, "clean", &["c"]),
+    ]);
+    let run = cluster.start(FLOW);
+    for (name, code) in [("a", 0), ("b", 1), ("side", 0), ("clean", 0)] {
+        cluster.run(run, name, code, name);
+    }
+    (cluster, run)
+}
+
+#[test]
+fn a_resumed_run_repeats_only_what_is_needed() {
+    let (mut cluster, first) = failed();
+    let second = cluster.resume(first, None);
+    assert_eq!(
+        cluster.describe(second),
+        "running: a=succeeded* b=waiting c=blocked side=succeeded* clean=blocked"
+    );
+    assert_eq!(parameter(&cluster.step(second, "b"), "x"), "a");
+    cluster.run(second, "b", 1, "");
+    cluster.run(second, "clean", 0, "");
+    let third = cluster.resume(second, None);
+    assert_eq!(cluster.step(third, "a").id, cluster.step(first, "a").id);
+    assert_eq!(parameter(&cluster.step(third, "b"), "x"), "a");
+}
+
+#[test]
+fn from_repeats_a_step_and_all_after_it() {
+    let (mut cluster, first) = failed();
+    let second = cluster.resume(first, Some("a"));
+    assert_eq!(
+        cluster.describe(second),
+        "running: a=waiting b=blocked c=blocked side=blocked clean=blocked"
+    );
+    let problem = cluster.resumption(first, Some("z")).unwrap_err();
+    assert_eq!(problem, "there is no step \"z\"; the steps are a, b, c, side, clean");
+}
+
+#[test]
+fn a_resumed_run_has_the_current_graph() {
+    let (mut cluster, first) = failed();
+    let steps = vec![step("a", &[]), step("side", &["a"]), reading("new", "{result:side}")];
+    cluster.declare(vec![put_workflow(FLOW, steps)]);
+    let second = cluster.resume(first, None);
+    assert_eq!(cluster.describe(second), "running: a=succeeded* side=succeeded* new=waiting");
+    assert_eq!(parameter(&cluster.step(second, "new"), "x"), "side");
+}
+
+#[test]
+fn a_stale_selection_cannot_skip_a_new_predecessor() {
+    let (mut cluster, first) = failed();
+    let new = cluster.resumption(first, None).unwrap();
+    cluster.declare(vec![put_workflow(FLOW, vec![step("z", &[]), step("a", &["z"])])]);
+    let second = cluster.submit(new);
+    assert_eq!(cluster.describe(second), "running: z=waiting a=blocked");
+}
+
+#[test]
+fn a_step_whose_result_is_gone_is_repeated() {
+    let (mut cluster, first) = failed();
+    let id = cluster.step(first, "a").id;
+    cluster.history.remove(&id);
+    let second = cluster.resume(first, None);
+    assert!(cluster.describe(second).starts_with("running: a=waiting"));
+}
+
+#[test]
+fn an_excused_failure_does_not_repeat_later_steps() {
+    let lenient = Step { may_fail: true, ..step("a", &[]) };
+    let mut cluster = Cluster::with(vec![lenient, step("b", &["a"]), step("c", &["b"])]);
+    let first = cluster.start(FLOW);
+    for (name, code) in [("a", 1), ("b", 0), ("c", 1)] {
+        cluster.run(first, name, code, "");
+    }
+    let second = cluster.resume(first, None);
+    assert_eq!(cluster.describe(second), "running: a=failed* b=succeeded* c=waiting");
+}
+
+#[test]
+fn a_resumed_fan_out_repeats_only_failed_items() {
+    let mut cluster = Cluster::with(vec![step("list", &[]), fan_out("each", "{result:list}", 0)]);
+    let first = cluster.start(FLOW);
+    cluster.run(first, "list", 0, "[0, 7, 0]");
+    let items = cluster.claim();
+    for item in &items {
+        cluster.exit(item.id, parameter(item, "x").parse().unwrap(), "");
+    }
+    let second = cluster.resume(first, None);
+    let repeated = cluster.claim();
+    assert_eq!(repeated.iter().map(|job| parameter(job, "x")).collect::<Vec<_>>(), ["7"]);
+    cluster.exit(repeated[0].id, 0, "");
+    let each = cluster.step(second, "each");
+    let jobs: Vec<_> = each.fan_out().unwrap().items.iter().filter_map(|item| item.job).collect();
+    assert_eq!(jobs, [items[0].id, repeated[0].id, items[2].id]);
+    assert_eq!(
+        (cluster.job(second).status, each.fan_out().unwrap().counts.succeeded),
+        (Status::Done, 3)
+    );
+}
+
+#[test]
+fn a_nested_run_resumes_at_its_failed_step() {
+    let mut cluster = Cluster::new();
+    cluster.declare(vec![
+        put_workflow("inner", vec![step("a", &[]), step("b", &["a"])]),
+        put_workflow(FLOW, vec![calling("inner", "nested", &[])]),
+    ]);
+    let first = cluster.start(FLOW);
+    let nested = cluster.step(first, "nested").id;
+    cluster.run(nested, "a", 0, "");
+    cluster.run(nested, "b", 1, "");
+    for (from, expected) in
+        [(None, "a=succeeded* b=waiting"), (Some("nested/a"), "a=waiting b=blocked")]
+    {
+        let run = cluster.resume(first, from);
+        assert_eq!(
+            cluster.describe(cluster.step(run, "nested").id),
+            format!("running: {expected}")
+        );
+    }
+}
