@@ -11,7 +11,9 @@
 
 use std::io::{self, Read};
 
-use crate::{Error, checked::Fields, limits::BLOCK_BYTES_MAX};
+use crate::Error;
+use crate::checked::Fields;
+use crate::limits::BLOCK_BYTES_MAX;
 
 /// The format that this version writes, and the newest that it reads.
 const FORMAT: u32 = 1;

@@ -1,15 +1,11 @@
 //! Wraps a redb database, classifies its failures, and decides whether it can still be used after one.
 
-use std::{
-    any::Any,
-    fs::File,
-    panic::{AssertUnwindSafe, catch_unwind},
-    path::{Path, PathBuf},
-    sync::{
-        Arc, PoisonError, RwLock,
-        atomic::{AtomicBool, Ordering},
-    },
-};
+use std::any::Any;
+use std::fs::File;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
 
 pub(crate) use redb::{
     AccessGuard, ReadOnlyTable, ReadTransaction, ReadableTable, ReadableTableMetadata,
@@ -17,12 +13,10 @@ pub(crate) use redb::{
 };
 use redb::{Durability, ReadableDatabase as _};
 
-use crate::{
-    Error,
-    directory::{check_free_space, io_error},
-    disk::{DiskFile, DiskState, FileHook, Health},
-    limits::FORMATS_AHEAD_MAX,
-};
+use crate::Error;
+use crate::directory::{check_free_space, io_error};
+use crate::disk::{DiskFile, DiskState, FileHook, Health};
+use crate::limits::FORMATS_AHEAD_MAX;
 
 /// The reason why a transaction failed: a redb error, a checksum mismatch or one of our own errors.
 #[derive(Debug)]

@@ -3,23 +3,19 @@
 pub(crate) mod private;
 pub(crate) mod reserve;
 
-use std::{
-    fs::{self, File, TryLockError},
-    io::{self, Write as _},
-    os::unix::fs::DirBuilderExt as _,
-    path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    thread,
-    time::Duration,
-};
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Write as _};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
 
 use stint_failpoint::failpoint;
 
-use crate::{
-    Error,
-    error::is_full,
-    limits::{LOCK_TRIES, LOCK_WAIT_MS, WRITE_FREE_BYTES},
-};
+use crate::Error;
+use crate::error::is_full;
+use crate::limits::{LOCK_TRIES, LOCK_WAIT_MS, WRITE_FREE_BYTES};
 use private::restrict_to_owner;
 
 /// The exclusive lock on a data directory. It is released when the last store component is dropped.

@@ -1,6 +1,8 @@
 //! Storage errors, with one variant for each case that a caller may handle differently.
 
-use std::{io, path::PathBuf, sync::Arc};
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
 
 /// A storage failure. It is `Clone` because one failed commit fails many appends.
 #[derive(Debug, Clone, thiserror::Error)]

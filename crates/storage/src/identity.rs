@@ -2,15 +2,11 @@
 
 pub(crate) mod level;
 
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use crate::{
-    Error,
-    directory::{io_error, write_file},
-};
+use crate::Error;
+use crate::directory::{io_error, write_file};
 
 /// The format of the directory that this version writes, and the newest that it reads.
 pub(crate) const FORMAT: u32 = 2;

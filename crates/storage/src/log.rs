@@ -18,30 +18,22 @@ mod writer;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    path::Path,
-    sync::{
-        Arc, Mutex,
-        mpsc::{self, Receiver},
-    },
-    thread::{self, JoinHandle},
-};
+use std::path::Path;
+use std::sync::mpsc::{self, Receiver};
+use std::sync::{Arc, Mutex};
+use std::thread::{self, JoinHandle};
 
-use crate::{
-    Error,
-    directory::{DirLock, lock_mutex},
-    disk::FileHook,
-    limits::{ENTRY_BYTES_MAX, QUEUE_BYTES_MAX, VALUE_BYTES_MAX},
-    metrics::Distribution,
-};
+use crate::Error;
+use crate::directory::{DirLock, lock_mutex};
+use crate::disk::FileHook;
+use crate::limits::{ENTRY_BYTES_MAX, QUEUE_BYTES_MAX, VALUE_BYTES_MAX};
+use crate::metrics::Distribution;
 
 pub(crate) use self::redb_file::RedbFile;
 pub use self::scheduler::{Scheduler, WritePermit};
-use self::{
-    segments::Segments,
-    window::Bounds,
-    writer::{Done, Request, Shared, Task},
-};
+use self::segments::Segments;
+use self::window::Bounds;
+use self::writer::{Done, Request, Shared, Task};
 
 /// When a named value becomes durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

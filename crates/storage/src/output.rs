@@ -14,28 +14,20 @@ mod fuzz;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    fs, io,
-    path::Path,
-    sync::{
-        Arc, Mutex, MutexGuard,
-        atomic::{AtomicU64, Ordering},
-    },
-};
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::{fs, io};
 
 use stint_failpoint::failpoint;
 
+use crate::Error;
 use crate::directory::reserve;
-use crate::{
-    Error,
-    directory::{DirLock, check_free_space, create_dir, io_error, lock_mutex, names},
-    limits::{BATCH_BYTES_MAX, PERIODS_OPEN_MAX},
-};
+use crate::directory::{DirLock, check_free_space, create_dir, io_error, lock_mutex, names};
+use crate::limits::{BATCH_BYTES_MAX, PERIODS_OPEN_MAX};
 
-use self::{
-    ledger::Ledger,
-    period::{Period, PeriodError},
-};
+use self::ledger::Ledger;
+use self::period::{Period, PeriodError};
 
 pub use self::{ledger::Loss, piece::Batch, sweep::Swept};
 

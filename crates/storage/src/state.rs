@@ -14,28 +14,22 @@ mod fuzz;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    collections::BTreeSet,
-    ops::RangeInclusive,
-    path::{Path, PathBuf},
-    sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock,
-        atomic::{AtomicU64, Ordering},
-    },
-};
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
 use stint_failpoint::failpoint;
 
 use self::snapshot::{Incoming, Received, SnapshotReader, SnapshotWriter};
-use crate::{
-    Error,
-    database::{Commit, Database, Fault, WriteTransaction},
-    directory::{DirLock, check_free_space, lock_mutex, names, remove_file, sync_dir},
-    disk::FileHook,
-    limits::{
-        AUDIT_BYTES_MAX, CHUNK_BYTES_MAX, HEADER_BYTES_MAX, REMOVAL_BYTES, STATE_CACHE_BYTES,
-        UNSYNCED_BYTES_MAX,
-    },
+use crate::Error;
+use crate::database::{Commit, Database, Fault, WriteTransaction};
+use crate::directory::{DirLock, check_free_space, lock_mutex, names, remove_file, sync_dir};
+use crate::disk::FileHook;
+use crate::limits::{
+    AUDIT_BYTES_MAX, CHUNK_BYTES_MAX, HEADER_BYTES_MAX, REMOVAL_BYTES, STATE_CACHE_BYTES,
+    UNSYNCED_BYTES_MAX,
 };
 
 pub use self::{

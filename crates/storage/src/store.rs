@@ -3,25 +3,24 @@
 mod format;
 mod rebuild;
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    sync::{Arc, Mutex},
-    time::SystemTime,
-};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 
 use stint_failpoint::failpoint;
 
 use crate::directory::reserve;
+use crate::directory::{
+    DirLock, create_dir, free_and_total_bytes, free_bytes, io_error, lock_mutex, names, remove_dir,
+    remove_file, rename, with_suffix,
+};
+use crate::limits::{
+    AMPLE_FREE_BYTES, AMPLE_FREE_TTL, ESSENTIAL_FREE_BYTES, NEW_WORK_FREE_BYTES, STATE,
+};
+use crate::log::RedbFile;
 use crate::{
     Error, FileHook, FreeSpace, Identity, Lineage, Log, Output, Scheduler, StateStore, StoredLevel,
-    directory::{
-        DirLock, create_dir, free_and_total_bytes, free_bytes, io_error, lock_mutex, names,
-        remove_dir, remove_file, rename, with_suffix,
-    },
-    limits::STATE,
-    limits::{AMPLE_FREE_BYTES, AMPLE_FREE_TTL, ESSENTIAL_FREE_BYTES, NEW_WORK_FREE_BYTES},
-    log::RedbFile,
 };
 
 pub use rebuild::StateRebuild;

@@ -1,22 +1,16 @@
 //! Test helpers: a seeded random generator, and a file hook that records writes and simulates failures.
 
-use std::{
-    fmt::Debug,
-    fs, io,
-    path::{Path, PathBuf},
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, Ordering},
-    },
-};
+use std::fmt::Debug;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::{fs, io};
 
 pub(crate) use stint_test_rng::Rng;
 use tempfile::TempDir;
 
-use crate::{
-    directory::{DirLock, lock_mutex},
-    disk::FileHook,
-};
+use crate::directory::{DirLock, lock_mutex};
+use crate::disk::FileHook;
 
 /// A locked temporary directory.
 pub(crate) struct TestDir {

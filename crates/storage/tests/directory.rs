@@ -1,10 +1,8 @@
 //! Tests of the data directory: identity, locking, missing files and format conversion.
 
-use std::{
-    fs,
-    path::Path,
-    process::{Command, Stdio},
-};
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Stdio};
 
 use stint_storage::{Durable, Error, Identity, Store};
 use tempfile::TempDir;

@@ -1,7 +1,9 @@
 //! Tests that a backup round-trips, and that any corruption is rejected.
 
 use super::{BackupEncoder, BackupReader, FORMAT, MAGIC};
-use crate::{Error, limits::BLOCK_BYTES_MAX, testing::Rng};
+use crate::Error;
+use crate::limits::BLOCK_BYTES_MAX;
+use crate::testing::Rng;
 
 type Blocks = Vec<(u8, Vec<u8>)>;
 

@@ -1,22 +1,18 @@
 //! The reserve file, which preallocates disk space and releases it in steps when another program fills the
 //! disk. Votes, lease renewals and accepted work can then still be written, and reads keep working.
 
-use std::{
-    fs::{self, File},
-    os::unix::fs::MetadataExt as _,
-    path::Path,
-};
+use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 
 use rustix::{
     fs::{FallocateFlags, fallocate},
     io::Errno,
 };
 
-use crate::{
-    Error,
-    directory::{free_bytes, io_error},
-    limits::{NEW_WORK_FREE_BYTES, RESERVE_FILE_BYTES, RESERVE_STEP_BYTES},
-};
+use crate::Error;
+use crate::directory::{free_bytes, io_error};
+use crate::limits::{NEW_WORK_FREE_BYTES, RESERVE_FILE_BYTES, RESERVE_STEP_BYTES};
 
 const NAME: &str = "reserve";
 

@@ -3,17 +3,14 @@
 //! Levels are opaque to this crate. The level is stored here as well as in the state and the log, so that an
 //! older version can refuse the directory before it opens either.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicU32, Ordering},
-    },
-};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
 
 use stint_failpoint::failpoint;
 
-use crate::{Error, Identity, directory::lock_mutex};
+use crate::directory::lock_mutex;
+use crate::{Error, Identity};
 
 /// The recorded feature level of a data directory. Clones share it.
 #[derive(Debug, Clone)]

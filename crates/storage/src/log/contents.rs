@@ -1,13 +1,13 @@
 //! The in-memory index built from segment records. The same code applies them on commit and during replay.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    ops::Range,
-};
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use crate::limits::EXTENT_BYTES_MAX;
 
-use super::{record::Record, sector::PAYLOAD_BYTES, window::Bounds};
+use super::record::Record;
+use super::sector::PAYLOAD_BYTES;
+use super::window::Bounds;
 
 /// Everything stored in the log except the entry payloads.
 #[derive(Debug, Default)]

@@ -1,19 +1,16 @@
 //! The log of format 1, a single redb file, and its conversion to and from segments.
 
-use std::{collections::BTreeMap, path::Path};
+use std::collections::BTreeMap;
+use std::path::Path;
 
-use crate::{
-    Error,
-    checked::{Fields, seal, unseal},
-    database::{Commit, Database, Fault, ReadableTable as _, TableDefinition},
-    limits::{COPY_CACHE_BYTES, COPY_STEP_BYTES},
-};
+use crate::Error;
+use crate::checked::{Fields, seal, unseal};
+use crate::database::{Commit, Database, Fault, ReadableTable as _, TableDefinition};
+use crate::limits::{COPY_CACHE_BYTES, COPY_STEP_BYTES};
 
-use super::{
-    record::Record,
-    segments::{Reserve, Segments},
-    window::Bounds,
-};
+use super::record::Record;
+use super::segments::{Reserve, Segments};
+use super::window::Bounds;
 
 /// Maps an index to its entry, with a checksum that covers the index. May still contain purged entries.
 const ENTRIES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("entries");

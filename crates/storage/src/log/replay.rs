@@ -4,17 +4,13 @@
 //! at the very end, and one of its sectors is unwritten. Anything else is corruption, and the files are left
 //! unchanged.
 
-use crate::{
-    Error,
-    directory::{remove_file, with_suffix},
-};
+use crate::Error;
+use crate::directory::{remove_file, with_suffix};
 
-use super::{
-    contents::Contents,
-    sector::{self, BLANK, PAYLOAD_BYTES, Sector},
-    segment::{Segment, SegmentDir},
-    segments::Tail,
-};
+use super::contents::Contents;
+use super::sector::{self, BLANK, PAYLOAD_BYTES, Sector};
+use super::segment::{Segment, SegmentDir};
+use super::segments::Tail;
 
 /// Replays all segments. Returns their contents and the position of the next commit.
 pub(super) fn replay(segment_dir: &SegmentDir) -> Result<(Contents, Tail), Error> {

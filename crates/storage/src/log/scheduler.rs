@@ -1,9 +1,7 @@
 //! Lets the caller schedule log writes in place of the writer thread.
 
-use std::{
-    fmt::{self, Debug, Formatter},
-    sync::{Arc, Weak},
-};
+use std::fmt::{self, Debug, Formatter};
+use std::sync::{Arc, Weak};
 
 use super::writer::Shared;
 

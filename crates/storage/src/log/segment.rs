@@ -1,29 +1,24 @@
 //! One segment file of the log. It is written to its full length before it is renamed into place, so a commit
 //! needs no metadata update and no new disk space.
 
-use std::{
-    fs::{self, File},
-    io,
-    ops::Range,
-    path::{Path, PathBuf},
-    sync::Arc,
-    thread,
-};
+use std::fs::{self, File};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{io, thread};
 
 use rustix::{
     fs::{Advice, fadvise},
     io::Errno,
 };
 
+use crate::database::StorageBackend as _;
 use crate::directory::reserve;
-use crate::{
-    Error, FileHook,
-    database::StorageBackend as _,
-    directory::{io_error, names, remove_file, with_suffix},
-    disk::{DiskFile, Health},
-    error::is_full,
-    limits::{FILL_SECTORS, OPEN_RETRY_DELAY, OPEN_TRIES},
-};
+use crate::directory::{io_error, names, remove_file, with_suffix};
+use crate::disk::{DiskFile, Health};
+use crate::error::is_full;
+use crate::limits::{FILL_SECTORS, OPEN_RETRY_DELAY, OPEN_TRIES};
+use crate::{Error, FileHook};
 
 use super::sector::{self, BLANK};
 

@@ -4,26 +4,20 @@
 //! removed when none of its entries is needed. A lost segment is always detected, because its predecessor is
 //! sealed and its successor records which entries existed.
 
-use std::{
-    path::Path,
-    sync::{Arc, Mutex, MutexGuard, OnceLock},
-};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use stint_failpoint::failpoint;
 
-use crate::{
-    Error, FileHook,
-    directory::{check_free_space, create_dir, lock_mutex, remove_file},
-    limits::{SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN},
-};
+use crate::directory::{check_free_space, create_dir, lock_mutex, remove_file};
+use crate::limits::{SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
+use crate::{Error, FileHook};
 
-use super::{
-    contents::{Contents, Extent},
-    record::Record,
-    replay::replay,
-    sector::{self, PAYLOAD_BYTES, Sector},
-    segment::{Segment, SegmentDir},
-};
+use super::contents::{Contents, Extent};
+use super::record::Record;
+use super::replay::replay;
+use super::sector::{self, PAYLOAD_BYTES, Sector};
+use super::segment::{Segment, SegmentDir};
 
 /// All segments of a log.
 pub(super) struct Segments {

@@ -4,18 +4,14 @@ mod damage;
 mod faults;
 mod power_cut;
 
-use std::{
-    collections::BTreeMap,
-    fs,
-    path::Path,
-    sync::{Arc, mpsc},
-};
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::sync::{Arc, mpsc};
 
-use crate::{
-    Durable, Error, Log,
-    directory::names,
-    testing::{Rng, TestDir},
-};
+use crate::directory::names;
+use crate::testing::{Rng, TestDir};
+use crate::{Durable, Error, Log};
 
 fn fresh() -> (TestDir, Log) {
     let temp = TestDir::new();

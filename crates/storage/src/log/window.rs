@@ -1,8 +1,10 @@
 //! The readers' view of the log: its bounds, and the newest entries in memory.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::collections::VecDeque;
+use std::sync::Arc;
 
-use crate::{Error, limits::RECENT_BYTES_MAX};
+use crate::Error;
+use crate::limits::RECENT_BYTES_MAX;
 
 /// An entry's index and bytes, shared by the queue, the window and readers.
 pub(super) type Entry = (u64, Arc<Vec<u8>>);

@@ -1,32 +1,24 @@
 //! The log's writer thread, which commits queued changes in groups and runs their callbacks.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    panic::{AssertUnwindSafe, catch_unwind},
-    sync::{
-        Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
-    thread::{self, ThreadId},
-    time::Instant,
-};
+use std::collections::{BTreeMap, VecDeque};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread::{self, ThreadId};
+use std::time::Instant;
 
 use stint_failpoint::failpoint;
 
-use crate::{
-    Error,
-    database::panic_text,
-    directory::{DirLock, lock_mutex},
-    limits::{GROUP_BYTES_MAX, QUEUE_BYTES_MAX},
-    metrics::{Distribution, LatencyHistogram},
-};
+use crate::Error;
+use crate::database::panic_text;
+use crate::directory::{DirLock, lock_mutex};
+use crate::limits::{GROUP_BYTES_MAX, QUEUE_BYTES_MAX};
+use crate::metrics::{Distribution, LatencyHistogram};
 
-use super::{
-    record::Record,
-    scheduler::{Scheduler, WritePermit},
-    segments::{Reserve, Segments},
-    window::{Entry, Window},
-};
+use super::record::Record;
+use super::scheduler::{Scheduler, WritePermit};
+use super::segments::{Reserve, Segments};
+use super::window::{Entry, Window};
 
 /// Called once with the outcome of a task.
 pub(super) type Done = Box<dyn FnOnce(Result<(), Error>) + Send>;

@@ -8,17 +8,13 @@
 //! - `periods/N.next` is the manifest of a rewrite that is not active yet.
 //! - `periods/N.lost` holds the reason why output of the period is missing.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::{Path, PathBuf},
-    sync::Mutex,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
-use crate::{
-    Error,
-    directory::{
-        io_error, lock_mutex, names, remove_dir, remove_file, rename, sync_dir, write_file,
-    },
+use crate::Error;
+use crate::directory::{
+    io_error, lock_mutex, names, remove_dir, remove_file, rename, sync_dir, write_file,
 };
 
 use super::manifest::Manifest;

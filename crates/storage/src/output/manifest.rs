@@ -1,13 +1,13 @@
 //! A period's manifest, stored outside its database. It records that the period exists and what its last sync
 //! covered, which shows whether the database survived a crash intact.
 
-use std::{fs::File, os::unix::fs::FileExt as _, path::Path};
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 
-use crate::{
-    Error,
-    checked::{Fields, seal, unseal},
-    directory::{io_error, write_file},
-};
+use crate::Error;
+use crate::checked::{Fields, seal, unseal};
+use crate::directory::{io_error, write_file};
 
 use super::period::PeriodError;
 

@@ -11,27 +11,19 @@
 mod rewrite;
 mod sled_file;
 
-use std::{
-    fs::File,
-    path::Path,
-    sync::{
-        Arc, Mutex, MutexGuard,
-        atomic::{AtomicBool, Ordering},
-    },
-};
+use std::fs::File;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use stint_failpoint::failpoint;
 
-use crate::{
-    Error,
-    directory::{create_dir, io_error, lock_mutex, names, remove_file, sync_dir},
-    limits::{OUTPUT_UNSYNCED_BYTES_MAX, OUTPUT_UNSYNCED_DELETES_MAX},
-};
+use crate::Error;
+use crate::directory::{create_dir, io_error, lock_mutex, names, remove_file, sync_dir};
+use crate::limits::{OUTPUT_UNSYNCED_BYTES_MAX, OUTPUT_UNSYNCED_DELETES_MAX};
 
-use super::{
-    manifest::{Digest, Manifest, Synced},
-    piece::{Assembly, Batch, Piece, cut, key, parse},
-};
+use super::manifest::{Digest, Manifest, Synced};
+use super::piece::{Assembly, Batch, Piece, cut, key, parse};
 
 use self::sled_file::{Db, catch_panic, is_unfinished_snapshot, range_lazily};
 

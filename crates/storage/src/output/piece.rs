@@ -1,9 +1,7 @@
 //! Splits batches into pieces for storage, because sled handles large values badly.
 
-use crate::{
-    checked::{Fields, seal, unseal},
-    limits::PIECE_BYTES_MAX,
-};
+use crate::checked::{Fields, seal, unseal};
+use crate::limits::PIECE_BYTES_MAX;
 
 /// A batch of output lines, as it was appended.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,15 +1,16 @@
 //! Deletes the output of removed jobs, and reclaims its space.
 
-use std::{sync::Arc, thread, time::Instant};
+use std::sync::Arc;
+use std::thread;
+use std::time::Instant;
 
 use stint_failpoint::failpoint;
 
-use super::{Absent, Output, period::Period, period::PeriodError};
-use crate::{
-    Error, Removed,
-    directory::check_free_space,
-    limits::{SWEEP_JOBS, SWEEP_REWRITE_DIVISOR},
-};
+use super::period::{Period, PeriodError};
+use super::{Absent, Output};
+use crate::directory::check_free_space;
+use crate::limits::{SWEEP_JOBS, SWEEP_REWRITE_DIVISOR};
+use crate::{Error, Removed};
 
 /// The outcome of sweeping a period.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

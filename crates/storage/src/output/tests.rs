@@ -3,13 +3,12 @@
 mod damage;
 mod sweep;
 
-use std::{sync::Arc, thread};
+use std::sync::Arc;
+use std::thread;
 
-use crate::{
-    Batch, Error, Output,
-    limits::{BATCH_BYTES_MAX, PERIODS_OPEN_MAX},
-    testing::{Rng, TestDir},
-};
+use crate::limits::{BATCH_BYTES_MAX, PERIODS_OPEN_MAX};
+use crate::testing::{Rng, TestDir};
+use crate::{Batch, Error, Output};
 
 const JOB: [u8; 16] = [7; 16];
 const OTHER: [u8; 16] = [8; 16];

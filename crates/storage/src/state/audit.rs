@@ -1,13 +1,11 @@
 //! The audit table: a bounded record of who changed what, keyed by log index.
 
-use crate::{
-    checked::{seal, unseal},
-    database::{
-        AccessGuard, Fault, ReadOnlyTable, ReadTransaction, ReadableTable as _,
-        ReadableTableMetadata as _, Table, TableDefinition, TableError, WriteTransaction,
-    },
-    limits::{AUDIT_RECORDS_MAX, AUDIT_STEP},
+use crate::checked::{seal, unseal};
+use crate::database::{
+    AccessGuard, Fault, ReadOnlyTable, ReadTransaction, ReadableTable as _,
+    ReadableTableMetadata as _, Table, TableDefinition, TableError, WriteTransaction,
 };
+use crate::limits::{AUDIT_RECORDS_MAX, AUDIT_STEP};
 
 /// Maps a log index to its record, with a checksum that covers the index.
 const AUDIT: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("audit");

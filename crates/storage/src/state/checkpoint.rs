@@ -1,11 +1,11 @@
 //! The stored checkpoint: a header and numbered chunks. A new generation is written next to the current one.
 
-use crate::{
-    Error,
-    checked::{Fields, seal, unseal},
-    database::{Commit, Database, Fault, ReadTransaction, TableDefinition, WriteTransaction},
-    limits::CLEAR_STEP_CHUNKS,
+use crate::Error;
+use crate::checked::{Fields, seal, unseal};
+use crate::database::{
+    Commit, Database, Fault, ReadTransaction, TableDefinition, WriteTransaction,
 };
+use crate::limits::CLEAR_STEP_CHUNKS;
 
 /// Maps a generation and chunk number to a checksummed chunk.
 const CHUNKS: TableDefinition<'_, (u64, u32), &[u8]> = TableDefinition::new("checkpoint chunks");

@@ -2,19 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
-    Error,
-    checked::{Fields, seal, unseal},
-    database::{
-        Fault, Pinned, ReadTransaction, ReadableTable as _, TableDefinition, TableError,
-        WriteTransaction,
-    },
+use crate::Error;
+use crate::checked::{Fields, seal, unseal};
+use crate::database::{
+    Fault, Pinned, ReadTransaction, ReadableTable as _, TableDefinition, TableError,
+    WriteTransaction,
 };
 
-use super::{
-    history,
-    record::{Key, Record},
-};
+use super::history;
+use super::record::{Key, Record};
 
 /// Classifies a record by its body, which is otherwise opaque to this crate.
 pub type Kind = fn(&[u8]) -> u8;

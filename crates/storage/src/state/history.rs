@@ -2,13 +2,11 @@
 
 use std::ops::{Bound, RangeInclusive};
 
-use crate::{
-    Error,
-    checked::{seal, unseal},
-    database::{
-        Database, Fault, ReadTransaction, ReadableTable, ReadableTableMetadata, Table,
-        TableDefinition, TableError, WriteTransaction,
-    },
+use crate::Error;
+use crate::checked::{seal, unseal};
+use crate::database::{
+    Database, Fault, ReadTransaction, ReadableTable, ReadableTableMetadata, Table, TableDefinition,
+    TableError, WriteTransaction,
 };
 
 use super::counts::{self, Counts, Kind, KindCounter, Stamp};

@@ -1,10 +1,8 @@
 //! A history record, its encoding and its index keys.
 
-use crate::{
-    Error,
-    checked::{Fields, put_bytes},
-    limits::{ACTION_BYTES_MAX, RECORD_BYTES_MAX},
-};
+use crate::Error;
+use crate::checked::{Fields, put_bytes};
+use crate::limits::{ACTION_BYTES_MAX, RECORD_BYTES_MAX};
 
 const LISTED: u8 = 1;
 const HAS_WORKER: u8 = 2;

@@ -3,20 +3,17 @@
 //! redb can only release space at the end of its file, and only with exclusive access. The data is therefore
 //! copied in small steps to a new file, which then replaces the old one like a received snapshot.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, atomic::Ordering},
-    thread,
-    time::Instant,
-};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread;
+use std::time::Instant;
 
+use crate::database::{Commit, Database};
+use crate::directory::{check_free_space, lock_mutex};
+use crate::limits::SHRINK_STEP_BYTES;
 use crate::state::snapshot::Incoming;
-use crate::{
-    Error, Record, StateStore,
-    database::{Commit, Database},
-    directory::{check_free_space, lock_mutex},
-    limits::SHRINK_STEP_BYTES,
-};
+use crate::{Error, Record, StateStore};
 
 use super::{
     INCOMING, Slot, Tables, audit, audit_page, checkpoint, create, garbage, history, page,

@@ -4,12 +4,11 @@ mod faults;
 mod power_cut;
 mod shrink;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use crate::{
-    Counts, Ended, Filter, Key, Oldest, Record, StateStore,
-    testing::{Rng, TestDir},
-};
+use crate::testing::{Rng, TestDir};
+use crate::{Counts, Ended, Filter, Key, Oldest, Record, StateStore};
 
 pub(super) fn fresh() -> (TestDir, StateStore) {
     let temp = TestDir::new();

@@ -5,19 +5,15 @@
 //! valid log, and a version that only supports format 1 either finds its log unchanged or rejects the
 //! directory.
 
-use std::{
-    fs, io,
-    os::unix::fs::{MetadataExt as _, lchown},
-    path::Path,
-    sync::Arc,
-};
+use std::os::unix::fs::{MetadataExt as _, lchown};
+use std::path::Path;
+use std::sync::Arc;
+use std::{fs, io};
 
-use crate::{
-    Disk, Error, Identity, Log, Store,
-    directory::{DirLock, io_error, names, remove_dir, remove_file, sync_dir},
-    identity::{FORMAT, REDB_FORMAT},
-    log::RedbFile,
-};
+use crate::directory::{DirLock, io_error, names, remove_dir, remove_file, sync_dir};
+use crate::identity::{FORMAT, REDB_FORMAT};
+use crate::log::RedbFile;
+use crate::{Disk, Error, Identity, Log, Store};
 
 use super::{LOG, REDB_LOG};
 

@@ -1,16 +1,13 @@
 //! Builds a new state file for a directory whose state file is corrupt or missing but whose log is intact.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use crate::{
-    Error, Identity, Lineage, Log, StateStore, StoredLevel,
-    directory::{DirLock, remove_file, rename, with_suffix},
-};
+use crate::directory::{DirLock, remove_file, rename, with_suffix};
+use crate::{Error, Identity, Lineage, Log, StateStore, StoredLevel};
 
-use super::{Disk, STATE, create_file, format::open_log};
+use super::format::open_log;
+use super::{Disk, STATE, create_file};
 
 /// A replica's log, and an empty state that [`StateRebuild::finish`] swaps in. If this is dropped first, the
 /// next attempt removes the temporary file.

@@ -1,14 +1,11 @@
 //! The child process that gets killed. It writes to every store component, and prints each acknowledged
 //! write.
 
-use std::{
-    env,
-    io::{self, Write as _},
-    ops::Range,
-    path::{Path, PathBuf},
-    sync::mpsc,
-    thread,
-};
+use std::io::{self, Write as _};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+use std::{env, thread};
 
 use stint_storage::{Durable, Error, Log, Output, Record, Removed, StateStore, Store};
 

@@ -1,10 +1,8 @@
 //! A loop-mounted file system that tests can fill or power off.
 
-use std::{
-    fs::{self, File},
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// A mounted ext4 image.
 pub(crate) struct Disk {

@@ -1,20 +1,16 @@
 //! Tests a real file system that fills up and is then freed.
 
-use std::{
-    fs::{self, File},
-    io::Write as _,
-    path::Path,
-    sync::mpsc,
-};
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::path::Path;
+use std::sync::mpsc;
 
 use stint_storage::{Durable, Error, Store};
 use tempfile::TempDir;
 
-use crate::{
-    child::{JOB, record},
-    disk::Disk,
-    run::{IDENTITY, content},
-};
+use crate::child::{JOB, record};
+use crate::disk::Disk;
+use crate::run::{IDENTITY, content};
 
 /// Enough for a store plus the free space that it requires.
 const DISK_BYTES: u64 = 192 << 20;

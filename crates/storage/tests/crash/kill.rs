@@ -1,14 +1,13 @@
 //! Tests `kill -9` at random moments.
 
-use std::{fs, time::Duration};
+use std::fs;
+use std::time::Duration;
 
 use stint_storage::{Durable, Store};
 use tempfile::TempDir;
 
-use crate::{
-    run::{ChildProcess, IDENTITY, Rng, rounds, wanted},
-    verify::Acknowledged,
-};
+use crate::run::{ChildProcess, IDENTITY, Rng, rounds, wanted};
+use crate::verify::Acknowledged;
 
 #[test]
 fn acknowledged_writes_survive_a_kill() {

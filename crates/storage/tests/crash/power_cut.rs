@@ -1,17 +1,13 @@
 //! Tests power cuts by shutting down a file system without flushing its cache.
 
-use std::{
-    io::{self, Write as _},
-    time::Duration,
-};
+use std::io::{self, Write as _};
+use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::{
-    disk::Disk,
-    run::{ChildProcess, Rng, rounds, wanted},
-    verify::Acknowledged,
-};
+use crate::disk::Disk;
+use crate::run::{ChildProcess, Rng, rounds, wanted};
+use crate::verify::Acknowledged;
 
 /// Enough for a store and a few hundred rounds.
 const DISK_BYTES: u64 = 512 << 20;

@@ -1,16 +1,12 @@
 //! Compares a store's contents with the writes that were acknowledged.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::Path,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use stint_storage::{Error, Filter, Log, Output, StateStore, Store};
 
-use crate::{
-    child::{BATCH, CHUNKS, JOB, PERIOD, chunk, period, record, removed_by, transient_job},
-    run::{IDENTITY, content},
-};
+use crate::child::{BATCH, CHUNKS, JOB, PERIOD, chunk, period, record, removed_by, transient_job};
+use crate::run::{IDENTITY, content};
 
 /// The writes acknowledged across all runs of the child.
 #[derive(Debug, Default)]

@@ -1,8 +1,10 @@
 //! Tests that corruption of acknowledged data is never mistaken for the end of the log.
 
-use std::{fs, sync::Arc};
+use std::fs;
+use std::sync::Arc;
 
-use crate::{Durable, Error, Log, log::sector::BLANK};
+use crate::log::sector::BLANK;
+use crate::{Durable, Error, Log};
 
 use super::{Files, append, dir_with, files, fresh, indexes, open};
 

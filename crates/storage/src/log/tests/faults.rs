@@ -2,12 +2,10 @@
 
 use std::sync::{Arc, Mutex};
 
-use crate::{
-    Durable, Error, Log, Scheduler, WritePermit,
-    directory::lock_mutex,
-    limits::GROUP_BYTES_MAX,
-    testing::{Recorder, TestDir},
-};
+use crate::directory::lock_mutex;
+use crate::limits::GROUP_BYTES_MAX;
+use crate::testing::{Recorder, TestDir};
+use crate::{Durable, Error, Log, Scheduler, WritePermit};
 
 use super::{append, dir_with, entry, files, indexes, open};
 

@@ -1,16 +1,16 @@
 //! Simulates power cuts around every write and sync of the log, including replay, on a disk that is sometimes
 //! full.
 
-use std::{
-    collections::BTreeMap,
-    fs::{self, File},
-    io,
-    os::unix::fs::FileExt as _,
-    path::{Path, PathBuf},
-    sync::{Arc, Mutex, mpsc},
-};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, mpsc};
 
-use crate::{Durable, Error, FileHook, Log, directory::lock_mutex, testing::Rng};
+use crate::directory::lock_mutex;
+use crate::testing::Rng;
+use crate::{Durable, Error, FileHook, Log};
 
 use super::{Files, dir_with, files, fresh, open};
 

@@ -4,14 +4,13 @@
 //! is therefore copied to a new generation of the database. All writes are mirrored to it during the copy, so
 //! it is complete when it replaces the old one.
 
-use std::{sync::Arc, thread};
+use std::sync::Arc;
+use std::thread;
 
 use super::{Period, PeriodError, Progress, lock_mutex};
-use crate::{
-    Error,
-    limits::{OUTPUT_COPY_BYTES, OUTPUT_COPY_PIECES},
-    output::piece::{KEY_BYTES, key, parse},
-};
+use crate::Error;
+use crate::limits::{OUTPUT_COPY_BYTES, OUTPUT_COPY_PIECES};
+use crate::output::piece::{KEY_BYTES, key, parse};
 
 impl Progress {
     /// Mirrors a write to the successor, if there is one. A failure only drops the successor, which the

@@ -1,22 +1,17 @@
 //! Opens sled, and classifies its errors and panics. No other file names the sled crate.
 
-use std::{
-    io,
-    ops::Bound,
-    panic::{AssertUnwindSafe, catch_unwind},
-    path::Path,
-    thread,
-    time::Duration,
-};
+use std::ops::Bound;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::time::Duration;
+use std::{io, thread};
 
 pub(super) use sled::Db;
 use sled::IVec;
 
-use crate::{
-    database::panic_text,
-    error::is_full,
-    limits::{LOCK_TRIES, LOCK_WAIT_MS, PERIOD_CACHE_BYTES},
-};
+use crate::database::panic_text;
+use crate::error::is_full;
+use crate::limits::{LOCK_TRIES, LOCK_WAIT_MS, PERIOD_CACHE_BYTES};
 
 /// A failure of a period's database.
 #[derive(Debug)]

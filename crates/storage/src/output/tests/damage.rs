@@ -1,13 +1,13 @@
 //! Tests of sled databases after a power cut, a kill or disk corruption.
 
-use std::{fs, path::Path, sync::Arc};
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
 
-use crate::{
-    Error, Output,
-    checked::seal,
-    output::period::lose_piece,
-    testing::{Rng, TestDir},
-};
+use crate::checked::seal;
+use crate::output::period::lose_piece;
+use crate::testing::{Rng, TestDir};
+use crate::{Error, Output};
 
 use super::{DAY, JOB, append, batch, fresh, open};
 

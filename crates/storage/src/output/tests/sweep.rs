@@ -1,11 +1,8 @@
 //! Tests that a sweep removes exactly the output of removed jobs, and frees its space.
 
-use std::{
-    collections::BTreeSet,
-    fs,
-    sync::atomic::{AtomicBool, Ordering},
-    thread,
-};
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fs, thread};
 
 use super::{DAY, Rng, TestDir, fresh, open};
 use crate::{Error, Output, Removed, Swept};

@@ -2,7 +2,9 @@
 
 use std::sync::{Arc, LazyLock};
 
-use crate::{BackupEncoder, BackupReader, Error, StateStore, checked::seal, testing::TestDir};
+use crate::checked::seal;
+use crate::testing::TestDir;
+use crate::{BackupEncoder, BackupReader, Error, StateStore};
 
 /// The store that receives all snapshots. It is shared because creating one costs a sync.
 static RECEIVER: LazyLock<(TestDir, StateStore)> = LazyLock::new(|| {

@@ -4,13 +4,11 @@ use std::sync::Arc;
 
 use stint_failpoint::failpoint;
 
-use crate::{
-    CheckpointHeader, Error, Record,
-    checked::put_bytes,
-    database::{Database, Pinned},
-    limits::FRAME_BYTES_MAX,
-    state::{Stored, audit_page, chunk, page, stored},
-};
+use crate::checked::put_bytes;
+use crate::database::{Database, Pinned};
+use crate::limits::FRAME_BYTES_MAX;
+use crate::state::{Stored, audit_page, chunk, page, stored};
+use crate::{CheckpointHeader, Error, Record};
 
 use super::{AUDITED, CHUNK, END, FRAME_HEAD_BYTES, HEAD, RECORD, Tally, VERSION};
 

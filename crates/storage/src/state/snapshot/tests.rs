@@ -1,10 +1,11 @@
 //! Tests that a snapshot is transferred between stores completely or not at all.
 
-use std::{fs, sync::Arc};
+use std::fs;
+use std::sync::Arc;
 
+use crate::testing::{Rng, TestDir};
 use crate::{
     Audited, Counts, Error, FRAME_BYTES_MAX, Filter, Received, Record, SnapshotWriter, StateStore,
-    testing::{Rng, TestDir},
 };
 
 fn fresh() -> (TestDir, StateStore) {

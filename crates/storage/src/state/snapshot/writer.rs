@@ -4,17 +4,15 @@ use std::path::Path;
 
 use stint_failpoint::failpoint;
 
-use crate::{
-    Audited, CheckpointHeader, Error, Record,
-    checked::{Fields, unseal},
-    database::{Commit, Database},
-    directory::{check_free_space, remove_file},
-    limits::{
-        AUDIT_BYTES_MAX, CHUNK_BYTES_MAX, FRAME_BYTES_MAX, HEADER_BYTES_MAX, RECEIVE_STEP_BYTES,
-        RECORD_BYTES_MAX,
-    },
-    state::{Kind, Slot, Tables, check, put_audit},
+use crate::checked::{Fields, unseal};
+use crate::database::{Commit, Database};
+use crate::directory::{check_free_space, remove_file};
+use crate::limits::{
+    AUDIT_BYTES_MAX, CHUNK_BYTES_MAX, FRAME_BYTES_MAX, HEADER_BYTES_MAX, RECEIVE_STEP_BYTES,
+    RECORD_BYTES_MAX,
 };
+use crate::state::{Kind, Slot, Tables, check, put_audit};
+use crate::{Audited, CheckpointHeader, Error, Record};
 
 use super::{AUDITED, CHUNK, END, HEAD, ITEM_HEAD_BYTES, RECORD, Tally, VERSION};
 

@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::{
-    Error, Filter, Record, StateStore,
-    database::Database,
-    limits::{STATE_CACHE_BYTES, UNSYNCED_BYTES_MAX},
-    state::{checkpoint, history},
-    testing::{Recorder, Rng, TestDir},
-};
+use crate::database::Database;
+use crate::limits::{STATE_CACHE_BYTES, UNSYNCED_BYTES_MAX};
+use crate::state::{checkpoint, history};
+use crate::testing::{Recorder, Rng, TestDir};
+use crate::{Error, Filter, Record, StateStore};
 
 use super::{any_record, fresh, id, open, read};
 

@@ -1,12 +1,11 @@
 //! Simulates power cuts between any two writes to the state file, with unsynced writes lost or torn.
 
-use std::{fs, sync::Arc};
+use std::fs;
+use std::sync::Arc;
 
-use crate::{
-    Record, StateStore,
-    state::history,
-    testing::{Recorder, Rng, TestDir},
-};
+use crate::state::history;
+use crate::testing::{Recorder, Rng, TestDir};
+use crate::{Record, StateStore};
 
 use super::{Checkpoint, IDS, Model, any_record, id, kind, opened, read};
 

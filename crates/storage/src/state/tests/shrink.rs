@@ -1,14 +1,13 @@
 //! Tests that the space of removed records is reclaimed without losing data.
 
-use std::{sync::Arc, thread};
+use std::sync::Arc;
+use std::thread;
 
 use super::{IDS, Model, Rng, any_record, fresh, id, open};
-use crate::{
-    Filter, Record, Removed, StateStore,
-    database::{Commit, Database, TableDefinition},
-    limits::STATE_CACHE_BYTES,
-    testing::TestDir,
-};
+use crate::database::{Commit, Database, TableDefinition};
+use crate::limits::STATE_CACHE_BYTES;
+use crate::testing::TestDir;
+use crate::{Filter, Record, Removed, StateStore};
 
 fn numbered(number: u64) -> Record {
     Record {
