@@ -1,4 +1,4 @@
-# When the alerts of deploy/prometheus/alerts.yml fire, by `promtool test rules`.
+# Tests when the alerts in deploy/prometheus/alerts.yml fire. Run with `promtool test rules`.
 rule_files: [../../deploy/prometheus/alerts.yml]
 evaluation_interval: 10s
 tests:

@@ -1,5 +1,5 @@
-# A cluster of three for a program that is not ours. To be sourced; needs $stint, sets $work (a
-# directory that is removed in the end) and $base (the port of the first replica).
+# Starts three replicas for a third-party client. Source this file. Needs $stint, and sets $work (a temporary
+# directory) and $base (the first replica's port).
 work=$(mktemp -d)
 base=$((11000 + $$ % 1500 * 6)) # six ports: those of the next process are others, and those of `cargo test` are higher
 coproc cluster { exec "$stint" dev --data-dir "$work/data" --client-port "$base" --peer-port $((base + 3)) 2>&1; }

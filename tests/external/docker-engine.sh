@@ -1,5 +1,5 @@
-# An engine for one script. To be sourced in the root of the repository; sets $work (a directory that is removed in
-# the end) and DOCKER_HOST.
+# Starts a Docker engine for one script. Source this file from the repository's root. Sets $work (a temporary
+# directory) and DOCKER_HOST.
 work=$(mktemp -d)
 trap 'tests/external/docker-engine stop "$work/engine"; rm -rf --one-file-system "$work"' EXIT
 DOCKER_HOST=$(tests/external/docker-engine start "$work/engine")

@@ -1,4 +1,4 @@
-"""What gRPC of another make sees of a replica: reflection, health, deadlines, gzip, errors, a lost watch.
+"""Tests a replica with Python's grpcio: reflection, health, deadlines, gzip, errors and a lost watch.
 
     grpcio_client.py HOST:PORT     beside the stubs of proto/stint/v0
 """
@@ -23,13 +23,13 @@ FILES = [
     attention_pb2, settings_pb2, tokens_pb2, watch_pb2, workers_pb2,
 ]
 
-# More than one client may follow at a time (docs/reference/api.md, Limits), in rounds.
+# Over several rounds, more streams than one client may have open (docs/reference/api.md, Limits).
 FOLLOWS = 1_100
 AT_ONCE = 100
 
 
 def status_of(call):
-    """How a call ends that has to fail."""
+    """Returns the error of a call that must fail."""
     try:
         result = call()
         if hasattr(result, "__next__"):
@@ -40,7 +40,7 @@ def status_of(call):
 
 
 def info_of(error):
-    """The google.rpc.ErrorInfo among the details of a status."""
+    """Returns the google.rpc.ErrorInfo in a status's details."""
     for detail in rpc_status.from_call(error).details:
         info = error_details_pb2.ErrorInfo()
         if detail.Unpack(info):
@@ -107,8 +107,8 @@ def deadlines_end_what_would_go_on(channel):
     took = time.monotonic() - began
     assert error.code() == grpc.StatusCode.DEADLINE_EXCEEDED, error
     assert 0.9 < took < 10, took
-    # Places of those that have gone are free again: there are not enough for all of these. The time is long
-    # enough for a busy replica to take them on: too many that are given up before that end a connection.
+    # Abandoned streams must free their slots, because there are not enough for all of these. The deadline lets
+    # a busy replica accept them first: canceling too many before that would close the connection.
     with ThreadPoolExecutor(AT_ONCE) as pool:
         ends = pool.map(lambda _: status_of(lambda: jobs.GetJobLogs(follow, timeout=2)), range(FOLLOWS))
         codes = {error.code() for error in ends}
@@ -148,10 +148,10 @@ def errors_carry_the_code_of_v0(channel):
 def a_lost_index_is_out_of_range(channel):
     jobs, events = jobs_pb2_grpc.JobsStub(channel), watch_pb2_grpc.EventsStub(channel)
     request = jobs_pb2.SubmitJobRequest(action="noop")
-    # The replica keeps some 4 MiB of events.
+    # The replica buffers about 4 MiB of events.
     request.parameters.entries["TEXT"] = "x" * 200_000
     for submitted in [jobs.SubmitJob(request, timeout=10) for _ in range(30)]:
-        # Its output has an end when it has: what is kept does not change any more.
+        # The log stream ends with the job. After that, the buffered events no longer change.
         assert list(jobs.GetJobLogs(jobs_pb2.GetJobLogsRequest(id=submitted.id, stream=True), timeout=60)) == []
     lost = watch_pb2.WatchRequest(**{"from": 1})
     error = status_of(lambda: events.Watch(lost, timeout=10))
@@ -159,7 +159,7 @@ def a_lost_index_is_out_of_range(channel):
     assert (error.code().name, info.reason) == ("OUT_OF_RANGE", "COMPACTED"), error
     oldest = int(info.metadata["oldest"])
     assert oldest > 1
-    # What is kept is told in order, and from there on nothing is missing.
+    # The buffered events arrive in order and without gaps.
     kept = events.Watch(watch_pb2.WatchRequest(**{"from": oldest}), timeout=10)
     first = next(kept)
     assert first.index >= oldest, first

@@ -1,11 +1,11 @@
-"""What the checker of the document cannot know: which values lead beyond the first refusal."""
+"""Supplies valid values that the request generator cannot derive from the schema."""
 
 import schemathesis
 
-# One that each replica has, and runs at once.
+# An action that every replica has and that finishes at once.
 ACTION = "noop"
 
-# Texts with a grammar of their own. What breaks it is sent by the tests of the gateway.
+# Strings with their own grammar. The gateway's tests cover invalid ones.
 TEXTS = {
     "action": ACTION,
     "user": "somebody",
@@ -24,17 +24,17 @@ TEXTS = {
 
 @schemathesis.hook
 def before_call(context, case, kwargs):
-    """Makes what is meant to be taken such that it is, and follows nothing.
+    """Makes requests that should be valid really valid, and turns off streaming.
 
     Output that is followed ends with its job, and most of these jobs wait for ever.
     """
     if case.query and "stream" in case.query:
         case.query["stream"] = "false"
     if case.path.startswith("/meta/members/"):
-        # The cluster is still to answer afterwards: no member of it leaves.
+        # Never remove a member, because the cluster must keep responding.
         case.path_parameters["id"] = "00000000ffff"
     if not case.meta.generation.mode.is_positive:
-        # An empty text is the default, which the document says by allowEmptyValue.
+        # An empty string selects the default, which the document marks with allowEmptyValue.
         empty = [name for name, text in (case.query or {}).items() if text == ""]
         case.query.update({name: "x" for name in empty})
         return

@@ -1,4 +1,4 @@
-"""The compose project in the working directory, as its operator and its clients reach it."""
+"""Helpers for operating the compose project in the working directory and for sending it requests."""
 
 import http.client
 import json
@@ -18,7 +18,7 @@ REPLICAS = ["replica-a", "replica-b", "replica-c"]
 
 
 class Refused(Exception):
-    """An answer that is no success."""
+    """An error response."""
 
 
 def run(*command: str) -> str:
@@ -61,7 +61,7 @@ def wait_for(what: str, look: Callable[[], T]) -> T:
 
 
 def call(path: str, body: object = None, *, key: str = "", at: str = "") -> Any:
-    """One request, by the balancer's published port or at one replica."""
+    """Sends one request, through the load balancer or to one replica."""
     host = inspect(at)["NetworkSettings"]["Networks"]["stint_default"]["IPAddress"] if at else "127.0.0.1"
     if not host:
         raise Refused(f"{at} has no address")
@@ -104,7 +104,7 @@ def leader() -> str:
 
 
 def risen_level() -> int:
-    """The feature level, once it is the newest that the replicas know."""
+    """Returns the feature level once it is the newest that the replicas support."""
 
     def look() -> int:
         status = call("meta/cluster_status")
@@ -120,7 +120,7 @@ def wait_until_whole(workers: int = 4) -> None:
 
 
 class Load:
-    """A client that submits all the time. In the end each job that was accepted has to be done, with its output."""
+    """Submits jobs continuously, and finally checks that each accepted job is done and has its output."""
 
     def __init__(self) -> None:
         self.jobs: list[str] = []

@@ -1,4 +1,4 @@
-"""What operators do with the image and the compose file, and what happens to them. tests/external/docker-compose runs it."""
+"""Operations and faults on the image and the compose file. Run by tests/external/docker-compose."""
 
 import json
 import os
@@ -49,7 +49,7 @@ def up_is_all_that_a_new_cluster_takes() -> None:
 
 
 def a_job_leaves_nothing_behind_and_dies_before_its_replica() -> None:
-    # As editors save.
+    # Save the file the way editors do.
     Path("config/new").write_text(SHIPPED + GREEDY + UNTIDY)
     Path("config/new").replace(CONFIG)
     replica = container("replica-a")

@@ -1,4 +1,4 @@
-# What one node takes: the replicas share it and its two processors, and have volumes on its disk.
+# Adapts the manifests to one node: the replicas share its two CPUs and have volumes on its disk.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-"""What needs somebody, from the failure to the calm after it; notifiers and checks."""
+"""Tests the attention list from failure to recovery, and notifiers and checks."""
 
 import http.server
 import threading
@@ -27,7 +27,7 @@ slow = "1s"
 
 
 class Receiver(http.server.BaseHTTPRequestHandler):
-    """Answers every message with the status that its server has."""
+    """Responds to every message with its server's configured status."""
 
     def do_POST(self):
         self.rfile.read(int(self.headers["Content-Length"]))
@@ -79,7 +79,7 @@ def until_calm(browser):
 
 
 def things_go_wrong(cluster, browser):
-    """All of it comes to a page that is open already. Gives the jobs that are slow and late."""
+    """Checks that alarms appear on an already open page. Returns the slow and the late job."""
     cluster.call("POST", "/crons/dump/run?name=nightly")
     cluster.call("POST", "/queues/say/pause", {"reason": "<b>not now</b>"})
     crawls = [cluster.submit("crawl") for _ in range(2)]
@@ -138,5 +138,5 @@ def a_notifier_is_tested_and_a_check_reports(cluster, browser, receiver):
     browser.click(f"{item('failing notifier notify ops ops')} button", "Send a test")
 
 
-# It needs a cluster in which nothing has failed yet.
+# This test needs a cluster in which nothing has failed yet.
 FIRST = [what_goes_wrong_comes_to_the_first_page_and_is_mended_there]

@@ -1,4 +1,4 @@
-"""One Chromium, and what tests do with it."""
+"""Drives Chromium for the tests."""
 
 import json
 import os
@@ -12,7 +12,7 @@ from selenium.webdriver.common.by import By
 
 from cluster import until
 
-# Half of all requests and answers come late, and so in another order.
+# Delays half of all requests and responses, which reorders them.
 SLOW = """{
   const real = fetch;
   const delay = () => new Promise((done) => setTimeout(done, Math.random() < 0.5 ? 0 : Math.random() * 700));
@@ -21,24 +21,24 @@ SLOW = """{
 
 
 class Chromium:
-    """One process for all tests: to start it takes longer than most of them."""
+    """One browser process for all tests, because starting it takes longer than most of them."""
 
     def __init__(self, shots, host):
         self.shots = shots
         options = webdriver.ChromeOptions()
-        # Without the browser's own windows and menus, which take more time than the pages.
-        # Not by the script in /usr/bin, which leaves it running when it is ended.
+        # Skip the browser's own windows and menus, which take longer than the pages.
+        # Bypass the wrapper in /usr/bin, which leaves the browser running when it is killed.
         options.binary_location = "/usr/lib/chromium/chromium-headless-shell"
-        # The certificates are of an authority that is made for the test. Root runs it in CI.
+        # The certificates come from a test CA, and CI runs as root.
         for argument in ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--ignore-certificate-errors"]:
             options.add_argument(argument)
-        # Nothing here leads anywhere else, and to look for it takes time.
+        # No test leaves this machine, and network lookups take time.
         for argument in ["--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-default-apps", "--disable-extensions"]:
             options.add_argument(argument)
         # Fewer processes: starting them and passing messages between them costs as much as some pages.
         for argument in ["--in-process-gpu", "--enable-features=NetworkServiceInProcess2", "--disable-site-isolation-trials", "--disable-features=SpareRendererForSitePerProcess,RenderDocument,BackForwardCache,ProactivelySwapBrowsingInstance"]:
             options.add_argument(argument)
-        # Other names of the same replicas: other origins to the browser.
+        # Aliases of the same replicas, which the browser treats as other origins.
         options.add_argument(f"--host-resolver-rules=MAP browser-*.test {host}")
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
         self.driver = webdriver.Chrome(options=options, service=Service("/usr/bin/chromedriver"))
@@ -51,7 +51,7 @@ class Chromium:
         self.asked = 0
 
     def ask(self, method, **parameters):
-        """Asks the browser itself, and not one of its pages."""
+        """Sends a command to the browser itself, not to a page."""
         self.asked += 1
         self.socket.send(json.dumps({"id": self.asked, "method": method, "params": parameters}))
         while (answer := json.loads(self.socket.recv())).get("id") != self.asked:
@@ -65,7 +65,7 @@ class Chromium:
 
 
 class Browser:
-    """What a browser is to a test: no cookies, nothing kept, no pages of others."""
+    """An isolated browser context with no cookies, storage or other pages."""
 
     def __init__(self, chromium):
         self.chromium, self.driver, self.shots = chromium, chromium.driver, chromium.shots
@@ -74,7 +74,7 @@ class Browser:
         self.window()
 
     def window(self):
-        """Opens a window, and goes on there."""
+        """Opens a window and switches to it."""
         target = self.chromium.ask("Target.createTarget", url="about:blank", browserContextId=self.context, newWindow=True)
         self.driver.switch_to.window(target["targetId"])
         if "STINT_PAGE_SLOW" in os.environ:
@@ -88,7 +88,7 @@ class Browser:
         metrics = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
         self.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
         features = [{"name": "prefers-color-scheme", "value": "dark" if dark else "light"}]
-        # Without a graphics card the mark of a running job would be drawn by a processor, 60 times a second.
+        # Without a GPU, animating a running job's icon would use the CPU 60 times a second.
         features.append({"name": "prefers-reduced-motion", "value": "reduce"})
         self.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": features})
 
@@ -100,7 +100,7 @@ class Browser:
         self.driver.get(url)
 
     def sign_in(self, url, secret):
-        """Has the cookie that the form gives, which is a test of its own, and opens the list of jobs."""
+        """Sets the session cookie directly and opens the job list. The sign-in form has its own test."""
         cookie = {"name": "__Host-stint", "value": secret, "url": url, "path": "/", "secure": True, "httpOnly": True, "sameSite": "Lax"}
         assert self.driver.execute_cdp_cmd("Network.setCookie", cookie)["success"]
         self.go(f"{url}/jobs")
@@ -128,7 +128,7 @@ class Browser:
         until(f"{words!r} in {selector}", lambda: words in self.text(selector) or None)
 
     def click(self, selector, words=None):
-        """Clicks what there is, in one go: a page that lives may draw it anew in between."""
+        """Finds and clicks an element in one step, because a live page may redraw it in between."""
         script = """
             const [selector, words] = arguments;
             const all = [...document.querySelectorAll(selector)].filter((it) => !it.disabled && it.checkVisibility());
@@ -150,14 +150,14 @@ class Browser:
         self.driver.save_screenshot(f"{self.shots}/{name}.png")
 
     def problems(self):
-        """What the console says of scripts and of the policy; not what the network did."""
+        """Returns console messages about scripts and the content security policy, but not network errors."""
         entries = [it for it in self.driver.get_log("browser") if it["level"] == "SEVERE"]
         return [it["message"] for it in entries if it["source"] != "network"]
 
     def axe(self, what, rules=None):
-        """No finding of axe that is serious or critical; of these rules alone, or of all."""
+        """Asserts that axe finds nothing serious or critical, under these rules or all of them."""
         if not self.js("return typeof axe === 'object'"):
-            # As CDP runs it, no policy of the page is in its way.
+            # Run through CDP, so that the page's content security policy does not block it.
             self.driver.execute_cdp_cmd("Runtime.evaluate", {"expression": open(Axe(self.driver).script_url).read()})
         script = """
             const [rules, done] = arguments;

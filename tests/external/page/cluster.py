@@ -11,7 +11,7 @@ import time
 
 IDS = ["00000000000a", "00000000000b", "00000000000c"]
 PATIENCE = 60
-# Whether what only repeats is done too.
+# Whether to also run the slow, repetitive tests.
 IS_LONG = "STINT_PAGE_LONG" in os.environ
 
 CONFIG = """
@@ -45,7 +45,7 @@ command = ["sh", "-c", "echo 'this cannot work' >&2; exit 3"]
 class Cluster:
     def __init__(self, stint, work):
         self.stint, self.work = stint, pathlib.Path(work)
-        # A network of its own within 127.0.0.0/8, so that no neighbour has its ports.
+        # Use a private subnet of 127.0.0.0/8, so that no other test takes these ports.
         self.host = f"127.{random.randrange(64, 250)}.{random.randrange(1, 250)}.{random.randrange(1, 250)}"
         self.processes, self.connections = {}, {}
         root = pathlib.Path(__file__).resolve().parents[3]
@@ -118,7 +118,7 @@ members = [{members}]
                 process.wait()
 
     def call(self, method, path, value=None, token=None, at=None, has_key=True):
-        """Asks replicas until one has an answer."""
+        """Tries the replicas in turn until one responds."""
         end = time.monotonic() + PATIENCE
         places = [at] if at is not None else list(range(len(IDS)))
         data = None if value is None else json.dumps(value).encode()
@@ -142,7 +142,7 @@ members = [{members}]
             time.sleep(0.1)
 
     def ask(self, i, method, path, data, headers):
-        """What one replica answers, on a connection that is kept: a handshake costs more than most calls."""
+        """Sends a request to one replica. Reuses the connection, because a handshake costs more than most calls."""
         if i not in self.connections:
             self.connections[i] = http.client.HTTPSConnection(self.address(i), timeout=15, context=self.context)
         connection = self.connections[i]
@@ -162,7 +162,7 @@ members = [{members}]
         return self.call("POST", "/jobs", {"action": action, **spec})["id"]
 
     def leader(self):
-        """The number of the replica that leads."""
+        """Returns the index of the leader."""
         end = time.monotonic() + PATIENCE
         while time.monotonic() < end:
             id = self.call("GET", "/meta/cluster_status")["leaderID"]
@@ -179,7 +179,7 @@ members = [{members}]
 
 
 def until(what, condition, patience=PATIENCE):
-    """Waits for a condition, and gives what it is; on failure says what was seen last."""
+    """Waits for a condition and returns its value. On timeout, reports the last value."""
     began = time.monotonic()
     seen = None
     while (waited := time.monotonic() - began) < patience:

@@ -1,4 +1,4 @@
-"""What the cluster runs, declared and changed on the page, and when it comes next."""
+"""Tests editing declarations on the page, and the preview of their next runs."""
 
 import re
 from datetime import datetime
@@ -27,7 +27,7 @@ schedule = "@weekly"
 
 
 def write(browser, text):
-    """Puts a text in the place of what the editor has."""
+    """Replaces the editor's text."""
     script = "const it = document.querySelector('.editor textarea'); it.value = arguments[0]; it.dispatchEvent(new Event('input', { bubbles: true }))"
     browser.find(".editor textarea")
     browser.js(script, text)
@@ -56,7 +56,7 @@ def an_action_is_declared_after_its_differences_and_then_changed(cluster, browse
     browser.axe("what would change")
     browser.shot("declare-differences")
     assert exported(cluster) == before, "nothing is done yet"
-    # What was shown is of that text alone.
+    # The preview applies only to the text that it was made for.
     write(browser, NIGHTLY.replace("30 2", "45 2"))
     assert not browser.has(".diffs")
     browser.click("button", "Preview changes")
@@ -73,12 +73,12 @@ def an_action_is_declared_after_its_differences_and_then_changed(cluster, browse
     assert 'schedule = "45 2 * * *"' in text and "hello" not in text, text
     browser.click("button", "Preview changes")
     browser.until_text("nothing would change", "#main")
-    # Whatever is taken out of it goes.
+    # Declarations that are removed from the text are pruned.
     write(browser, text[: text.index("[[actions.nightly.schedules]]")].replace("orders", "bills"))
     browser.click("button", "Preview changes")
     browser.until_text("- schedule of nightly", ".diffs")
     browser.until_text("~ action nightly", ".diffs")
-    # What somebody else declares meanwhile does not go unseen.
+    # A concurrent change by someone else is shown.
     cluster.call("POST", "/declarations", {"text": text + WEEKLY})
     browser.click("button", "Apply")
     browser.until_text("Nothing was applied", "#main")
@@ -121,7 +121,7 @@ def what_is_wrong_in_a_text_is_told_by_its_lines(cluster, browser):
     script = "const it = document.activeElement; return it.value.slice(it.selectionStart, it.selectionEnd)"
     chosen = browser.js(script)
     assert chosen == "'<b>soon</b>'", chosen
-    # It is mended where the caret is, and by keys alone.
+    # Fix the error at the caret, using only the keyboard.
     browser.press("'@daily'")
     assert not browser.has("#problems li")
     browser.press(Keys.TAB, Keys.ENTER)
@@ -159,7 +159,7 @@ def a_cron_tells_how_its_last_job_ended_and_when_it_comes_by_its_own_clock(clust
     zone = "Asia/Kolkata"
     cluster.call("POST", "/crons", {"action": "false", "schedule": "* * * * * *", "timeZone": zone})
     until("a job of it that has failed", lambda: cluster.call("GET", "/crons/false").get("lastJobStatus") == "error")
-    # From here on it comes once a day.
+    # From here on it runs once a day.
     cluster.call("POST", "/crons", {"action": "false", "schedule": "0 30 9 * * *", "timeZone": zone})
     ended = lambda: (cron := cluster.call("GET", "/crons/false")).get("lastJobStatus") == "error" and cron["lastJobID"]
     job = until("its last job to be over", ended)

@@ -1,4 +1,4 @@
-"""What is seen when the leader dies, when most replicas die, and when the page's own one does."""
+"""Tests the page when the leader, a majority, or the page's own replica dies."""
 
 from cluster import IDS, until
 
@@ -11,7 +11,7 @@ def a_log_is_followed_while_the_leader_dies(cluster, browser):
     browser.go(f"{cluster.url(here)}/jobs/{job}")
     browser.until_text("line 5 of talk", ".log")
     cluster.kill(leader)
-    # The run goes on, or another worker begins it anew; either way all of it is here, in its order.
+    # The run continues or restarts on another worker. Either way, all output must be shown in order.
     browser.until_text("line 99 of talk", ".log")
     browser.until_text("done", ".title")
     shown = browser.js("return [...document.querySelectorAll('.line')].map((it) => it.dataset.n.split(' ')[0])")

@@ -1,4 +1,4 @@
-"""Pages of elsewhere, in the same browser in which somebody has signed in."""
+"""Tests cross-site requests from other pages in a signed-in browser."""
 
 import http.server
 import threading
@@ -46,7 +46,7 @@ def a_page_of_elsewhere_changes_and_reads_nothing(cluster, browser):
     server.shutdown()
     browser.problems()
     assert cluster.call("GET", f"/jobs/{job}")["status"] == "running"
-    # The session is what it was.
+    # The session is unchanged.
     browser.go(f"{cluster.url(0)}/jobs/{job}")
     browser.click(".title button", "Cancel")
     cluster.until_status(job, "cancel")

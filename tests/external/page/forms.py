@@ -1,4 +1,4 @@
-"""What people type into forms: taken as it is meant, or refused in words."""
+"""Tests that form input is either accepted as intended or rejected with a message."""
 
 from cluster import until
 
@@ -37,7 +37,7 @@ def a_date_without_a_time_of_day_is_no_date_and_runs_nothing(cluster, browser):
     job = the_job(cluster, browser)
     assert job["scheduledAt"].startswith("2030-12-24T") and job["status"] == "waiting", job
     cluster.call("DELETE", f"/jobs/{job['id']}")
-    # A filter that is half typed would be none: what is done to all that match would be done to more.
+    # An incomplete filter must not be ignored, or a bulk operation would affect more jobs than intended.
     browser.go(f"{cluster.url(0)}/jobs")
     browser.find(".filters [name=since]").send_keys("12242030")
     browser.click("button", "All matching jobs")
@@ -127,7 +127,7 @@ def a_short_id_is_one_jobs_alone_and_leads_to_it(cluster, browser):
     browser.go(f"{cluster.url(0)}/jobs/{shown[0].upper()}")
     whole = next(job for job in jobs if job.startswith(shown[0]))
     until("its whole address", lambda: browser.path() == f"/jobs/{whole}")
-    # Without a key ids begin with the time.
+    # Without an idempotency key, IDs start with a timestamp.
     one, _other = [cluster.call("POST", "/jobs", {"action": "noop"}, has_key=False)["id"] for _ in range(2)]
     browser.go(f"{cluster.url(0)}/jobs/{one[:6]}")
     browser.until_text("which", "#main")

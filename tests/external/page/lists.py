@@ -1,4 +1,4 @@
-"""Jobs, workers, crons, settings: what is seen and what is done."""
+"""Tests viewing and changing jobs, workers, crons and settings."""
 
 import re
 
@@ -92,7 +92,7 @@ def pages_and_sorting_go_through_many_jobs(cluster, browser):
     until("the rows in another order", lambda: keys() == sorted(seen[0]))
     assert "sort=id" in browser.path()
     browser.until_text("only this page is sorted by job", ".under")
-    # By time all of it is sorted, and the address says so.
+    # Sorting by time applies to the whole list, and is reflected in the URL.
     browser.click("button.sort", "Scheduled")
     until("the order of the cluster again", lambda: keys() == seen[0])
     browser.click("button.sort", "Scheduled")
@@ -107,7 +107,7 @@ def pages_and_sorting_go_through_many_jobs(cluster, browser):
     browser.click(".pages button", "Oldest")
     until("the first page of them", lambda: keys() == oldest[:25])
     browser.axe("the oldest first")
-    # Where it is narrow that column is not there, and the form has the choice.
+    # A narrow window hides that column, so the form offers the sort order.
     assert not browser.find("select[name=order]").is_displayed()
     browser.look(390)
     assert not browser.find("[data-name=scheduledAt]").is_displayed()
@@ -124,7 +124,7 @@ def pages_and_sorting_go_through_many_jobs(cluster, browser):
     browser.driver.refresh()
     until("them again", lambda: keys() == oldest[:25])
     browser.shot("oldest-first-narrow")
-    # Whoever goes back finds in the form what the list is asked for.
+    # After navigating back, the form shows the list's current filter.
     browser.click(".pages button", "Newer")
     until("the next page of them", lambda: keys() == oldest[25:50])
     Select(browser.find("select[name=order]")).select_by_visible_text("newest first")
@@ -137,7 +137,7 @@ def pages_and_sorting_go_through_many_jobs(cluster, browser):
 
 
 def all_jobs_are_counted_by_status(cluster, browser):
-    """What the page says is what a walk over all jobs finds."""
+    """Checks the page's counts against a scan of all jobs."""
 
     def counted():
         found, place = {}, ""
@@ -162,7 +162,7 @@ def all_jobs_are_counted_by_status(cluster, browser):
         return all(f"{found[status]:,} {name}" in text for status, name in names.items()) or None
 
     until("the page to say how many there are", agrees)
-    # Some may run and end in between.
+    # Some jobs may start or finish in between.
     said = lambda: {status: count for status, count in cluster.call("GET", "/statistics")["jobs"].items() if count}
     until("the API to say the same", lambda: said() == counted() or None)
 

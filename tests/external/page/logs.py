@@ -1,4 +1,4 @@
-"""The output of jobs."""
+"""Tests the display of job output."""
 
 from selenium.webdriver.common.action_chains import ActionChains
 from selenium.webdriver.common.keys import Keys
@@ -72,7 +72,7 @@ def a_hundred_thousand_lines_stay_smooth(cluster, browser):
     browser.until_text("100,000 lines", ".output")
     elements = browser.js("return document.querySelectorAll('.line').length")
     assert elements < 3000, f"{elements} of them are elements"
-    # Scrolling through all of it in 120 frames: how long the slow ones take.
+    # Scroll through all output in 120 frames and measure the slowest ones.
     script = """
         const done = arguments[0];
         const log = document.querySelector(".log");
@@ -99,7 +99,7 @@ def a_hundred_thousand_lines_stay_smooth(cluster, browser):
     browser.until_text("100000", ".log")
     elements = until("few elements", lambda: (count := browser.js("return document.querySelectorAll('.line').length")) < 3000 and count)
     assert elements > 20
-    # Whoever takes the bar looks elsewhere, and is not taken back to the end by the next line.
+    # After the user drags the scroll bar, new lines must not scroll back to the end.
     browser.find("[aria-pressed=true]")
     log = browser.find(".log")
     ActionChains(browser.driver).move_to_element_with_offset(log, log.size["width"] // 2 - 6, 0).click().perform()

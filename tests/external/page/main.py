@@ -1,4 +1,4 @@
-"""Runs the tests of the page, in their order: main.py STINT SHOTS WORK [words of tests to run]."""
+"""Runs the page's tests in order: main.py STINT SHOTS WORK [FILTER...]."""
 
 import pathlib
 import sys

@@ -1,4 +1,4 @@
-"""What is done to several jobs, to members, and by jobs themselves; what the last hours were like."""
+"""Tests bulk operations, membership changes, child jobs and the statistics charts."""
 
 import re
 
@@ -17,7 +17,7 @@ def chosen_rows_are_canceled_and_retried_and_others_left_alone(cluster, browser)
     for job in [*waits[:2], done]:
         browser.click(f"tr[data-key='{job}'] [data-name=pick]")
     browser.until_text("3 selected", ".chosen:not([hidden])")
-    # Each button says how many of them it is for.
+    # Each button shows how many of the selected jobs it applies to.
     browser.until_text("Cancel 2", ".chosen:not([hidden])")
     browser.until_text("Retry 1", ".chosen:not([hidden])")
     browser.axe("a choice of rows")
@@ -33,14 +33,14 @@ def chosen_rows_are_canceled_and_retried_and_others_left_alone(cluster, browser)
         cluster.until_status(job, "cancel")
     assert cluster.call("GET", f"/jobs/{waits[2]}")["status"] == "waiting"
     until("none to be chosen any more", lambda: not browser.has(".chosen:not([hidden])"))
-    # No box says otherwise, so that the next click on it is a choice.
+    # No checkbox stays checked, so the next click selects a job.
     ticked = "return document.querySelectorAll('thead input:checked, tbody input:checked').length"
     assert browser.js(ticked) == 0, "what was chosen is forgotten, and its boxes are not"
     browser.click(f"tr[data-key='{done}'] [data-name=pick]")
     browser.click(".chosen button", "Retry 1")
     browser.click("dialog button.primary")
     until("its retry", lambda: cluster.call("GET", f"/jobs/{done}").get("retriedByID"))
-    # All at once, and none at once.
+    # Select all, then none.
     until("its row", lambda: len(browser.all("tbody tr")) == 5)
     browser.click("thead [data-name=all]")
     browser.until_text("5 selected", ".chosen:not([hidden])")
@@ -59,7 +59,7 @@ def children_are_told_by_their_parent_and_lead_back_to_it(cluster, browser):
     browser.click(".family li a")
     browser.until_text("Parent", ".facts")
     browser.until_text(parent[:13], ".facts")
-    # As in a bookmark from before the list had an address of its own.
+    # An old bookmark, from before the list had its own URL.
     browser.go(f"{cluster.url(0)}/?parent={parent}")
     until("its children alone", lambda: len(browser.all("tbody tr")) == 3)
     browser.until_text(f"Children of {parent[:13]} only")
@@ -70,7 +70,7 @@ def children_are_told_by_their_parent_and_lead_back_to_it(cluster, browser):
 def the_last_hours_are_drawn_as_they_were(cluster, browser):
     failed = lambda step: sum(step["ended"].get(it, 0) for it in ("error", "worker_dead", "worker_shutdown"))
     steps = lambda: cluster.call("GET", "/statistics", at=0)["samples"]
-    # A step may end among them.
+    # A sampling interval may end among these jobs.
     for _ in range(9):
         cluster.submit("fail")
     until("a step with failures", lambda: any(failed(step) >= 5 for step in steps()))
@@ -81,22 +81,22 @@ def the_last_hours_are_drawn_as_they_were(cluster, browser):
     until("a line", lambda: len((browser.js("return document.querySelector(arguments[0])?.getAttribute('points')", f"{plot} polyline") or "").split()) > 1)
 
     def drawn():
-        """The values that the line stands for, by its height and the peak that is written beside it."""
+        """Returns the chart's values, computed from the line's height and the labeled peak."""
         points = browser.js("return document.querySelector(arguments[0]).getAttribute('points')", f"{plot} polyline").split()
         peak = float(browser.text(f"{plot} .peak").replace(",", ""))
         return [round((108 - float(point.split(",")[1])) / 100 * peak) for point in points]
 
     def agrees():
-        # Steps may come in between: what is drawn is a beginning of what there is.
+        # New samples may arrive meanwhile, so the chart shows a prefix of the data.
         seen, known = drawn(), [failed(step) * 2 for step in steps()]
         return seen == known[: len(seen)] and max(seen) >= 10
 
     until("the line to be what the replica says", agrees)
-    # And without a mouse each step can be read.
+    # Each sample can also be read with the keyboard.
     seen = drawn()
     place = seen.index(max(seen))
     browser.js("document.querySelector(arguments[0]).focus()", f"{plot} svg")
-    # By way of the first, since one more may have come.
+    # Start from the first sample, because another one may have arrived.
     browser.press(*[Keys.ARROW_LEFT] * (len(seen) + 1), *[Keys.ARROW_RIGHT] * place)
     browser.until_text(f"failed {max(seen)}", f"{plot} .legend")
     label = browser.js("return document.querySelector(arguments[0]).getAttribute('aria-label')", f"{plot} svg")
@@ -143,5 +143,5 @@ TESTS = [
     the_last_hours_are_drawn_as_they_were,
     any_replica_tells_how_all_of_them_are,
 ]
-# A cluster of three is needed until then.
+# The earlier tests need three replicas.
 LAST = [an_administrator_invites_lets_another_lead_and_removes_one]

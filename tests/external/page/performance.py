@@ -1,4 +1,4 @@
-"""How heavy the page is: bytes, the time to the first paint, and what idle pages cost a replica."""
+"""Measures the page's size, its time to first paint, and the load that idle pages put on a replica."""
 
 import os
 import re
@@ -8,14 +8,14 @@ import urllib.request
 from cluster import IS_LONG, until
 
 BYTES_MAX = 200 * 1024
-# Of one core, for ten pages that nothing happens on: what is promised.
+# The documented limit for ten idle pages, as a share of one core.
 IDLE_SHARE_MAX = 0.02
 IDLE_SECONDS = 30 if IS_LONG else 6
 IDLE_PLACES = ["/", "/", "/jobs", "/jobs", "/crons", "/alarms", "/workers", "/workers", "/cluster", "/settings"]
-# The replica has other work, and its machine too: what pages cost is seen against what it costs without
-# them, each time anew, until once they differ by less than what is promised.
+# The replica and the machine have other work. So compare its CPU use with and without the pages, and
+# repeat until the difference is below the limit once.
 LOOKS_MAX = 5
-# As what the metrics count the test's own question for the metrics.
+# The label under which the metrics count the test's own requests for them.
 OWN = "other"
 
 
@@ -41,13 +41,13 @@ def all_pages_together_are_small(cluster, browser):
 
 
 def used(cluster):
-    """Seconds of a core that replica 0 has had."""
+    """Returns the CPU seconds that replica 0 has used."""
     stat = open(f"/proc/{cluster.processes[0].pid}/stat").read()
     return sum(int(it) for it in stat.rsplit(")")[1].split()[11:13]) / os.sysconf("SC_CLK_TCK")
 
 
 def requests(cluster):
-    """How many requests replica 0 has answered or begun to, by operation."""
+    """Returns the number of requests that replica 0 has received, by operation."""
     request = urllib.request.Request(f"{cluster.url(0)}/metrics", headers={"Authorization": f"Bearer {cluster.admin}"})
     with urllib.request.urlopen(request, context=cluster.context) as answer:
         lines = answer.read().decode().splitlines()
@@ -60,7 +60,7 @@ def requests(cluster):
 
 
 def rates(cluster):
-    """Seconds of a core in a second, and requests in a second by operation, of a while of nothing."""
+    """Measures an idle period. Returns the CPU share, and the requests per second by operation."""
     before, asked, began = used(cluster), requests(cluster), time.monotonic()
     time.sleep(IDLE_SECONDS)  # a measurement, not a wait
     took = time.monotonic() - began
@@ -70,7 +70,7 @@ def rates(cluster):
 
 
 def idle(cluster, browser, what):
-    """Holds the windows that are open to what is promised, by looking at them and away in turns."""
+    """Checks the open windows against the limit, by alternately showing and hiding them."""
     windows = browser.windows()
     costs = []
     for _ in range(LOOKS_MAX):
@@ -88,12 +88,12 @@ def idle(cluster, browser, what):
 
 
 def hidden(browser, windows, is_it):
-    """Has all windows be where nobody sees them, or back; and waits until they know."""
+    """Hides or shows all windows, and waits until they notice."""
     for window in windows:
         browser.driver.switch_to.window(window)
         if not browser.driver.current_url.startswith("https:"):
             continue
-        # A browser without a screen hides no window: its pages are told what they would be.
+        # A headless browser never hides a window, so fake the visibility change.
         browser.js(
             "const is = arguments[0];"
             "Object.defineProperty(document, 'hidden', { configurable: true, get: () => is });"
@@ -113,7 +113,7 @@ def ten_idle_pages_cost_a_replica_little(cluster, browser):
 
 
 def ten_idle_browsers_cost_a_replica_little(cluster, browser):
-    """Each name is another origin: it has its own watcher, its own connections and its own session."""
+    """Each name is a separate origin, with its own watch, connections and session."""
     names = [f"browser-{number}.test" for number in range(10)]
     before = requests(cluster).get("Watch", 0)
     for number, name in enumerate(names):
@@ -131,7 +131,7 @@ def pages_that_nobody_sees_ask_for_nothing_and_are_current_when_they_are_seen(cl
     browser.find("table.jobs")
     windows = browser.windows()
     hidden(browser, windows, True)
-    # The watch is given up after a while, and then nothing is asked for.
+    # The page stops its watch after a while, and then sends no requests.
 
     def nothing():
         asked = {route: rate for route, rate in rates(cluster)[1].items() if route != OWN or rate > 1.5 / IDLE_SECONDS}

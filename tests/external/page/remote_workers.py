@@ -1,4 +1,4 @@
-"""Workers without a vote: they are found among many, counted, missed and revoked like those of replicas."""
+"""Tests that remote workers are listed, counted, reported missing and revoked like those of replicas."""
 
 import re
 import subprocess
@@ -6,7 +6,7 @@ import urllib.request
 
 from cluster import until
 
-# With the workers of the replicas they are more than a page.
+# Together with the replicas' workers, they fill more than one page.
 MACHINES = 22
 DECLARED = """
 set = "machines"
@@ -24,7 +24,7 @@ def start(cluster, name, invitation):
 
 
 def metric(cluster, name):
-    """What each replica that has it says of the action."""
+    """Returns the action as each replica that has it reports it."""
     headers = {"Authorization": f"Bearer {cluster.admin}"}
     asked = (urllib.request.Request(f"{cluster.url(i)}/metrics", headers=headers) for i in range(3))
     text = "".join(urllib.request.urlopen(it, context=cluster.context).read().decode() for it in asked)

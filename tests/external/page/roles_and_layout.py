@@ -1,4 +1,4 @@
-"""Signing in, what each role is offered, and how all pages look."""
+"""Tests signing in, the controls that each role gets, and the layout of all pages."""
 
 import urllib.request
 
@@ -22,7 +22,7 @@ def one_signs_in_by_keyboard_and_is_out_when_the_token_is_revoked(cluster, brows
     browser.until_text("ann", ".user")
     cookies = browser.driver.get_cookies()
     assert [(it["name"], it["httpOnly"], it["secure"], it["sameSite"]) for it in cookies] == [("__Host-stint", True, True, "Lax")], cookies
-    # Any replica knows the session: it holds for the host, whatever the port.
+    # The session works on every replica, because a cookie applies to all ports of a host.
     browser.go(f"{cluster.url(1)}/")
     browser.until_text("ann", ".user")
     cluster.call("DELETE", f"/tokens/{given['token']['id']}")
@@ -57,7 +57,7 @@ def a_viewer_is_offered_nothing_that_would_be_refused(cluster, browser):
 
 
 def declare(cluster):
-    """Has an action of a set, with a cron."""
+    """Declares an action with a cron in a set."""
     text = """
         set = "shop"
         [actions.greet]
@@ -73,20 +73,20 @@ def declare(cluster):
 
 
 def drawn(browser, place):
-    """Waits until a page has what it loads."""
+    """Waits until a page has loaded its data."""
     selector = {"/jobs": "tbody tr", "/crons": "tbody tr", "/actions": "tbody tr", "/declare": "#main .title ~ *", "/workers": ".worker", "/cluster": "tbody tr", "/settings": ".stack:not(:has(> [hidden]))"}.get(place, ".facts dd")
     browser.find(selector)
 
 
 def fit(browser, name):
-    """The page that is open is accessible and fits its window: light and dark, wide and narrow."""
+    """Checks that the open page is accessible and fits its window: light and dark, wide and narrow."""
     for width, dark in [(1280, False), (390, True), *([(1280, True), (390, False)] if IS_LONG else [])]:
         browser.look(width, 860, dark)
         kind = f"{name}-{width}-{'dark' if dark else 'light'}"
         browser.axe(kind)
         wide = browser.js("return document.documentElement.scrollWidth - innerWidth")
         assert wide <= 0, f"{kind} is {wide} pixels too wide"
-        # As it is found, wherever axe has looked last.
+        # Reset the view, which axe may have moved.
         browser.js("scrollTo(0, 0); for (const it of document.querySelectorAll('.scroll')) it.scrollLeft = 0")
         browser.shot(kind)
     browser.look()
@@ -137,7 +137,7 @@ def whoever_has_no_mouse_gets_everywhere(cluster, browser):
     browser.axe("the form for a job")
     browser.press(Keys.ESCAPE)
     until("the form to be closed", lambda: not browser.has("dialog"))
-    # Whatever takes the focus shows it.
+    # Every focusable element has a visible focus indicator.
     browser.js("document.querySelector('tbody a').focus()")
     seen = browser.js("return getComputedStyle(document.activeElement).outlineStyle")
     assert seen == "solid", seen
