@@ -1,5 +1,23 @@
 //! `stint bench`: benchmarks a cluster through the public client library.
 
+use std::pin::pin;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use futures_util::{StreamExt as _, stream};
+use stint_client::{Client, Code, Error, v0};
+use stint_dispatch::{Route, Tls};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::args::Global;
+use crate::args::bench::{Bench, Command, JobOptions};
+use crate::args::job_options::parameters;
+use crate::command::client;
+use crate::daemon::stops::Signals;
+use crate::exit::Exit;
+use crate::print::{self, Printer, Row, Unit};
+
 mod batch;
 mod cost;
 mod crons;
@@ -16,21 +34,6 @@ mod submit;
 mod times;
 mod workers;
 
-use std::pin::pin;
-use std::time::Duration;
-
-use anyhow::{Context as _, bail};
-use futures_util::{StreamExt as _, stream};
-use stint_client::{Client, Code, Error, v0};
-use stint_dispatch::{Route, Tls};
-use tokio::sync::watch;
-
-use crate::args::Global;
-use crate::args::bench::{Bench, Command};
-use crate::command::client;
-use crate::daemon::stops::Signals;
-use crate::exit::Exit;
-use crate::print::{self, Printer, Row, Unit};
 use cost::Meter;
 use saved::SavedRun;
 
@@ -63,6 +66,11 @@ impl Target {
 
     fn is_stopped(&self) -> bool {
         *self.stopped.borrow()
+    }
+
+    /// Sleeps until `length` has passed or a signal stops the benchmark.
+    async fn pause(&self, length: Duration) {
+        timeout(length, self.stopped.clone().wait_for(|is_stopped| *is_stopped)).await.ok();
     }
 }
 
@@ -189,8 +197,7 @@ async fn create_finished_jobs(target: &Target, count: u32) -> anyhow::Result<Vec
     print::note(&format!("creating {count} jobs first"));
     let clients = (0..count).zip(target.connections.iter().cycle());
     let jobs = stream::iter(clients).map(async |(_, client): (u32, &Client)| {
-        let job = v0::SubmitJobRequest { action: ACTION.to_owned(), ..Default::default() };
-        let job = client.submit_job(job).await?;
+        let job = client.submit_job(noop()).await?;
         client.wait_job(&job.id, None).await
     });
     let mut ids = Vec::new();
@@ -224,20 +231,26 @@ async fn remove(connections: &[Client], ids: Vec<String>) -> anyhow::Result<()> 
     }
 }
 
-/// Returns the percentile and maximum rows of a latency histogram.
-fn distribution(
-    names: [&'static str; 4],
-    subject: &str,
-    times: &times::Latencies,
-) -> impl Iterator<Item = Row> {
+/// Returns the percentile and maximum rows of a latency histogram. Their JSON names start with `prefix`.
+fn distribution(prefix: &str, subject: &str, times: &times::Latencies) -> [Row; 4] {
     let figures = [
-        ("p50", times.at(0.5)),
-        ("p90", times.at(0.9)),
-        ("p99", times.at(0.99)),
-        ("longest", times.longest()),
+        ("P50", "p50", times.at(0.5)),
+        ("P90", "p90", times.at(0.9)),
+        ("P99", "p99", times.at(0.99)),
+        ("Longest", "longest", times.longest()),
     ];
-    let row = |(name, (label, time)): (&'static str, (&str, Duration))| {
-        Row::new(name, format!("{subject}, {label}"), Unit::Took(time))
-    };
-    names.into_iter().zip(figures).map(row).collect::<Vec<_>>().into_iter()
+    figures.map(|(suffix, label, time)| {
+        Row::new(format!("{prefix}{suffix}"), format!("{subject}, {label}"), Unit::Took(time))
+    })
+}
+
+/// Returns a job that does nothing.
+fn noop() -> v0::SubmitJobRequest {
+    v0::SubmitJobRequest { action: ACTION.to_owned(), ..Default::default() }
+}
+
+/// Returns the job that the command line describes.
+fn job_from(options: JobOptions) -> anyhow::Result<v0::SubmitJobRequest> {
+    let parameters = Some(v0::StringMap { entries: parameters(options.params)? });
+    Ok(v0::SubmitJobRequest { action: options.action, parameters, ..Default::default() })
 }

@@ -7,7 +7,7 @@ use stint_client::{Client, Timestamp, v0};
 use tokio::time::Instant;
 
 use super::times::{Latencies, in_a_year, rate};
-use super::{ACTION, Target, distribution};
+use super::{ACTION, Target, distribution, noop};
 use crate::args::bench::Batch;
 use crate::print::{self, Row, Unit};
 
@@ -23,8 +23,7 @@ pub(super) async fn run(target: &Target, args: Batch) -> anyhow::Result<Vec<Row>
 }
 
 async fn measure(target: &Target, args: Batch, at: Timestamp) -> anyhow::Result<Vec<Row>> {
-    let action = ACTION.to_owned();
-    let job = v0::SubmitJobRequest { action, scheduled_at: Some(at), ..Default::default() };
+    let job = v0::SubmitJobRequest { scheduled_at: Some(at), ..noop() };
     let (jobs, size) = (usize::try_from(args.jobs)?, usize::from(args.size));
     let sizes = (0..jobs).step_by(size).map(|from| size.min(jobs - from));
     let batches = stream::iter(sizes.zip(target.connections.iter().cycle()));
@@ -50,8 +49,7 @@ async fn measure(target: &Target, args: Batch, at: Timestamp) -> anyhow::Result<
         Row::new("accepted", "jobs in these batches", Unit::Count(accepted)),
         Row::new("submit", "jobs accepted", Unit::PerSecond(rate(accepted, window))),
     ];
-    let names = ["batchP50", "batchP90", "batchP99", "batchLongest"];
-    rows.extend(distribution(names, "batch submit to accepted", &times));
+    rows.extend(distribution("batch", "batch submit to accepted", &times));
     rows.extend(before.rows_until(&after, times.count(), "batch"));
     Ok(rows)
 }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use stint_client::v0;
-use tokio::time::sleep;
 
 use super::times::{Latencies, between};
 use super::{ACTION, Target, distribution};
@@ -13,9 +12,6 @@ use crate::usage::Usage;
 
 /// Fires every second.
 const SCHEDULE: &str = "* * * * * *";
-
-/// How often to check whether a signal has stopped the benchmark.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The outcomes of all ticks.
 #[derive(Default)]
@@ -53,12 +49,7 @@ pub(super) async fn run(
                 .with_context(|| format!("cannot create a cron for {action}"))?;
             put.push(action.as_str());
         }
-        for _ in 0..seconds * 10 {
-            if target.is_stopped() {
-                break;
-            }
-            sleep(POLL_INTERVAL).await;
-        }
+        target.pause(Duration::from_secs(seconds)).await;
         let mut ticks = Ticks::default();
         for action in actions {
             for tick in client.cron_history(action).await? {
@@ -82,8 +73,7 @@ pub(super) async fn run(
         Row::new("ticks", "ticks that created a job", Unit::Count(count)),
         Row::new("skipped", "ticks skipped", Unit::Count(ticks.skipped)),
     ];
-    let names = ["latenessP50", "latenessP90", "latenessP99", "latenessLongest"];
-    rows.extend(distribution(names, "tick to job, in log time", &ticks.lateness));
+    rows.extend(distribution("lateness", "tick to job, in log time", &ticks.lateness));
     rows.extend(before.rows_until(&after, count, "tick"));
     if count == 0 {
         bail!("no tick created a job; `stint cron get {}` may show why", {

@@ -4,7 +4,7 @@ use stint_client::{Watch, WatchRange, is_over, v0};
 use tokio::time::Instant;
 
 use super::times::Latencies;
-use super::{ACTION, Target, distribution, remove};
+use super::{Target, distribution, noop, remove};
 use crate::print::{Row, Unit};
 
 pub(super) async fn run(target: &Target, count: u32, keep: bool) -> anyhow::Result<Vec<Row>> {
@@ -20,8 +20,7 @@ pub(super) async fn run(target: &Target, count: u32, keep: bool) -> anyhow::Resu
             break;
         }
         let began = Instant::now();
-        let job = v0::SubmitJobRequest { action: ACTION.to_owned(), ..Default::default() };
-        let mut job = client.submit_job(job).await?;
+        let mut job = client.submit_job(noop()).await?;
         accepted.add(began.elapsed());
         ids.push(job.id.clone());
         while job.attempt == 0 && !is_over(&job) {
@@ -34,12 +33,9 @@ pub(super) async fn run(target: &Target, count: u32, keep: bool) -> anyhow::Resu
         finished.add(began.elapsed());
     }
     let mut rows = vec![Row::new("jobs", "jobs, one at a time", Unit::Count(finished.count()))];
-    let names = ["submitP50", "submitP90", "submitP99", "submitLongest"];
-    rows.extend(distribution(names, "submit to accepted", &accepted));
-    let names = ["runningP50", "runningP90", "runningP99", "runningLongest"];
-    rows.extend(distribution(names, "submit to running", &claimed));
-    let names = ["doneP50", "doneP90", "doneP99", "doneLongest"];
-    rows.extend(distribution(names, "submit to done", &finished));
+    rows.extend(distribution("submit", "submit to accepted", &accepted));
+    rows.extend(distribution("running", "submit to running", &claimed));
+    rows.extend(distribution("done", "submit to done", &finished));
     if !keep {
         remove(&target.connections, ids).await?;
     }

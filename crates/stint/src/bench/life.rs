@@ -7,9 +7,8 @@ use anyhow::bail;
 use stint_client::{Client, Timestamp, is_over, v0};
 
 use super::times::{Latencies, between, rate};
-use super::{Target, distribution, load, remove};
+use super::{Target, distribution, job_from, load, remove};
 use crate::args::bench::{JobOptions, Load};
-use crate::args::job_options::parameters;
 use crate::print::{self, Row, Unit};
 
 /// The largest page of jobs that a replica returns.
@@ -28,11 +27,7 @@ pub(super) async fn run(
     args: Load,
     job_options: JobOptions,
 ) -> anyhow::Result<Vec<Row>> {
-    let job = v0::SubmitJobRequest {
-        action: job_options.action,
-        parameters: Some(v0::StringMap { entries: parameters(job_options.params)? }),
-        ..Default::default()
-    };
+    let job = job_from(job_options)?;
     of(target, args, &job).await
 }
 
@@ -135,8 +130,7 @@ impl JobTimings {
                 Unit::PerSecond(rate(self.times.count(), whole)),
             ),
         ];
-        let names = ["lifeP50", "lifeP90", "lifeP99", "lifeLongest"];
-        rows.extend(distribution(names, "submitted to done, in log time", &self.times));
+        rows.extend(distribution("life", "submitted to done, in log time", &self.times));
         rows
     }
 }

@@ -8,14 +8,13 @@ use tokio::time::Instant;
 
 use super::load::{self, Labels};
 use super::times::rate;
-use super::{Target, remove};
+use super::{Target, job_from, remove};
 use crate::args::bench::{JobOptions, Load};
-use crate::args::job_options::parameters;
 use crate::print::{Row, Unit};
 
 const LABELS: Labels = Labels {
     rate: "outputs",
-    times: ["outputP50", "outputP90", "outputP99", "outputLongest"],
+    times: "output",
     accepted: "jobs followed to the end",
     failed: "jobs failed",
     per_second: "jobs followed",
@@ -36,11 +35,7 @@ pub(super) async fn run(
     args: Load,
     job_options: JobOptions,
 ) -> anyhow::Result<Vec<Row>> {
-    let job = v0::SubmitJobRequest {
-        action: job_options.action,
-        parameters: Some(v0::StringMap { entries: parameters(job_options.params)? }),
-        ..Default::default()
-    };
+    let job = job_from(job_options)?;
     let totals = Arc::new(Totals::default());
     let before = target.meter.read().await?;
     let began = Instant::now();

@@ -9,7 +9,7 @@ use crate::print::Row;
 
 const LABELS: Labels = Labels {
     rate: "list",
-    times: ["listP50", "listP90", "listP99", "listLongest"],
+    times: "list",
     accepted: "pages read in total",
     failed: "pages failed",
     per_second: "pages read",

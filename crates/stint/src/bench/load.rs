@@ -15,9 +15,9 @@ use crate::print::{Row, Unit};
 
 /// The names of a benchmark's results.
 pub(super) struct Labels {
-    /// JSON names of the rate and the latencies.
+    /// The JSON name of the rate, and the prefix for those of the latencies.
     pub(super) rate: &'static str,
-    pub(super) times: [&'static str; 4],
+    pub(super) times: &'static str,
     /// Table labels.
     pub(super) accepted: &'static str,
     pub(super) failed: &'static str,
@@ -27,7 +27,7 @@ pub(super) struct Labels {
 
 pub(super) const SUBMISSIONS: Labels = Labels {
     rate: "submit",
-    times: ["submitP50", "submitP90", "submitP99", "submitLongest"],
+    times: "submit",
     accepted: "jobs accepted in total",
     failed: "submissions failed",
     per_second: "jobs accepted",

@@ -8,7 +8,7 @@ use stint_client::v0;
 use tokio::time::Instant;
 
 use super::times::in_a_year;
-use super::{ACTION, Target, remove};
+use super::{Target, noop, remove};
 use crate::print::{Row, Unit};
 
 /// Jobs submitted before the kill, to warm up the connections and the cluster.
@@ -16,11 +16,7 @@ const JOBS_BEFORE: usize = 100;
 
 pub(super) async fn run(target: &Target, kill: i32) -> anyhow::Result<Vec<Row>> {
     let client = target.client()?;
-    let job = v0::SubmitJobRequest {
-        action: ACTION.to_owned(),
-        scheduled_at: Some(in_a_year()),
-        ..Default::default()
-    };
+    let job = v0::SubmitJobRequest { scheduled_at: Some(in_a_year()), ..noop() };
     let mut ids = Vec::new();
     for _ in 0..JOBS_BEFORE {
         ids.push(client.submit_job(job.clone()).await?.id);

@@ -10,7 +10,7 @@ use crate::print::Row;
 
 const LABELS: Labels = Labels {
     rate: "read",
-    times: ["readP50", "readP90", "readP99", "readLongest"],
+    times: "read",
     accepted: "jobs read in total",
     failed: "reads failed",
     per_second: "jobs read by id",

@@ -3,16 +3,12 @@
 use stint_client::v0;
 
 use super::times::in_a_year;
-use super::{ACTION, Target, load, remove};
+use super::{Target, load, noop, remove};
 use crate::args::bench::Load;
 use crate::print::Row;
 
 pub(super) async fn run(target: &Target, args: Load) -> anyhow::Result<Vec<Row>> {
-    let job = v0::SubmitJobRequest {
-        action: ACTION.to_owned(),
-        scheduled_at: Some(in_a_year()),
-        ..Default::default()
-    };
+    let job = v0::SubmitJobRequest { scheduled_at: Some(in_a_year()), ..noop() };
     let before = target.meter.read().await?;
     let load = load::submit(target, args, &job).await?;
     let after = target.meter.read().await?;

@@ -47,7 +47,7 @@ async fn measure(
     fleet.join(target, args.count).await?;
     let mut rows = vec![Row::new("workers", "workers", Unit::Count(args.count.into()))];
     // Wait one lease for the renewals to reach their steady state.
-    pause(target, args.lease_ttl.min(Duration::from_secs(args.load.seconds))).await;
+    target.pause(args.lease_ttl.min(Duration::from_secs(args.load.seconds))).await;
     rows.extend(idle(target, args.load.seconds, baseline).await?);
     rows.extend(latency(target, args.load.seconds, fleet, jobs).await?);
     if !target.is_stopped() {
@@ -67,7 +67,7 @@ async fn measure(
 async fn idle(target: &Target, seconds: u64, baseline: &Reading) -> anyhow::Result<Vec<Row>> {
     print::note(&format!("measuring idle workers for {seconds} s"));
     let before = target.meter.read().await?;
-    pause(target, Duration::from_secs(seconds)).await;
+    target.pause(Duration::from_secs(seconds)).await;
     let after = target.meter.read().await?;
     let mut rows = before.rows_until(&after, before.took_until(&after).as_secs(), "idle second");
     for row in &mut rows {
@@ -98,8 +98,7 @@ async fn latency(
         client.wait_job(&id, Some(STEP_TIMEOUT)).await?;
         fleet.discard_starts();
     }
-    let names = ["runningP50", "runningP90", "runningP99", "runningLongest"];
-    Ok(distribution(names, "submit to running on a worker", &times).collect())
+    Ok(distribution("running", "submit to running on a worker", &times).into())
 }
 
 /// Kills a replica while each worker runs a job.
@@ -127,7 +126,7 @@ async fn failover(
     }
     let took = killed.elapsed();
     print::note("all workers reconnected; waiting for one lease duration");
-    pause(target, args.lease_ttl).await;
+    target.pause(args.lease_ttl).await;
     let moved = u64::try_from(before.iter().filter(|address| dead.contains(address)).count())?;
     Ok(vec![
         Row::new("moved", "workers of the killed replica", Unit::Count(moved)),
@@ -145,9 +144,4 @@ async fn closed(addresses: BTreeSet<&String>) -> BTreeSet<&String> {
         }
     }
     closed
-}
-
-/// Sleeps until `length` has passed or a signal stops the benchmark.
-async fn pause(target: &Target, length: Duration) {
-    timeout(length, target.stopped.clone().wait_for(|is_stopped| *is_stopped)).await.ok();
 }
