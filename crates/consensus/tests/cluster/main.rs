@@ -20,3 +20,4 @@ mod restart;
 mod rollback;
 mod snapshot_resume;
 mod stalled_follower;
+mod workflows;
