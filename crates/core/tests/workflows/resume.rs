@@ -79,6 +79,19 @@ fn a_step_whose_result_is_gone_is_repeated() {
 }
 
 #[test]
+fn a_bad_result_is_repeated_unless_its_reader_changed() {
+    let graph = |list| vec![step("a", &[]), fan_out("each", list, 0)];
+    let mut cluster = Cluster::with(graph("{result:a}"));
+    let first = cluster.start(FLOW);
+    cluster.run(first, "a", 0, r#"{"shops": [1]}"#);
+    let second = cluster.resume(first, None);
+    assert_eq!(cluster.describe(second), "running: a=waiting each=blocked");
+    cluster.declare(vec![put_workflow(FLOW, graph("{result:a.shops}"))]);
+    let third = cluster.resume(first, None);
+    assert_eq!(cluster.describe(third), "running: a=succeeded* each=running");
+}
+
+#[test]
 fn an_excused_failure_does_not_repeat_later_steps() {
     let lenient = Step { may_fail: true, ..step("a", &[]) };
     let mut cluster = Cluster::with(vec![lenient, step("b", &["a"]), step("c", &["b"])]);

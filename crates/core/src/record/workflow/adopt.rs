@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::truncated;
 use crate::record::{
-    Conclusion, Item, Job, JobId, Run, Status, Step, StepError, StepRecord, StepState, Workflow,
+    Conclusion, EndKind, Item, Job, JobId, Run, Status, Step, StepError, StepRecord, StepState,
+    Workflow,
 };
 
 /// The part of one step that a resumed run does not repeat.
@@ -30,7 +31,8 @@ impl Workflow {
     /// Returns what a new run of this workflow adopts from the finished `run`. `jobs` has the jobs of its steps,
     /// including those of nested runs. The step `from`, such as `load` or `inner/load`, is repeated in any case.
     ///
-    /// A step is adopted if it succeeded or was not needed, and all its predecessors are adopted.
+    /// A step is adopted if it succeeded or was not needed, and all its predecessors are adopted. But a step whose
+    /// result has failed another step, and would do so again, is repeated.
     pub fn adopt(
         &self,
         run: &Job,
@@ -80,7 +82,8 @@ impl Workflow {
         if from.is_none() && is_kept(step, record, earlier) && (job.is_some() || !is_read) {
             let mut record = StepRecord { is_adopted: true, ..record.clone() };
             record.set_result(job.filter(|_| is_read).and_then(|job| job.result.as_deref()));
-            return Ok(Some(Adopted { record: Some(record), ..adopted }));
+            let is_usable = step.for_each.is_some() || self.can_read(step, &record, earlier);
+            return Ok(is_usable.then_some(Adopted { record: Some(record), ..adopted }));
         }
         let Some(job) = job else { return Ok(None) };
         if let Some(nested) = job.workflow_run() {
@@ -91,6 +94,15 @@ impl Workflow {
             adopted.items = fan_out.items.iter().map(Item::if_adoptable).collect();
         }
         Ok(Some(adopted).filter(|it| !it.steps.is_empty() || !it.items.is_empty()))
+    }
+
+    /// Checks that the steps that had bad input in the earlier run can read the result of `source` now.
+    fn can_read(&self, source: &Step, record: &StepRecord, earlier: &Run) -> bool {
+        let failed = earlier.records().filter(|(_, it)| it.reason == Some(EndKind::BadInput));
+        let readers = failed.filter_map(|(step, _)| self.steps.get(self.position(&step.name)?));
+        readers.flat_map(Step::templates).all(|(key, template)| {
+            template.can_read(&source.name, record.result.as_deref(), key == "for_each")
+        })
     }
 }
 

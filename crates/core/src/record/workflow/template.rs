@@ -88,6 +88,17 @@ impl Template {
         path.is_empty().then_some(step)
     }
 
+    /// Checks whether `result`, as the result of `step`, has the fields that the template reads. With `is_list`, a
+    /// template that is only a reference also needs an array.
+    pub(super) fn can_read(&self, step: &str, result: Option<&str>, is_list: bool) -> bool {
+        let needs_array = is_list && self.parts.len() == 1;
+        self.parts.iter().all(|part| {
+            let Part::Result { step: source, path } = part else { return true };
+            let is_valid = |value: String| !needs_array || json::items_of(&value).is_ok();
+            source != step || result.is_some_and(|text| read(text, path).is_ok_and(is_valid))
+        })
+    }
+
     pub(super) fn reads_item(&self) -> bool {
         self.parts.iter().any(|part| matches!(part, Part::Item { .. }))
     }
@@ -156,12 +167,7 @@ impl Scope<'_> {
         let record = self.run.workflow.position(step).and_then(|index| self.run.steps.get(index));
         let record = record.expect("a workflow has the steps that its templates read");
         let value = match &record.result {
-            Some(text) if path.is_empty() && !text.starts_with('"') => {
-                Ok(json::without_last_newline(text).to_owned())
-            }
-            Some(text) if path.is_empty() => json::value_at(text, path)
-                .or_else(|_| Ok(json::without_last_newline(text).to_owned())),
-            Some(text) => json::value_at(text, path),
+            Some(text) => read(text, path),
             None if record.result_bytes == 0 => {
                 Err("is missing; the step must write it to the file $STINT_RESULT".to_owned())
             }
@@ -176,6 +182,15 @@ impl Scope<'_> {
         };
         value.map_err(|problem| format!("the result of step \"{step}\" {problem}"))
     }
+}
+
+/// Returns a field of a result, or the whole result, which need not be JSON.
+fn read(result: &str, path: &[String]) -> Result<String, String> {
+    if !path.is_empty() {
+        return json::value_at(result, path);
+    }
+    let string = result.starts_with('"').then(|| json::value_at(result, path).ok()).flatten();
+    Ok(string.unwrap_or_else(|| json::without_last_newline(result).to_owned()))
 }
 
 impl BoundTemplate {
