@@ -181,7 +181,7 @@ impl Site {
         let file = self.path(0, "jobs.toml");
         fs::write(&file, actions).expect("I/O error");
         wait_for("the cluster to accept the file", || {
-            let run = self.admin(&["apply", &file]);
+            let run = self.admin(&["apply", "--yes", &file]);
             if run.code == Some(0) { Ok(()) } else { Err(run) }
         });
     }

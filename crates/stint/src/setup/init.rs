@@ -15,6 +15,12 @@ use crate::setup::{first_token, ownership};
 
 pub(crate) fn run(args: &Init) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;
+    if config.tls.managed.is_some() {
+        bail!(
+            "with tls.managed, `stint cluster create` and `stint cluster join` set up the replica and \
+             write its configuration; nothing was changed"
+        );
+    }
     if config.initial_members.is_empty() {
         bail!(
             "replica {} has no cluster.members, so it cannot start a new cluster. To join a \
