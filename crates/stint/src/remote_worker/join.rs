@@ -13,7 +13,7 @@ use crate::exit::Exit;
 use crate::limits::SETUP_TIMEOUT;
 use crate::print;
 use crate::runtime::block_on;
-use crate::setup::{self, host, init, ownership};
+use crate::setup::{self, host, ownership};
 use crate::usage::Usage;
 
 pub(crate) fn run(args: &JoinWorker) -> anyhow::Result<Exit> {
@@ -32,7 +32,7 @@ pub(crate) fn run(args: &JoinWorker) -> anyhow::Result<Exit> {
         host::create_parent(&args.config)?;
         generated.write()?;
     }
-    let (worker, cluster) = (saved.identity.worker, init::hex(saved.identity.cluster));
+    let (worker, cluster) = (saved.identity.worker, print::hex(saved.identity.cluster));
     let start = start_command(&args.config, &config.worker.data_dir);
     print::note(&format!("worker {worker} joined cluster {cluster}; start it with: {start}"));
     Ok(Exit::Done)
@@ -74,7 +74,7 @@ fn join(config: &RemoteWorker, invitation: Invitation) -> anyhow::Result<Saved> 
                  --data-dir, or empty this one if that worker is no longer needed",
                 path.display(),
                 saved.identity.worker,
-                init::hex(saved.identity.cluster)
+                print::hex(saved.identity.cluster)
             )));
         }
     }

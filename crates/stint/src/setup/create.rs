@@ -200,7 +200,7 @@ fn report(args: &Create, config: &Config, created: &Created, token: Secret) -> a
     let token_file = token_file(args);
     host::create_parent(&token_file)?;
     replace_file(&token_file, (token.reveal() + "\n").as_bytes(), 0o600)?;
-    let (address, cluster) = (&config.member.client_address, init::hex(config.cluster));
+    let (address, cluster) = (&config.member.client_address, print::hex(config.cluster));
     let mut text = format!("Created cluster {cluster} with replica {} at {address}.\n", config.id);
     write!(text, "\nStart this replica:\n  {}\n", args.host.start_command())?;
     if let Some(dir) = &args.invitations_dir {

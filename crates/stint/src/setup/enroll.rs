@@ -16,7 +16,7 @@ use stint_worker_api::Error;
 use tokio::time::Instant;
 
 use super::host::Progress;
-use super::{init, ownership};
+use super::ownership;
 use crate::args::setup::Host;
 use crate::config::Config;
 use crate::exit::Exit;
@@ -31,7 +31,7 @@ pub(super) fn run(
     authority: Fingerprint,
 ) -> anyhow::Result<Exit> {
     let mut progress = Progress::resume_or_start(host, invitation.cluster)?;
-    if progress.cluster != init::hex(invitation.cluster) {
+    if progress.cluster != print::hex(invitation.cluster) {
         bail!(Usage(format!(
             "an interrupted setup for cluster {} left {}; finish that setup, or remove the file",
             progress.cluster,
@@ -82,7 +82,7 @@ pub(super) fn run(
         "replica {} at {} joined cluster {}, which now has {members} members; start it with: {}",
         config.id,
         config.member.client_address,
-        init::hex(config.cluster),
+        print::hex(config.cluster),
         host.start_command()
     ));
     Ok(Exit::Done)

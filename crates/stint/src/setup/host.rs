@@ -49,7 +49,7 @@ impl Progress {
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self {
                 replica: crate::setup::invitation::generate_identity(cluster)?.worker.to_string(),
-                cluster: init::hex(cluster),
+                cluster: print::hex(cluster),
                 addresses: None,
                 token: None,
                 applicant: None,
@@ -76,7 +76,7 @@ impl Host {
             return check_writable("--config", &self.config).map(|()| false);
         }
         let config = Config::load(&crate::config::Layers::new(&self.config, &[])?)?;
-        let (id, cluster, dir) = (config.id, init::hex(config.cluster), config.data_dir.display());
+        let (id, cluster, dir) = (config.id, print::hex(config.cluster), config.data_dir.display());
         if init::owner(&config.data_dir)?.is_none() {
             bail!(Usage(format!(
                 "{file} already configures replica {id} of cluster {cluster}, but {dir} has no data; \
@@ -178,7 +178,7 @@ impl Host {
                 "{dir} already holds replica {:012x} of cluster {}; nothing was changed. Pass another \
                  --data-dir, or empty this one if that replica is no longer needed",
                 owner.replica,
-                init::hex(owner.cluster)
+                print::hex(owner.cluster)
             ))),
         }
         let listen = |address: SocketAddr, flag: &str| {
