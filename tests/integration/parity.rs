@@ -99,9 +99,15 @@ fn mutating_examples(operation: &str, cluster: &Cluster) -> Vec<examples::Exampl
     examples
 }
 
-/// Operations that a single replica rejects. The `members` and `placement` tests check their audit records.
-const NEED_SEVERAL_REPLICAS: &[&str] =
-    &["RemoveReplica", "TransferLeader", "RevokeWorker", "ConfirmWorkerOff"];
+/// Operations that this cluster rejects. The `members`, `placement` and `setup` tests check their audit records.
+const NEED_SEVERAL_REPLICAS: &[&str] = &[
+    "RemoveReplica",
+    "TransferLeader",
+    "RevokeWorker",
+    "ConfirmWorkerOff",
+    "RevokeInvitation",
+    "RotateAuthority",
+];
 
 #[test]
 fn both_protocols_audit_every_change() {

@@ -132,6 +132,10 @@ fn subject(command: &Command) -> (&'static str, String) {
             MembersChange::Join { replica, .. } => ("JoinReplica", replica.to_string()),
             MembersChange::Remove { replica } => ("RemoveReplica", replica.to_string()),
             MembersChange::Lead { replica } => ("TransferLeader", replica.to_string()),
+            MembersChange::RevokeInvitation { hash } => {
+                ("RevokeInvitation", TokenId::of(*hash).to_string())
+            }
+            MembersChange::RotateAuthority => ("RotateAuthority", String::new()),
         },
     }
 }

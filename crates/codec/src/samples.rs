@@ -170,6 +170,8 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
             MembersChange::Join { .. } => "members_join",
             MembersChange::Remove { .. } => "members_remove",
             MembersChange::Lead { .. } => "members_lead",
+            MembersChange::RevokeInvitation { .. } => "members_revoke_invitation",
+            MembersChange::RotateAuthority => "members_rotate_authority",
         },
     }
 }

@@ -58,7 +58,7 @@ pub(crate) use events::{Message, Position, Subject, Topics, WatchQuery, WatchRea
 pub(crate) use idempotency::IdempotencyKey;
 pub(crate) use jobs::{JobView, JobsReader, latest};
 pub(crate) use logs::{LogQuery, LogReader, Page, source};
-pub(crate) use members::Invited;
+pub(crate) use members::{Invited, OpenInvitation};
 pub(crate) use notifiers::NotifierView;
 pub(crate) use selection::cursor_after;
 pub(crate) use settings::SettingsView;

@@ -32,6 +32,8 @@ pub(crate) enum ApiError {
     NoSuchCheck(String),
     #[error("{0}")]
     NoSuchNotifier(String),
+    #[error("invitation {0}: no such invitation, or it can no longer be used")]
+    NoSuchInvitation(String),
     #[error("token {0}: no such token")]
     NoSuchToken(String),
     #[error("replica {0}: no such member of this cluster")]
@@ -111,6 +113,7 @@ impl ApiError {
             Self::NoSuchAction(_) => "NO_SUCH_ACTION",
             Self::NoSuchCheck(_) => "NO_SUCH_CHECK",
             Self::NoSuchNotifier(_) => "NO_SUCH_NOTIFIER",
+            Self::NoSuchInvitation(_) => "NO_SUCH_INVITATION",
             Self::NoSuchToken(_) => "NO_SUCH_TOKEN",
             Self::NoSuchMember(_) => "NO_SUCH_MEMBER",
             Self::NotAuthenticated(_) => "NOT_AUTHENTICATED",
@@ -146,6 +149,7 @@ impl ApiError {
             Self::NoSuchJob(id) => vec![("jobID", id.clone())],
             Self::NoSuchWorker(id) => vec![("workerID", id.clone())],
             Self::Compacted { oldest, .. } => vec![("oldest", oldest.to_string())],
+            Self::NoSuchInvitation(id) => vec![("invitationID", id.clone())],
             Self::NoSuchToken(id) => vec![("tokenID", id.clone())],
             Self::NoSuchMember(id) => vec![("replicaID", id.clone())],
             Self::NoSuchCron(cron) => {

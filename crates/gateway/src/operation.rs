@@ -90,6 +90,10 @@ operations! {
     GetDiagnostics: Cluster, GET "/meta/diagnostics", Admin;
     Backup: Cluster, GET "/meta/backup", Admin;
     InviteReplica: Cluster, POST "/meta/invitations", Admin;
+    ListInvitations: Cluster, GET "/meta/invitations", Admin;
+    RevokeInvitation: Cluster, DELETE "/meta/invitations/{id}", Admin;
+    GetAuthority: Cluster, GET "/meta/authority", Viewer;
+    RotateAuthority: Cluster, POST "/meta/authority/rotate", Admin;
     RemoveReplica: Cluster, DELETE "/meta/members/{id}", Admin;
     TransferLeader: Cluster, POST "/meta/members/{id}/lead", Admin;
     Watch: Events, GET "/watch", Viewer;

@@ -21,7 +21,7 @@ use stint_proto::v0;
 pub(crate) use action::action;
 pub(crate) use attention::{attention, check, check_url, notifications, notifiers};
 pub(crate) use batch::submitted;
-pub(crate) use cluster::{cluster, diagnostics, statistics};
+pub(crate) use cluster::{authority, cluster, diagnostics, invitations, statistics};
 pub(crate) use configuration::{
     action_config, cron, declarations, declared, history, preview, settings, tick,
 };

@@ -13,6 +13,7 @@ use crate::args::Output;
 mod attention;
 mod cluster;
 pub(crate) mod documents;
+mod joining;
 mod load;
 mod table;
 mod terminal;

@@ -222,7 +222,9 @@ mod tests {
             other.merge(&own);
             others.push(other.clone());
         }
-        others.iter().for_each(|other| own.merge(other));
+        for other in &others {
+            own.merge(other);
+        }
         own.advance(&others);
         all[i] = own;
         assert!(all.iter().all(|one| all.iter().all(|other| other.trusts(&one.signing))));

@@ -152,7 +152,8 @@ pub(super) fn for_operation(operation: &str, cluster: &Cluster) -> Vec<Example> 
         }
         "Watch" => watch(cluster),
         "GetClusterStatus" | "GetDiagnostics" | "GetStatistics" | "InviteReplica"
-        | "RemoveReplica" | "TransferLeader" => member_examples(operation),
+        | "RemoveReplica" | "TransferLeader" | "ListInvitations" | "RevokeInvitation"
+        | "GetAuthority" | "RotateAuthority" => member_examples(operation),
         "GetSettings" => vec![both(empty_request())],
         "ChangeSettings" => vec![
             both(body(json!({}))),
@@ -261,6 +262,9 @@ fn member_examples(operation: &str) -> Vec<Example> {
                 "machine",
             ])]
         }
+        "ListInvitations" | "GetAuthority" => vec![both(empty_request())],
+        "RotateAuthority" => vec![both(empty_request()).fails_with("CONFLICT")],
+        "RevokeInvitation" => vec![both(with_id("x")).fails_with("NO_SUCH_INVITATION")],
         "InviteReplica" => vec![
             both(body(json!({"expiresIn": "2h"}))).ignoring(&["invitation", "expiresAt"]),
             both(body(json!({}))).ignoring(&["invitation", "expiresAt"]),

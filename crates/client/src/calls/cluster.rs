@@ -83,6 +83,70 @@ impl Client {
         self.change(Retry::Unsafe, rpc!(ClusterClient.invite_replica(request))).await
     }
 
+    /// Returns the invitations for replicas and workers that can still be used, sorted by expiry.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// for invitation in client.list_invitations().await? {
+    ///     println!("{}: used {} of {} times", invitation.id, invitation.used, invitation.uses);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn list_invitations(&self) -> Result<Vec<v0::OpenInvitation>, Error> {
+        let listed = self
+            .call(Retry::Safe, rpc!(ClusterClient.list_invitations(v0::ListInvitationsRequest {})));
+        Ok(listed.await?.invitations)
+    }
+
+    /// Revokes an invitation. Hosts that have already joined with it stay.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// client.revoke_invitation("1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// `NO_SUCH_INVITATION` if it does not exist or can no longer be used.
+    pub async fn revoke_invitation(&self, id: &str) -> Result<(), Error> {
+        let request = v0::RevokeInvitationRequest { id: id.to_owned() };
+        self.change(Retry::Unsafe, rpc!(ClusterClient.revoke_invitation(request))).await?;
+        Ok(())
+    }
+
+    /// Returns the certificates to trust. There are none unless the cluster manages its own.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// println!("{}", client.authority().await?.fingerprint);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn authority(&self) -> Result<v0::Authority, Error> {
+        self.call(Retry::Safe, rpc!(ClusterClient.get_authority(v0::GetAuthorityRequest {}))).await
+    }
+
+    /// Starts to replace the cluster's authority. [`Self::authority`] shows the progress.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// println!("rotating: {}", client.rotate_authority().await?.is_rotating);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`Conflict`](crate::Code::Conflict) if the cluster does not manage its own certificates.
+    pub async fn rotate_authority(&self) -> Result<v0::Authority, Error> {
+        self.change(
+            Retry::Unsafe,
+            rpc!(ClusterClient.rotate_authority(v0::RotateAuthorityRequest {})),
+        )
+        .await
+    }
+
     /// Removes a live or dead replica from the cluster. Its ID is never reused.
     ///
     /// ```no_run

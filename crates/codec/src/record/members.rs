@@ -19,6 +19,8 @@ oneof! {
         Join { hash, replica, disk, newest_level } => Join(Join),
         Remove { replica } => Remove,
         Lead { replica } => Lead,
+        RevokeInvitation { hash } => RevokeInvitation,
+        RotateAuthority {} => RotateAuthority(Tick),
     }
 }
 
@@ -46,6 +48,15 @@ mod tests {
 
     use super::*;
     use crate::round_trip;
+
+    #[test]
+    fn revocations_and_rotations_need_level_six() {
+        let revoke = MembersChange::RevokeInvitation { hash: TokenHash([5; 32]) };
+        for change in [revoke, MembersChange::RotateAuthority] {
+            round_trip::<_, pb::MembersChange>(&change);
+            assert_eq!(stint_core::Command::Members(Box::new(change)).needs_level(), Level::SIXTH);
+        }
+    }
 
     #[test]
     fn a_joining_replicas_feature_level_round_trips() {

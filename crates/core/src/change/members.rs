@@ -19,6 +19,8 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: MembersChang
         }
         MembersChange::Remove { replica } => remove(state, events, replica),
         MembersChange::Lead { replica } => state.check_not_removed(replica)?,
+        MembersChange::RevokeInvitation { hash } => revoke_invitation(state, hash),
+        MembersChange::RotateAuthority => {}
     }
     Ok(Reply::Ok)
 }
@@ -45,6 +47,12 @@ fn invite(state: &mut State, hash: TokenHash, expires_at: Timestamp) -> Result<(
     }
     invitations.insert(hash.0, Invitation { hash, expires_at, taken_by: None });
     Ok(())
+}
+
+/// Keeps a redeemed replica invitation, with which its replica can finish joining and which no other can use.
+fn revoke_invitation(state: &mut State, hash: TokenHash) {
+    state.members.invitations.retain(|_, one| one.hash != hash || one.taken_by.is_some());
+    state.remote_workers.invitations.remove(&hash.0);
 }
 
 fn join(state: &mut State, hash: TokenHash, joiner: Joiner) -> Result<(), MembersRefusal> {

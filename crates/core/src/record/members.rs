@@ -31,6 +31,13 @@ pub enum MembersChange {
     Remove { replica: WorkerId },
     /// Requests a leadership transfer to a replica. The log only records the request.
     Lead { replica: WorkerId },
+    /// Deletes an unused replica invitation, or a worker invitation. Any other hash changes nothing.
+    RevokeInvitation {
+        /// The hash of the invitation's secret.
+        hash: TokenHash,
+    },
+    /// Requests a rotation of the certificate authority. The log only records the request.
+    RotateAuthority,
 }
 
 /// An invitation for one new replica.
@@ -67,7 +74,9 @@ impl Joiner {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum MembersRefusal {
     /// The invitation never existed, or was dropped long ago.
-    #[error("this cluster has no such invitation; make a new one with: stint cluster invite")]
+    #[error(
+        "this cluster has no such invitation, or it was revoked; make a new one with: stint cluster invite"
+    )]
     NoSuchInvitation,
     #[error(
         "the invitation has expired (at {} ms); make a new one with: stint cluster invite",

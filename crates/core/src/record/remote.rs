@@ -74,7 +74,7 @@ pub struct RemovedWorker {
 pub enum RemoteWorkerRefusal {
     /// The invitation is for another cluster, or was dropped long ago.
     #[error(
-        "this cluster has no such invitation (is it for another cluster?); make a new one with: stint worker invite"
+        "this cluster has no such invitation (was it revoked, or is it for another cluster?); make a new one with: stint worker invite"
     )]
     NoSuchInvitation,
     /// The invitation expired at this time.

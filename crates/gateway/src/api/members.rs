@@ -1,16 +1,29 @@
 //! Operations on cluster membership.
 
 use stint_consensus::MemberStatus;
-use stint_core::{Command, MembersChange, Span, Timeout, Timestamp, WorkerId};
+use stint_core::{
+    Command, Labels, MembersChange, Span, Timeout, Timestamp, TokenHash, TokenId, WorkerId,
+};
+use stint_tls::{Keyring, Rotation};
 
 use super::{Api, ApiError, Caller};
 use crate::identity::{Invitation, Secret};
-use crate::limits;
+use crate::{limits, parse};
 
 /// A new invitation. Its secret is returned only once.
 pub(crate) struct Invited {
     pub(crate) invitation: Invitation,
     pub(crate) expires_at: Timestamp,
+}
+
+/// An invitation that can still be used.
+pub(crate) struct OpenInvitation {
+    pub(crate) hash: TokenHash,
+    pub(crate) is_for_replica: bool,
+    pub(crate) expires_at: Timestamp,
+    pub(crate) uses: u32,
+    pub(crate) used: u32,
+    pub(crate) labels: Labels,
 }
 
 impl Api {
@@ -50,6 +63,77 @@ impl Api {
         let cluster = self.replica.cluster();
         let authority = self.replica.managed_tls().and_then(|managed| managed.fingerprint());
         Ok(Invited { invitation: Invitation { secret, cluster, peers, authority }, expires_at })
+    }
+
+    /// Returns the invitations that can still be used, sorted by expiry.
+    pub(crate) async fn list_invitations(&self) -> Result<Vec<OpenInvitation>, ApiError> {
+        self.barrier().await?;
+        let mut all: Vec<_> = self.replica.with_state(|state| {
+            let replicas = state.invitations().map(|one| OpenInvitation {
+                hash: one.hash,
+                is_for_replica: true,
+                expires_at: one.expires_at,
+                uses: 1,
+                used: one.taken_by.is_some().into(),
+                labels: Labels::default(),
+            });
+            let workers = state.worker_invitations().map(|one| OpenInvitation {
+                hash: one.hash,
+                is_for_replica: false,
+                expires_at: one.expires_at,
+                uses: one.uses,
+                used: one.used,
+                labels: one.labels.clone(),
+            });
+            replicas.chain(workers).collect()
+        });
+        let now = self.replica.now();
+        all.retain(|one| one.used < one.uses && one.expires_at > now);
+        all.sort_by_key(|one| one.expires_at);
+        Ok(all)
+    }
+
+    /// Revokes an invitation that can still be used.
+    pub(crate) async fn revoke_invitation(
+        &self,
+        caller: &Caller,
+        id: &str,
+    ) -> Result<(), ApiError> {
+        let wanted = parse::uuid(id).map(TokenId::from_bytes);
+        let mut hashes = self.list_invitations().await?.into_iter().map(|one| one.hash);
+        let hash = hashes.find(|hash| Some(TokenId::of(*hash)) == wanted);
+        let hash = hash.ok_or_else(|| ApiError::NoSuchInvitation(parse::shown(id).to_owned()))?;
+        self.execute(caller, Command::Members(Box::new(MembersChange::RevokeInvitation { hash })))
+            .await?;
+        // A replica may have redeemed the invitation between the listing and the revocation.
+        let joiner = self
+            .replica
+            .with_state(|state| state.invitations().find(|one| one.hash == hash)?.taken_by);
+        joiner.map_or(Ok(()), |by| {
+            let replica = by.replica;
+            Err(ApiError::Conflict(format!(
+                "replica {replica} has just used the invitation; remove that replica"
+            )))
+        })
+    }
+
+    /// Returns this replica's keyring, if the cluster manages its certificates.
+    pub(crate) fn keyring(&self) -> Option<Keyring> {
+        self.replica.managed_tls().map(|managed| managed.keyring())
+    }
+
+    /// Starts to replace the authorities. The replicas complete the rotation among themselves.
+    pub(crate) async fn rotate_authority(&self, caller: &Caller) -> Result<Keyring, ApiError> {
+        let Some(managed) = self.replica.managed_tls().cloned() else {
+            let message =
+                "this cluster does not manage its own certificates; replace the files under [tls]";
+            return Err(ApiError::Conflict(message.to_owned()));
+        };
+        self.execute(caller, Command::Members(Box::new(MembersChange::RotateAuthority))).await?;
+        let rotate = move || managed.rotate(Rotation::All).map(|()| managed.keyring());
+        let rotated = stint_consensus::blocking(rotate).await;
+        let rotated = rotated.map_err(|error| ApiError::internal(&error.to_string()))?;
+        rotated.map_err(|error| ApiError::internal(&error.to_string()))
     }
 
     /// Removes a replica from the cluster, alive or dead.

@@ -119,6 +119,10 @@ services! {
         get_statistics(GetStatisticsRequest) -> v0::GetStatisticsResponse;
         get_diagnostics(GetDiagnosticsRequest) -> v0::DiagnosticsResponse;
         invite_replica(InviteReplicaRequest) -> v0::InviteReplicaResponse;
+        list_invitations(ListInvitationsRequest) -> v0::ListInvitationsResponse;
+        revoke_invitation(RevokeInvitationRequest) -> v0::RevokeInvitationResponse;
+        get_authority(GetAuthorityRequest) -> v0::Authority;
+        rotate_authority(RotateAuthorityRequest) -> v0::Authority;
         remove_replica(RemoveReplicaRequest) -> v0::RemoveReplicaResponse;
         transfer_leader(TransferLeaderRequest) -> v0::TransferLeaderResponse;
     }

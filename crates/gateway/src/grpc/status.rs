@@ -26,6 +26,7 @@ const fn code(error: &ApiError) -> Code {
         | ApiError::NoSuchNotifier(_)
         | ApiError::NoSuchCron(_)
         | ApiError::NoSuchActionConfig(_)
+        | ApiError::NoSuchInvitation(_)
         | ApiError::NoSuchToken(_)
         | ApiError::NoSuchMember(_) => Code::NotFound,
         ApiError::NotAuthenticated(_) => Code::Unauthenticated,

@@ -69,6 +69,36 @@ impl Call {
         Ok(shape::invited(&api.invite_replica(caller, expires_in).await?))
     }
 
+    pub(crate) async fn list_invitations(
+        &self,
+        _: v0::ListInvitationsRequest,
+    ) -> Result<v0::ListInvitationsResponse> {
+        let (api, _) = self.authorize(Resource::Cluster).await?;
+        Ok(shape::invitations(api.list_invitations().await?))
+    }
+
+    pub(crate) async fn revoke_invitation(
+        &self,
+        request: v0::RevokeInvitationRequest,
+    ) -> Result<v0::RevokeInvitationResponse> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        api.revoke_invitation(caller, &request.id).await?;
+        Ok(v0::RevokeInvitationResponse {})
+    }
+
+    pub(crate) async fn get_authority(&self, _: v0::GetAuthorityRequest) -> Result<v0::Authority> {
+        let (api, _) = self.authorize(Resource::Cluster).await?;
+        Ok(api.keyring().as_ref().map(shape::authority).unwrap_or_default())
+    }
+
+    pub(crate) async fn rotate_authority(
+        &self,
+        _: v0::RotateAuthorityRequest,
+    ) -> Result<v0::Authority> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        Ok(shape::authority(&api.rotate_authority(caller).await?))
+    }
+
     pub(crate) async fn remove_replica(
         &self,
         request: v0::RemoveReplicaRequest,

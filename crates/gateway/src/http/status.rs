@@ -19,6 +19,7 @@ const fn status(error: &ApiError) -> StatusCode {
         | ApiError::NoSuchAction(_)
         | ApiError::NoSuchCheck(_)
         | ApiError::NoSuchNotifier(_)
+        | ApiError::NoSuchInvitation(_)
         | ApiError::NoSuchToken(_)
         | ApiError::NoSuchMember(_)
         | ApiError::NoSuchCron(_)

@@ -1,12 +1,13 @@
-//! Converts cluster status, diagnostics and statistics to messages.
+//! Converts cluster status, invitations, diagnostics and statistics to messages.
 
 use stint_consensus::MemberStatus;
-use stint_core::Level;
+use stint_core::{Level, TokenId};
 use stint_proto::v0;
+use stint_tls::{Fingerprint, Keyring};
 
 use super::timestamp;
 use crate::VERSION;
-use crate::api::{ClusterView, Diagnostics, Statistics, health, issues};
+use crate::api::{ClusterView, Diagnostics, OpenInvitation, Statistics, health, issues};
 use crate::limits::SAMPLE_INTERVAL;
 use crate::metrics::Sample;
 
@@ -60,6 +61,26 @@ pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
 /// Returns a member's free and total disk space.
 fn disk_space(member: &MemberStatus) -> Option<(u64, u64)> {
     member.condition.as_ref()?.disk
+}
+
+pub(crate) fn invitations(all: Vec<OpenInvitation>) -> v0::ListInvitationsResponse {
+    let invitation = |one: OpenInvitation| v0::OpenInvitation {
+        id: TokenId::of(one.hash).to_string(),
+        kind: if one.is_for_replica { "replica" } else { "worker" }.to_owned(),
+        expires_at: Some(timestamp(one.expires_at)),
+        uses: one.uses,
+        used: one.used,
+        labels: one.labels,
+    };
+    v0::ListInvitationsResponse { invitations: all.into_iter().map(invitation).collect() }
+}
+
+/// Returns only the public part of a keyring.
+pub(crate) fn authority(keyring: &Keyring) -> v0::Authority {
+    let certificates = keyring.client_authorities();
+    let fingerprint =
+        Fingerprint::of_first(&certificates).map(|it| it.to_string()).unwrap_or_default();
+    v0::Authority { certificates, fingerprint, is_rotating: keyring.is_rotating() }
 }
 
 pub(crate) fn diagnostics(found: Diagnostics) -> v0::DiagnosticsResponse {

@@ -153,7 +153,9 @@ async fn roles_are_enforced_on_both_protocols() {
 fn viewers_are_read_only_and_tokens_need_admin() {
     for operation in Operation::ALL {
         let (method, path) = operation.http();
-        let is_for_all = [Operation::GetSettings, Operation::GetClusterStatus].contains(&operation);
+        let is_for_all =
+            [Operation::GetSettings, Operation::GetClusterStatus, Operation::GetAuthority]
+                .contains(&operation);
         let is_inner = ["/tokens", "/audit", "/meta", "/declarations"]
             .iter()
             .any(|inner| path.starts_with(inner));

@@ -270,6 +270,7 @@ async fn trailing_slash_is_optional() {
             let is_answered = match response.status {
                 200 | 201 => true,
                 400 | 404 => response.refusal().1 != "NOT_FOUND",
+                409 => operation == Operation::RotateAuthority,
                 _ => false,
             };
             assert!(is_answered, "{method} {path}: {response:?}");

@@ -35,6 +35,25 @@ pub(crate) enum Command {
         #[arg(long, value_name = "DURATION", value_parser = duration_text, default_value = "1h")]
         expires_in: String,
     },
+    /// List the invitations for replicas and workers that can still be used. Requires an admin token.
+    Invitations,
+    /// Revoke an invitation for a replica or for workers. Requires an admin token.
+    ///
+    /// Hosts that have already joined with it stay.
+    RevokeInvitation {
+        /// Invitation ID, from `stint cluster invitations`.
+        id: String,
+    },
+    /// Print the certificates that clients pass with --ca, for a cluster that manages its own.
+    Authority,
+    /// Replace the authority of a cluster that manages its own certificates. Requires an admin token.
+    ///
+    /// Work continues meanwhile. The rotation takes a few seconds, and waits for replicas that are down.
+    RotateAuthority {
+        /// Wait until the rotation is complete, up to --timeout.
+        #[arg(long)]
+        wait: bool,
+    },
     /// Join a NEW replica on this machine to a running cluster. Start it afterwards with `stint serve`.
     ///
     /// Initializes the data directory, and writes the configuration if the cluster was made by `stint cluster

@@ -24,7 +24,7 @@ pub(crate) enum Command {
     /// The packaged units run this whenever they stop. If the worker still runs, its container jobs fail.
     RemoveContainers {
         /// The data directory of the worker or replica.
-        data_dir: std::path::PathBuf,
+        data_dir: PathBuf,
     },
 }
 

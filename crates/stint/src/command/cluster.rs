@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anyhow::bail;
 use futures_util::future::join_all;
 use stint_client::v0::GetClusterStatusResponse;
+use tokio::time::Instant;
 
 use super::{Caller, client, ids};
 use crate::args::cluster::Command;
 use crate::exit::Exit;
+use crate::limits::POLL_INTERVAL;
 use crate::print::{self, ClusterView};
 
 /// Timeout for the other replicas once one has responded.
@@ -23,6 +26,21 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         Command::Invite { expires_in } => {
             caller.printer.invitation(&caller.client.invite_replica(&expires_in).await?)?;
         }
+        Command::Invitations => {
+            caller.printer.invitations(&caller.client.list_invitations().await?)?;
+        }
+        Command::RevokeInvitation { id } => {
+            caller.client.revoke_invitation(id.trim()).await?;
+            caller.printer.done(&format!("revoked invitation {id}"));
+        }
+        Command::Authority => {
+            let authority = caller.client.authority().await?;
+            if authority.certificates.is_empty() {
+                bail!("this cluster does not manage its own certificates");
+            }
+            caller.printer.authority(&authority)?;
+        }
+        Command::RotateAuthority { wait } => return rotate_authority(caller, wait).await,
         Command::Remove { id } => {
             let id = ids::worker(&id);
             caller.client.remove_replica(&id).await?;
@@ -36,6 +54,35 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         }
         Command::Create(_) | Command::Join(_) => unreachable!("handled without a cluster client"),
     }
+    Ok(Exit::Done)
+}
+
+async fn rotate_authority(caller: &Caller, wait: bool) -> anyhow::Result<Exit> {
+    let started = caller.client.rotate_authority().await?;
+    if !wait {
+        caller
+            .printer
+            .done("the rotation has started; `stint cluster authority` shows its progress");
+        return Ok(Exit::Done);
+    }
+    let end = caller.wait_timeout.map(|timeout| Instant::now() + timeout);
+    let mut current = started.clone();
+    // Another replica may answer before it has received the new authority.
+    while current.is_rotating || (started.is_rotating && current.fingerprint == started.fingerprint)
+    {
+        if end.is_some_and(|end| Instant::now() >= end) {
+            print::note(
+                "the rotation continues; `stint cluster status` shows what it is waiting for",
+            );
+            return Ok(Exit::TimedOut);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        current = caller.client.authority().await?;
+    }
+    caller.printer.done(&format!(
+        "the authority is now {}; update the clients' copies with: stint cluster authority",
+        current.fingerprint
+    ));
     Ok(Exit::Done)
 }
 

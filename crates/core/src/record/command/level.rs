@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::record::{
     ActionName, ActionOffer, Alerts, Bulk, Change, Command, DeclaredChange, ExitCause, Finished,
-    Firing, Level, NewJob, Occasion, Previous, Profile, Rule, RuleKey, Subject,
+    Firing, Level, MembersChange, NewJob, Occasion, Previous, Profile, Rule, RuleKey, Subject,
 };
 
 impl Command {
@@ -60,13 +60,13 @@ impl Command {
             | Self::Refound
             | Self::CreateToken(_)
             | Self::RevokeToken { .. }
-            | Self::Members(_)
             | Self::RaiseLevel { .. } => Level::FIRST,
             Self::Declare(new) => new.needs_level(),
             Self::Report { .. } | Self::SetCheckSecret { .. } | Self::TestNotifier { .. } => {
                 Level::FOURTH
             }
             Self::Offer(new) => new.declared.as_ref().map_or(Level::FIRST, |_| Level::THIRD),
+            Self::Members(change) => change.needs_level(),
             Self::Submit(new) => new.needs_level(),
             Self::Bulk(bulk) => bulk.needs_level(),
             Self::PutCron(new) => new.needs_level(),
@@ -89,6 +89,17 @@ impl Bulk {
         match self {
             Self::Cancel(_) | Self::Delete(_) => Level::FIRST,
             Self::Retry(jobs) => newest_of(jobs),
+        }
+    }
+}
+
+impl MembersChange {
+    fn needs_level(&self) -> Level {
+        match self {
+            Self::Invite { .. } | Self::Join { .. } | Self::Remove { .. } | Self::Lead { .. } => {
+                Level::FIRST
+            }
+            Self::RevokeInvitation { .. } | Self::RotateAuthority => Level::SIXTH,
         }
     }
 }

@@ -93,6 +93,10 @@ impl Model {
                 }
             }
             MembersChange::Lead { replica } => self.check_not_removed(replica)?,
+            MembersChange::RevokeInvitation { hash } => {
+                self.members.invited.retain(|one| one.0 != hash || one.2.is_some());
+            }
+            MembersChange::RotateAuthority => {}
         }
         Ok(Reply::Ok)
     }

@@ -61,6 +61,10 @@ pub(super) const fn response_spec(operation: Operation) -> (u16, &'static str, &
         Operation::GetDiagnostics => (200, "The diagnostics.", &[]),
         Operation::Backup => (200, "The backup file.", &[]),
         Operation::InviteReplica => (201, "A single-use invitation for `stint cluster join`. It is returned only once.", &[]),
+        Operation::ListInvitations => (200, "The invitations that can still be used.", &[]),
+        Operation::RevokeInvitation => (204, "The invitation was revoked.", &[409]),
+        Operation::GetAuthority => (200, "The authority's certificates.", &[]),
+        Operation::RotateAuthority => (202, "The rotation has started.", &[409]),
         Operation::RemoveReplica => (204, "The replica was removed.", &[409]),
         Operation::TransferLeader => (204, "The replica is now the leader.", &[409]),
         Operation::Watch => (200, "A stream of events.", &[410]),
@@ -114,6 +118,7 @@ fn topic(operation: Operation) -> (&'static str, &'static str) {
         "Tokens" => ("tokens", "The token."),
         "Events" => ("watch", ""),
         "Audit" => ("audit", ""),
+        _ if operation == Operation::RevokeInvitation => ("meta", "The invitation."),
         _ => ("meta", "The replica."),
     }
 }

@@ -107,6 +107,7 @@ fn json_of(name: &str, bytes: &[u8]) -> Value {
         GetAttentionResponse Check ListChecksResponse CreateCheckUrlResponse ListNotifiersResponse
         ListJobNotificationsResponse SubmitJobsResponse InviteWorkerResponse
         GetClusterStatusResponse GetStatisticsResponse DiagnosticsResponse InviteReplicaResponse
+        ListInvitationsResponse Authority
         CreateTokenResponse ListTokensResponse Caller ListAuditResponse WatchResponse
     )
 }
