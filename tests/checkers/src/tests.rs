@@ -3,13 +3,15 @@
 mod corruptions;
 mod crons;
 mod rules;
+mod stale_reads;
 mod valid;
 mod watch;
 
 use std::sync::Arc;
 
 use super::*;
-use corruptions::{CORRUPTIONS, set_cancel_flag};
+use corruptions::CORRUPTIONS;
+use stale_reads::set_cancel_flag;
 use valid::valid_history;
 
 /// Modifies an entry.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use stint_core::{AttemptEnd, CapacityMap, Event, Job, LeaseId, Status, Timestamp, WorkerStatus};
 
-use super::rules;
 use super::valid::SLOT;
+use super::{rules, stale_reads};
 use crate::{
     BOUNDS, CAPACITY, CallKind, CallResult, DURABILITY, FENCING, Guarantee, History, LEASE, LIMITS,
     LOG_CONSISTENCY, NOTIFICATIONS, OUTPUT, READS, RESULTS, TICKS, TRANSITIONS,
@@ -65,14 +65,24 @@ pub(super) const CORRUPTIONS: &[Corruption] = &[
     ("a cron is deleted with undecided ticks", TICKS, delay_cron_deletion, "undecided tick"),
     ("a worker exceeds its capacity", CAPACITY, exceed_capacity, "(total "),
     ("a usage counter is wrong", CAPACITY, miscount, "(total "),
-    ("a read is stale", READS, stale_read, "matches no version"),
-    ("a read goes back in time", READS, swap_reads, "matches no version"),
-    ("a read returns uncommitted data", READS, early_read, "matches no version"),
-    ("a read has the wrong timestamp", READS, change_read_timestamp, "matches no version"),
-    ("a cancellation has no effect", READS, ignore_cancel, "matches no version"),
-    ("an existing job is not found", READS, not_found, "matches no version"),
-    ("a read has the wrong status", READS, change_read_status, "matches no version"),
-    ("a resurrected job is not canceled", READS, clear_cancel_flag, "matches no version"),
+    ("a read is stale", READS, stale_reads::stale_read, "matches no version"),
+    ("a read goes back in time", READS, stale_reads::swap_reads, "matches no version"),
+    ("a read returns uncommitted data", READS, stale_reads::early_read, "matches no version"),
+    (
+        "a read has the wrong timestamp",
+        READS,
+        stale_reads::change_read_timestamp,
+        "matches no version",
+    ),
+    ("a cancellation has no effect", READS, stale_reads::ignore_cancel, "matches no version"),
+    ("an existing job is not found", READS, stale_reads::not_found, "matches no version"),
+    ("a read has the wrong status", READS, stale_reads::change_read_status, "matches no version"),
+    (
+        "a resurrected job is not canceled",
+        READS,
+        stale_reads::clear_cancel_flag,
+        "matches no version",
+    ),
     ("a job is canceled without a request", READS, forget_calls, "no client asked"),
     ("the state exceeds a size limit", BOUNDS, exceed_size_limit, "entry"),
     ("finished jobs stay in the state", BOUNDS, leak_state, "bytes remain"),
@@ -180,7 +190,7 @@ fn keep_lease_after_finish(history: &mut History) {
         for event in events {
             if let Event::Ended(job) = event {
                 *job = modified(job, |job| {
-                    job.attempts.iter_mut().for_each(|attempt| attempt.end = None)
+                    job.attempts.iter_mut().for_each(|attempt| attempt.end = None);
                 });
             }
         }
@@ -340,92 +350,6 @@ fn miscount(history: &mut History) {
     for worker_state in history.entries.values_mut().flat_map(|entry| entry.workers.iter_mut()) {
         worker_state.usage.as_mut().expect("usage is recorded").0 =
             [(SLOT.to_owned(), 7)].into_iter().collect();
-    }
-}
-
-/// Makes the last read return the job's first version.
-fn stale_read(history: &mut History) {
-    let first = history
-        .calls
-        .iter()
-        .find(|call| call.kind == CallKind::Read)
-        .expect("a read")
-        .result
-        .clone();
-    let last =
-        history.calls.iter_mut().rev().find(|call| call.kind == CallKind::Read).expect("a read");
-    last.result = first;
-}
-
-/// Swaps the responses of the first two reads, so that the later one sees an older version.
-fn swap_reads(history: &mut History) {
-    let mut reads: Vec<_> =
-        history.calls.iter_mut().filter(|call| call.kind == CallKind::Read).collect();
-    let [one, two, ..] = reads.as_mut_slice() else { panic!("two reads") };
-    std::mem::swap(&mut one.result, &mut two.result);
-}
-
-fn early_read(history: &mut History) {
-    let last = history
-        .calls
-        .iter()
-        .rev()
-        .find(|call| call.kind == CallKind::Read)
-        .expect("a read")
-        .result
-        .clone();
-    let first = history.calls.iter_mut().find(|call| call.kind == CallKind::Read).expect("a read");
-    first.result = last;
-}
-
-fn change_read_timestamp(history: &mut History) {
-    for call in &mut history.calls {
-        if let CallResult::Success(Some(response)) = &mut call.result {
-            response.updated = Timestamp::from_ms(1);
-        }
-    }
-}
-
-fn ignore_cancel(history: &mut History) {
-    edit_events(history, |events| {
-        events.retain(|event| match event {
-            Event::CancelRequested(_) => false,
-            Event::Ended(job) => job.status != Status::Cancel,
-            _ => true,
-        });
-    });
-    for entry in history.entries.values_mut() {
-        entry.jobs.retain(|snapshot| !snapshot.is_canceling);
-    }
-}
-
-/// Models a cancellation while the job's worker is returning, which sets a flag but emits no event.
-pub(super) fn set_cancel_flag(history: &mut History, is_canceling: bool) {
-    edit_events(history, |events| {
-        events.retain(|event| !matches!(event, Event::CancelRequested(_)))
-    });
-    for snapshot in history.entries.values_mut().flat_map(|entry| entry.jobs.iter_mut()) {
-        if snapshot.status == Status::CancelRequest {
-            (snapshot.status, snapshot.is_canceling) = (Status::WorkerResurrection, is_canceling);
-        }
-    }
-}
-
-fn clear_cancel_flag(history: &mut History) {
-    set_cancel_flag(history, false);
-}
-
-fn change_read_status(history: &mut History) {
-    for snapshot in history.entries.values_mut().flat_map(|entry| entry.jobs.iter_mut()) {
-        if snapshot.status == Status::Running {
-            snapshot.status = Status::CancelRequest;
-        }
-    }
-}
-
-fn not_found(history: &mut History) {
-    for call in history.calls.iter_mut().filter(|call| call.kind == CallKind::Read) {
-        call.result = CallResult::NotFound;
     }
 }
 
