@@ -11,7 +11,8 @@ use stint_codec::wire::{decode_answer, encode_command};
 use stint_core::{Command, JobId, Refusal, Reply, WorkerId};
 use stint_proto::work::v1::{self as pb, from_worker, to_worker};
 use stint_worker_api::{
-    ActionCatalog, Call, ClusterClient, Compacted, Error, Host, Link, NotificationContext, Want,
+    ActionCatalog, Call, ClusterClient, Compacted, Error, Host, InputPage, Link,
+    NotificationContext, Want,
 };
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::timeout;
@@ -141,6 +142,15 @@ impl ClusterClient for Remote {
             let to_worker::Kind::Background(answer) = answer else { return Err(unexpected()) };
             let pb::Background { last_note, is_failing, output, cluster } = answer;
             Ok(NotificationContext { last_note, is_failing, output, cluster })
+        })
+    }
+
+    fn input(&self, job: JobId, parameter: String, from: u64) -> Call<'_, InputPage> {
+        Box::pin(async move {
+            let request = pb::InputRequest { job: job.to_bytes().into(), parameter, from };
+            let answer = self.call(from_worker::Kind::Input(request), false).await?;
+            let to_worker::Kind::Input(page) = answer else { return Err(unexpected()) };
+            Ok(InputPage { text: page.text, next: page.next })
         })
     }
 

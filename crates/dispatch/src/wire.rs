@@ -131,6 +131,7 @@ pub(crate) fn update_of(kind: Kind) -> Option<Update> {
         | Kind::Catalog(_)
         | Kind::Compacted(_)
         | Kind::Background(_)
+        | Kind::Input(_)
         | Kind::Unavailable(_)
         | Kind::Refused(_)
         | Kind::Pulse(_) => return None,

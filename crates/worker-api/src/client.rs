@@ -28,6 +28,10 @@ pub trait ClusterClient: Send + Sync {
     /// Returns the extra data needed to render the message of a notification job that this worker has claimed.
     fn notification_context(&self, job: JobId) -> Call<'_, NotificationContext>;
 
+    /// Returns a page of the file for the input `parameter` of a job that this worker has claimed. The first
+    /// page starts at 0.
+    fn input(&self, job: JobId, parameter: String, from: u64) -> Call<'_, InputPage>;
+
     /// Removes one batch of history beyond the retention settings, for a compaction job that this worker
     /// has claimed.
     fn compact(&self, job: JobId) -> Call<'_, Compacted>;
@@ -93,6 +97,15 @@ pub struct NotificationContext {
     pub output: Option<String>,
     /// The cluster ID in hexadecimal. `None` below feature level 6, where older workers may still send notifications.
     pub cluster: Option<String>,
+}
+
+/// One page of the gathered results of a `for_each` step. All pages together are one JSON array.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InputPage {
+    /// The next part of the array's text.
+    pub text: String,
+    /// The start of the next page, or `None` after the last page.
+    pub next: Option<u64>,
 }
 
 /// The result of one compaction step.

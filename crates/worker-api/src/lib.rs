@@ -15,8 +15,8 @@ use thiserror::Error;
 use tokio::sync::mpsc;
 
 pub use client::{
-    ActionCatalog, ActionCatalogEntry, Call, ClusterClient, Compacted, Host, NotificationContext,
-    Removed, Want,
+    ActionCatalog, ActionCatalogEntry, Call, ClusterClient, Compacted, Host, InputPage,
+    NotificationContext, Removed, Want,
 };
 pub use update::{Update, WorkerState};
 

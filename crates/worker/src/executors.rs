@@ -11,7 +11,8 @@ use tokio::sync::watch;
 use crate::handover::{Files, format};
 use crate::host::proc::RunId;
 use crate::run::access::{self, TokenOutcome};
-use crate::run::orders::Orders;
+use crate::run::input::{self, Fetched};
+use crate::run::orders::{self, Orders};
 use crate::run::pool::Generation;
 use crate::run::stop::Stop;
 use crate::run::warm::Warm;
@@ -50,10 +51,19 @@ pub(crate) async fn command(
     if current != Orders::default() {
         return current.exit_before_start();
     }
+    let fetched = tokio::select! {
+        biased;
+        fetched = Box::pin(input::fetch(&context, &job, attempt.lease, &action)) => fetched,
+        new = orders::next(&mut orders) => return new.exit_before_start(),
+    };
+    let Fetched { job, files, volumes } = match fetched {
+        Ok(fetched) => fetched,
+        Err(reason) => return Some(could_not_start(reason)),
+    };
     let run = Arc::new(Run { context, job, attempt, action, access, mask: OnceLock::new() });
     let exit = match &run.action.container {
-        Some(wanted) => Box::pin(container::run(&run, wanted, &mut orders)).await,
-        None => process::run(&run, &mut orders).await,
+        Some(wanted) => Box::pin(container::run(&run, wanted, files, volumes, &mut orders)).await,
+        None => process::run(&run, files, &mut orders).await,
     };
     exit.unwrap_or_else(|failed| failed.exit().map(|exit| run.mask().exit(exit)))
 }

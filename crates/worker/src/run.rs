@@ -18,6 +18,7 @@ use crate::output::pump::{LeaseLost, OutputSink, Pump};
 pub(crate) mod access;
 mod context;
 pub(crate) mod handle;
+pub(crate) mod input;
 pub(crate) mod invocation;
 pub(crate) mod launch;
 pub(crate) mod lease;
@@ -78,6 +79,16 @@ impl Run {
         let invocation = Invocation::new(&self.action, &self.job, &self.attempt, &secret);
         self.mask.get_or_init(|| Mask::new(secrets.take()));
         let mut invocation = invocation?;
+        if let Some(step) = self.job.step() {
+            let variables = [
+                ("STINT_RUN_ID", Some(step.run.to_string())),
+                ("STINT_STEP", Some(step.name.clone())),
+                ("STINT_ITEM_INDEX", step.item.map(|index| index.to_string())),
+            ];
+            let set =
+                variables.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+            invocation.environment.extend(set);
+        }
         if let Some(program) = checked.flatten() {
             invocation.program = program;
         }

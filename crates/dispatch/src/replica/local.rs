@@ -9,7 +9,7 @@ use stint_core::{
     ActionName, ActionOffer, Command, JobId, Level, Profile, Refusal, Reply, State, WorkerId,
 };
 use stint_worker_api::{
-    ActionCatalog, Call, ClusterClient, Compacted, Host, NotificationContext, Want,
+    ActionCatalog, Call, ClusterClient, Compacted, Host, InputPage, NotificationContext, Want,
 };
 
 use super::{SessionHandle, compaction, downgrade, failed, queries};
@@ -46,6 +46,12 @@ impl ClusterClient for Local {
 
     fn notification_context(&self, job: JobId) -> Call<'_, NotificationContext> {
         Box::pin(queries::notification_context(self.replica(), self.me(), job))
+    }
+
+    fn input(&self, job: JobId, parameter: String, from: u64) -> Call<'_, InputPage> {
+        Box::pin(
+            async move { queries::input(self.replica(), self.me(), job, &parameter, from).await },
+        )
     }
 
     fn compact(&self, job: JobId) -> Call<'_, Compacted> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stint_consensus::Replica;
 use stint_core::{Job, JobId, Level, State, Stream, Subject, WorkerId};
-use stint_worker_api::{ActionCatalog, ActionCatalogEntry, Error, NotificationContext};
+use stint_worker_api::{ActionCatalog, ActionCatalogEntry, Error, InputPage, NotificationContext};
 
 use super::failed;
 use crate::limits::{BACKGROUND_LINE_CHARS_MAX, BACKGROUND_LINES_MAX, CATALOG_BYTES_MAX};
@@ -51,6 +51,32 @@ pub(super) fn catalog(
         }
         page
     })
+}
+
+/// Returns a page of an input of a job that the worker holds. A worker cannot read any other results.
+pub(super) async fn input(
+    replica: &Replica,
+    worker: WorkerId,
+    id: JobId,
+    parameter: &str,
+    from: u64,
+) -> Result<InputPage, Error> {
+    // The worker may have claimed the job through another replica.
+    replica.barrier().await.map_err(failed)?;
+    let fan_out = replica.with_state(|state| {
+        let job = state.job(id).filter(|job| job.run().is_some_and(|run| run.worker == worker))?;
+        job.inputs().find(|(name, _)| *name == parameter).map(|(_, fan_out)| fan_out)
+    });
+    let Some(fan_out) = fan_out else {
+        return Err(Error::Refused(format!(
+            "worker {worker} does not hold a job {id} with this input"
+        )));
+    };
+    let from = usize::try_from(from).unwrap_or(usize::MAX);
+    let page = replica.gathered(fan_out, from).await.map_err(failed)?.ok_or_else(|| {
+        Error::Refused(format!("job {fan_out} or one of its items is no longer in history"))
+    })?;
+    Ok(InputPage { text: page.text, next: page.next.and_then(|next| next.try_into().ok()) })
 }
 
 /// Returns the context for a notification job that the worker holds. This is the only way for a worker to

@@ -12,7 +12,7 @@ use futures_util::stream::{self, BoxStream};
 use stint_codec::wire::{decode_command, encode_answer};
 use stint_core::{Command, JobId, State, TokenHash, WorkerId};
 use stint_proto::work::v1::{self as pb, from_worker, to_worker::Kind};
-use stint_worker_api::{Error, NotificationContext, Update, Want};
+use stint_worker_api::{Error, InputPage, NotificationContext, Update, Want};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
@@ -162,6 +162,12 @@ impl WorkerStream {
                 let found = queries::notification_context(&hub.replica, me, job_id(&id)?).await;
                 let NotificationContext { last_note, is_failing, output, cluster } = found?;
                 Ok(Kind::Background(pb::Background { last_note, is_failing, output, cluster }))
+            }),
+            Some(from_worker::Kind::Input(request)) => self.begin(call, CALLS_MAX, async move {
+                let pb::InputRequest { job, parameter, from } = request;
+                let InputPage { text, next } =
+                    queries::input(&hub.replica, me, job_id(&job)?, &parameter, from).await?;
+                Ok(Kind::Input(pb::InputPage { text, next }))
             }),
             Some(from_worker::Kind::Compact(id)) => self.begin(call, CALLS_MAX, async move {
                 let step = compaction::step(&hub.replica, me, job_id(&id)?).await?;

@@ -72,7 +72,8 @@ impl Inventory {
             bytes <= REPORT_RESULT_BYTES_MAX
         };
         let count = self.ended.iter().take(REPORT_RUNS_MAX).take_while(fits).count();
-        (count > 0).then(|| self.ended.drain(..count).collect())
+        // The list of a `for_each` step can exceed the limit, and then has an entry to itself.
+        (!self.ended.is_empty()).then(|| self.ended.drain(..count.max(1)).collect())
     }
 
     /// Returns results to the front of the queue after a failed report.

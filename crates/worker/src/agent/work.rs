@@ -150,6 +150,11 @@ impl Agent {
         let claimed = || ClaimedJob { job: Arc::clone(job), attempt: attempt.clone() };
         let task = if let Some((action, rule)) = action {
             self.start_command(claimed(), action, rule, is_notification, orders)
+        } else if let Some((parameter, _)) = job.inputs().next() {
+            let reason =
+                format!("\"{name}\" has no command here to read the input \"{parameter}\"");
+            self.inventory.report(run_id, run::could_not_start(reason), None);
+            return;
         } else if let Some(sender) = self.declared.sender(name) {
             let context = self.context.clone();
             if let Some(runner) = context.runner.clone() {

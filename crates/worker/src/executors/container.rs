@@ -8,7 +8,7 @@ use std::io;
 use std::sync::{Arc, Once};
 
 use stint_core::{Exit, ExitCause};
-use stint_declare::Container;
+use stint_declare::{Container, Volume};
 use stint_guardian::wire::{Order, ProcessExit, Report, Termination};
 use stint_guardian::{ENGINE_QUICK_TIMEOUT, Launch};
 use tokio::sync::watch;
@@ -22,6 +22,7 @@ use crate::limits::{KILL_TIMEOUT, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX};
 use crate::output::pump::{LeaseLost, Pump};
 use crate::output::{Output, Pipes};
 use crate::run::handle::{self, OrderSink as _, Process};
+use crate::run::input::InputFiles;
 use crate::run::orders::{self, Orders, unless_lease_lost, until_stopped};
 use crate::run::parking::ParkPermit;
 use crate::run::stop::{Due, Stop};
@@ -43,12 +44,14 @@ use plan::Plan;
 pub(crate) async fn run(
     run: &Arc<Run>,
     spec: &Container,
+    input_files: InputFiles,
+    input_volumes: Vec<Volume>,
     orders: &mut watch::Receiver<Orders>,
 ) -> Result<Option<Exit>, NotStarted> {
     let Run { context, job, action, .. } = &**run;
     let mut stop = Stop::new(Instant::now(), run::deadline(job), run::stop_timeout(job));
     let owned_spec = spec.clone();
-    let plan = run.blocking(move |run| Plan::new(run, &owned_spec)).await?;
+    let plan = run.blocking(move |run| Plan::new(run, &owned_spec, input_volumes)).await?;
     let mut progress = Progress { sink: run.sink(), line_count: job.line_count };
     let creating = async {
         let image = image::ensure_present(run, spec, &plan, &mut progress).await;
@@ -70,7 +73,13 @@ pub(crate) async fn run(
     let cgroup = context.records.cgroups.for_guardian();
     let launch = Launch { cgroup, container: Some(plan.container_ref), ..Launch::default() };
     let guardian = run.blocking(move |run| run::guard(run, launch, &[])).await?;
-    let running = Running { run_id: run.run_id(), guardian, lines, result_file: plan.result_file };
+    let running = Running {
+        run_id: run.run_id(),
+        guardian,
+        lines,
+        result_file: plan.result_file,
+        input_files,
+    };
     let mut supervisor =
         Supervisor { context, running, created, tasks: JoinSet::new(), reported: None };
     let exited = match until_stopped(supervisor.start(write_ends), &mut stop, orders).await {
@@ -238,13 +247,14 @@ impl Supervisor<'_> {
         orders: &mut watch::Receiver<Orders>,
     ) -> Option<Exit> {
         let Self { context, running, created, tasks, reported } = self;
-        let Running { run_id, guardian, mut lines, result_file } = running;
+        let Running { run_id, guardian, mut lines, result_file, input_files } = running;
         let removing = async {
             let reported = remove(context, run_id, &guardian.process, reported).await;
             wait_for_output(&created, tasks).await;
             reported
         };
         let reported = unless_lease_lost(lines.during(removing), orders).await.ok()?;
+        drop(input_files);
         if reported.is_expired(&context.lease) {
             return None;
         }

@@ -11,6 +11,7 @@ use crate::handover::format::Background;
 use crate::host::service;
 use crate::output::pump::Pump;
 use crate::output::{Output, Pipes};
+use crate::run::input::InputFiles;
 use crate::run::orders::Orders;
 use crate::run::result::{self, ResultFile};
 use crate::run::start::Guardian;
@@ -40,6 +41,7 @@ struct Started {
 
 pub(super) async fn run(
     run: &Arc<Run>,
+    input_files: InputFiles,
     orders: &mut watch::Receiver<Orders>,
 ) -> Result<Option<Exit>, NotStarted> {
     let Run { context, job, action, .. } = &**run;
@@ -50,7 +52,7 @@ pub(super) async fn run(
     let output = Output::new(pipes, action.output, job.line_count)
         .map_err(|error| format!("cannot read the job's output: {error}"))?;
     let lines = Lines::new(Pump::new(run.sink(), output.masked(run.mask()), job.line_count));
-    let running = Running { run_id: run.run_id(), guardian, lines, result_file };
+    let running = Running { run_id: run.run_id(), guardian, lines, result_file, input_files };
     let stop = Stop::new(Instant::now(), deadline(job), stop_timeout(job));
     let background = if action.waits_for_background { Background::Wait } else { Background::Kill };
     Ok(ProcessRun { context, running, warm, stop, background }
@@ -63,7 +65,8 @@ fn start(run: &Run) -> Result<Started, NotStarted> {
     let Context { lease, records, program, roots, .. } = &run.context;
     let mut invocation = run.invocation().map_err(service::with_sandbox)?;
     let result_file =
-        ResultFile::for_process(&records.dir, run.attempt.lease, invocation.account.as_ref())?;
+        ResultFile::for_process(&records.dir, run.attempt.lease, invocation.account.as_ref())?
+            .with_limit_of(&run.job);
     invocation.environment.insert(result::VARIABLE.to_owned(), result_file.path());
     if !lease.may_start(run.attempt.lease) {
         return Err(NotStarted::LeaseExpired);

@@ -104,6 +104,9 @@ pub(crate) struct Guarded {
     pub(crate) guardian: Guardian,
     pub(crate) pump: Pump,
     pub(crate) result: ResultFile,
+    /// The input files to remove when the run ends.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) inputs: Vec<PathBuf>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -121,6 +124,9 @@ pub(crate) struct ResultFile {
     /// If the job runs as another user, that user's ID and the symlink to the file.
     #[serde(rename = "lent")]
     pub(crate) other_user: Option<(u32, PathBuf)>,
+    /// The size limit of a result in the job's record, if it is not the usual one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) inline_bytes_max: Option<usize>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

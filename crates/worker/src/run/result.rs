@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Mode, OFlags};
 use sha2::{Digest as _, Sha256};
 use stint_core::limits::{RESULT_BYTES_MAX, RESULT_LOCATION_BYTES_MAX};
-use stint_core::{JobResult, LeaseId};
+use stint_core::{Job, JobResult, LeaseId};
 use stint_guardian::Account;
 
 use crate::handover::format;
@@ -24,11 +24,11 @@ use crate::limits::RESULT_FILE_BYTES_MAX;
 /// The environment variable with the file's path.
 pub(crate) const VARIABLE: &str = "STINT_RESULT";
 
-/// The extension of a result file in the directory of run records.
-const LOCAL_EXTENSION: &str = "result";
+/// The extension of a result or input file in the directory of run records.
+pub(super) const LOCAL_EXTENSION: &str = "result";
 
-/// The extension of a symlink to a result in the temporary directory. The link allows cleanup after a crash.
-const LINK_EXTENSION: &str = "elsewhere";
+/// The extension of a symlink to such a file in the temporary directory. It allows cleanup after a crash.
+pub(super) const LINK_EXTENSION: &str = "elsewhere";
 
 /// The result file of one run. Dropping this removes it.
 #[derive(Debug)]
@@ -36,6 +36,8 @@ pub(crate) struct ResultFile {
     path: PathBuf,
     /// If the job runs as another user, that user's ID and the symlink to the file.
     other_user: Option<(u32, PathBuf)>,
+    /// The size of the largest result that fits into the job's record.
+    inline_bytes_max: usize,
 }
 
 impl ResultFile {
@@ -55,7 +57,7 @@ impl ResultFile {
             .and_then(|()| create(&path))
             .and_then(|file| fchown(file, Some(account.uid), Some(account.gid)))
             .ok();
-        Ok(Self { path, other_user: Some((account.uid, link)) })
+        Ok(Self { path, other_user: Some((account.uid, link)), inline_bytes_max: RESULT_BYTES_MAX })
     }
 
     /// Creates a file to mount in a container. It is world-writable, because only the image knows its user.
@@ -73,15 +75,27 @@ impl ResultFile {
     }
 
     fn local(dir: &Path, lease: LeaseId) -> Self {
-        Self { path: dir.join(format!("{lease}.{LOCAL_EXTENSION}")), other_user: None }
+        let path = dir.join(format!("{lease}.{LOCAL_EXTENSION}"));
+        Self { path, other_user: None, inline_bytes_max: RESULT_BYTES_MAX }
+    }
+
+    /// Uses the size limit of `job`, which is higher if its result lists the items of a `for_each` step.
+    pub(crate) fn with_limit_of(mut self, job: &Job) -> Self {
+        self.inline_bytes_max = job.result_bytes_max();
+        self
     }
 
     pub(crate) fn save(&self) -> format::ResultFile {
-        format::ResultFile { path: self.path.clone(), other_user: self.other_user.clone() }
+        format::ResultFile {
+            path: self.path.clone(),
+            other_user: self.other_user.clone(),
+            inline_bytes_max: Some(self.inline_bytes_max).filter(|max| *max != RESULT_BYTES_MAX),
+        }
     }
 
     pub(crate) fn restore(saved: format::ResultFile) -> Self {
-        Self { path: saved.path, other_user: saved.other_user }
+        let inline_bytes_max = saved.inline_bytes_max.unwrap_or(RESULT_BYTES_MAX);
+        Self { path: saved.path, other_user: saved.other_user, inline_bytes_max }
     }
 
     pub(crate) fn path(&self) -> String {
@@ -104,7 +118,7 @@ impl ResultFile {
             return Err(format!("has {bytes} bytes, more than {RESULT_FILE_BYTES_MAX}"));
         }
         let (mut file, mut inline) = (file.take(bytes), Vec::new());
-        if usize::try_from(bytes).is_ok_and(|bytes| bytes <= RESULT_BYTES_MAX) {
+        if usize::try_from(bytes).is_ok_and(|bytes| bytes <= self.inline_bytes_max) {
             file.read_to_end(&mut inline).map_err(|error| format!("cannot be read: {error}"))?;
             if let Ok(text) = str::from_utf8(&inline) {
                 return Ok(JobResult::Inline(text.into()));
@@ -112,8 +126,9 @@ impl ResultFile {
         }
         let Some(dir) = results_dir else {
             return Err(format!(
-                "of {bytes} bytes is not UTF-8 text of at most {RESULT_BYTES_MAX}: set \
-                 worker.results_dir to keep such results as files"
+                "of {bytes} bytes is not UTF-8 text of at most {}: set \
+                 worker.results_dir to keep such results as files",
+                self.inline_bytes_max
             ));
         };
         let path = dir.join(format!("{}-{}", run_id.job, run_id.lease));
@@ -152,7 +167,7 @@ impl Drop for ResultFile {
     }
 }
 
-/// Removes the result files that a killed worker left behind.
+/// Removes the result and input files that a killed worker left behind.
 pub(crate) fn remove_leftovers(dir: &Path) {
     for path in fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
         let extension = path.extension().unwrap_or_default();
@@ -165,7 +180,7 @@ pub(crate) fn remove_leftovers(dir: &Path) {
     }
 }
 
-fn create(path: &Path) -> io::Result<File> {
+pub(super) fn create(path: &Path) -> io::Result<File> {
     File::options().write(true).create_new(true).mode(0o600).open(path)
 }
 

@@ -13,6 +13,7 @@ use crate::handover::{Files, format};
 use crate::host::proc::RunId;
 use crate::output::pump::{OutputSink, Pump};
 use crate::run::handle::{OrderSink as _, Process};
+use crate::run::input::InputFiles;
 use crate::run::result::ResultFile;
 
 /// A process or container that has a guardian.
@@ -21,6 +22,7 @@ pub(crate) struct Running {
     pub(crate) guardian: Guardian,
     pub(crate) lines: Lines,
     pub(crate) result_file: ResultFile,
+    pub(crate) input_files: InputFiles,
 }
 
 impl Running {
@@ -35,13 +37,14 @@ impl Running {
             guardian,
             pump: self.lines.pump.save(files)?,
             result: self.result_file.save(),
+            inputs: self.input_files.0.clone(),
         })
     }
 
-    /// Releases the run without killing it or removing its result file.
+    /// Releases the run without killing it or removing its files.
     pub(crate) fn release(self) {
         self.guardian.process.release();
-        std::mem::forget(self.result_file);
+        std::mem::forget((self.result_file, self.input_files));
     }
 
     pub(crate) fn restore(
@@ -53,13 +56,14 @@ impl Running {
         files: &mut Files,
     ) -> io::Result<Self> {
         let result_file = ResultFile::restore(saved.result);
+        let input_files = InputFiles(saved.inputs);
         let guardian = Guardian::adopt(context, &saved.guardian, timeout, files)?;
         context.roots.insert(run_id.lease, guardian.process.guardian());
         let cluster = std::sync::Arc::clone(&context.cluster);
         let sink =
             OutputSink { worker: cluster.me(), cluster, epoch, run_id, spools: !timeout.is_zero() };
         let lines = Lines::new(Pump::restore(sink, saved.pump, files)?);
-        Ok(Self { run_id, guardian, lines, result_file })
+        Ok(Self { run_id, guardian, lines, result_file, input_files })
     }
 }
 

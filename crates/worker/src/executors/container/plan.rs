@@ -29,11 +29,13 @@ pub(super) struct Plan {
 
 impl Plan {
     /// Resolves the container of a run. Reads the disk.
-    pub(super) fn new(run: &Run, spec: &Container) -> Result<Self, String> {
+    pub(super) fn new(run: &Run, spec: &Container, inputs: Vec<Volume>) -> Result<Self, String> {
         let Run { context, job, attempt, action, .. } = run;
         let (socket, mut volumes) = context.containers.admit(spec)?;
         let Invocation { name, arguments, mut environment, confinement, .. } = run.invocation()?;
-        let result_file = ResultFile::for_container(&context.records.dir, attempt.lease)?;
+        let result_file =
+            ResultFile::for_container(&context.records.dir, attempt.lease)?.with_limit_of(job);
+        volumes.extend(inputs);
         volumes.push(Volume {
             source: result_file.path(),
             target: RESULT.to_owned(),

@@ -61,7 +61,7 @@ impl ProcessRun<'_> {
             return None;
         };
         let Self { context, running, warm, stop, .. } = self;
-        let Running { run_id: job_run_id, guardian, mut lines, result_file } = running;
+        let Running { run_id: job_run_id, guardian, mut lines, result_file, input_files } = running;
         let (records, run_id) = (&context.records, guardian.run_id);
         let (mut leftovers, mut reusable) = (None, None);
         let out_of_memory = guardian.process.take_out_of_memory().then_some(OUT_OF_MEMORY);
@@ -81,6 +81,7 @@ impl ProcessRun<'_> {
                     .await;
             }
         }
+        drop(input_files);
         let leftovers =
             leftovers.map(|names| format!("killed processes that the job left running: {names}"));
         // A kill at lease expiry is not the job's result.

@@ -1,0 +1,178 @@
+//! The files that pass the gathered results of a `for_each` step to a later step.
+//!
+//! They are stored like [result files](super::result): in the worker's private directory, or in the temporary
+//! directory if the job runs as another user.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{PermissionsExt as _, fchown, symlink};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use stint_core::{Job, JobId, LeaseId};
+use stint_declare::{Action, Volume};
+use stint_guardian::Account;
+use stint_worker_api::{Cluster, Error, InputPage};
+
+use super::Context;
+use super::result::{LINK_EXTENSION, LOCAL_EXTENSION, create};
+use crate::host::account;
+use crate::host::wait::blocking;
+use crate::limits::{BACKOFF_MAX, BACKOFF_MIN};
+
+/// The directory of the input files inside a container.
+const CONTAINER_DIR: &str = "/run/stint/inputs";
+
+/// The input files of one run, and the symlinks to them. Dropping this removes them.
+#[derive(Debug, Default)]
+pub(crate) struct InputFiles(pub(crate) Vec<PathBuf>);
+
+/// A job whose inputs are on disk.
+pub(crate) struct Fetched {
+    /// The job, with the path of a file as the value of each input parameter.
+    pub(crate) job: Arc<Job>,
+    pub(crate) files: InputFiles,
+    /// The mounts that make those paths valid in a container.
+    pub(crate) volumes: Vec<Volume>,
+}
+
+/// The kind of process that reads an input file.
+enum Reader {
+    SameUser,
+    OtherUser(Account),
+    Container,
+}
+
+/// Downloads the inputs of `job`, retrying while the cluster is unavailable. Cancel safe.
+pub(crate) async fn fetch(
+    context: &Context,
+    job: &Arc<Job>,
+    lease: LeaseId,
+    action: &Action,
+) -> Result<Fetched, String> {
+    let mut fetched =
+        Fetched { job: Arc::clone(job), files: InputFiles::default(), volumes: Vec::new() };
+    for (index, (parameter, _)) in job.inputs().enumerate() {
+        let failed = |why: String| format!("cannot fetch the input \"{parameter}\": {why}");
+        let reader = Reader::of(action).await.map_err(failed)?;
+        let stem = context.records.dir.join(format!("{lease}-input-{index}"));
+        let (file, path, mut created) =
+            blocking(move || reader.create_file(&stem)).await.map_err(failed)?;
+        fetched.files.0.append(&mut created.0);
+        download(&context.cluster, job.id, parameter, file).await.map_err(failed)?;
+        let mut path = path.to_string_lossy().into_owned();
+        if action.container.is_some() {
+            let target = format!("{CONTAINER_DIR}/{index}.json");
+            let source = std::mem::replace(&mut path, target.clone());
+            fetched.volumes.push(Volume { source, target, is_read_only: true });
+        }
+        let spec = &mut Arc::make_mut(&mut fetched.job).spec;
+        spec.parameters.get_or_insert_default().insert(parameter.to_owned(), path);
+    }
+    Ok(fetched)
+}
+
+impl Reader {
+    async fn of(action: &Action) -> Result<Self, String> {
+        if action.container.is_some() {
+            return Ok(Self::Container);
+        }
+        let confinement = action.confinement.clone();
+        let identity = blocking(move || account::resolve(&confinement)).await?;
+        Ok(identity.account.map_or(Self::SameUser, Self::OtherUser))
+    }
+
+    /// Creates an empty file for this reader. `stem` is a path without extension in the worker's directory.
+    fn create_file(&self, stem: &Path) -> Result<(File, PathBuf, InputFiles), String> {
+        let mut created = InputFiles::default();
+        let mut path = stem.with_extension(LOCAL_EXTENSION);
+        let mut prepare = || {
+            if let Self::OtherUser(_) = self {
+                let random =
+                    getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
+                path = std::env::temp_dir().join(format!("stint-input-{random:016x}.json"));
+                let link = stem.with_extension(LINK_EXTENSION);
+                symlink(&path, &link)?;
+                created.0.push(link);
+            }
+            let file = create(&path)?;
+            created.0.push(path.clone());
+            match self {
+                Self::SameUser => {}
+                Self::OtherUser(account) => fchown(&file, Some(account.uid), Some(account.gid))?,
+                // Only the image knows the container's user.
+                Self::Container => file.set_permissions(fs::Permissions::from_mode(0o444))?,
+            }
+            io::Result::Ok(file)
+        };
+        match prepare() {
+            Ok(file) => Ok((file, path, created)),
+            Err(error) => Err(format!("cannot create {}: {error}", path.display())),
+        }
+    }
+}
+
+async fn download(
+    cluster: &Cluster,
+    job: JobId,
+    parameter: &str,
+    mut file: File,
+) -> Result<(), String> {
+    let (mut position, mut backoff) = (Some(0), BACKOFF_MIN);
+    while let Some(from) = position {
+        match cluster.input(job, parameter.to_owned(), from).await {
+            Ok(InputPage { text, next }) => {
+                let written = blocking(move || file.write_all(text.as_bytes()).map(|()| file));
+                file = written.await.map_err(|error| format!("cannot write the file: {error}"))?;
+                (position, backoff) = (next, BACKOFF_MIN);
+            }
+            Err(Error::Refused(reason)) => return Err(reason),
+            // If the worker has lost its cluster for good, the run gets an order to stop.
+            Err(error) => {
+                tracing::debug!(%job, %error, "cannot fetch an input; retrying");
+                tokio::time::sleep(backoff).await;
+                backoff = (backoff * 2).min(BACKOFF_MAX);
+            }
+        }
+    }
+    Ok(())
+}
+
+impl Drop for InputFiles {
+    fn drop(&mut self) {
+        for path in self.0.iter().rev() {
+            fs::remove_file(path).ok();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::MetadataExt as _;
+
+    use super::*;
+    use crate::run::result::remove_leftovers;
+
+    fn readers() -> [Reader; 3] {
+        let (uid, gid) = (rustix::process::getuid().as_raw(), rustix::process::getgid().as_raw());
+        let account = Account { uid, gid, groups: Vec::new(), label: String::new() };
+        [Reader::SameUser, Reader::OtherUser(account), Reader::Container]
+    }
+
+    #[test]
+    fn input_files_are_removed_after_a_run_and_after_a_crash() {
+        for (reader, has_crashed) in readers().iter().flat_map(|it| [(it, false), (it, true)]) {
+            let dir = tempfile::tempdir().unwrap();
+            let (_, path, mut files) = reader.create_file(&dir.path().join("3-input-0")).unwrap();
+            let is_public = fs::metadata(&path).unwrap().mode() & 0o077 != 0;
+            assert_eq!(is_public, matches!(reader, Reader::Container));
+            if has_crashed {
+                files.0.clear();
+                remove_leftovers(dir.path());
+            }
+            drop(files);
+            assert!(!path.exists());
+            assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+        }
+    }
+}
