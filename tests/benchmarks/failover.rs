@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::enforces_targets;
+use super::{enforces_targets, size};
 use crate::support::load::{Accepted, Clients, Load, longest_gap};
 use crate::support::program::stint;
 use crate::support::{Cluster, Options, percentile, print, wait_for};

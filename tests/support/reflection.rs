@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use http::uri::PathAndQuery;
 use prost::Message as _;
+use prost::bytes::Buf as _;
 use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, MethodDescriptor};
 use prost_types::FileDescriptorProto;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::back_up;
+use super::{back_up, options};
 use crate::support::cluster::{CLUSTER_ID, RESTORED_CLUSTER_ID, path};
 use crate::support::program::stint;
 use crate::support::{Cluster, Options};

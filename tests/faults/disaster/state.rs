@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use super::options;
 use crate::support::cluster::path;
 use crate::support::disk::garble;
 use crate::support::program::stint;

@@ -132,7 +132,7 @@ impl RemoteWorkers {
             WorkerFault::Kill => sim.crash(name),
             WorkerFault::Cut => replicas.for_each(|replica| sim.partition(name, replica)),
             WorkerFault::DropOutgoing => {
-                replicas.for_each(|replica| sim.partition_oneway(name, replica))
+                replicas.for_each(|replica| sim.partition_oneway(name, replica));
             }
             WorkerFault::Hold => replicas.for_each(|replica| sim.hold(name, replica)),
         }
