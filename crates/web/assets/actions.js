@@ -6,6 +6,7 @@ import { called, declaredBy, edit, nextRun, outcome, place } from "./cron.js";
 import { differences, outdated } from "./diff.js";
 import { searchField } from "./form.js";
 import { amounts, counted, number, parameters, shownZone, selector } from "./format.js";
+import { gridView } from "./grid.js";
 import { submit } from "./submit.js";
 import { follow } from "./watch.js";
 
@@ -29,6 +30,7 @@ function sayer(action) {
   return action.set ? declaredBy(action) : h("span.faint", "worker config");
 }
 
+const isWorkflow = (action) => action.steps?.length > 0;
 const runners = ({ workerCount, set }) => (workerCount ? counted(workerCount, "worker") : h("span.pill.warn", { title: set && "A worker must allow this action in declared_actions and have matching labels" }, "no worker"));
 
 function all() {
@@ -46,7 +48,7 @@ function all() {
     h("td", crons.slice(0, CRONS_SHOWN).map((cron) => h("span.line-of", h("a", { href: place(cron), "data-name": cron.id }, cron.name || "unnamed"), " ", h("code", cron.schedule), " ", h("span.faint", shownZone(cron.timeZone)))),
       (crons.length > CRONS_SHOWN || isCut) && h("a", { href: `/crons?text=${encode(action.name)}` }, isCut ? "all crons" : `and ${number(crons.length - CRONS_SHOWN)} more`),
       !crons.length && !isCut && h("span.faint", "none")),
-    h("td", runners(action)));
+    h("td", isWorkflow(action) ? h("span.faint", `workflow of ${counted(action.steps.length, "step")}`) : runners(action)));
   async function load() {
     const text = search.text();
     const [{ actions }, { crons }] = await Promise.all([get("/actions", { text, limit: rowsMax + 1 }), get("/crons", { all: true, text, limit: CRONS_MAX })]);
@@ -71,7 +73,9 @@ function one() {
   const none = h("p.faint", { hidden: true }, "This action has no crons. It only runs when a job is submitted.");
   const table = h("div.scroll", { tabindex: "0", role: "region", "aria-label": "Crons" }, h("table", columns("Cron", "Last run", "Schedule", "Next", "Declared by"), rows));
   const definition = h("section.card", { "aria-labelledby": "definition-title", hidden: true });
-  fill(main, title, h("div.stack", h("div.halves", facts, told),
+  const grid = gridView(() => refresh());
+  let hasSteps = false;
+  fill(main, title, h("div.stack", h("div.halves", facts, told), grid.element,
     h("section", { "aria-labelledby": "crons-title" },
       h("div.tools", h("h2", { id: "crons-title" }, "Crons"), h("span.push"), may("PutCron") && h("button", { type: "button", "data-key-press": "n", onclick: () => edit(undefined, refresh, { action: chosen }) }, "New cron")), table, none),
     definition));
@@ -91,8 +95,10 @@ function one() {
     }
     const { crons } = await get("/crons", { all: true, action: chosen, limit: CRONS_MAX });
     document.title = visible(`${chosen} · actions · stint`);
-    fill(title, h("h1", chosen), !action.workers.length && runners(action), h("div.buttons",
-      may("SubmitJob") && action.workers.length > 0 && h("button", { type: "button", onclick: () => submit({ action: chosen }) }, "Submit a job"),
+    hasSteps = isWorkflow(action);
+    const canRun = hasSteps || action.workers.length > 0;
+    fill(title, h("h1", chosen), !canRun && runners(action), h("div.buttons",
+      may("SubmitJob") && canRun && h("button", { type: "button", onclick: () => submit({ action: chosen }) }, "Submit a job"),
       may("Declare") && action.set && [
         h("button", { type: "button", onclick: () => location.assign(`/declare?set=${encode(action.set)}&action=${encode(chosen)}`) }, "Edit action"),
         act("Remove", { kind: "danger" }, () => removal(action))]));
@@ -100,6 +106,7 @@ function one() {
     table.hidden = !crons.length;
     none.hidden = crons.length > 0;
     keyed(rows, crons, called, row);
+    if (hasSteps) await grid.load({ action: chosen });
     if (!action.set || !may("GetDeclarations")) return void (definition.hidden = true);
     const { text } = await get("/declarations", { set: action.set, action: chosen });
     fill(definition, h("h2", { id: "definition-title" }, "Definition"), h("pre.text", { tabindex: "0" }, text));
@@ -111,6 +118,7 @@ function one() {
     const { first, factorPercent, max } = action.backoff;
     fill(facts, h("h2", "Action details"), action.description && h("p", action.description), h("dl.facts",
       row("Declared by", sayer(action)),
+      row("Steps", action.steps?.map((it) => it.name).join(", ")),
       row("Offered by", action.workerCount > WORKERS_NAMED ? runners(action) : action.workers.map((it) => [h("a", { href: `/workers?id=${it}` }, h("code", it)), " "])),
       row("Where", selector(action.where)), row("Prefer", action.prefer),
       row("Jobs", h("a", { href: `/jobs?action=${encode(chosen)}` }, "view all")),
@@ -137,4 +145,5 @@ function one() {
       }), h("button", { type: "button", onclick: () => box.close() }, "Go back"))));
   }
   const refresh = follow(["crons", "cron jobs", "workers"], load);
+  follow(["jobs"], () => hasSteps && grid.load({ action: chosen }));
 }

@@ -5,6 +5,7 @@ import { get, may, post, remove } from "./api.js";
 import { called, declaredBy, edit, lastJob, nextRun, outcome, place, ticksOf } from "./cron.js";
 import { amounts, clock, counted, number, parameters, short, shownZone, span, time } from "./format.js";
 import { searchField } from "./form.js";
+import { gridView } from "./grid.js";
 import { ago } from "./time.js";
 import { RARE_LOOK_MS, follow } from "./watch.js";
 
@@ -138,7 +139,10 @@ function one() {
   const next = h("section.card", { "aria-label": "Upcoming runs" });
   const rows = h("tbody");
   const none = h("p.faint", { hidden: true }, "No runs yet.");
-  fill(main, title, h("div.stack", h("div.halves", facts, next),
+  const grid = gridView(() => refreshGrid());
+  // The filter for the grid, or false if the action is not a workflow.
+  let runFilter;
+  fill(main, title, h("div.stack", grid.element, h("div.halves", facts, next),
     h("section", { "aria-labelledby": "history-title" }, h("h2.apart", { id: "history-title" }, "Run history"),
       h("div.scroll", { tabindex: "0", role: "region", "aria-label": "History" }, h("table",
         h("thead", h("tr", ["Scheduled", "Count", "Outcome", "Delay", "Reason"].map((it) => h("th", { scope: "col" }, it)))), rows)), none)));
@@ -159,6 +163,13 @@ function one() {
     }
     document.title = visible(`${called(cron)} · crons · stint`);
     const [ahead, { history }] = await Promise.all([get("/schedules/next", { action: chosen, name: cron.name, n: 10 }), get(place(cron, "/history"))]);
+    if (runFilter === undefined) {
+      const action = await get(`/actions/${encodeURIComponent(chosen)}`).catch((error) => {
+        if (error.status !== 404) throw error;
+      });
+      runFilter = action?.steps?.length > 0 && { action: chosen, cron: cron.id };
+      refreshGrid();
+    }
     const state = JSON.stringify([cron, ahead.ticks, history]);
     if (state === drawn) return;
     drawn = state;
@@ -190,6 +201,7 @@ function one() {
     const ids = history.map((it) => it.jobID).filter(Boolean);
     keyed(rows, history.map((it) => ({ ...it, shortID: it.jobID && short(it.jobID, ids) })), (it) => `${it.first} ${it.decidedAt} ${it.workerID}`, historyRow);
   }
+  const refreshGrid = follow(["jobs"], () => runFilter && grid.load(runFilter));
   const refresh = follow(["crons", "cron jobs"], load, RARE_LOOK_MS);
 }
 

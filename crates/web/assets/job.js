@@ -6,6 +6,8 @@ import { amounts, bytes, clock, ending, pill, selector, short, span, statusName,
 import { ago } from "./time.js";
 import { RARE_LOOK_MS, follow } from "./watch.js";
 import { logView } from "./log.js";
+import { canResume, decisionButtons, resume, runView } from "./run.js";
+import { endReason } from "./steps.js";
 import { submit } from "./submit.js";
 
 // How the actions of mail and webhook notifiers begin. Nobody submits to them, and they have no page.
@@ -21,16 +23,18 @@ const messages = h("ul.family");
 const told = h("section.card", { "aria-label": "Notifications", hidden: true }, h("h2", "Notifications"), messages);
 const result = h("section.card", { id: "result", "aria-label": "Result", hidden: true });
 const output = h("div");
+const steps = runView(() => refresh());
 let job;
 let drawn = "";
 // Its notifications, and how the job was when they were asked for.
 let notifications = { jobs: [], of: "" };
 
-fill(main, title, h("div.stack", h("div.halves", facts, h("div.stack", runs, family, told)), result, output));
+fill(main, title, h("div.stack", steps.element, h("div.halves", facts, h("div.stack", runs, family, told)), result, output));
 fill(title, h("h1", "Job ", h("code", id)));
 
 const isLive = (it) => ["waiting", "running", "cancel_request", "worker_resurrection"].includes(it.status) || (it.status.startsWith("worker_") && !it.retriedByID);
 const isSender = () => job.action.startsWith(SENDER_PREFIX);
+const stepName = ({ step, item }) => (item === undefined ? step : `${step}[${item}]`);
 const link = (other, among) => h("a", { href: `/jobs/${other}`, title: other }, h("code", short(other, among)));
 
 async function load() {
@@ -50,12 +54,13 @@ async function load() {
   const state = JSON.stringify(job);
   if (state !== drawn) draw();
   drawn = state;
-  if (!output.firstChild && job.status !== "deleted") {
+  if (!output.firstChild && !job.role && job.status !== "deleted") {
     output.append(logView(id, () => job, refresh));
     if (location.hash === "#output") output.scrollIntoView({ block: "nearest" });
   }
   if (notifications.of !== stage() || notifications.jobs.some((it) => it.status === "running" || it.waitDetail?.kind === "soon")) refreshNotifications();
-  if (job.childrenLeft !== undefined) await loadChildren();
+  if (job.role === "run" && job.status !== "deleted") await steps.load(id);
+  else if (job.childrenLeft !== undefined || job.role === "fan_out") await loadChildren();
 }
 
 function draw() {
@@ -65,28 +70,33 @@ function draw() {
   const row = (name, ...value) => (value.flat().some((it) => it) ? [h("dt", name), h("dd", value)] : []);
   fill(facts, h("h2", "Details"), h("dl.facts",
     row("ID", h("code", id)),
+    row("Step", job.runID && [h("b", stepName(job)), " of run ", link(job.runID)]),
     isSender() ? [row("Notifier", h("a", { href: "/alarms" }, job.action.slice(SENDER_PREFIX.length))), row("About job", job.parameters?.job && link(job.parameters.job))]
-      : row("Action", h("a", { href: `/actions/${encodeURIComponent(job.action)}` }, job.action)),
+      : job.role !== "approval" && row("Action", h("a", { href: `/actions/${encodeURIComponent(job.action)}` }, job.action)),
     row("Wait reason", job.waitReason, job.waitDetail && waitsFor(job.waitDetail)),
     row("Scheduled", time(job.scheduledAt)),
     row("Last updated", time(job.lastUpdated)),
     row("Expires", job.expiresAt && time(job.expiresAt)),
-    row("Ended", job.endReason === "expired" && "expired before it started"),
+    row("Ended", job.endDetail || (job.endReason && endReason(job.endReason))),
+    row("After", job.after?.map((it) => [link(it, job.after), " "])), row("When", job.when),
+    row("Question", job.approval?.message), row("Times out", job.status === "waiting" && job.approval?.timesOutAt && time(job.approval.timesOutAt)),
+    row("Decision", job.approval?.decision && `${job.approval.decision}${job.approval.by ? ` by ${job.approval.by}` : ""}`), row("Comment", job.approval?.comment),
     row("Worker", job.workerID && h("a", { href: `/workers?id=${job.workerID}` }, h("code", job.workerID))),
     row("Where", selector(job.where)), row("Prefer", job.prefer),
     row("Only on", job.pinnedWorkerID && h("a", { href: `/workers?id=${job.pinnedWorkerID}` }, h("code", job.pinnedWorkerID))),
     row("Capacity", job.capacityMap && amounts(job.capacityMap)),
     row("Deadline", job.deadline), row("Stop timeout", job.stopTimeout),
     row("Priority", String(job.priority)), row("Unique key", job.uniqueKey && h("code", job.uniqueKey)),
-    row("Retries", `${job.retriesLeft} of ${job.retriesTotal} left`),
+    row("Retries", !job.role && `${job.retriesLeft} of ${job.retriesTotal} left`),
     row("Retry of", job.retryFromID !== id && link(job.retryFromID)),
     row("Retried by", job.retriedByID && link(job.retriedByID)),
-    row("Parent", job.parentID && link(job.parentID)),
+    row("Parent", job.parentID && job.parentID !== job.runID && link(job.parentID)),
     row("Cron", job.cronID && h("a", { href: `/crons/${encodeURIComponent(job.action)}?id=${job.cronID}` }, job.action), job.cronTick && [", tick ", time(job.cronTick)])),
   h("h3", "Parameters"),
   job.parameters && Object.keys(job.parameters).length
     ? h("dl.facts.params", Object.entries(job.parameters).map(([name, value]) => [h("dt", name), h("dd", h("code", value))]))
     : h("p.faint", "No parameters."));
+  runs.hidden = Boolean(job.role);
   drawRuns(job.attempts, job.attempt);
   const large = job.resultReference;
   result.hidden = !job.result && !large;
@@ -106,17 +116,25 @@ function waitsFor({ kind, jobIDs, until, limit, where }) {
 
 function buttons() {
   const canCancel = ["waiting", "running", "worker_dead", "worker_shutdown", "worker_resurrection"].includes(job.status);
+  const isResumable = canResume(job) && job.status !== "done";
   return h("div.buttons",
+    job.waitDetail?.kind === "approval" && job.approval && decisionButtons(job, refresh),
+    isResumable && act("Resume", { kind: "primary", "data-name": "resume", title: "Start a run that keeps the steps that succeeded" }, () => resume(job)),
+    may("CancelJob") && job.role === "run" && job.status === "cancel_request" && act("Force cancel", { kind: "danger", "data-name": "force" }, async () => {
+      if (!await confirm("Cancel all steps?", "This also cancels the steps that always run, such as cleanup.", "Force cancel")) return;
+      await post(`/jobs/${id}/cancel?force=true`);
+      refresh();
+    }),
     may("CancelJob") && canCancel && act("Cancel", { kind: "danger", "data-name": "cancel" }, async () => {
       await post(`/jobs/${id}/cancel`);
       toast("Cancellation requested.");
       refresh();
     }),
-    may("RetryJob") && !isLive(job) && job.status !== "deleted" && act("Retry", { kind: "primary", "data-name": "retry" }, async () => {
+    may("RetryJob") && !isLive(job) && !job.runID && job.status !== "deleted" && act("Retry", { kind: isResumable ? "" : "primary", "data-name": "retry" }, async () => {
       const created = await post(`/jobs/${id}/retry`, undefined, { "idempotency-key": `page-${id}-${job.lastUpdated}` });
       location.assign(`/jobs/${created.id}`);
     }),
-    may("SubmitJob") && !isSender() && h("button", { type: "button", "data-key-press": "n", "data-name": "like", onclick: () => submit(job) }, "Submit a copy"),
+    may("SubmitJob") && !isSender() && !job.runID && h("button", { type: "button", "data-key-press": "n", "data-name": "like", onclick: () => submit(job) }, "Submit a copy"),
     may("DeleteJob") && job.status !== "deleted" && act("Delete", { kind: "danger", "data-name": "delete" }, async () => {
       if (!await confirm("Delete this job?", "The job and its output will be permanently deleted.", "Delete")) return;
       await remove(`/jobs/${id}`);
@@ -147,8 +165,8 @@ function drawRuns(attempts, total) {
 async function loadChildren() {
   const { jobs, next } = await get("/jobs", { parent: id, limit: 50 });
   family.hidden = false;
-  fill(family, h("h2", "Children", h("span.faint", ` ${job.childrenLeft} unfinished, ${job.childrenFailed} failed`)),
-    h("ul.family", jobs.map((it) => h("li", pill(it.status), " ", it.action, " ", link(it.id, jobs.map((other) => other.id))))),
+  fill(family, h("h2", job.role ? "Items" : "Children", job.childrenLeft !== undefined && h("span.faint", ` ${job.childrenLeft} unfinished, ${job.childrenFailed} failed`)),
+    h("ul.family", jobs.map((it) => h("li", pill(it.status), " ", it.step ? stepName(it) : it.action, " ", link(it.id, jobs.map((other) => other.id))))),
     next && h("p", h("a", { href: `/jobs?parent=${id}` }, "View all")));
 }
 

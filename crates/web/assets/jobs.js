@@ -31,7 +31,7 @@ function instant(local) {
 
 const isOver = (job) => OVER.includes(job.status) && !(job.status.startsWith("worker_") && !job.attempts.at(-1)?.endedAt);
 const canCancel = (job) => may("CancelJob") && ["waiting", "running", "worker_dead", "worker_shutdown", "worker_resurrection"].includes(job.status);
-const canRetry = (job) => may("RetryJob") && isOver(job) && job.status !== "deleted";
+const canRetry = (job) => may("RetryJob") && isOver(job) && !job.runID && job.status !== "deleted";
 
 const main = document.getElementById("main");
 const counts = h("ul.counts", { "aria-label": "Jobs by status" });

@@ -8,7 +8,7 @@ import { amounts, parseAmounts } from "./format.js";
 // Opens the form, filled with what `like` has, if it is there.
 export async function submit(like) {
   const { actions } = await get("/actions");
-  const names = actions.filter((it) => it.workers.length > 0 || it.name === like?.action);
+  const names = actions.filter((it) => it.workers.length > 0 || it.steps?.length > 0 || it.name === like?.action);
   const choose = h("select", { id: "submit-action", name: "action", autofocus: true, onchange: () => draw() },
     names.map((it) => h("option", { value: it.name, selected: it.name === like?.action }, it.name)));
   const fields = h("div");

@@ -38,13 +38,17 @@ const ALL: &[Asset] = assets![
     "form.js",
     "format.js",
     "frame.js",
+    "graph.js",
+    "grid.js",
     "health.js",
     "icon.svg",
     "job.js",
     "jobs.js",
     "log.js",
     "plot.js",
+    "run.js",
     "settings.js",
+    "steps.js",
     "style.css",
     "submit.js",
     "time.js",
@@ -101,7 +105,7 @@ mod tests {
     use super::*;
 
     /// The budget for all assets together, uncompressed.
-    const BYTES_MAX: usize = 200 * 1024;
+    const BYTES_MAX: usize = 240 * 1024;
 
     #[test]
     fn asset_list_is_complete_and_small() {
