@@ -4,6 +4,7 @@
 mod bad_input;
 mod endurance;
 mod hosts;
+mod restore;
 mod site;
 
 use std::fs;

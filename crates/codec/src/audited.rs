@@ -126,6 +126,7 @@ fn subject(command: &Command) -> (&'static str, String) {
             }
             RemoteWorkersChange::Admit { worker, .. } => ("JoinWorker", worker.to_string()),
             RemoteWorkersChange::Revoke { worker } => ("RevokeWorker", worker.to_string()),
+            RemoteWorkersChange::Readmit { .. } => ("ReadmitWorkers", String::new()),
         },
         Command::Members(change) => match &**change {
             MembersChange::Invite { hash, .. } => ("InviteReplica", TokenId::of(*hash).to_string()),

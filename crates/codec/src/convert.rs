@@ -12,7 +12,7 @@ use stint_core::{
 };
 use stint_proto::log::v1 as pb;
 
-use crate::{DecodeError, Decoded, disk_of, missing, wire_level};
+use crate::{DecodeError, Decoded, missing, wire_level};
 
 /// A core type that is stored as `W`. One type can have several stored forms.
 pub(crate) trait Convert<W>: Sized {
@@ -144,7 +144,7 @@ convert! {
     Span => u64 { |span| span.as_ms(), |ms| Ok(Self::from_ms(ms)) }
     Level => u32 { |level| wire_level(*level), |number| Ok(Self::new(number)) }
     TokenHash => Vec<u8> { |hash| hash.0.to_vec(), |wire| array("token hash", &wire).map(Self) }
-    [u8; 16] => Vec<u8> { |disk| disk.to_vec(), |wire| disk_of(&wire) }
+    [u8; 16] => Vec<u8> { |id| id.to_vec(), |wire| array("disk or cluster id", &wire) }
     WorkerId => u64 {
         |id| id.get(),
         |number| Self::new(number).ok_or_else(|| DecodeError::new("worker id", "more than 48 bits")),

@@ -60,6 +60,7 @@ operations! {
     InviteWorker: Workers, POST "/workers/invitations", Admin;
     RevokeWorker: Workers, POST "/workers/{id}/revoke", Admin;
     ConfirmWorkerOff: Workers, POST "/workers/{id}/confirm-off", Admin;
+    ReadmitWorkers: Workers, POST "/workers/readmit", Admin;
     ListCrons: Crons, GET "/crons", Viewer;
     PutCron: Crons, POST "/crons", Operator;
     GetCron: Crons, GET "/crons/{id}", Viewer;

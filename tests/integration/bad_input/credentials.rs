@@ -112,6 +112,7 @@ fn required_role(operation: &ApiOperation) -> &'static str {
         "/workers/invitations",
         "/workers/{id}/revoke",
         "/workers/{id}/confirm-off",
+        "/workers/readmit",
     ];
     let is_admin_path = admin_path.iter().any(|admin_path| path.starts_with(admin_path));
     match (is_admin_path && !is_public, is_read) {

@@ -129,7 +129,7 @@ pub(super) fn for_operation(operation: &str, cluster: &Cluster) -> Vec<Example> 
             both(with_id(waiting_job(cluster))),
             both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB"),
         ],
-        "ListWorkers" | "InviteWorker" | "RevokeWorker" | "ConfirmWorkerOff" => {
+        "ListWorkers" | "InviteWorker" | "RevokeWorker" | "ConfirmWorkerOff" | "ReadmitWorkers" => {
             workers::for_operation(operation)
         }
         "SetWorkerCapacity" => vec![

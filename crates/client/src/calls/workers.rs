@@ -109,6 +109,20 @@ impl Client {
         self.change(Retry::Unsafe, rpc).await.map(drop)
     }
 
+    /// Lets the remote workers in a backup connect to the cluster that was restored from it. The previous
+    /// cluster must be stopped.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// client.readmit_workers().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn readmit_workers(&self) -> Result<(), Error> {
+        let request = v0::ReadmitWorkersRequest::default();
+        self.change(Retry::Safe, rpc!(WorkersClient.readmit_workers(request))).await.map(drop)
+    }
+
     /// Permanently revokes a remote worker.
     ///
     /// ```no_run

@@ -5,7 +5,7 @@ use stint_proto::log::v1 as pb;
 
 record! {
     WorkerInvitation => MachineInvitation { hash, labels, uses, used, expires_at: expires_at_ms }
-    RemoteIdentity => Machine { token, labels, joined_at: joined_at_ms, is_revoked }
+    RemoteIdentity => Machine { token, labels, joined_at: joined_at_ms, is_revoked, readmitted_to }
     RemovedWorker => FormerMachine { id, is_revoked }
 }
 
@@ -14,5 +14,6 @@ oneof! {
         Invite { hash, labels, uses, expires_at: expires_at_ms } => Invite(MachineInvitation),
         Admit { invitation, worker, token } => Admit(Admit),
         Revoke { worker } => Revoke,
+        Readmit { cluster } => Readmit,
     }
 }

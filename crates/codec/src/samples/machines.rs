@@ -82,8 +82,13 @@ pub(crate) fn parts() -> Parts {
     let result = JobResult::Reference { location: "/r/1".into(), bytes: 70_000, sha256: [5; 32] };
     (job.result, job.policy.placement) = (Some(Arc::new(result)), Some(placement(Prefer::Same)));
     let mut worker = Arc::unwrap_or_clone(super::parts().workers.remove(0));
-    let machine =
-        RemoteIdentity { token: TOKEN, labels: labels(), joined_at: AT, is_revoked: true };
+    let machine = RemoteIdentity {
+        token: TOKEN,
+        labels: labels(),
+        joined_at: AT,
+        is_revoked: true,
+        readmitted_to: None,
+    };
     (worker.remote, worker.profile) = (Some(Arc::new(machine)), Some(profile()));
     worker.declared = Some(DeclaredOffer::default());
     let invitation =

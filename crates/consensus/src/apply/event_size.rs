@@ -211,7 +211,8 @@ fn of_worker(worker: &Worker) -> usize {
         size_of::<Profile>() + of_labels(labels) + version.len() + texts
     });
     let remote = remote.as_deref().map_or(0, |remote| {
-        let RemoteIdentity { token: _, labels, joined_at: _, is_revoked: _ } = remote;
+        let RemoteIdentity { token: _, labels, joined_at: _, is_revoked: _, readmitted_to: _ } =
+            remote;
         size_of::<RemoteIdentity>() + of_labels(labels)
     });
     size_of::<Worker>()

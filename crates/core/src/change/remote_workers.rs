@@ -27,6 +27,7 @@ pub(crate) fn apply(state: &mut State, events: &mut Events, change: RemoteWorker
             }
         }
         RemoteWorkersChange::Revoke { worker } => revoke(state, events, worker)?,
+        RemoteWorkersChange::Readmit { cluster } => readmit(state, cluster),
     }
     Ok(Reply::Ok)
 }
@@ -60,7 +61,13 @@ fn admit(state: &mut State, events: &mut Events, by: TokenHash, id: WorkerId, to
         .expect("may_admit checked that the invitation exists");
     invitation.used += 1;
     let labels = invitation.labels.clone();
-    let remote = RemoteIdentity { token, labels, joined_at: state.now, is_revoked: false };
+    let remote = RemoteIdentity {
+        token,
+        labels,
+        joined_at: state.now,
+        is_revoked: false,
+        readmitted_to: None,
+    };
     state.remote_workers.removed.retain(|previous| previous.id != id);
     state.put_worker(Worker::admitted(id, remote));
     lease::announce(state, events, id);
@@ -79,6 +86,19 @@ fn revoke(state: &mut State, events: &mut Events, id: WorkerId) -> Result<(), Re
         forget_if_revoked(state, events, id);
     }
     Ok(())
+}
+
+/// Readmits the remote workers. They are still dead, and each has to register and confirm that its earlier runs
+/// have ended, as after a repair.
+fn readmit(state: &mut State, cluster: [u8; 16]) {
+    let remote = state.workers().filter(|worker| worker.remote.is_some() && !worker.is_revoked());
+    for id in remote.map(|worker| worker.id).collect::<Vec<_>>() {
+        state.change_worker(id, |worker| {
+            if let Some(remote) = &mut worker.remote {
+                Arc::make_mut(remote).readmitted_to = Some(cluster);
+            }
+        });
+    }
 }
 
 /// Forgets a revoked remote worker, or the worker of a removed replica, once it has stopped and has no runs.

@@ -17,6 +17,9 @@ pub struct RemoteIdentity {
     pub joined_at: Timestamp,
     /// Whether it was revoked. The record is removed when the worker leaves or its lease expires.
     pub is_revoked: bool,
+    /// The ID of the restored cluster that has readmitted it. The worker itself still names the cluster that
+    /// invited it.
+    pub readmitted_to: Option<[u8; 16]>,
 }
 
 /// A change to the set of remote workers.
@@ -44,6 +47,9 @@ pub enum RemoteWorkersChange {
     },
     /// Revokes a worker's identity.
     Revoke { worker: WorkerId },
+    /// Lets all remote workers that are not revoked connect to this cluster, which was restored from a backup
+    /// of theirs. A later restore has another cluster ID, and so needs a new decision.
+    Readmit { cluster: [u8; 16] },
 }
 
 /// An invitation for one or more remote workers.

@@ -28,7 +28,7 @@ impl Work for Service {
         &self,
         request: Request<pb::JoinRequest>,
     ) -> Result<Response<pb::JoinResponse>, Status> {
-        let caller = self.caller(&request)?;
+        let caller = self.caller(claim_of(&request)?).await?;
         let (hub, Caller { worker, token, .. }) = (&self.0.hub, caller);
         let invitation = admission::hash(&request.get_ref().invitation);
         let refused =
@@ -71,7 +71,7 @@ impl Work for Service {
         &self,
         request: Request<Streaming<pb::FromWorker>>,
     ) -> Result<Response<Self::AttachStream>, Status> {
-        let (hub, caller) = (&self.0.hub, self.caller(&request)?);
+        let (hub, caller) = (&self.0.hub, self.caller(claim_of(&request)?).await?);
         // This replica's state must not be older than the previous replica's, or the worker would kill its
         // runs.
         hub.replica.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
@@ -90,23 +90,56 @@ impl Work for Service {
     }
 }
 
+/// What a worker says about itself.
+struct Claim {
+    caller: Caller,
+    cluster: [u8; 16],
+    version: String,
+}
+
+fn claim_of<T>(request: &Request<T>) -> Result<Claim, Status> {
+    let (identity, version) = Identity::of(request.metadata()).ok_or_else(|| {
+        Status::failed_precondition("a worker must send its id, cluster, version and token")
+    })?;
+    let address = request.extensions().get::<SocketAddr>().map(SocketAddr::ip);
+    let caller =
+        Caller { worker: identity.worker, token: admission::hash(&identity.token), address };
+    Ok(Claim { caller, cluster: identity.cluster, version: version.to_owned() })
+}
+
 impl Service {
     /// Returns the caller's claimed identity, after checking its cluster and version.
-    fn caller<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
-        let hub = &self.0.hub;
-        let (identity, version) = Identity::of(request.metadata()).ok_or_else(|| {
-            Status::failed_precondition("a worker must send its id, cluster, version and token")
-        })?;
-        let address = request.extensions().get::<SocketAddr>().map(SocketAddr::ip);
-        let caller =
-            Caller { worker: identity.worker, token: admission::hash(&identity.token), address };
-        let fits = if identity.cluster == hub.replica.cluster() {
-            admission::check_version(version, VERSION)
-        } else {
-            Err("the worker was invited by another cluster: check its addresses, or invite it to this one".to_owned())
-        };
+    async fn caller(&self, claim: Claim) -> Result<Caller, Status> {
+        let (hub, Claim { caller, cluster, version }) = (&self.0.hub, claim);
+        if cluster != hub.replica.cluster() {
+            self.check_readmitted(caller).await?;
+        }
+        let fits = admission::check_version(&version, VERSION);
         fits.map(|()| caller)
             .map_err(|reason| Status::failed_precondition(caller.refuse(hub, &reason)))
+    }
+
+    /// Checks a worker that another cluster has invited. If this cluster knows its token, it was restored from
+    /// that cluster's backup. Until the worker is readmitted it is then told to retry, so that it keeps running.
+    async fn check_readmitted(&self, caller: Caller) -> Result<(), Status> {
+        let hub = &self.0.hub;
+        hub.replica.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
+        let remote = hub.replica.with_state(|state| state.worker(caller.worker)?.remote.clone());
+        let Some(remote) = remote.filter(|remote| remote.token == caller.token) else {
+            let reason = "the worker was invited by another cluster: check its addresses, or invite it to \
+                this one (`stint worker join --keep-id` keeps its id)";
+            return Err(Status::failed_precondition(caller.refuse(hub, &reason)));
+        };
+        if remote.is_revoked {
+            let reason = stint_worker_api::Error::Revoked;
+            return Err(Status::failed_precondition(caller.refuse(hub, &reason)));
+        }
+        if remote.readmitted_to == Some(hub.replica.cluster()) {
+            return Ok(());
+        }
+        let reason = "this cluster was restored from a backup; when the previous cluster is stopped, let \
+            its workers in with: stint worker readmit";
+        Err(Status::unavailable(caller.refuse(hub, &reason)))
     }
 }
 

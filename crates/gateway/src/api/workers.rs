@@ -97,6 +97,12 @@ impl Api {
         .await
     }
 
+    /// Lets the remote workers of the cluster that this one was restored from connect again.
+    pub(crate) async fn readmit_workers(&self, caller: &Caller) -> Result<(), ApiError> {
+        let change = RemoteWorkersChange::Readmit { cluster: self.replica.cluster() };
+        self.execute(caller, Command::RemoteWorkers(Box::new(change))).await
+    }
+
     /// Releases the disconnected runs of a worker whose host is off.
     pub(crate) async fn confirm_worker_off(
         &self,

@@ -71,6 +71,7 @@ services! {
         invite_worker(InviteWorkerRequest) -> v0::InviteWorkerResponse;
         revoke_worker(RevokeWorkerRequest) -> v0::RevokeWorkerResponse;
         confirm_worker_off(ConfirmWorkerOffRequest) -> v0::ConfirmWorkerOffResponse;
+        readmit_workers(ReadmitWorkersRequest) -> v0::ReadmitWorkersResponse;
     }
     crons_server::Crons {
         list_crons(ListCronsRequest) -> v0::ListCronsResponse = adapters;

@@ -70,6 +70,15 @@ impl Call {
         Ok(v0::RevokeWorkerResponse {})
     }
 
+    pub(crate) async fn readmit_workers(
+        &self,
+        _: v0::ReadmitWorkersRequest,
+    ) -> Result<v0::ReadmitWorkersResponse> {
+        let (api, caller) = self.authorize(Resource::Cluster).await?;
+        api.readmit_workers(caller).await?;
+        Ok(v0::ReadmitWorkersResponse {})
+    }
+
     pub(crate) async fn confirm_worker_off(
         &self,
         request: v0::ConfirmWorkerOffRequest,

@@ -62,6 +62,7 @@ pub(super) async fn dispatch(
         Operation::InviteWorker => respond!(json, invite_worker, body),
         Operation::RevokeWorker => respond!(empty, revoke_worker),
         Operation::ConfirmWorkerOff => respond!(empty, confirm_worker_off),
+        Operation::ReadmitWorkers => respond!(empty, readmit_workers),
         Operation::ListCrons => list::of("crons", call.list_crons(input.read()?).await?),
         Operation::PutCron => json(status, &call.put_cron(input.cron(body).await?).await?),
         Operation::GetCron => respond!(json, get_cron),

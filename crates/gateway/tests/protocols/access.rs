@@ -165,6 +165,7 @@ fn viewers_are_read_only_and_tokens_need_admin() {
                 Operation::InviteWorker,
                 Operation::RevokeWorker,
                 Operation::ConfirmWorkerOff,
+                Operation::ReadmitWorkers,
             ]
             .contains(&operation);
         let expected = match (is_admin_only, method == http::Method::GET) {

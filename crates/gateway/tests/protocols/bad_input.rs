@@ -269,6 +269,7 @@ async fn trailing_slash_is_optional() {
                 .await;
             let is_answered = match response.status {
                 200 | 201 => true,
+                202 => operation == Operation::ReadmitWorkers,
                 400 | 404 => response.refusal().1 != "NOT_FOUND",
                 409 => operation == Operation::RotateAuthority,
                 _ => false,

@@ -114,4 +114,7 @@ pub(crate) struct JoinWorker {
     /// Set one key in the new configuration, such as `--set worker.labels.zone=eu`.
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) set: Vec<(String, String)>,
+    /// Move this host's worker to the invitation's cluster with the same ID, for example after a restore.
+    #[arg(long)]
+    pub(crate) keep_id: bool,
 }

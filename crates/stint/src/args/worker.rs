@@ -44,6 +44,11 @@ pub(crate) enum Call {
         /// Worker ID (12 hexadecimal digits).
         id: String,
     },
+    /// Let the remote workers of a backup connect to the restored cluster. Requires an admin token.
+    ///
+    /// They keep their IDs, labels and capacity, and stop their earlier jobs before they take new ones. First
+    /// stop the previous cluster, and revoke the workers that must not return.
+    Readmit,
     /// Confirm that the host of a dead worker is powered off. Requires an admin token.
     ///
     /// Its jobs stop waiting for their `disconnect_timeout`. If the host is only unreachable, these jobs can

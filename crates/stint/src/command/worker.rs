@@ -33,6 +33,10 @@ pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> 
             caller.client.revoke_worker(&id).await?;
             caller.printer.done(&format!("revoked worker {id}"));
         }
+        Call::Readmit => {
+            caller.client.readmit_workers().await?;
+            caller.printer.done("readmitted the remote workers; they reconnect within 10 s");
+        }
         Call::ConfirmOff { id } => {
             let id = ids::worker(&id);
             caller.client.confirm_worker_off(&id).await?;

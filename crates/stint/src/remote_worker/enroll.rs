@@ -99,7 +99,7 @@ impl Enrollment<'_> {
         if let Ok(Some(invitation)) = self.invitation() {
             if invitation.cluster != cluster {
                 return Err(other(format!(
-                    "the invitation is for cluster {}",
+                    "the invitation is for cluster {} (`stint worker join --keep-id` moves it there)",
                     hex(invitation.cluster)
                 )));
             }

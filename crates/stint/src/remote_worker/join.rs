@@ -1,8 +1,10 @@
 //! `stint worker join`: makes this host a worker without starting it, and writes its configuration.
 
+use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
+use stint_dispatch::Identity;
 use stint_gateway::Invitation;
 
 use super::data_dir::{DataDir, Saved, Stage};
@@ -27,7 +29,8 @@ pub(crate) fn run(args: &JoinWorker) -> anyhow::Result<Exit> {
     if let Some(authority) = invitation.authority {
         block_on(setup::enroll::discover(&invitation, authority))??;
     }
-    let saved = ownership::as_owner(&config.worker.data_dir, || join(&config, invitation))?;
+    let saved =
+        ownership::as_owner(&config.worker.data_dir, || join(&config, invitation, args.keep_id))?;
     if let Some(generated) = generated {
         host::create_parent(&args.config)?;
         generated.write()?;
@@ -60,7 +63,7 @@ fn generate(args: &JoinWorker) -> anyhow::Result<Option<Generated>> {
     Ok(None)
 }
 
-fn join(config: &RemoteWorker, invitation: Invitation) -> anyhow::Result<Saved> {
+fn join(config: &RemoteWorker, invitation: Invitation, keeps_id: bool) -> anyhow::Result<Saved> {
     let path = &config.worker.data_dir;
     let previous = Saved::read(path)?;
     let is_new = previous.is_none();
@@ -69,9 +72,13 @@ fn join(config: &RemoteWorker, invitation: Invitation) -> anyhow::Result<Saved> 
             return Ok(saved);
         }
         if saved.identity.cluster != invitation.cluster {
+            if keeps_id {
+                return move_to(config, invitation, &saved);
+            }
             bail!(Usage(format!(
-                "{} already holds worker {} of cluster {}; nothing was changed. Pass another \
-                 --data-dir, or empty this one if that worker is no longer needed",
+                "{} already holds worker {} of cluster {}; nothing was changed. Pass --keep-id to \
+                 move it to this cluster, or another --data-dir, or empty this one if that worker is \
+                 no longer needed",
                 path.display(),
                 saved.identity.worker,
                 print::hex(saved.identity.cluster)
@@ -80,19 +87,46 @@ fn join(config: &RemoteWorker, invitation: Invitation) -> anyhow::Result<Saved> 
     }
     let did_exist = path.exists();
     let dir = DataDir::open(path)?;
-    let enrollment = Enrollment { config, given: Some(invitation) };
-    let joining =
-        async { tokio::time::timeout(SETUP_TIMEOUT, enrollment.enroll(&dir, false)).await };
-    let joined = block_on(Box::pin(joining))?.with_context(|| {
-        format!(
-            "no replica admitted this worker within {SETUP_TIMEOUT:?}; check that the cluster is \
-             running, and run the same command again"
-        )
-    })?;
+    let joined = enroll(config, invitation, &dir)?;
     if joined.is_err() && is_new {
         dir.discard(did_exist);
     }
     joined
+}
+
+/// Joins another cluster with the saved ID and token. The worker is unchanged if that fails.
+fn move_to(config: &RemoteWorker, invitation: Invitation, saved: &Saved) -> anyhow::Result<Saved> {
+    let dir = DataDir::open(&config.worker.data_dir)?;
+    let pinned = fs::read(config.pinned_ca_file()).ok();
+    let identity = Identity { cluster: invitation.cluster, ..saved.identity.clone() };
+    let invited_by = invitation_id(&invitation);
+    dir.save(&Saved { identity, stage: Stage::Joining, invited_by, addresses: Vec::new() })?;
+    let joined = enroll(config, invitation, &dir).flatten();
+    if joined.is_err() {
+        dir.save(saved)?;
+        match pinned {
+            Some(pem) => stint_tls::replace_file(&config.pinned_ca_file(), &pem, 0o644)?,
+            None => drop(fs::remove_file(config.pinned_ca_file())),
+        }
+    }
+    joined
+}
+
+/// Returns the outcome of joining, or fails if there was none in time.
+fn enroll(
+    config: &RemoteWorker,
+    invitation: Invitation,
+    dir: &DataDir,
+) -> anyhow::Result<anyhow::Result<Saved>> {
+    let enrollment = Enrollment { config, given: Some(invitation) };
+    let joining =
+        async { tokio::time::timeout(SETUP_TIMEOUT, enrollment.enroll(dir, false)).await };
+    block_on(Box::pin(joining))?.with_context(|| {
+        format!(
+            "no replica admitted this worker within {SETUP_TIMEOUT:?}; check that the cluster is \
+             running, and run the same command again"
+        )
+    })
 }
 
 fn start_command(config: &Path, data_dir: &Path) -> String {

@@ -24,6 +24,7 @@ IDEMPOTENT = {
     rpc.Queues.ResumeQueue,
     rpc.Settings.ChangeSettings,
     rpc.Workers.DrainWorker,
+    rpc.Workers.ReadmitWorkers,
     rpc.Workers.ResumeWorker,
     rpc.Workers.SetWorkerCapacity,
 }

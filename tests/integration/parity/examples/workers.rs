@@ -23,6 +23,7 @@ pub(super) fn for_operation(operation: &str) -> Vec<Example> {
             both(body(json!({"uses": 0}))).fails_with("INVALID_PARAMETERS"),
             both(body(json!({"expiresIn": "400d"}))).fails_with("INVALID_PARAMETERS"),
         ],
+        "ReadmitWorkers" => vec![both(empty_request())],
         _ => vec![
             both(with_id(WORKER)).fails_with("CONFLICT"),
             both(with_id("00000000ffff")).fails_with("NO_SUCH_WORKER"),

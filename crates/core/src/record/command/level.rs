@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::record::{
     ActionName, ActionOffer, Alerts, Bulk, Change, Command, DeclaredChange, ExitCause, Finished,
-    Firing, Level, MembersChange, NewJob, Occasion, Previous, Profile, Rule, RuleKey, Subject,
+    Firing, Level, MembersChange, NewJob, Occasion, Previous, Profile, RemoteWorkersChange, Rule,
+    RuleKey, SettingsChange, Subject,
 };
 
 impl Command {
@@ -26,13 +27,11 @@ impl Command {
             }
             Self::Offer(new) if needs_sixth(new.profile.as_deref(), &new.actions) => Level::SIXTH,
             Self::Finish { runs, .. } if runs.iter().any(lost_lease) => Level::SIXTH,
-            Self::Renew(_) | Self::RemoteWorkers(_) => Level::FIFTH,
+            Self::RemoteWorkers(change) => change.needs_level(),
+            Self::Renew(_) => Level::FIFTH,
             Self::Register(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
             Self::Offer(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
             Self::Finish { runs, .. } if runs.iter().any(|run| run.result.is_some()) => {
-                Level::FIFTH
-            }
-            Self::PutSettings(change) if change.forget_workers_after != Change::Keep => {
                 Level::FIFTH
             }
             Self::Tick
@@ -75,9 +74,7 @@ impl Command {
             | Self::ResumeCron { cron }
             | Self::RunCron { cron, .. } => cron.needs_level(),
             Self::Fire(all) => all.iter().map(Firing::needs_level).max().unwrap_or(Level::FIRST),
-            Self::PutSettings(change) => {
-                change.compaction_cron.as_ref().map_or(Level::FIRST, |new| new.needs_level())
-            }
+            Self::PutSettings(change) => change.needs_level(),
             #[cfg(feature = "next-level")]
             Self::Notch => Level::NEWEST,
         }
@@ -89,6 +86,24 @@ impl Bulk {
         match self {
             Self::Cancel(_) | Self::Delete(_) => Level::FIRST,
             Self::Retry(jobs) => newest_of(jobs),
+        }
+    }
+}
+
+impl SettingsChange {
+    fn needs_level(&self) -> Level {
+        if self.forget_workers_after != Change::Keep {
+            return Level::FIFTH;
+        }
+        self.compaction_cron.as_ref().map_or(Level::FIRST, |new| new.needs_level())
+    }
+}
+
+impl RemoteWorkersChange {
+    const fn needs_level(&self) -> Level {
+        match self {
+            Self::Invite { .. } | Self::Admit { .. } | Self::Revoke { .. } => Level::FIFTH,
+            Self::Readmit { .. } => Level::SIXTH,
         }
     }
 }

@@ -31,6 +31,7 @@ pub(super) const fn response_spec(operation: Operation) -> (u16, &'static str, &
         Operation::InviteWorker => (201, "The invitation for `stint worker run`. It is returned only once.", &[]),
         Operation::RevokeWorker => (202, "The worker was revoked.", &[409]),
         Operation::ConfirmWorkerOff => (202, "The worker's disconnected runs were released.", &[409]),
+        Operation::ReadmitWorkers => (202, "The workers may connect again.", &[]),
         Operation::ListQueues => (200, "The queues, sorted by action.", &[]),
         Operation::PauseQueue | Operation::ResumeQueue => (200, "The updated queue.", &[]),
         Operation::ListCrons => (200, "The crons.", &[]),

@@ -1,0 +1,89 @@
+//! Remote workers return to a cluster that was restored from a backup.
+
+use std::fs;
+
+use serde_json::Value;
+
+use super::site::Site;
+use crate::support::wait_for;
+
+/// The first run records its process and stays. A later run fails if that process is still there.
+const ACTION: &str = r#"
+[actions.once]
+where = "remote"
+disconnect_timeout = "1h"
+shell = 'if [ -e PID ]; then ! kill -0 "$(cat PID)"; else echo $$ > PID.new; mv PID.new PID; exec sleep 600; fi'
+"#;
+
+#[test]
+fn workers_are_readmitted_after_their_runs_end() {
+    let mut site = Site::on_loopback();
+    let invitations = site.start_cluster(1, &[]);
+    site.join_worker(2, &invitations.worker);
+    let id = worker_id(&site, 2);
+    wait_for_status(&site, &id, "running");
+    site.admin(&["worker", "capacity", &id, "scan=7"]).succeeds();
+    let shared = tempfile::tempdir().unwrap();
+    fs::set_permissions(shared.path(), std::os::unix::fs::PermissionsExt::from_mode(0o777))
+        .unwrap();
+    let pid = shared.path().join("pid");
+    site.apply(&ACTION.replace("PID", pid.to_str().unwrap()));
+    site.admin(&["queue", "pause", "once"]).succeeds();
+    let job = site.admin_json(&["job", "submit", "once"]).unwrap();
+    let job = job["id"].as_str().unwrap();
+    site.admin(&["backup", &site.path(0, "backup")]).succeeds();
+    // The backup knows nothing of this run, or of the second worker.
+    site.admin(&["queue", "resume", "once"]).succeeds();
+    wait_for("the first run", || fs::read(&pid).map(drop));
+    site.set_up(3, &["worker", "join", &invitations.worker]).succeeds();
+    let late = worker_id(&site, 3);
+
+    restore_in_place(&mut site);
+    site.admin(&["queue", "resume", "once"]).succeeds();
+    wait_for("the worker to wait for a decision", || {
+        let listed = site.admin(&["worker", "list"]).err;
+        if listed.contains("stint worker readmit") { Ok(()) } else { Err(listed) }
+    });
+    wait_for_status(&site, &id, "dead");
+    site.admin(&["worker", "readmit"]).succeeds();
+
+    site.admin(&["job", "wait", job]).succeeds();
+    let worker = wait_for_status(&site, &id, "running");
+    assert_eq!(worker["labels"]["remote"], "yes", "{worker}");
+    assert!(site.admin(&["worker", "capacity", &id]).succeeds().out.contains('7'));
+
+    let invited = site.admin_json(&["worker", "invite"]).unwrap();
+    let invitation = invited["invitation"].as_str().unwrap();
+    let refused = site.set_up(3, &["worker", "join", invitation]);
+    assert!(refused.code == Some(2) && refused.err.contains("--keep-id"), "{refused:?}");
+    site.set_up(3, &["worker", "join", "--keep-id", invitation]).succeeds();
+    site.serve(3);
+    wait_for_status(&site, &late, "running");
+}
+
+/// Replaces the cluster on host 0 by one that is restored from its backup, with the same authority.
+fn restore_in_place(site: &mut Site) {
+    site.kill(0);
+    for name in ["data", "stint.toml", "admin.token"] {
+        fs::rename(site.path(0, name), site.path(0, &format!("old-{name}"))).expect("I/O error");
+    }
+    let (backup, authority) = (site.path(0, "backup"), site.path(0, "old-data/authority.json"));
+    site.set_up(0, &["cluster", "create", "--from-backup", &backup, "--authority", &authority])
+        .succeeds();
+    site.serve(0);
+}
+
+fn worker_id(site: &Site, host: usize) -> String {
+    let identity: Value =
+        serde_json::from_str(&site.read(host, "data/identity.json")).expect("invalid JSON");
+    identity["id"].as_str().expect("no id").to_owned()
+}
+
+fn wait_for_status(site: &Site, id: &str, status: &str) -> Value {
+    wait_for("the worker's status", || {
+        let listed = site.admin_json(&["worker", "list"]).map_err(|run| run.err)?;
+        let mut workers = listed["workers"].as_array().into_iter().flatten();
+        let found = workers.find(|worker| worker["id"] == id && worker["status"] == status);
+        found.cloned().ok_or_else(|| listed.to_string())
+    })
+}
