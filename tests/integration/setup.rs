@@ -2,6 +2,7 @@
 //! certificates.
 
 mod bad_input;
+mod contexts;
 mod endurance;
 mod hosts;
 mod restore;

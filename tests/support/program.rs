@@ -68,6 +68,8 @@ pub(crate) fn stint(args: &[&str]) -> CommandOutput {
 pub(crate) fn run_program(program: &Path, args: &[&str]) -> CommandOutput {
     let output = Command::new(program)
         .args(args)
+        .env("XDG_CONFIG_HOME", "/nonexistent")
+        .env_remove("STINT_CONTEXT")
         .env_remove("STINT_ADDRESS")
         .env_remove("STINT_CA")
         .env_remove("STINT_TOKEN")

@@ -19,7 +19,8 @@
 //! # }
 //! ```
 //!
-//! Start at [`Client`]. The request and response types are in [`v0`].
+//! Start at [`Client`]. [`Builder::from_env`] connects to the same cluster as the command line.
+//! The request and response types are in [`v0`].
 //!
 //! # Compatibility
 //!
@@ -34,6 +35,7 @@
 
 mod calls;
 mod client;
+mod contexts;
 mod error;
 mod limits;
 #[cfg(test)]
@@ -48,6 +50,7 @@ pub use calls::watch::{Watch, WatchRange};
 pub use calls::written::Written;
 pub use client::Client;
 pub use client::builder::Builder;
+pub use contexts::{Context, ContextError, Contexts};
 pub use error::{Code, Error, Failure};
 /// The timestamp type of the API messages. It prints and parses as RFC 3339.
 pub use prost_types::Timestamp;

@@ -8,11 +8,10 @@ use std::time::Duration;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
-use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum};
+use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::config::{self, Layers};
 use crate::exit;
-use crate::usage::Usage;
 
 pub(crate) mod action;
 pub(crate) mod action_config;
@@ -20,10 +19,12 @@ pub(crate) mod audit;
 pub(crate) mod bench;
 pub(crate) mod check;
 pub(crate) mod cluster;
+pub(crate) mod context;
 pub(crate) mod cron;
 pub(crate) mod debug;
 pub(crate) mod declarations;
 pub(crate) mod disaster;
+mod global;
 pub(crate) mod import;
 pub(crate) mod job;
 pub(crate) mod job_options;
@@ -34,9 +35,7 @@ pub(crate) mod setup;
 pub(crate) mod token;
 pub(crate) mod worker;
 
-/// Default addresses: one local replica, and the three of `stint dev`.
-pub(crate) const ADDRESSES: [&str; 4] =
-    ["127.0.0.1:7400", "127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7403"];
+pub(crate) use global::{ADDRESSES, Global, Output};
 
 /// The version, with the commit and its date.
 pub(crate) static LONG_VERSION: LazyLock<String> =
@@ -53,50 +52,6 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// Options shared by all commands that call a cluster.
-#[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "Cluster options")]
-pub(crate) struct Global {
-    /// Replica addresses, as host:port or https://host:port. The first that responds is used.
-    #[arg(
-        long,
-        global = true,
-        env = "STINT_ADDRESS",
-        value_name = "HOST:PORT",
-        value_delimiter = ',',
-        default_values = ADDRESSES
-    )]
-    pub(crate) address: Vec<String>,
-    /// CA certificate (PEM) that signed the replicas' certificates. Enables TLS, except for addresses that
-    /// start with http://.
-    #[arg(long, global = true, env = "STINT_CA", value_name = "FILE", value_parser = file())]
-    pub(crate) ca: Option<PathBuf>,
-    /// Output format. JSON uses the field names of the v0 API.
-    #[arg(long, global = true, value_enum, value_name = "FORMAT", default_value = "table")]
-    pub(crate) output: Output,
-    /// How long to try to reach a replica [default: 15s], or to wait for or follow a job [default: until it
-    /// finishes].
-    #[arg(long, global = true, value_name = "DURATION", value_parser = stint_declare::length)]
-    pub(crate) timeout: Option<Duration>,
-    /// API token. Arguments are visible to other users of this machine, so the environment variable or
-    /// --token-file is safer.
-    #[arg(long, global = true, env = "STINT_TOKEN", hide_env_values = true, value_name = "TOKEN")]
-    pub(crate) token: Option<String>,
-    /// Read the API token from this file.
-    #[arg(long, global = true, value_name = "FILE")]
-    pub(crate) token_file: Option<PathBuf>,
-}
-
-impl Global {
-    /// Returns the API token. `--token-file` takes precedence over `--token` and its variable.
-    pub(crate) fn token(&self) -> Result<Option<String>, Usage> {
-        let Some(file) = &self.token_file else { return Ok(self.token.clone()) };
-        let unreadable = |error| Usage(format!("--token-file {}: {error}", file.display()));
-        let text = stint_text::read(file).map_err(unreadable)?;
-        Ok(Some(stint_text::word(&text).to_owned()))
-    }
-}
-
 impl Cli {
     /// Parses this process's arguments.
     pub(crate) fn read() -> Result<Self, clap::Error> {
@@ -108,13 +63,15 @@ impl Cli {
     ) -> Result<Self, clap::Error> {
         let mut command = Self::command();
         let matches = command.try_get_matches_from_mut(args)?;
-        let cli = Self::from_arg_matches(&matches)?;
+        let mut cli = Self::from_arg_matches(&matches)?;
         // Global options are accepted anywhere, so clap cannot reject them for subcommands that ignore them.
         let is_worker = matches!(cli.command, Command::Worker(worker::Command::Run(_)));
         let is_call = !is_worker
             && !matches!(
                 cli.command,
                 Command::Serve(_)
+                    | Command::Login(_)
+                    | Command::Context(_)
                     | Command::Upgrade(_)
                     | Command::Init(_)
                     | Command::Dev(_)
@@ -132,31 +89,35 @@ impl Cli {
                     | Command::Token(token::Command::ResetAdmin(_))
             );
         let Some((verb, matches)) = matches.subcommand().filter(|_| !is_call) else {
+            cli.global.sources = Some(global::Sources::of(&matches));
             return Ok(cli);
         };
         let verb = if is_worker { "worker run" } else { verb };
-        for option in ["address", "ca", "output", "timeout", "token", "token_file"] {
-            let is_its_own = is_worker && option == "ca";
+        for option in ["address", "ca", "context", "output", "timeout", "token", "token_file"] {
+            let is_its_own = match verb {
+                "worker run" => option == "ca",
+                "login" => !matches!(option, "address" | "context" | "output"),
+                "context" => option == "output",
+                _ => false,
+            };
             if !is_its_own && matches.value_source(option) == Some(ValueSource::CommandLine) {
                 let message = format!(
                     "--{} only applies to commands that call a cluster, and `stint {verb}` does \
                      not",
                     option.replace('_', "-")
                 );
+                let message = if verb == "login" {
+                    format!(
+                        "--{option} does not apply here; use: stint login HOST:PORT --name NAME"
+                    )
+                } else {
+                    message
+                };
                 return Err(command.error(ErrorKind::ArgumentConflict, message));
             }
         }
         Ok(cli)
     }
-}
-
-/// Output format.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Output {
-    /// Human-readable tables.
-    Table,
-    /// JSON for scripts.
-    Json,
 }
 
 /// Top-level subcommands.
@@ -188,6 +149,14 @@ pub(crate) enum Command {
     Health(Health),
     /// Run a local three-replica cluster for development.
     Dev(Dev),
+    /// Save the address, authority and token of a cluster as the current context.
+    ///
+    /// Later commands and the client libraries then need no options. The token comes from --token-file or
+    /// `STINT_TOKEN`, or is asked for. It is checked before anything is saved.
+    Login(context::Login),
+    /// List, switch and delete the contexts that `stint login` has saved.
+    #[command(subcommand)]
+    Context(context::Command),
     /// Show what needs attention, with suggested commands. Exits with 1 if anything does.
     ///
     /// Reports failing, missing, late, slow, stuck and paused work, dead workers, and cluster warnings.

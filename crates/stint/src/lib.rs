@@ -68,6 +68,7 @@ pub fn main() -> ExitCode {
 
 fn run(cli: Cli) -> anyhow::Result<Exit> {
     let Cli { global, command } = cli;
+    let global = global.with_context()?;
     let caller = || command::Caller::new(&global);
     match command {
         Command::Serve(args) => serve::run(&args),
@@ -82,7 +83,12 @@ fn run(cli: Cli) -> anyhow::Result<Exit> {
         Command::Apply(args) => block_on(command::declarations::apply(&caller()?, args))?,
         Command::Export(args) => block_on(command::declarations::export(&caller()?, args))?,
         Command::Import(args) => command::import::run(args),
-        Command::Dev(args) => block_on(dev::run(args))?,
+        Command::Dev(args) => {
+            command::context::warn_if_current();
+            block_on(dev::run(args))?
+        }
+        Command::Login(args) => block_on(command::login::run(&global, args))?,
+        Command::Context(args) => command::context::run(args, global.output),
         Command::Status => block_on(command::status::run(&caller()?))?,
         Command::Check(args) => block_on(command::check::run(&global, args))?,
         Command::Notifier(args) => block_on(command::notifier::run(&caller()?, args))?,

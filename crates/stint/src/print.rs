@@ -153,7 +153,7 @@ fn advice(error: &anyhow::Error) -> Option<&'static str> {
     match error.downcast_ref::<Error>()? {
         Error::Unreachable { .. } => Some(
             "is the cluster running at this address? Set the replicas with --address or \
-             STINT_ADDRESS, or start a local cluster with `stint dev`",
+             STINT_ADDRESS, save them with `stint login`, or start a local cluster with `stint dev`",
         ),
         Error::StillWaiting { .. } => {
             Some("raise --timeout to wait longer, or see why it is waiting with `stint job get`")

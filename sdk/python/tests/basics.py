@@ -1,11 +1,13 @@
 """Tests of the client against a healthy cluster."""
 
 import asyncio
+import os
 import pickle
 import subprocess
 import sys
 from datetime import UTC, datetime, timedelta
 from typing import assert_type
+from unittest import mock
 
 from cluster import IDS, TIMEOUT, Cluster, equal, raises
 
@@ -27,6 +29,23 @@ def both_clients_have_the_same_methods_and_types(cluster: Cluster, client: Clien
     asyncio.run(run())
     with raises(TypeError, "takes DeleteJobRequest"):
         client.call(rpc.Jobs.DeleteJob, v0.GetJobRequest())  # type: ignore[misc]
+
+
+def a_saved_context_is_used_without_an_address(cluster: Cluster, client: Client) -> None:
+    address = cluster.addresses[IDS[0]]
+    with mock.patch.dict(os.environ, XDG_CONFIG_HOME=str(cluster.work / "user")):
+        subprocess.run([cluster.program, "login", address, "--name", "test"], check=True, capture_output=True)
+        os.environ.update(STINT_ADDRESS="127.0.0.1:1", STINT_TOKEN="wrong")
+        with Client(context="test", timeout=TIMEOUT) as named:
+            named.call(rpc.Tokens.GetCaller, v0.GetCallerRequest())
+        del os.environ["STINT_ADDRESS"], os.environ["STINT_TOKEN"]
+        with Client(address, timeout=TIMEOUT) as other, raises(errors.NotAuthenticated, "token"):
+            other.call(rpc.Tokens.GetCaller, v0.GetCallerRequest())
+        del os.environ["STINT_CA"]
+        with Client(timeout=TIMEOUT) as current:
+            current.call(rpc.Tokens.GetCaller, v0.GetCallerRequest())
+        with raises(ValueError, "there is no context 'other'"):
+            Client(context="other")
 
 
 def jobs_can_be_awaited_and_listed(cluster: Cluster, client: Client) -> None:
@@ -104,6 +123,7 @@ def a_program_exits_with_a_watch_left_open(cluster: Cluster, client: Client) -> 
 
 
 TESTS = [
+    a_saved_context_is_used_without_an_address,
     both_clients_have_the_same_methods_and_types,
     jobs_can_be_awaited_and_listed,
     crons_and_declarations_round_trip,

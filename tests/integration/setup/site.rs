@@ -62,7 +62,7 @@ impl Site {
         config["replica"]["id"].as_str().expect("no id").to_owned()
     }
 
-    fn command(&self, host: usize) -> Command {
+    pub(super) fn command(&self, host: usize) -> Command {
         let mut command = self
             .namespaces
             .as_ref()
@@ -221,7 +221,7 @@ impl CommandOutput {
     }
 }
 
-fn finish(mut command: Command) -> CommandOutput {
+pub(super) fn finish(mut command: Command) -> CommandOutput {
     let output = command.output().expect("spawn failed");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     CommandOutput {

@@ -1,10 +1,11 @@
 //! Client configuration.
 
-use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
+use std::{env, fmt};
 
 use crate::client::Client;
+use crate::contexts::{Context, ContextError};
 use crate::error::Error;
 use crate::limits;
 use crate::transport::authority::Authority;
@@ -51,6 +52,33 @@ impl Default for Builder {
 }
 
 impl Builder {
+    /// Returns a builder for the cluster in `STINT_ADDRESS`. Without that variable it uses the context in
+    /// `STINT_CONTEXT`, or the current one of `stint login`. `STINT_CA` and `STINT_TOKEN` take precedence over a
+    /// context. If none of these is set, the builder has no endpoints.
+    ///
+    /// ```no_run
+    /// let client = stint_client::Builder::from_env()?.build()?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn from_env() -> Result<Self, ContextError> {
+        let variable = |name| env::var(name).ok().filter(|value| !value.trim().is_empty());
+        let mut builder = match variable("STINT_ADDRESS") {
+            Some(addresses) => Self::default().endpoints(addresses.split(',')),
+            None => Self::default()
+                .context(Context::load(variable("STINT_CONTEXT").as_deref())?.unwrap_or_default()),
+        };
+        let ca = variable("STINT_CA").map(|file| stint_text::line(&file).into());
+        builder.ca_certificate = ca.or(builder.ca_certificate);
+        builder.token = variable("STINT_TOKEN").or(builder.token);
+        Ok(builder)
+    }
+
+    /// Replaces the endpoints, the CA certificate and the token with those of a saved context.
+    #[must_use]
+    pub fn context(self, Context { addresses, ca, token }: Context) -> Self {
+        Self { endpoints: addresses, ca_certificate: ca, token, ..self }
+    }
+
     /// Adds replica addresses in any order, as `host:port`, `https://host:port` or `http://host:port`. An
     /// address without a scheme uses TLS if a [`Self::ca_certificate`] is set.
     #[must_use]

@@ -18,6 +18,7 @@ use stint_tls::{CA_FILE, Fingerprint, KEYRING_FILE, Keyring, Managed, replace_fi
 use super::host::{self, Progress};
 use super::{init, ownership};
 use crate::args::setup::Create;
+use crate::command::context::{self, NewContext};
 use crate::config::{Config, Generated};
 use crate::daemon::certificates::Certificates;
 use crate::exit::Exit;
@@ -222,16 +223,47 @@ fn report(args: &Create, config: &Config, created: &Created, token: Secret) -> a
         }
     }
     let path = |file: &Path| print::shell_word(&file.to_string_lossy());
+    let address = print::shell_word(address);
+    let options = save_context(args, config, created, token).unwrap_or_else(|| {
+        let ca = path(&config.data_dir.join(CA_FILE));
+        format!(" --address {address} --ca {ca} --token-file {}", path(&token_file))
+    });
+    write!(text, "\nCheck the cluster:\n  stint{options} cluster status\n")?;
+    if let Some(fingerprint) = Fingerprint::of_first(&created.authorities) {
+        write!(
+            text,
+            "\nUse it from another machine, with the token in {}:\n  stint login {address} --fingerprint {fingerprint}\n",
+            token_file.display()
+        )?;
+    }
     write!(
         text,
-        "\nCheck the cluster:\n  stint --address {} --ca {} --token-file {} cluster status\n\
-         \n{} has the keys of the cluster's authority, which backups do not include.\n",
-        print::shell_word(address),
-        path(&config.data_dir.join(CA_FILE)),
-        path(&token_file),
+        "\n{} has the keys of the cluster's authority, which backups do not include.\n",
         config.data_dir.join(KEYRING_FILE).display()
     )?;
     Ok(print::text(&text)?)
+}
+
+/// Saves the cluster as a context of this user, and returns the options that select it. Automated setups get none,
+/// and a user without a writable home does not need one.
+fn save_context(
+    args: &Create,
+    config: &Config,
+    created: &Created,
+    token: Secret,
+) -> Option<String> {
+    if args.invitations_dir.is_some() {
+        return None;
+    }
+    let name = format!("cluster-{}", print::hex(config.cluster).get(..8)?);
+    let addresses = vec![config.member.client_address.clone()];
+    let new = NewContext {
+        addresses,
+        authority: Some(&created.authorities),
+        token: Some(token.reveal()),
+    };
+    let is_current = context::save(&name, new, false).ok()?;
+    Some(if is_current { String::new() } else { format!(" --context {name}") })
 }
 
 fn write_invitations(dir: &Path, created: &Created) -> anyhow::Result<()> {

@@ -13,7 +13,7 @@ from . import errors, v0
 from ._failover import Failover
 from ._failure import AttemptFailed
 from ._method import Request, Response, Streaming, Unary
-from ._settings import Options, Replica, replicas
+from ._settings import Options, Replica, replicas, with_context
 from ._transport import Transport
 from .v0 import rpc
 
@@ -37,6 +37,7 @@ class Calls:
         self._timeout = options.get("timeout", limits.TIMEOUT)
         if not self._timeout > 0:
             raise ValueError(f"timeout must be greater than 0, got {self._timeout}")
+        address, options = with_context(address, options)
         self._replicas = replicas(address, options)
         self._last_good = self._replicas[0]
         self._transport = Transport(options, is_blocking=self._is_blocking)

@@ -98,7 +98,7 @@ def shared_client(loop: asyncio.AbstractEventLoop | None, _key: object) -> Async
 
 def cache_key() -> tuple[object, ...]:
     """Returns the cache key of a shared client. A fork, or the next job's token in a reused process, changes it."""
-    return (os.getpid(), *map(os.environ.get, ("STINT_ADDRESS", "STINT_TOKEN", "STINT_CA")))
+    return (os.getpid(), *map(os.environ.get, ("STINT_ADDRESS", "STINT_TOKEN", "STINT_CA", "STINT_CONTEXT")))
 
 
 class Decorator(Protocol):

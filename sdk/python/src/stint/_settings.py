@@ -1,13 +1,14 @@
-"""Resolves addresses and credentials from a client's arguments, or from the command line's environment variables."""
+"""Resolves addresses and credentials from a client's arguments, the environment, or a saved context."""
 
 import codecs
 import math
 import os
 import re
+import tomllib
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypedDict
+from typing import Any, TypedDict
 
 import grpc
 
@@ -16,6 +17,8 @@ DEFAULT_ADDRESSES = "127.0.0.1:7400,127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403
 
 
 class Options(TypedDict, total=False):
+    context: str | None
+    """A context that `stint login` has saved. It takes precedence over the environment variables."""
     token: str | None
     """The API token. Defaults to `STINT_TOKEN`."""
     token_file: str | os.PathLike[str] | None
@@ -37,6 +40,43 @@ class Replica:
     failed_at: float = -math.inf
     id: str | None = None
     """The replica id in the last response from this address, or empty if it had none."""
+
+
+def with_context(
+    addresses: str | Sequence[str] | None, options: Options
+) -> tuple[str | Sequence[str] | None, Options]:
+    """Takes what was not given from a context. An address alone means another cluster, which must not get its token."""
+    name = options.get("context")
+    if not name and (addresses is not None or os.environ.get("STINT_ADDRESS")):
+        return addresses, options
+    saved = load_context(name or os.environ.get("STINT_CONTEXT"))
+    if saved is None:
+        return addresses, options
+    options = options.copy()
+    if options.get("ca") is None and (name or not os.environ.get("STINT_CA")):
+        options["ca"] = saved.get("ca", "")
+    if options.get("token") is None and (name or not os.environ.get("STINT_TOKEN")):
+        options["token"] = saved.get("token", "")
+    return saved.get("addresses", []) if addresses is None else addresses, options
+
+
+def load_context(name: str | None) -> dict[str, Any] | None:
+    """Returns the named or the current context. Another user's file counts as missing, which is common after `su`."""
+    bases = [Path(os.environ.get("XDG_CONFIG_HOME", "")), Path(os.environ.get("HOME", ""), ".config")]
+    file = next((base / "stint/contexts.toml" for base in bases if base.is_absolute()), None)
+    try:
+        content = tomllib.loads(read(file)) if file else {}
+    except (FileNotFoundError, NotADirectoryError, PermissionError):
+        content = {}
+    except ValueError as error:
+        raise ValueError(f"{file}: {error}; fix the file, or remove it and run `stint login`") from None
+    name = name or content.get("current")
+    if not name:
+        return None
+    saved: dict[str, Any] | None = content.get("contexts", {}).get(name)
+    if saved is None or file is None:
+        raise ValueError(f"there is no context {name!r}; see `stint context list`, or add it with `stint login`")
+    return saved | {"ca": file.parent / saved["ca"]} if "ca" in saved else saved
 
 
 def replicas(addresses: str | Sequence[str] | None, options: Options) -> list[Replica]:

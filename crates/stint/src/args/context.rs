@@ -1,0 +1,53 @@
+//! Arguments of `stint login` and `stint context`.
+
+use clap::{Args, Subcommand};
+use stint_tls::Fingerprint;
+
+/// `stint login`.
+#[derive(Debug, Args)]
+pub(crate) struct Login {
+    /// Replica addresses, separated by commas. If they are the ones that replicas advertise, the other replicas
+    /// are saved too.
+    #[arg(value_name = "HOST:PORT", value_delimiter = ',', required = true)]
+    pub(crate) replicas: Vec<String>,
+    /// Fetch the cluster's authority and verify it by this fingerprint, in place of --ca. `stint cluster
+    /// authority` prints it, and invitations end with it.
+    #[arg(long, value_name = "sha256:HEX")]
+    pub(crate) fingerprint: Option<Fingerprint>,
+    /// The name of the context. An existing one is replaced [default: the first host].
+    #[arg(long, value_name = "NAME", value_parser = name)]
+    pub(crate) name: Option<String>,
+}
+
+/// `stint context ...`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// List the saved contexts. Tokens are not shown.
+    List,
+    /// Make a context the current one.
+    Use {
+        /// The name of the context.
+        name: String,
+    },
+    /// Use no context, so that commands go to the local default addresses again.
+    Unset,
+    /// Delete a context from this machine. Its token stays valid until `stint token revoke`.
+    Delete {
+        /// The name of the context.
+        name: String,
+    },
+}
+
+/// Validates a context name, which also names a file.
+pub(crate) fn name(text: &str) -> Result<String, String> {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    let starts_well = text.starts_with(|c: char| c.is_ascii_alphanumeric());
+    if starts_well
+        && text.chars().all(is_allowed)
+        && text.len() <= stint_core::limits::NAME_BYTES_MAX
+    {
+        return Ok(text.to_owned());
+    }
+    Err("expected a short name of letters, digits and . _ -, which starts with a letter or digit"
+        .to_owned())
+}

@@ -1,0 +1,129 @@
+//! `stint login`: verifies a cluster and a token, and saves both as the current context.
+
+use std::io::{self, Write as _};
+use std::net::SocketAddr;
+
+use anyhow::{Context as _, bail};
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+use stint_client::{Client, Code, Error};
+use tempfile::NamedTempFile;
+
+use super::context::{self, NewContext};
+use crate::args::Global;
+use crate::args::context::Login;
+use crate::exit::Exit;
+use crate::print;
+use crate::usage::Usage;
+
+pub(crate) async fn run(global: &Global, args: Login) -> anyhow::Result<Exit> {
+    let name = args.name.clone().map_or_else(|| default_name(&args.replicas), Ok)?;
+    let authority = authority(global, &args).await?;
+    let ca = authority.as_deref().map(temporary).transpose()?;
+    let connect = |token: Option<&str>| {
+        super::client(&args.replicas, ca.as_ref().map(NamedTempFile::path), token, global.timeout)
+    };
+    let mut token = global.token()?.filter(|token| !token.is_empty());
+    if token.is_none() && needs_token(&connect(None)?).await? {
+        token = Some(ask_for_token()?);
+    }
+    let client = connect(token.as_deref())?;
+    let caller = client.caller().await?;
+    let addresses = with_other_replicas(&client, args.replicas).await;
+    context::save(&name, NewContext { addresses, authority: authority.as_deref(), token }, true)?;
+    let user = match caller.user.as_str() {
+        "" => String::new(),
+        user => format!(" as {user} ({})", caller.role),
+    };
+    print::note(&format!("logged in{user}; the current context is now {name}"));
+    Ok(Exit::Done)
+}
+
+/// Returns the CA certificates in PEM, or `None` for a cluster without TLS.
+async fn authority(global: &Global, args: &Login) -> anyhow::Result<Option<String>> {
+    if let Some(fingerprint) = args.fingerprint {
+        let addresses: Vec<_> =
+            args.replicas.iter().map(|one| without_scheme(one).to_owned()).collect();
+        return match stint_dispatch::discover(&addresses, fingerprint).await {
+            Ok(found) => Ok(Some(found.authorities)),
+            Err(stint_worker_api::Error::Unavailable(why)) => {
+                bail!("cannot reach the cluster: {why}")
+            }
+            Err(error) => bail!(Usage(format!("cannot verify the cluster: {error}"))),
+        };
+    }
+    if let Some(file) = &global.ca {
+        // This reports an unusable file under its own name.
+        super::client(&args.replicas, Some(file), None, None)?;
+        return Ok(Some(stint_text::read(file).with_context(|| file.display().to_string())?));
+    }
+    let is_safe = |address: &&String| {
+        address.starts_with("http://")
+            || address.starts_with("localhost:")
+            || address.parse().is_ok_and(|at: SocketAddr| at.ip().is_loopback())
+    };
+    match args.replicas.iter().find(|address| !is_safe(address)) {
+        None => Ok(None),
+        Some(address) => bail!(Usage(format!(
+            "{address} cannot be verified, so no token was sent; pass --fingerprint (see `stint cluster \
+             authority`) or --ca, or write http://{} if the cluster has no TLS",
+            without_scheme(address)
+        ))),
+    }
+}
+
+fn temporary(pem: &str) -> anyhow::Result<NamedTempFile> {
+    let mut file = NamedTempFile::new().context("cannot create a temporary file")?;
+    file.write_all(pem.as_bytes())?;
+    Ok(file)
+}
+
+async fn needs_token(client: &Client) -> Result<bool, Error> {
+    match client.caller().await {
+        Ok(_) => Ok(false),
+        Err(Error::Refused { code: Code::NotAuthenticated, .. }) => Ok(true),
+        Err(error) => Err(error),
+    }
+}
+
+/// Reads a token from the terminal without showing it.
+fn ask_for_token() -> anyhow::Result<String> {
+    if !super::is_interactive() {
+        bail!(Usage(
+            "this cluster needs a token; pass --token-file, or set STINT_TOKEN".to_owned()
+        ));
+    }
+    let before = tcgetattr(io::stdin())?;
+    let mut hidden = before.clone();
+    hidden.local_modes.remove(LocalModes::ECHO);
+    tcsetattr(io::stdin(), OptionalActions::Now, &hidden)?;
+    print::note("Paste your token (it is not shown) and press Enter:");
+    let mut line = String::new();
+    let read = io::stdin().read_line(&mut line);
+    tcsetattr(io::stdin(), OptionalActions::Now, &before)?;
+    read.context("cannot read the token")?;
+    Ok(stint_text::word(&line).to_owned())
+}
+
+/// Adds the other replicas, for failover. An address that no replica advertises is probably a load balancer or a
+/// tunnel, past which they may be unreachable.
+async fn with_other_replicas(client: &Client, mut addresses: Vec<String>) -> Vec<String> {
+    let members = client.cluster_status().await.map(|status| status.members).unwrap_or_default();
+    let advertised: Vec<_> = members.into_iter().map(|member| member.client_address).collect();
+    if addresses.iter().all(|address| advertised.contains(address)) {
+        let others: Vec<_> =
+            advertised.into_iter().filter(|one| !addresses.contains(one)).collect();
+        addresses.extend(others);
+    }
+    addresses
+}
+
+fn default_name(addresses: &[String]) -> Result<String, Usage> {
+    let first = addresses.first().map_or("", |address| without_scheme(address));
+    let host = first.rsplit_once(':').map_or(first, |(host, _)| host);
+    crate::args::context::name(host)
+        .map_err(|_| Usage(format!("\"{host}\" cannot be the name of a context; pass --name")))
+}
+
+fn without_scheme(address: &str) -> &str {
+    address.split_once("://").map_or(address, |(_, rest)| rest).trim_end_matches('/')
+}
