@@ -1,6 +1,7 @@
 //! Actions: their declarations, defaults, runs and results, and reloading them with SIGHUP.
 
 mod declared;
+pub(crate) mod gathered;
 mod guards;
 mod reload;
 mod results;

@@ -16,10 +16,11 @@ import failover
 import remote_workers
 import roles_and_layout
 import performance
+import workflows
 from browser import Browser, Chromium
 from cluster import Cluster, until
 
-TESTS = [*attention.FIRST, *roles_and_layout.TESTS, *lists.TESTS, *forms.TESTS, *declarations.TESTS, *operations.TESTS, *logs.TESTS, *forgery.TESTS, *performance.TESTS, *failover.TESTS, *remote_workers.TESTS, *operations.LAST]
+TESTS = [*attention.FIRST, *roles_and_layout.TESTS, *lists.TESTS, *forms.TESTS, *declarations.TESTS, *operations.TESTS, *logs.TESTS, *workflows.TESTS, *forgery.TESTS, *performance.TESTS, *failover.TESTS, *remote_workers.TESTS, *operations.LAST]
 
 
 def main():

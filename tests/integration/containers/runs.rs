@@ -4,6 +4,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::Engine;
+use crate::integration::actions::gathered;
 use crate::integration::actions::scripts::{FinishedJob, run, start_job, wait_for_finish};
 use crate::integration::upgrade::installation::upgrade;
 use crate::support::guardians::{guardians, signal};
@@ -40,6 +41,15 @@ stranger = { container = { image = "$IMAGE" }, user = "stranger" }
 
 fn options() -> Options {
     Options { actions: ACTIONS, lease_ttl: "1m", ..Options::one_replica() }
+}
+
+#[test]
+#[ignore = "needs root and a container engine"]
+fn container_reads_gathered_results() {
+    let (engine, dir) = (Engine::shared("stint-test-gathered"), tempfile::tempdir().unwrap());
+    let cluster = engine.cluster(dir.path(), &options());
+    let settings = format!("user = '1234'\ncontainer.image = '{}'", engine.image);
+    assert_eq!(gathered::run_and_check(&cluster, &settings), "/run/stint/inputs/0.json");
 }
 
 #[test]

@@ -1,0 +1,112 @@
+"""Tests the graph, timeline and buttons of a workflow's run, and the grid of a schedule's runs."""
+
+from browser import Browser
+from cluster import Cluster, until
+from roles_and_layout import fit
+
+# `load` fails on the first run, until the file exists.
+ETL = """
+set = "etl"
+[actions.etl.steps.extract]
+shell = '''echo extracted; sleep 0.3; echo '["eu", "us", "asia"]' > $STINT_RESULT'''
+[actions.etl.steps.export]
+for_each = "{result:extract}"
+parameters = { region = "{item}" }
+shell = "sleep 0.4"
+[actions.etl.steps.clean]
+after = ["extract"]
+shell = "sleep 0.2"
+[actions.etl.steps.review]
+after = ["export"]
+approval = { message = "Load <b>today's</b> orders?", timeout = "1h" }
+[actions.etl.steps.load]
+after = ["review", "clean"]
+shell = "sleep 0.3; [ -e MARKER ] || { touch MARKER; echo 'the warehouse is down'; exit 3; }"
+[actions.etl.steps.alert]
+after = ["load"]
+when = "failure"
+action = "noop"
+[actions.etl.steps.report]
+after = ["load", "extract"]
+action = "noop"
+[[actions.etl.schedules]]
+name = "nightly"
+schedule = "0 0 29 2 *"
+"""
+
+
+def wait_for_states(browser: Browser, **wanted: str) -> None:
+    script = """return Object.fromEntries([...document.querySelectorAll(".node")]
+        .map((it) => [it.dataset.key, it.querySelector(".pill").textContent]))"""
+    until(f"the steps {wanted}", lambda: wanted.items() <= browser.js(script).items())
+
+
+def start_run(cluster: Cluster) -> str:
+    cluster.call("POST", "/declarations", {"text": ETL.replace("MARKER", str(cluster.work / "loaded"))})
+    return str(cluster.call("POST", "/crons/etl/run?name=nightly")["id"])
+
+
+def a_workflow_is_followed_approved_and_resumed(cluster: Cluster, browser: Browser) -> None:
+    run = start_run(cluster)
+    browser.sign_in(cluster.url(0), cluster.secrets["operator"])
+    browser.go(f"{cluster.url(0)}/jobs/{run}")
+    wait_for_states(browser, export="succeeded", clean="succeeded", review="needs approval", load="blocked")
+    assert "Load <b>today's</b> orders?" in browser.text(".approvals")
+    assert "3 items" in browser.text(".node[data-key=export]")
+    fit(browser, "run-waiting")
+
+    browser.click(".approvals button", "Approve")
+    browser.fill("dialog[open] [name=comment]", "checked")
+    browser.shot("run-approval")
+    browser.click("dialog[open] button", "Approve")
+    wait_for_states(browser, review="succeeded", load="failed", alert="succeeded", report="skipped")
+    browser.until_text("load failed", "#steps")
+    fit(browser, "run-failed")
+
+    pages = {"load": "the warehouse is down", "review": "approved by operator", "export": "export[2]"}
+    for step, expected in pages.items():
+        browser.click(f".node[data-key={step}] a")
+        browser.until_text(expected, "main")
+        assert not browser.has("[data-name=retry]"), "a step is repeated by resuming its run"
+        browser.shot(f"step-{step}")
+        browser.click(f".facts a[href='/jobs/{run}']")
+
+    browser.click(".title button", "Resume")
+    until("the new run", lambda: browser.path() != f"/jobs/{run}")
+    wait_for_states(browser, review="succeeded", load="succeeded", alert="skipped", report="succeeded")
+    assert "earlier run" in browser.text(".node[data-key=extract]")
+    browser.shot("run-resumed")
+
+    browser.click("#steps button", "Resume from here: export")
+    browser.click("dialog[open] button", "Resume")
+    browser.click(".approvals button", "Reject")
+    browser.click("dialog[open] button", "Reject")
+    wait_for_states(browser, review="failed", load="skipped")
+
+
+def the_grid_of_a_workflow_is_live_and_a_viewer_cannot_approve(cluster: Cluster, browser: Browser) -> None:
+    canceled = start_run(cluster)
+    cluster.call("POST", f"/jobs/{canceled}/cancel?force=true")
+    browser.sign_in(cluster.url(0), cluster.secrets["viewer"])
+    browser.go(f"{cluster.url(0)}/actions/etl")
+    browser.find(f"#runs tr[data-key='{canceled}']")
+    assert "no worker" not in browser.text("main")
+    browser.shot("workflow")
+
+    browser.go(f"{cluster.url(0)}/crons/etl?name=nightly")
+    browser.find("#runs .cell")
+    run = start_run(cluster)
+    browser.find(f"#runs tbody tr:first-child[data-key='{run}'] .is-undecided")
+    fit(browser, "run-grid")
+    browser.click(f"#runs tr[data-key='{run}'] [data-name=extract]")
+    browser.until_text("extracted", ".log")
+
+    browser.go(f"{cluster.url(0)}/jobs/{run}")
+    browser.until_text("needs approval", ".approvals")
+    assert not browser.has("#steps button")
+    cluster.call("POST", f"/jobs/{run}/cancel?force=true")
+    cluster.until_status(run, "cancel")
+    cluster.call("POST", "/declarations", {"text": 'set = "etl"', "prune": True})
+
+
+TESTS = [a_workflow_is_followed_approved_and_resumed, the_grid_of_a_workflow_is_live_and_a_viewer_cannot_approve]
