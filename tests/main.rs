@@ -30,6 +30,7 @@ mod integration {
     pub(crate) mod actions;
     mod alarms;
     mod api_v0;
+    mod backfill;
     mod bad_input;
     mod batches;
     mod bench;

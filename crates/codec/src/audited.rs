@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use stint_core::{
-    Bulk, Command, CronKey, Declare, DeclaredChange, Disconnect, JobId, MembersChange, NewJob,
-    Refusal, RemoteWorkersChange, Start, Timestamp, TokenId,
+    BackfillChange, Bulk, Command, CronKey, Declare, DeclaredChange, Disconnect, JobId,
+    MembersChange, NewJob, Refusal, RemoteWorkersChange, Start, Timestamp, TokenId,
 };
 
 /// The client that requested a change.
@@ -103,6 +103,7 @@ fn subject(command: &Command) -> (&'static str, String) {
         Command::PauseCron { cron: of } => ("PauseCron", cron(of)),
         Command::ResumeCron { cron: of } => ("ResumeCron", cron(of)),
         Command::RunCron { cron: of, .. } => ("RunCron", cron(of)),
+        Command::Backfill(change) => backfill(change),
         Command::PutActionConfig(config) => ("PutActionConfig", named(&config.action)),
         Command::DeleteActionConfig { action } => ("DeleteActionConfig", named(action)),
         Command::Declare(new) => ("Declare", summary(new)),
@@ -179,6 +180,16 @@ fn batch(jobs: &[NewJob]) -> String {
 fn jobs_of(jobs: &[JobId]) -> String {
     let jobs = jobs.iter().take(stint_core::limits::BULK_MAX);
     jobs.map(ToString::to_string).collect::<Vec<_>>().join(",")
+}
+
+fn backfill(change: &BackfillChange) -> (&'static str, String) {
+    match change {
+        BackfillChange::Start(new) => {
+            ("StartBackfill", format!("{}: {} to {}", cron(&new.cron), new.from, new.to))
+        }
+        BackfillChange::Cancel(of) => ("CancelBackfill", cron(of)),
+        BackfillChange::Extend(ticks) => ("ExtendBackfill", cron(&ticks.cron)),
+    }
 }
 
 /// Formats a cron as `action` or `action/name`.

@@ -6,9 +6,9 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use stint_core::{
-    ActionConfigId, ActionName, CapacityMap, CronId, Day, Epoch, Generation, Incarnation, JobId,
-    LeaseId, Level, Parameters, Prefer, Refusal, ScheduleName, SetName, Span, Timeout, Timestamp,
-    TokenHash, TokenId, WorkerId,
+    ActionConfigId, ActionName, BackfillId, CapacityMap, CronId, Day, Epoch, Generation,
+    Incarnation, JobId, LeaseId, Level, Parameters, Prefer, Refusal, ScheduleName, SetName, Span,
+    Timeout, Timestamp, TokenHash, TokenId, WorkerId,
 };
 use stint_proto::log::v1 as pb;
 
@@ -124,6 +124,7 @@ pointers!(Arc, Box);
 
 ids! {
     ActionConfigId, "action config id";
+    BackfillId, "backfill id";
     CronId, "cron id";
     JobId, "job id";
     TokenId, "token id";

@@ -18,6 +18,7 @@ const COMMANDS: &str = include_str!("../tests/golden/commands.hex");
 const RULES: &str = include_str!("../tests/golden/rules.hex");
 const MACHINES: &str = include_str!("../tests/golden/machines.hex");
 const WORKFLOWS: &str = include_str!("../tests/golden/workflows.hex");
+const BACKFILLS: &str = include_str!("../tests/golden/backfills.hex");
 const JOB: &str = include_str!("../tests/golden/job.hex");
 const CHECKPOINT: &str = include_str!("../tests/golden/checkpoint.hex");
 
@@ -106,7 +107,7 @@ fn level_three_features_use_new_fields() {
     let mut newer = vec![
         Command::PauseCron { cron: weekly() },
         Command::ResumeCron { cron: weekly() },
-        Command::RunCron { cron: weekly(), job: samples::JOB, id_sequence: 300 },
+        Command::RunCron { cron: weekly(), job: samples::JOB, id_sequence: 300, options: None },
         Command::DeleteCron { cron: weekly(), undecided: None },
     ];
     for command in samples::commands() {
@@ -161,6 +162,12 @@ fn disconnected_runs_need_level_six_and_round_trip() {
 fn workflows_match_the_golden_file() {
     let (commands, parts) = (samples::workflows::commands(), samples::workflows::parts());
     assert_golden(WORKFLOWS, &of_level(Level::SIXTH, commands, &parts));
+}
+
+#[test]
+fn backfills_match_the_golden_file() {
+    let (commands, parts) = (samples::backfills::commands(), samples::backfills::parts());
+    assert_golden(BACKFILLS, &of_level(Level::SIXTH, commands, &parts));
 }
 
 /// Encodes commands that need `level` and the first chunk of `parts`, and checks that all round-trip.

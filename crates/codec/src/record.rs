@@ -1,5 +1,6 @@
 //! The tables of all stored records, by subject. `table.rs` explains the rows.
 
+mod backfill;
 mod configuration;
 mod cron;
 mod declared;

@@ -1,6 +1,7 @@
 //! A sample of every type that is stored or sent. The matches are exhaustive, so a new variant fails to
 //! compile until it is added here.
 
+pub(crate) mod backfills;
 mod configuration;
 mod declared;
 pub(crate) mod disconnect;
@@ -118,6 +119,7 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::Cancel { .. } => "cancel",
         Command::ForceCancel { .. } => "force_cancel",
         Command::Decide { .. } => "decide",
+        Command::Backfill(_) => "backfill",
         Command::Delete { .. } => "delete",
         Command::Bulk(bulk) => match **bulk {
             Bulk::Cancel(_) => "bulk_cancel",
@@ -244,6 +246,7 @@ fn queue_commands() -> Vec<Command> {
         retry_chain: None,
         parent: None,
         start: None,
+        origin: None,
     };
     vec![
         Command::Bulk(Box::new(Bulk::Cancel(vec![JOB, JobId::from_bytes([1; 16])]))),
@@ -273,16 +276,10 @@ fn job_commands() -> Vec<Command> {
     vec![
         Command::Tick,
         Command::Submit(NewJob {
-            id: job,
-            id_sequence: 300,
-            spec: spec(),
             scheduled_at: Some(Timestamp::from_ms(0)),
             retries: Some(2),
             parent: Some(Parent { job: JobId::from_bytes([9; 16]), lease: LeaseId(7) }),
-            policy: Policy::default(),
-            retry_from: None,
-            retry_chain: None,
-            start: None,
+            ..NewJob::new(job, 300, spec())
         }),
         Command::Cancel { job },
         Command::Delete { job },

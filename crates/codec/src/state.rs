@@ -122,6 +122,7 @@ impl Restored {
         }
         extend(&mut parts.recently_ended, chunk.recently_ended)?;
         extend(&mut parts.crons, chunk.crons)?;
+        extend(&mut parts.backfills, chunk.backfills)?;
         extend(&mut parts.action_configs, chunk.action_configs)?;
         extend(&mut parts.tokens, chunk.tokens)?;
         extend(&mut parts.paused, chunk.paused)?;
@@ -197,6 +198,7 @@ pub fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
         section(parts.removed_workers, |chunk| &mut chunk.former_machines),
         section(parts.reserved, |chunk| &mut chunk.patient),
         section(parts.last_workers, |chunk| &mut chunk.last_workers),
+        section(parts.backfills, |chunk| &mut chunk.backfills),
     ];
     std::iter::from_fn(move || {
         let (mut chunk, mut bytes) = (pb::CheckpointChunk::default(), 0);

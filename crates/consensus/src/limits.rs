@@ -403,3 +403,14 @@ const _: () =
 /// The size after which a page of gathered results ends. One more result, even with every byte escaped, keeps the page
 /// under 1 MiB.
 pub(crate) const GATHERED_PAGE_BYTES: usize = 512 * 1024;
+
+/// The shortest time between two checks for a backfill that needs ticks. It keeps the check off the path of each
+/// entry.
+pub(crate) const BACKFILL_CHECK_PAUSE: Duration = Duration::from_millis(50);
+
+/// How long the leader waits after it failed to extend a backfill.
+pub(crate) const BACKFILL_RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The history keys read at a time while looking for the jobs of ticks. A small step wastes little on the action's
+/// other jobs.
+pub(crate) const BACKFILL_KEYS_STEP: usize = 32;

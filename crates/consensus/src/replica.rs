@@ -5,6 +5,7 @@ pub(crate) mod compaction;
 mod count;
 mod job_status;
 mod jobs;
+mod past_ticks;
 pub(crate) mod runs;
 pub(crate) mod stats;
 
@@ -337,7 +338,7 @@ fn spawn(
     // These two tasks keep running during shutdown, so that pending callers get an answer while Raft stops.
     running.spawn(Arc::clone(&group.requests).forward(forward_queue));
     running.spawn(Arc::clone(&group.requests).answer_barriers(barrier_queue));
-    let tasks: [BoxFuture<'static, ()>; 12] = [
+    let tasks: [BoxFuture<'static, ()>; 13] = [
         Box::pin(members::changes::run(Arc::clone(group))),
         Box::pin(members::authority::run(Arc::clone(&group.requests))),
         Box::pin(members::monitor::poll_peers(Arc::clone(group))),
@@ -346,6 +347,7 @@ fn spawn(
         Box::pin(raft::timers::run(Arc::clone(group.node()))),
         Box::pin(raft::watch(Arc::clone(group.node()))),
         Box::pin(tasks::ticker::run(Arc::clone(&group.requests))),
+        Box::pin(tasks::backfills::run(Arc::clone(&group.requests))),
         Box::pin(tasks::maintenance::run(Arc::clone(&group.requests), retention)),
         Box::pin(tasks::disk_usage::run(Arc::clone(group.node()))),
         Box::pin(tasks::refill::run(Arc::clone(&group.requests))),

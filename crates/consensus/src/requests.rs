@@ -7,5 +7,6 @@ pub(crate) mod handle;
 mod level;
 pub(crate) mod memory;
 pub(crate) mod page;
+mod past_ticks;
 pub(crate) mod propose;
 pub(crate) mod read;

@@ -1,5 +1,6 @@
 //! The background tasks of a replica.
 
+pub(crate) mod backfills;
 pub(crate) mod disk_usage;
 pub(crate) mod maintenance;
 pub(crate) mod purge;

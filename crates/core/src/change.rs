@@ -6,6 +6,7 @@ use crate::state::State;
 mod action_config;
 mod advance;
 mod alarm;
+mod backfill;
 mod batch;
 mod bulk;
 mod calendar;
@@ -50,6 +51,9 @@ impl State {
         advance::advance(self, at, &mut events);
         let reply = self.execute(command, &mut events);
         workflow::settle(self, &mut events);
+        if backfill::start_jobs(self, &mut events) {
+            workflow::settle(self, &mut events);
+        }
         self.update_revision(&events);
         health::forget_gone(self, &events);
         rule::wake_if_limit_freed(self, &mut events);
@@ -113,9 +117,10 @@ impl State {
             Command::Fire(firings) => cron::fire(self, events, firings),
             Command::PauseCron { cron } => cron::pause(self, events, &cron, true),
             Command::ResumeCron { cron } => cron::pause(self, events, &cron, false),
-            Command::RunCron { cron, job, id_sequence } => {
-                cron::run(self, events, &cron, job, id_sequence)
+            Command::RunCron { cron, job, id_sequence, options } => {
+                cron::run(self, events, &cron, job, id_sequence, options.as_deref())
             }
+            Command::Backfill(change) => backfill::apply(self, events, *change),
             Command::PutActionConfig(config) => action_config::put(self, events, config),
             Command::DeleteActionConfig { action } => action_config::delete(self, events, &action),
             Command::Declare(new) => declare::declare(self, events, *new),

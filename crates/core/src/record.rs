@@ -2,6 +2,7 @@
 
 mod action;
 mod alert;
+mod backfill;
 mod backoff;
 pub(crate) mod bounds;
 mod calendar;
@@ -39,6 +40,7 @@ mod remote;
 mod result;
 mod rule;
 mod saturation;
+mod scheduled;
 mod selector;
 mod settings;
 mod status;
@@ -51,6 +53,9 @@ mod workflow;
 pub use action::{ActionConfig, ActionOffer, ActionTraits, BUILT_IN_ACTIONS, OnWorkerLoss};
 pub use alert::{
     Alerts, ClusterAlerts, Notifier, Notify, Occasion, SENDER_EXIT_REFUSED, SENDER_PREFIX, Subject,
+};
+pub use backfill::{
+    Backfill, BackfillChange, BackfillCounts, BackfillStatus, BackfillTicks, NewBackfill, Rerun,
 };
 pub use backoff::Backoff;
 pub use bounds::offers_within_limits;
@@ -78,8 +83,8 @@ pub use flow::{
 };
 pub use health::{Alarm, CheckRun, Failing, Health, LastRun, Report};
 pub use id::{
-    ActionConfigId, CronId, Epoch, Generation, Incarnation, JobId, LeaseId, ParseIdError, TokenId,
-    WorkerId,
+    ActionConfigId, BackfillId, CronId, Epoch, Generation, Incarnation, JobId, LeaseId,
+    ParseIdError, TokenId, WorkerId,
 };
 pub use job::{Attempt, AttemptEnd, CronLink, Job, JobExtra, JobSpec, LazyExtra, RetryChain};
 pub use labels::{Labels, check_labels};
@@ -102,6 +107,7 @@ pub use remote::{
 pub use result::JobResult;
 pub use rule::{DeclaredRule, Rule, RuleKey, SET_DEFAULT};
 pub use saturation::{Bottleneck, SATURATED_ACTIONS_MAX, SATURATION_TTL, Saturated, Saturation};
+pub use scheduled::{Origin, RunOptions, ScheduledTime};
 pub use selector::{ParseSelectorError, Selector};
 pub use settings::{Change, Settings, SettingsChange};
 pub use status::Status;

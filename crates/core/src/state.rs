@@ -10,6 +10,7 @@ use crate::record::{
 };
 
 mod alarms;
+mod backfills;
 mod calendars;
 mod crons;
 mod declared;
@@ -36,6 +37,7 @@ mod storms;
 mod wait;
 
 use alarms::Alarms;
+use backfills::Backfills;
 use crons::Crons;
 use declared::Declared;
 pub(crate) use declared::Entries;
@@ -91,6 +93,7 @@ pub struct State {
     pub(crate) family: Family,
     pub(crate) flows: Flows,
     pub(crate) crons: Crons,
+    pub(crate) backfills: Backfills,
     pub(crate) last_generation: Generation,
     /// Keyed by action.
     pub(crate) action_configs: BTreeMap<ActionName, Arc<ActionConfig>>,
@@ -128,7 +131,8 @@ impl State {
         let of_workers = [self.next_reservation_check(), self.next_forgotten().map(|(at, _)| at)];
         let times_out = self.flows.timeouts.first().map(|(at, _)| *at);
         let of_flows = [times_out, self.next_run_to_start().map(|_| self.now)];
-        all.into_iter().chain(of_workers).chain(of_flows).flatten().min()
+        let backfill = self.running_backfills().any(|one| one.has_work()).then_some(self.now);
+        all.into_iter().chain(of_workers).chain(of_flows).chain([backfill]).flatten().min()
     }
 
     /// Returns the time at which the next cron is due. The leader proposes

@@ -4,6 +4,7 @@
 mod bounds {
     mod abuse;
     mod alerts;
+    mod backfills;
     mod batches;
     mod calendars;
     mod checkpoint;
@@ -25,6 +26,7 @@ mod bounds {
     mod results;
     mod rules;
     mod saturated;
+    mod scheduled;
     mod throttled;
     mod tokens;
 }

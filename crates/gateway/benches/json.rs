@@ -63,6 +63,7 @@ impl Bench {
             policy: Policy::default(),
             retry_from: None,
             retry_chain: None,
+            origin: None,
             start: None,
         }));
         let claim = Command::Claim { worker: self.worker, epoch: EPOCH, max: 1 };

@@ -51,7 +51,7 @@ pub(crate) use backup::BackupReader;
 pub(crate) use batch::Batch;
 pub(crate) use bulk::BulkView;
 pub(crate) use checks::{CheckView, PING_PATH};
-pub(crate) use crons::{CronRuns, CronView, Preview, missed_window};
+pub(crate) use crons::{BackfillPlan, CronRuns, CronView, Preview, missed_window};
 pub(crate) use declarations::{Declared, Difference};
 pub(crate) use diagnostics::Diagnostics;
 pub(crate) use events::{Message, Position, Subject, Topics, WatchQuery, WatchReader};

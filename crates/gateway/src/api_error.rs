@@ -346,6 +346,7 @@ impl From<Refusal> for ApiError {
             | Refusal::NoWorkerFor(_)
             | Refusal::PredecessorEnded(_)
             | Refusal::NotAwaitingApproval(_)
+            | Refusal::BackfillRunning(_)
             | Refusal::NotFinished(_) => Self::Conflict(message),
             Refusal::Members(reason) => Self::from_members_refusal(&reason, message),
             Refusal::RemoteWorkers(reason) => Self::from_machines_refusal(&reason, message),

@@ -415,3 +415,9 @@ pub(crate) const WORKER_ACTIONS_LISTED_MAX: usize = 32;
 
 /// The last second that `google.protobuf.Timestamp` allows: the end of the year 9999.
 pub(crate) const LAST_SECOND: i64 = 253_402_300_799;
+
+/// The most ticks that the dry run of a backfill looks up in history: two weeks of a schedule that ticks every minute.
+pub(crate) const BACKFILL_CHECKED_MAX: usize = 20_160;
+
+/// The most ticks that the dry run of a backfill lists.
+pub(crate) const BACKFILL_TICKS_SHOWN: usize = 100;

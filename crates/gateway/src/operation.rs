@@ -68,6 +68,8 @@ operations! {
     PauseCron: Crons, POST "/crons/{id}/pause", Operator;
     ResumeCron: Crons, POST "/crons/{id}/resume", Operator;
     RunCron: Crons, POST "/crons/{id}/run", Operator;
+    StartBackfill: Crons, POST "/crons/{id}/backfill", Operator;
+    CancelBackfill: Crons, POST "/crons/{id}/backfill/cancel", Operator;
     GetCronHistory: Crons, GET "/crons/{id}/history", Viewer;
     PreviewSchedule: Crons, GET "/schedules/next", Viewer;
     ListActions: Actions, GET "/actions", Viewer;

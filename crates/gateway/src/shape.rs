@@ -2,6 +2,7 @@
 
 mod action;
 mod attention;
+mod backfill;
 mod batch;
 mod cluster;
 mod configuration;
@@ -20,6 +21,7 @@ use stint_proto::v0;
 
 pub(crate) use action::action;
 pub(crate) use attention::{attention, check, check_url, notifications, notifiers};
+pub(crate) use backfill::{backfill, backfill_plan};
 pub(crate) use batch::submitted;
 pub(crate) use cluster::{authority, cluster, diagnostics, invitations, statistics};
 pub(crate) use configuration::{
@@ -140,6 +142,9 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         line_count: job.line_count,
         cron_id: job.cron.map_or_else(String::new, |link| link.id.to_string()),
         cron_tick: job.cron.and_then(|link| link.tick).map(timestamp),
+        scheduled_for: job.scheduled.map(|time| timestamp(time.at)),
+        scheduled_date: job.scheduled.map_or_else(String::new, |time| time.date()),
+        backfill: job.is_backfill(),
         parent_id: job.parent.map_or_else(String::new, |parent| parent.to_string()),
         children_left: has_children(job).then_some(job.children.left),
         children_failed: has_children(job).then_some(job.children.failed),

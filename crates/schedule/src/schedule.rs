@@ -63,8 +63,10 @@ use crate::wall;
 use crate::zone::Zone;
 
 mod days;
+mod timeline;
 
 pub use days::{date_of, day_of};
+pub use timeline::Timeline;
 
 /// A parsed schedule, together with its source text.
 ///

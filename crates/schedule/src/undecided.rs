@@ -41,6 +41,7 @@ pub fn undecided(cron: &Cron, now: Timestamp) -> Result<Option<Firing>, Schedule
         next_run: next,
         // These ticks create no jobs, so calendars do not matter.
         day: None,
+        times: Vec::new(),
     }))
 }
 

@@ -10,6 +10,7 @@ mod schedule {
     mod months;
     mod oracle;
     mod seeds;
+    mod timeline;
     mod times;
     mod wall;
 }

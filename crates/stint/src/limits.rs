@@ -150,3 +150,6 @@ pub(crate) const CERTIFICATE_LIFETIME_MAX: Duration = Duration::from_hours(366 *
 
 /// The pause before a worker asks for the cluster's authorities again when no replica has answered.
 pub(crate) const AUTHORITY_RETRY_DELAY: Duration = Duration::from_secs(30);
+
+/// The time between two requests for the progress of a backfill.
+pub(crate) const BACKFILL_POLL_PAUSE: Duration = Duration::from_millis(500);

@@ -11,6 +11,7 @@ use thiserror::Error;
 use crate::args::Output;
 
 mod attention;
+mod backfill;
 mod cluster;
 pub(crate) mod documents;
 mod joining;
@@ -20,6 +21,7 @@ mod terminal;
 mod workers;
 
 pub(crate) use attention::shell_word;
+pub(crate) use backfill::backfill_progress;
 pub(crate) use cluster::{ClusterView, describe_backup, hex, rfc3339};
 pub(crate) use load::{Better, Compared, Row, Unit};
 pub(crate) use stint_text::{counted, plain};

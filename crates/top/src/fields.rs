@@ -71,6 +71,8 @@ pub fn job_fields(job: &Job) -> Vec<(&'static str, Field<'_>)> {
         ("output lines", Field::Text(job.line_count.to_string())),
         ("cron", Field::text(&job.cron_id)),
         ("tick", Field::Time(job.cron_tick.as_ref())),
+        ("scheduled date", Field::text(&job.scheduled_date)),
+        ("backfill", Field::text_if(job.backfill, "yes")),
         ("priority", Field::Text(job.priority.to_string())),
         ("unique key", Field::text(&job.unique_key)),
         ("expires", Field::Time(job.expires_at.as_ref())),

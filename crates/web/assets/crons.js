@@ -2,6 +2,7 @@
 
 import { act, confirm, fill, h, keyed, s, toast, visible } from "./dom.js";
 import { get, may, post, remove } from "./api.js";
+import { drawBackfill } from "./backfill.js";
 import { called, declaredBy, edit, lastJob, nextRun, outcome, place, ticksOf } from "./cron.js";
 import { amounts, clock, counted, number, parameters, short, shownZone, span, time } from "./format.js";
 import { searchField } from "./form.js";
@@ -137,12 +138,13 @@ function one() {
   const title = h("div.title", h("h1", chosen));
   const facts = h("section.card", { "aria-label": "Cron details" });
   const next = h("section.card", { "aria-label": "Upcoming runs" });
+  const backfill = h("section.card", { "aria-label": "Backfill", hidden: true });
   const rows = h("tbody");
   const none = h("p.faint", { hidden: true }, "No runs yet.");
   const grid = gridView(() => refreshGrid());
   // The filter for the grid, or false if the action is not a workflow.
   let runFilter;
-  fill(main, title, h("div.stack", grid.element, h("div.halves", facts, next),
+  fill(main, title, h("div.stack", backfill, grid.element, h("div.halves", facts, next),
     h("section", { "aria-labelledby": "history-title" }, h("h2.apart", { id: "history-title" }, "Run history"),
       h("div.scroll", { tabindex: "0", role: "region", "aria-label": "History" }, h("table",
         h("thead", h("tr", ["Scheduled", "Count", "Outcome", "Delay", "Reason"].map((it) => h("th", { scope: "col" }, it)))), rows)), none)));
@@ -173,6 +175,7 @@ function one() {
     const state = JSON.stringify([cron, ahead.ticks, history]);
     if (state === drawn) return;
     drawn = state;
+    drawBackfill(backfill, cron, refresh);
     fill(title, h("h1", called(cron)), cron.isPaused ? h("span.pill.warn", "paused") : cron.nextRun ? h("span", "next ", ago(cron.nextRun, { before: "in " })) : h("span.faint", "no more runs"),
       cron.lastJobID && h("span", "last ", lastJob(cron)),
       h("div.buttons", actions(cron, refresh), may("DeleteCron") && act("Delete", { kind: "danger.small" }, async () => {

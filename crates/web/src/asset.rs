@@ -28,6 +28,7 @@ const ALL: &[Asset] = assets![
     "ansi.js",
     "api.js",
     "attention.js",
+    "backfill.js",
     "bulk.js",
     "cluster.js",
     "cron.js",

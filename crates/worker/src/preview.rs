@@ -36,15 +36,20 @@ impl Preview {
             if let Some(default) = &declared.default
                 && !parameters.contains_key(parameter)
             {
-                parameters.insert(parameter.clone(), default.clone());
+                parameters.insert(
+                    parameter.clone(),
+                    stint_core::ScheduledTime::EXAMPLE.expand(default).into_owned(),
+                );
             }
         }
-        let run_variables = [
+        let run_variables = vec![
             ("STINT_JOB_ID", "<the job's id>".to_owned()),
             ("STINT_LEASE", "<the lease number>".to_owned()),
             ("STINT_ATTEMPT", "<the attempt number>".to_owned()),
             ("STINT_WORKER_ID", "<the worker's id>".to_owned()),
             ("STINT_ACTION", name.to_owned()),
+            ("STINT_SCHEDULED_AT", "<the scheduled time>".to_owned()),
+            ("STINT_SCHEDULED_DATE", "<the scheduled date>".to_owned()),
         ];
         let secret = |name: &str| Ok(format!("<the secret {name}>"));
         let mut invocation = Invocation::resolve(action, &parameters, run_variables, &secret)?;

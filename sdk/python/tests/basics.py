@@ -5,7 +5,7 @@ import os
 import pickle
 import subprocess
 import sys
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from typing import assert_type
 from unittest import mock
 
@@ -80,6 +80,19 @@ def crons_and_declarations_round_trip(cluster: Cluster, client: Client) -> None:
     assert not client.resume_cron("count", "one").is_paused
 
 
+def past_ticks_are_run_and_backfilled(cluster: Cluster, client: Client) -> None:
+    client.put_cron("noop", "@daily", name="past", capacity={"none": 1}, paused=True)
+    job = client.run_cron("noop", "past", parameters={"day": "{scheduled:date}"}, at=date(2020, 1, 2))
+    equal((job.scheduled_date, job.parameters.entries["day"]), ("2020-01-02", "2020-01-02"))
+    plan = client.backfill("noop", date(2020, 1, 1), date(2020, 1, 3), name="past", dry_run=True)
+    equal((plan.total, plan.skipped), (3, 1))
+    started = client.backfill("noop", date(2020, 1, 1), date(2020, 1, 3), name="past").backfill
+    equal(client.cron("noop", "past").backfill.id, started.id)
+    equal(client.cancel_backfill("noop", "past").status, "canceled")
+    client.cancel(job.id)
+    client.delete_cron("noop", "past")
+
+
 def errors_are_typed_and_descriptive(cluster: Cluster, client: Client) -> None:
     with raises(errors.NotFound, "unheard-of") as missing:
         client.submit("unheard-of")
@@ -127,6 +140,7 @@ TESTS = [
     both_clients_have_the_same_methods_and_types,
     jobs_can_be_awaited_and_listed,
     crons_and_declarations_round_trip,
+    past_ticks_are_run_and_backfilled,
     errors_are_typed_and_descriptive,
     writes_are_routed_to_the_leader,
     a_program_exits_with_a_watch_left_open,

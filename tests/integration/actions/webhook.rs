@@ -101,6 +101,8 @@ fn payload_is_signed_and_the_response_becomes_output() {
     assert_eq!(header(&request, "x-team"), Some("build"));
     assert_eq!(header(&request, "stint-job-id"), Some(id.as_str()));
     assert_eq!(header(&request, "idempotency-key"), Some(id.as_str()));
+    let scheduled_at = cluster.job(0, &id)["scheduledAt"].to_string();
+    assert_eq!(header(&request, "stint-scheduled-date"), Some(&scheduled_at[1..11]));
     let signature = header(&request, "stint-signature").expect("no signature");
     assert!(signature.starts_with("t=") && signature.len() > 70, "{signature}");
     let lines = output(&cluster, &id);

@@ -14,6 +14,9 @@ pub(crate) const NAMES: u32 = 3;
 /// The feature level that added labels, `where` and `everywhere`.
 pub(crate) const PLACEMENT: u32 = 5;
 
+/// The feature level that added scheduled times and backfills.
+pub(crate) const BACKFILLS: u32 = 6;
+
 impl Client {
     /// Fails unless all replicas support this feature level. Once the cluster has reached it, the result is
     /// cached.

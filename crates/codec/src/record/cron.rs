@@ -48,6 +48,7 @@ record! {
         has_more,
         next_run: next_run_ms,
         day,
+        times,
     }
     CronPolicy => CronPolicy { missed, window, overlap, jitter, except, only, everywhere }
     TickRecord => TickRecord { first: first_ms, last: last_ms, count, at: at_ms, fate: (reason, job), worker }

@@ -22,6 +22,7 @@ record! {
         retry_chain: former,
         parent,
         start,
+        origin,
     }
     Job => Job {
         id,
@@ -53,6 +54,7 @@ record! {
             ending,
             token,
             cron,
+            scheduled,
             alarm,
             slow: slow_ms,
             result,

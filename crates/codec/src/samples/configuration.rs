@@ -27,7 +27,7 @@ pub(super) fn settings() -> Vec<Command> {
         Command::Fire(vec![firing()]),
         Command::PauseCron { cron: "encode".into() },
         Command::ResumeCron { cron: "encode".into() },
-        Command::RunCron { cron: "encode".into(), job: JOB, id_sequence: 300 },
+        Command::RunCron { cron: "encode".into(), job: JOB, id_sequence: 300, options: None },
         Command::PutActionConfig(ActionConfig {
             id: ActionConfigId::from_bytes([3; 16]),
             action: "encode".into(),
@@ -45,6 +45,7 @@ fn firing() -> Firing {
         passed: Some(Passed { last: Timestamp::from_ms(1_700_000_001_000), count: 2 }),
         ticks: vec![Timestamp::from_ms(1_700_000_002_000)],
         has_more: true,
+        times: Vec::new(),
         next_run: Some(Timestamp::from_ms(1_700_000_003_000)),
         day: None,
     }

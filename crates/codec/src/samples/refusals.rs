@@ -63,10 +63,11 @@ pub(crate) fn refusal_number(refusal: &Refusal) -> usize {
         Refusal::BadPredecessor { .. } => 70,
         Refusal::PredecessorEnded(_) => 71,
         Refusal::NotAwaitingApproval(_) => 72,
+        Refusal::BackfillRunning(_) => 73,
     }
 }
 
-pub(crate) const REFUSALS: usize = 73;
+pub(crate) const REFUSALS: usize = 74;
 
 pub(crate) fn refusals() -> Vec<Refusal> {
     let (job, worker) = (JOB, worker_id());
@@ -135,5 +136,6 @@ pub(crate) fn refusals() -> Vec<Refusal> {
     ];
     all.extend(members::refusals().into_iter().chain(machines::refusals()));
     all.extend(super::workflows::refusals());
+    all.push(Refusal::BackfillRunning("encode".into()));
     all
 }

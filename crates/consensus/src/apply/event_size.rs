@@ -110,6 +110,7 @@ fn of_job(job: &Job) -> usize {
         ending: _,
         token: _,
         cron: _,
+        scheduled: _,
         alarm: _,
         slow: _,
         result,

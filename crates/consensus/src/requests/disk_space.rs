@@ -2,7 +2,9 @@
 //! that free space, continue until only the reserve is left.
 
 use bytes::Bytes;
-use stint_core::{Bulk, COMPACTION_ACTION, Command, Line, SENDER_PREFIX, State, Stream};
+use stint_core::{
+    BackfillChange, Bulk, COMPACTION_ACTION, Command, Line, SENDER_PREFIX, State, Stream,
+};
 use stint_storage::Error as StorageError;
 use tonic::Status;
 
@@ -43,6 +45,11 @@ impl SpaceClass {
                 let action = state.job(*job).map_or("", |job| &job.spec.action);
                 when(is_compaction(action) || action.starts_with(SENDER_PREFIX) || is_tail(lines))
             }
+            Command::Backfill(change) => match **change {
+                BackfillChange::Start(_) => Self::Memory(Source::Clients),
+                BackfillChange::Extend(_) => Self::Memory(Source::Schedules),
+                BackfillChange::Cancel(_) => Self::Essential,
+            },
             Command::Bulk(bulk) => unless(Source::Clients, !matches!(**bulk, Bulk::Retry(_))),
             Command::SubmitAll(_)
             | Command::PutCron(_)

@@ -71,6 +71,7 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::PauseCron { .. }
         | Command::ResumeCron { .. }
         | Command::RunCron { .. }
+        | Command::Backfill(_)
         | Command::PutActionConfig(_)
         | Command::Declare(_)
         | Command::SetCheckSecret { .. }

@@ -109,6 +109,7 @@ pub(crate) fn new_job(replica: &Replica) -> (JobId, Command) {
         policy,
         retry_from: None,
         retry_chain: None,
+        origin: None,
         parent: None,
         start: None,
     };

@@ -32,7 +32,8 @@ fn alarms_of(state: &State, job: &Job) -> Option<(Alarm, Option<Span>)> {
         return None;
     }
     let subject = state.subject_of(job);
-    let late = state.span_of(&subject, |alerts| alerts.late);
+    // A backfill is meant to wait for other jobs.
+    let late = state.span_of(&subject, |alerts| alerts.late).filter(|_| !job.is_backfill());
     let slow = state.span_of(&subject, |alerts| alerts.slow);
     (late.is_some() || slow.is_some()).then(|| (Alarm::after(due_at(job), late), slow))
 }
@@ -40,7 +41,11 @@ fn alarms_of(state: &State, job: &Job) -> Option<(Alarm, Option<Span>)> {
 /// Returns the time from which lateness is measured: the tick for a cron job, even when catching up. A job
 /// that a client backdates is only due from its creation.
 fn due_at(job: &Job) -> Timestamp {
-    if job.cron.is_some() { job.scheduled_at } else { job.due_since().max(job.created_at) }
+    if job.cron.is_some() && !job.is_for_past_tick() {
+        job.scheduled_at
+    } else {
+        job.due_since().max(job.created_at)
+    }
 }
 
 /// Raises the alarms that are due.

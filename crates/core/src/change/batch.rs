@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::change::{submit, workflow};
 use crate::record::bounds::{at_most, count};
 use crate::record::{
-    Accepted, ActionName, Answer, CronLink, Events, Job, JobId, NewJob, Refusal, Reply, limits,
+    Accepted, ActionName, Answer, Events, Job, JobId, NewJob, Refusal, Reply, limits,
 };
 use crate::state::{Shape, State};
 
 pub(crate) fn submit_all(state: &mut State, events: &mut Events, all: Vec<NewJob>) -> Answer {
     at_most("number of jobs in the batch", count(all.len()), count(limits::BATCH_MAX))?;
     let refused = |(index, refusal)| Refusal::InBatch { index, refusal: Box::new(refusal) };
-    admit_all(state, events, all, None).map(Reply::SubmittedAll).map_err(refused)
+    admit_all(state, events, all).map(Reply::SubmittedAll).map_err(refused)
 }
 
 /// Creates the jobs that do not exist yet. On failure, returns the index of the refused job.
@@ -21,12 +21,11 @@ pub(crate) fn admit_all(
     state: &mut State,
     events: &mut Events,
     all: Vec<NewJob>,
-    cron: Option<CronLink>,
 ) -> Result<Vec<Accepted>, (usize, Refusal)> {
     let mut batch = Batch { jobs: Vec::with_capacity(all.len()), ..Batch::default() };
     let mut answers = Vec::with_capacity(all.len());
     for (index, new) in all.into_iter().enumerate() {
-        answers.push(batch.add(state, new, cron).map_err(|refusal| (index, refusal))?);
+        answers.push(batch.add(state, new).map_err(|refusal| (index, refusal))?);
     }
     events.reserve(2 * batch.jobs.len());
     for job in batch.jobs {
@@ -54,12 +53,7 @@ struct Batch {
 }
 
 impl Batch {
-    fn add(
-        &mut self,
-        state: &State,
-        new: NewJob,
-        cron: Option<CronLink>,
-    ) -> Result<Accepted, Refusal> {
+    fn add(&mut self, state: &State, new: NewJob) -> Result<Accepted, Refusal> {
         let key = new.policy.unique_key.clone().map(|key| (new.spec.action.clone(), key));
         let twin = key.as_ref().and_then(|key| {
             state.index.unique(&key.0, &key.1).or_else(|| self.unique.get(key).copied())
@@ -67,7 +61,7 @@ impl Batch {
         if let Some(id) = self.is_known(state, &new)?.then_some(new.id).or(twin) {
             return Ok(Accepted { id, is_new: false });
         }
-        let job = submit::build_job(state, new, cron)?;
+        let job = submit::build_job(state, new)?;
         self.count(state, &job)?;
         let id = job.id;
         self.unique.extend(key.map(|key| (key, id)));

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use crate::change::{family, finish, health, workflow};
+use crate::change::{backfill, family, finish, health, workflow};
 use crate::record::{Conclusion, Ending, Events, Job, JobId, Status};
 use crate::state::State;
 
@@ -26,6 +26,7 @@ pub(crate) fn complete(state: &mut State, events: &mut Events, id: JobId, ending
         None => health::job_ended(state, events, &ended),
     }
     workflow::job_ended(state, &ended);
+    backfill::job_ended(state, &ended);
     if let Some(parent) = job.parent {
         // `status` is from before a requested deletion, which does not undo a success.
         let is_skipped = ended.conclusion() == Conclusion::Skipped;

@@ -9,7 +9,7 @@ use crate::record::bounds::{
 };
 use crate::record::{
     Answer, Cron, CronKey, CronPolicy, Event, Events, Firing, Level, NewCron, Refusal, Reply,
-    SkipReason, Span, Timeout, limits,
+    ScheduledTime, SkipReason, Span, Timeout, limits,
 };
 use crate::state::State;
 
@@ -111,7 +111,9 @@ fn within_limits(state: &State, new: &NewCron) -> Result<(), Refusal> {
     // Check that the cron's jobs would be accepted. The defaults are applied to a copy and not stored.
     let mut spec = new.spec.clone();
     let (_, given) = offer::complete(state, &mut spec, new.retries);
-    if !given.parameters.is_empty() {
+    let is_expanded = state.level >= Level::SIXTH
+        && ScheduledTime::EXAMPLE.expand_parameters(&mut spec, |_| true);
+    if is_expanded || !given.parameters.is_empty() {
         completed_within_limits(spec.parameters.as_ref())?;
     }
     offer::check_declared_parameters(state, &spec)?;

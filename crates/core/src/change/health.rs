@@ -17,18 +17,23 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     let of_step = || job.workflow_run()?.failure.as_ref()?.exit_code;
     let exit_code = job.exit_code().or_else(of_step);
     let run = LastRun { job: Some(job.id), at: state.now, status: job.status, exit_code };
+    if job.is_backfill() {
+        return report_backfill_failure(state, events, job, run);
+    }
     if job.step().is_some() {
         return step_ended(state, events, job, run);
     }
-    let retried = job.retry_chain.filter(|_| job.cron.is_none());
-    let retried = retried.and_then(|previous| state.healths.failing_subject(previous.first));
+    let retried =
+        job.retry_chain.and_then(|previous| state.healths.failing_subject(previous.first));
+    let repeats_failure = retried.is_some();
     let subject = retried.cloned().unwrap_or_else(|| state.subject_of(job));
     let is_reported = state.notification_of(job).is_none();
     if job.status == Status::Done && !state.has_no_rules() {
         expected::note_success(state, &subject, job);
         expected::note_success(state, &subject.whole(), job);
     }
-    if job.status == Status::Done && !may_fail_elsewhere(state, &subject, job) {
+    if job.status == Status::Done && (repeats_failure || !may_fail_elsewhere(state, &subject, job))
+    {
         let recovered = succeed(state, &subject, run);
         if is_reported {
             notify_success(state, events, subject, recovered, run, Some(job));
@@ -47,6 +52,16 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
             let detail = "the job expired before it started".to_owned();
             notify::notify_job(state, events, job, Occasion::Skipped, detail);
         }
+    }
+}
+
+/// Reports a backfill's job if it failed. Its outcome says nothing about the present, so health stays as it is.
+fn report_backfill_failure(state: &mut State, events: &mut Events, job: &Job, run: LastRun) {
+    if job.has_failed_permanently() && job.step().is_none() {
+        let what = notification_for(Occasion::Failure, state.subject_of(job), run);
+        let detail = format!("{} (backfill of {})", cause(job), job.scheduled_time().time());
+        let host = notify::host_of(state, job);
+        notify::notify(state, events, &Notification { detail, host, ..what });
     }
 }
 

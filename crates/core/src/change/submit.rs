@@ -7,9 +7,9 @@ use crate::record::bounds::{
     at_most, completed_within_limits, count, run_within_limits, truncated,
 };
 use crate::record::{
-    Adopted, Answer, BUILT_IN_ACTIONS, CronLink, Event, Events, Flow, Job, JobExtra, JobId,
-    JobSpec, Level, NewJob, Policy, Priority, Refusal, Reply, SENDER_PREFIX, Span, Start, Status,
-    Timestamp, limits,
+    Adopted, Answer, BUILT_IN_ACTIONS, Event, Events, Flow, Job, JobExtra, JobId, JobSpec, Level,
+    NewJob, Origin, Policy, Priority, Refusal, Reply, SENDER_PREFIX, ScheduledTime, Span, Start,
+    Status, Timestamp, limits,
 };
 use crate::state::{Shape, State};
 
@@ -22,7 +22,7 @@ pub(crate) fn submit(state: &mut State, events: &mut Events, new: NewJob) -> Ans
     if let Some(twin) = job_with_same_key(state, &new) {
         return Ok(Reply::Submitted(Arc::clone(twin)));
     }
-    admit(state, events, new, None).map(Reply::Submitted)
+    admit(state, events, new).map(Reply::Submitted)
 }
 
 /// Detects a repeated submission, and returns `None` if the job is new. `id_sequence` is the state's sequence
@@ -47,11 +47,10 @@ pub(crate) fn admit(
     state: &mut State,
     events: &mut Events,
     mut new: NewJob,
-    cron: Option<CronLink>,
 ) -> Result<Arc<Job>, Refusal> {
     let retried = new.retry_from;
     let resume = new.start.take_if(|start| matches!(**start, Start::Resume(_)));
-    let mut job = build_job(state, new, cron)?;
+    let mut job = build_job(state, new)?;
     let adopted = match resume.map(|start| *start) {
         Some(Start::Resume(adopted)) => {
             workflow::create::mark_resumed(&mut job).map(|()| adopted)?
@@ -89,11 +88,7 @@ pub(crate) fn insert_job(
 }
 
 /// Validates a submission and builds its job. The caller still has to check the shape and byte limits.
-pub(crate) fn build_job(
-    state: &State,
-    mut new: NewJob,
-    cron: Option<CronLink>,
-) -> Result<Job, Refusal> {
+pub(crate) fn build_job(state: &State, mut new: NewJob) -> Result<Job, Refusal> {
     within_limits(state, &new)?;
     if let Some(parent) = new.parent {
         family::may_have_child(state, parent)?;
@@ -103,7 +98,11 @@ pub(crate) fn build_job(
         None => offer::complete(state, &mut new.spec, new.retries),
         Some(_) => (new.retries.unwrap_or(0), offer::AppliedDefaults::default()),
     };
-    if !given.parameters.is_empty() {
+    let parent = new.parent.map(|parent| parent.job);
+    let Origin { cron, time } = new.origin.as_deref().copied().unwrap_or_default();
+    let scheduled = time.or_else(|| inherited_time(state, state.expect_job(parent?)));
+    let is_expanded = expand_placeholders(state, &mut new, scheduled, &given);
+    if is_expanded || !given.parameters.is_empty() {
         completed_within_limits(new.spec.parameters.as_ref())?;
     }
     offer::check_declared_parameters(state, &new.spec)?;
@@ -111,9 +110,9 @@ pub(crate) fn build_job(
     let mut job = waiting_job(state, new.id, new.spec, new.policy, retries, given);
     job.retry_from = new.retry_from.unwrap_or(new.id);
     job.scheduled_at = new.scheduled_at.unwrap_or(state.now);
-    let parent = new.parent.map(|parent| parent.job);
     job.more =
-        JobExtra { retry_chain: new.retry_chain, parent, cron, ..JobExtra::default() }.into();
+        JobExtra { retry_chain: new.retry_chain, parent, cron, scheduled, ..JobExtra::default() }
+            .into();
     workflow::create::prepare(state, &mut job)?;
     match new.start.map(|start| *start) {
         Some(Start::After(after)) => workflow::after::block(state, &mut job, after)?,
@@ -125,6 +124,29 @@ pub(crate) fn build_job(
     }
     alarm::set(state, &mut job);
     Ok(job)
+}
+
+/// Returns the scheduled time that a job passes on to its retry or child.
+fn inherited_time(state: &State, job: &Job) -> Option<ScheduledTime> {
+    (state.level >= Level::SIXTH).then(|| job.scheduled_time())
+}
+
+/// Fills the scheduled time into the parameters that come from a cron or from defaults, and returns whether any had
+/// a placeholder. Parameters that a client submits are data, and those of a manual retry are already filled in.
+fn expand_placeholders(
+    state: &State,
+    new: &mut NewJob,
+    scheduled: Option<ScheduledTime>,
+    given: &offer::AppliedDefaults,
+) -> bool {
+    let cron = new.origin.as_ref().and_then(|origin| origin.cron);
+    let has_templates = cron.is_some() || !given.parameters.is_empty();
+    if !has_templates || new.retry_from.is_some() || state.level < Level::SIXTH {
+        return false;
+    }
+    let at = cron.and_then(|link| link.tick).or(new.scheduled_at).unwrap_or(state.now);
+    let time = scheduled.unwrap_or_else(|| ScheduledTime::utc(at));
+    time.expand_parameters(&mut new.spec, |name| cron.is_some() || given.parameters.contains(name))
 }
 
 /// Returns the live job that holds the new job's unique key.
@@ -150,9 +172,14 @@ pub(crate) fn retry(state: &mut State, events: &mut Events, failed: &Job, id: Jo
     job.retry_from = failed.id;
     job.scheduled_at = state.now.plus(wait);
     job.retries_left = failed.retries_left - 1;
-    job.more =
-        JobExtra { retry_chain, parent: failed.parent, cron: failed.cron, ..JobExtra::default() }
-            .into();
+    job.more = JobExtra {
+        retry_chain,
+        parent: failed.parent,
+        cron: failed.cron,
+        scheduled: inherited_time(state, failed),
+        ..JobExtra::default()
+    }
+    .into();
     if let Some(flow) = failed.flow.as_ref().filter(|flow| flow.step.is_some()) {
         *job.flow_mut() =
             Flow { step: flow.step.clone(), inputs: flow.inputs.clone(), ..Flow::default() };

@@ -1,15 +1,48 @@
 //! Calendars: named sets of days, such as holidays, that restrict when a cron runs.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::Arc;
 
-use crate::record::SetName;
+use crate::record::{SetName, Timestamp};
 
 /// A civil date without a time zone, as the number of days since 1970-01-01.
 ///
 /// This crate knows no time zones. The proposer of a firing supplies its local date ([`crate::Firing::day`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Day(pub i32);
+
+impl Day {
+    /// Returns the date of `at` in UTC.
+    pub fn utc(at: Timestamp) -> Self {
+        Self(i32::try_from(at.day()).unwrap_or(i32::MAX))
+    }
+}
+
+/// Formats as `2026-01-31`.
+impl fmt::Display for Day {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Count from 1 March of the year 0, so that a leap day is the last day of its year, and remove the whole
+        // periods of 400, 100, 4 and 1 years.
+        let days = i64::from(self.0) + 719_468;
+        let (mut year, mut rest) = (days.div_euclid(146_097) * 400, days.rem_euclid(146_097));
+        for (years, length, count_max) in [(100, 36_524, 3), (4, 1_461, 24), (1, 365, 3)] {
+            let count = (rest / length).min(count_max);
+            (year, rest) = (year + count * years, rest - count * length);
+        }
+        let mut month = 3;
+        for length in [31, 30, 31, 30, 31, 31, 30, 31, 30, 31, 31] {
+            if rest < length {
+                break;
+            }
+            (month, rest) = (month + 1, rest - length);
+        }
+        if month > 12 {
+            (year, month) = (year + 1, month - 12);
+        }
+        write!(f, "{year:04}-{month:02}-{:02}", rest + 1)
+    }
+}
 
 /// A named set of days.
 #[derive(Debug, Clone, PartialEq, Eq)]

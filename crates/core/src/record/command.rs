@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, ActionName, ActionOffer, CapacityMap, Compaction, CronKey, Decision, Declare,
-    DeclaredOffer, Disconnect, Epoch, Firing, Incarnation, JobId, JobResult, JobSpec, LeaseId,
-    Level, Line, MembersChange, NewCron, NewToken, Parent, Policy, Previous, Profile,
-    RemoteWorkersChange, Report, RetryChain, Saturation, SettingsChange, Span, Start, Timestamp,
-    TokenHash, TokenId, WorkerId,
+    ActionConfig, ActionName, ActionOffer, BackfillChange, CapacityMap, Compaction, CronKey,
+    Decision, Declare, DeclaredOffer, Disconnect, Epoch, Firing, Incarnation, JobId, JobResult,
+    JobSpec, LeaseId, Level, Line, MembersChange, NewCron, NewToken, Origin, Parent, Policy,
+    Previous, Profile, RemoteWorkersChange, Report, RetryChain, RunOptions, Saturation,
+    SettingsChange, Span, Start, Timestamp, TokenHash, TokenId, WorkerId,
 };
 
 mod level;
@@ -126,7 +126,11 @@ pub enum Command {
         job: JobId,
         /// See [`NewJob::id_sequence`].
         id_sequence: u64,
+        /// `None` below level 6.
+        options: Option<Box<RunOptions>>,
     },
+    /// Starts, extends or cancels the backfill of a cron.
+    Backfill(Box<BackfillChange>),
     /// Creates or replaces the extra parameters for all jobs of an action.
     PutActionConfig(ActionConfig),
     /// Deletes the config of an action.
@@ -247,6 +251,8 @@ pub struct NewJob {
     pub retry_chain: Option<RetryChain>,
     /// The jobs that it waits for, or the steps that it takes over from the run in `retry_from`.
     pub start: Option<Box<Start>>,
+    /// The cron and scheduled time of a job that a cron creates, or that a manual retry keeps.
+    pub origin: Option<Box<Origin>>,
 }
 
 impl NewJob {
@@ -265,6 +271,7 @@ impl NewJob {
             retry_from,
             retry_chain,
             start: None,
+            origin: None,
         }
     }
 }

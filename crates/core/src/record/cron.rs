@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::record::bounds::count;
 use crate::record::{
-    CapacityMap, CronId, Event, Generation, JobSpec, Level, Refusal, ScheduleName, SetName,
-    Timestamp,
+    CapacityMap, CronId, Event, Generation, JobId, JobSpec, Level, Refusal, ScheduleName,
+    ScheduledTime, SetName, Timestamp,
 };
 
 mod firing;
@@ -99,7 +99,10 @@ impl NewCron {
     /// and level 2 has no names or calendars.
     pub(crate) fn needs_level(&self) -> Level {
         let is_named = self.name.is_some() || self.set.is_some();
-        if self.policy.everywhere {
+        let mut values = self.spec.parameters.iter().flatten().map(|(_, value)| value);
+        if values.any(|value| ScheduledTime::EXAMPLE.expand(value) != value) {
+            Level::SIXTH
+        } else if self.policy.everywhere {
             Level::FIFTH
         } else if is_named || self.paused.is_some() || self.policy.has_calendars() {
             Level::THIRD
@@ -152,6 +155,11 @@ impl Cron {
 
     pub fn key(&self) -> CronKey {
         CronKey { action: self.spec.action.clone(), name: self.name.clone() }
+    }
+
+    /// Returns the id of the job that a tick of this schedule creates, unless it runs `everywhere`.
+    pub fn job_id(&self, tick: Timestamp) -> JobId {
+        JobId::from_bytes(self.id.to_bytes()).derive(tick, &format!("tick of {}", self.generation))
     }
 
     /// Pauses or resumes the cron at `now`. Does nothing if it is already in that state.

@@ -7,7 +7,7 @@ use crate::record::bounds::count;
 use crate::record::{
     ActionName, ActionTraits, Alarm, CapacityMap, Children, CronId, DefaultedField,
     DefaultedFields, Ending, Epoch, Flow, JobId, JobResult, LeaseId, Names, NewJob, OnWorkerLoss,
-    Parameters, Policy, Run, Span, Status, Timeout, Timestamp, TokenHash, WorkerId,
+    Parameters, Policy, Run, ScheduledTime, Span, Status, Timeout, Timestamp, TokenHash, WorkerId,
 };
 
 /// The submitter's description of the work to run.
@@ -95,6 +95,8 @@ pub struct JobExtra {
     pub token: Option<TokenHash>,
     /// The cron that created the job, or `None` if a client submitted it. A retry inherits this.
     pub cron: Option<CronLink>,
+    /// The moment that the job runs for, if it cannot be derived. Read it with [`Job::scheduled_time`].
+    pub scheduled: Option<ScheduledTime>,
     /// The deadline for starting or, once running, for finishing.
     pub alarm: Alarm,
     /// The run time after which a `slow` notification is sent.
@@ -131,6 +133,7 @@ impl JobExtra {
         ending: None,
         token: None,
         cron: None,
+        scheduled: None,
         alarm: Alarm::Off,
         slow: None,
         result: None,

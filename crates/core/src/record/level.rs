@@ -24,7 +24,7 @@ pub const LEVELS: &[&str] = &[
     "notifiers, alarms, checks and limits of the cluster, and how the last run of each schedule ended",
     "workers without a vote, labels and placement, results of jobs, and batches",
     "saturated workers, runs that outlive a disconnect, rules that outlive a prune, workflows, \
-     and alerts about the cluster",
+     scheduled times and backfills, and alerts about the cluster",
     #[cfg(feature = "next-level")]
     "a counter that only tests use, to observe a feature level upgrade",
 ];

@@ -431,3 +431,19 @@ pub const PREDECESSORS_MAX: usize = 256;
 /// The most dependencies of submitted jobs on unfinished jobs. The end of one job can release or skip all their
 /// dependants, and does so in one entry.
 pub const DEPENDENCIES_MAX: usize = 65_536;
+
+/// The most running backfills. Every entry checks each of them for a free slot.
+pub const BACKFILLS_MAX: usize = 64;
+
+/// The most ticks in one backfill, which is nearly two years of a schedule that ticks every minute. The request
+/// counts them before it returns.
+pub const BACKFILL_TICKS_MAX: u64 = 1_000_000;
+
+/// The most unfinished jobs of one backfill. Canceling it ends them all in one entry.
+pub const BACKFILL_RUNNING_MAX: u32 = 64;
+
+/// The most ticks that one entry adds to a backfill. The state holds at most one and a half times as many.
+pub const BACKFILL_TICKS_PER_ENTRY_MAX: usize = 256;
+
+/// The number of jobs, including steps, after which backfills leave their other free slots to the next entry.
+pub const BACKFILL_JOBS_PER_ENTRY_MAX: u64 = 256;

@@ -226,6 +226,11 @@ pub enum Refusal {
         .0.action, .0
     )]
     TicksChanged(CronKey),
+    #[error(
+        "action \"{}\": a backfill of its {} is still running; wait for it or cancel it",
+        .0.action, .0
+    )]
+    BackfillRunning(CronKey),
     /// The declarations changed after the proposer computed its changes.
     #[error(
         "the declarations changed during the request and are now at revision {revision}; try again"

@@ -31,6 +31,7 @@ impl Policy {
 pub struct Priority(u8);
 
 impl Priority {
+    pub const MIN: Self = Self(0);
     pub const MAX: Self = Self(100);
 
     /// Returns `None` if `level` is above [`Self::MAX`].

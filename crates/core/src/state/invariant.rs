@@ -75,6 +75,8 @@ pub enum Violation {
     Declared,
     #[error("a cron refers to an unknown calendar, or the calendars exceed their limits")]
     Calendars,
+    #[error("a backfill has no cron, lists a job that is not its own, or exceeds its limits")]
+    Backfills,
     #[error("a rule refers to an undeclared rule, or a limiter does not match the running jobs")]
     Rules,
     #[error("too many replica invitations or removed replicas")]
@@ -142,6 +144,9 @@ pub fn check(state: &State) -> Result<(), Violation> {
     }
     check_configuration(state)?;
     check_declared(state)?;
+    if !state.backfills_are_valid() {
+        return Err(Violation::Backfills);
+    }
     if !state.rules_are_valid() {
         return Err(Violation::Rules);
     }

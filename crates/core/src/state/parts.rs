@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, ActionName, Alarm, Bucket, Calendar, Cron, DeclaredAction, DeclaredRule,
-    Generation, Health, Invitation, Job, JobId, LeaseId, Level, QueuePause, RemovedWorker,
-    Settings, Storm, Timestamp, Token, Worker, WorkerId, WorkerInvitation,
+    ActionConfig, ActionName, Alarm, Backfill, Bucket, Calendar, Cron, DeclaredAction,
+    DeclaredRule, Generation, Health, Invitation, Job, JobId, LeaseId, Level, QueuePause,
+    RemovedWorker, Settings, Storm, Timestamp, Token, Worker, WorkerId, WorkerInvitation,
 };
 use crate::state::invariant::{self, Violation};
 use crate::state::{
@@ -36,6 +36,7 @@ pub struct Parts {
     /// The sequence number of the newest entry that was dropped from `recently_ended`.
     pub recently_ended_floor: u64,
     pub crons: Vec<Arc<Cron>>,
+    pub backfills: Vec<Arc<Backfill>>,
     /// The [`Cron::generation`] of the last cron that was created.
     pub last_generation: Generation,
     pub action_configs: Vec<Arc<ActionConfig>>,
@@ -95,6 +96,7 @@ impl State {
             recently_ended: self.recent.iter().collect(),
             recently_ended_floor: self.recent.floor(),
             crons: self.crons.values().map(Arc::clone).collect(),
+            backfills: self.backfills.values().map(Arc::clone).collect(),
             last_generation: self.last_generation,
             action_configs: self.action_configs.values().map(Arc::clone).collect(),
             declared: self.declared.values().map(Arc::clone).collect(),
@@ -159,6 +161,7 @@ impl State {
                 return Err(Violation::DuplicateForAction(twin.spec.action.clone()));
             }
         }
+        parts.backfills.into_iter().for_each(|backfill| state.backfills.put(backfill));
         for token in parts.tokens {
             if let Some(twin) = state.tokens.insert(token.id, token) {
                 return Err(Violation::Token(twin.id));

@@ -198,7 +198,14 @@ impl State {
         let (due, running) = (self.queue.len_of(action), self.index.running_of(action));
         // Without due jobs, the search below would scan all scheduled jobs in vain.
         let jobs = keys.into_iter().filter(|_| due > 0).flatten();
-        let oldest = jobs.map(|key| self.expect_job(key.id)).find(|job| job.is_claimable());
+        let mut oldest_due = None;
+        for job in jobs.map(|key| self.expect_job(key.id)).filter(|job| job.is_claimable()) {
+            let since = if job.is_for_past_tick() { job.created_at } else { job.due_since() };
+            oldest_due = Some(oldest_due.map_or(since, |oldest| since.min(oldest)));
+            if !job.is_for_past_tick() {
+                break;
+            }
+        }
         QueueStatus {
             action: action.into(),
             pause: self.paused.get(action).cloned(),
@@ -206,7 +213,7 @@ impl State {
             // This also counts blocked jobs, and jobs that briefly wait for a returned worker to confirm.
             scheduled: live.saturating_sub(due + running),
             running,
-            oldest_due: oldest.map(|job| job.due_since()),
+            oldest_due,
         }
     }
 }

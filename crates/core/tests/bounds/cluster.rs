@@ -181,6 +181,7 @@ impl Cluster {
             passed: None,
             ticks: vec![tick],
             has_more: false,
+            times: Vec::new(),
             next_run: Some(tick.plus(Span::from_ms(1_000))),
             day: None,
         }

@@ -52,7 +52,8 @@ fn each_matching_worker_gets_its_own_job_or_a_reason() {
     );
     runs(&mut cluster, 2, 0);
     assert_eq!(tick(&mut cluster)[..2], [(2, "job"), (1, "overlap")]);
-    let run = |n| Command::RunCron { cron: ACTION.into(), job: job(n), id_sequence: 0 };
+    let run =
+        |n| Command::RunCron { cron: ACTION.into(), job: job(n), id_sequence: 0, options: None };
     for _ in 0..2 {
         assert!(matches!(cluster.ok(run(1)).0, Reply::Submitted(first) if first.id == job(1)));
         assert_eq!(cluster.state.live_count(), 4);

@@ -56,6 +56,7 @@ fn fire(cluster: &mut Cluster, name: Option<&str>) -> TickOutcome {
         passed: None,
         ticks: vec![cursor],
         has_more: false,
+        times: Vec::new(),
         next_run: Some(cursor.plus(Span::from_ms(10_000))),
         day: None,
     };

@@ -61,7 +61,7 @@ impl Cluster {
         self.claim(1).pop().expect("a job waits")
     }
 
-    fn next_exits(&mut self, code: i32) -> Vec<String> {
+    pub(super) fn next_exits(&mut self, code: i32) -> Vec<String> {
         let job = self.start_next();
         summaries(&self.finish(&job, exit(code)))
     }
@@ -76,6 +76,7 @@ impl Cluster {
             cron: ACTION.into(),
             job: job(self.state.sequence()),
             id_sequence: 0,
+            options: None,
         });
         self.next_exits(code)
     }

@@ -64,7 +64,8 @@ fn cron_jobs_respect_the_parameter_size_limit() {
     fill_queue_leaving(&mut cluster, 99);
     assert_eq!(reason(fire(&mut cluster)), Some(SkipReason::QueueFull));
     let limit = limits::LIVE_PARAMETER_BYTES_MAX;
-    let run = |n| Command::RunCron { cron: ACTION.into(), job: job(n), id_sequence: 0 };
+    let run =
+        |n| Command::RunCron { cron: ACTION.into(), job: job(n), id_sequence: 0, options: None };
     assert_eq!(cluster.apply(run(1)).reply, Err(Refusal::QueueTooLarge { limit }));
     cluster.check();
     cluster.ok(Command::Cancel { job: job(100) });
@@ -130,7 +131,12 @@ fn replacing_many_jobs_takes_several_ticks() {
     cluster.ok(put(spec(None), Overlap::Replace));
     let most = number(limits::REPLACED_PER_TICK_MAX);
     for n in 0..=most {
-        cluster.ok(Command::RunCron { cron: ACTION.into(), job: job(n), id_sequence: 0 });
+        cluster.ok(Command::RunCron {
+            cron: ACTION.into(),
+            job: job(n),
+            id_sequence: 0,
+            options: None,
+        });
     }
     assert_eq!(reason(fire(&mut cluster)), Some(SkipReason::Overlap));
     assert_eq!(cluster.state.jobs().len(), 1, "the others are canceled");

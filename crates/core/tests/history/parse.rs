@@ -230,7 +230,12 @@ pub(crate) fn line(line: &str, state: &State, names: &mut Names) -> Result<Step,
         "resume-cron" => Step::Entry(Command::ResumeCron { cron: crons::key(&mut words)? }),
         "run" => {
             let (cron, job) = (crons::key(&mut words)?, words.job(names)?);
-            Step::Entry(Command::RunCron { cron, job, id_sequence: state.sequence() })
+            Step::Entry(Command::RunCron {
+                cron,
+                job,
+                id_sequence: state.sequence(),
+                options: None,
+            })
         }
         "fire" => Step::Entry(fire(&mut words, state)?),
         "config" => Step::Entry(config(&mut words)?),

@@ -109,6 +109,7 @@ impl Model {
             | Command::Report { .. }
             | Command::ReportConditions(_)
             | Command::SetCheckSecret { .. }
+            | Command::Backfill(_)
             | Command::TestNotifier { .. } => unreachable!("tests/bounds covers these"),
             Command::Submit(new) => self.submit(new),
             Command::Cancel { job } => self.cancel(*job),
@@ -139,7 +140,9 @@ impl Model {
             Command::Fire(firings) => self.fire(firings),
             Command::PauseCron { cron } => self.pause_cron(cron, true),
             Command::ResumeCron { cron } => self.pause_cron(cron, false),
-            Command::RunCron { cron, job, id_sequence } => self.run_cron(cron, *job, *id_sequence),
+            Command::RunCron { cron, job, id_sequence, options: _ } => {
+                self.run_cron(cron, *job, *id_sequence)
+            }
             Command::PutActionConfig(config) => self.put_action_config(config),
             Command::DeleteActionConfig { action } => self.delete_action_config(action),
             Command::Declare(new) => self.declare(new),
@@ -254,6 +257,9 @@ impl Model {
         self.jobs[i].job.policy = new.policy.clone();
         self.jobs[i].job.from_config = from_config.into_iter().collect();
         self.jobs[i].job.parent = new.parent.map(|parent| parent.job);
+        let parent =
+            new.parent.and_then(|parent| self.live(parent.job)).filter(|_| self.level >= 6);
+        self.jobs[i].job.scheduled = parent.map(|parent| self.jobs[parent].job.scheduled_time());
         self.jobs[i].job.defaulted = defaulted;
         self.jobs[i].job.retry_chain = new.retry_chain;
         Ok(i)
@@ -402,6 +408,7 @@ impl Model {
         let (left, total) = (failed.retries_left - 1, failed.retries_total);
         let retry = self.create(id, failed.id, failed.spec.clone(), now.plus(wait), left, total);
         self.jobs[retry].job.cron = failed.cron;
+        self.jobs[retry].job.scheduled = (self.level >= 6).then(|| failed.scheduled_time());
         self.jobs[retry].job.parent = failed.parent;
         self.jobs[retry].job.policy = failed.policy.clone();
         if self.level > 1 {

@@ -73,6 +73,7 @@ fn check_declaration(declared: &Declaration) -> Result<(), String> {
     if declared.is_required {
         return Err("is required and has a default: remove one of the two".to_owned());
     }
+    let default = &*stint_core::ScheduledTime::EXAMPLE.expand(default);
     declared.check(default).map_err(|why| format!("has a default that {why}"))?;
     match pattern {
         Some(pattern) if !pattern.is_match(default) => {

@@ -346,7 +346,10 @@ impl Reader {
                     merged.insert(name.to_owned(), value.to_owned());
                 }
             }
-            if let Err(why) = rules.check(&merged) {
+            let example = |(name, value): (&str, &str)| {
+                (name.to_owned(), stint_core::ScheduledTime::EXAMPLE.expand(value).into_owned())
+            };
+            if let Err(why) = rules.check(&merged.iter().map(example).collect()) {
                 err(&format!("parameters: {why}"));
             }
         }

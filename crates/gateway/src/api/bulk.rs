@@ -251,8 +251,8 @@ impl Api {
         let now = self.replica.now();
         let spec: JobSpec = job.spec.clone();
         // Rerunning a successful job starts a new chain of attempts.
-        let is_known = self.replica.with_state(|state| state.level() >= Level::SECOND);
-        let keep_attempts = is_known && job.status != Status::Done;
+        let level = self.replica.with_state(stint_core::State::level);
+        let keep_attempts = level >= Level::SECOND && job.status != Status::Done;
         let expires_at = job.policy.expires_at.filter(|at| *at > now);
         NewJob {
             id,
@@ -263,6 +263,7 @@ impl Api {
             policy: Policy { expires_at, ..job.policy.clone() },
             retry_from: Some(job.id),
             retry_chain: keep_attempts.then(|| job.chain_for_retry()),
+            origin: (level >= Level::SIXTH).then(|| Box::new(job.origin())),
             parent: None,
             start: None,
         }

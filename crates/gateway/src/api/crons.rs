@@ -5,21 +5,23 @@ use std::sync::Arc;
 use stint_consensus::{Error, blocking};
 use stint_core::limits::{CRON_CALENDARS_MAX, NAME_BYTES_MAX};
 use stint_core::{
-    AllowedDays, Command, Cron, CronId, CronKey, CronPolicy, Firing, JobId, Level, NewCron,
-    Refusal, State, Timestamp,
+    AllowedDays, Command, Cron, CronId, CronKey, CronPolicy, Firing, Level, NewCron, Refusal,
+    State, Timestamp,
 };
 use stint_proto::v0;
 use stint_schedule::Schedule;
 use uuid::Uuid;
 
 use super::jobs::{check_spec_size, expect_done};
-use super::{Api, ApiError, Caller, JobView};
+use super::{Api, ApiError, Caller};
 use crate::limits;
 use crate::parse::{self, quoted, truncate_action};
 
 mod next;
+mod past;
 mod view;
 
+pub(crate) use past::BackfillPlan;
 pub(crate) use view::{CronPut, CronRuns, CronView, missed_window};
 
 /// Returns whether a cron passes the filter of a list, and sorts after `after`.
@@ -186,19 +188,6 @@ impl Api {
         let cron = checked_key(key)?;
         self.execute(caller, Command::ResumeCron { cron: cron.clone() }).await?;
         self.cron_with_runs(&cron).await
-    }
-
-    /// Creates a job from a cron immediately.
-    pub(crate) async fn run_cron(
-        &self,
-        caller: &Caller,
-        key: CronKey,
-    ) -> Result<JobView, ApiError> {
-        let cron = checked_key(key)?;
-        let generated = self.replica.with_state(State::sequence);
-        let job = JobId::from_bytes(Uuid::now_v7().into_bytes());
-        let command = Command::RunCron { cron, job, id_sequence: generated };
-        self.created(caller, command, job).await
     }
 
     /// Computes the next ticks of the cron `key` or, if its action is empty, of a schedule that starts now.

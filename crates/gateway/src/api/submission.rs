@@ -53,6 +53,7 @@ impl Submission {
             retry_from,
             retry_chain,
             start: None,
+            origin: None,
         }
     }
 }

@@ -81,6 +81,8 @@ services! {
         pause_cron(PauseCronRequest) -> v0::Cron;
         resume_cron(ResumeCronRequest) -> v0::Cron;
         run_cron(RunCronRequest) -> v0::Job;
+        start_backfill(StartBackfillRequest) -> v0::StartBackfillResponse;
+        cancel_backfill(CancelBackfillRequest) -> v0::Backfill;
         get_cron_history(GetCronHistoryRequest) -> v0::GetCronHistoryResponse;
         preview_schedule(PreviewScheduleRequest) -> v0::PreviewScheduleResponse;
     }

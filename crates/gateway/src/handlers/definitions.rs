@@ -53,7 +53,25 @@ impl Call {
     pub(crate) async fn run_cron(&self, request: v0::RunCronRequest) -> Result<v0::Job> {
         let key = parse::cron_key(&request.action, &request.name)?;
         let (api, caller) = self.authorize(Resource::Cron(&key)).await?;
-        Ok(shape::job(&api.run_cron(caller, key).await?))
+        Ok(shape::job(&api.run_cron(caller, key, request).await?))
+    }
+
+    pub(crate) async fn start_backfill(
+        &self,
+        request: v0::StartBackfillRequest,
+    ) -> Result<v0::StartBackfillResponse> {
+        let key = parse::cron_key(&request.action, &request.name)?;
+        let (api, caller) = self.authorize(Resource::Cron(&key)).await?;
+        Ok(shape::backfill_plan(api.start_backfill(caller, key, request).await?))
+    }
+
+    pub(crate) async fn cancel_backfill(
+        &self,
+        request: v0::CancelBackfillRequest,
+    ) -> Result<v0::Backfill> {
+        let key = parse::cron_key(&request.action, &request.name)?;
+        let (api, caller) = self.authorize(Resource::Cron(&key)).await?;
+        Ok(shape::backfill(&*api.cancel_backfill(caller, key).await?))
     }
 
     pub(crate) async fn get_cron_history(

@@ -57,6 +57,7 @@ pub(super) fn is_body_optional(operation: Operation) -> bool {
         Operation::InviteReplica
             | Operation::InviteWorker
             | Operation::PauseQueue
+            | Operation::RunCron
             | Operation::DrainWorker
             | Operation::ReportCheck
     )

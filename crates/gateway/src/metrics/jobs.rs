@@ -150,7 +150,7 @@ impl Jobs {
             return;
         }
         metrics.submitted += 1;
-        if job.cron.is_some_and(|cron| cron.tick.is_some()) {
+        if job.cron.is_some_and(|cron| cron.tick.is_some()) && !job.is_backfill() {
             metrics.ticks.lateness.record(between(job.scheduled_at, job.created_at));
         }
     }

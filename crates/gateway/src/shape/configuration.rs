@@ -44,6 +44,7 @@ pub(crate) fn cron(cron: CronView<'_>) -> v0::Cron {
         only: cron.policy.only.iter().cloned().collect(),
         health: cron.health.map(super::attention::health),
         everywhere: cron.policy.everywhere,
+        backfill: cron.backfill.map(super::backfill),
     }
 }
 

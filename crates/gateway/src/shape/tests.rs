@@ -180,6 +180,7 @@ fn view(spec: &JobSpec) -> CronView<'_> {
         counts: None,
         last_job: None,
         health: None,
+        backfill: None,
         id: CronId::from_bytes([0xab; 16]),
         name: None,
         set: None,

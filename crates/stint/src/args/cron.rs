@@ -30,6 +30,11 @@ pub(crate) enum Command {
     Resume(One),
     /// Run a cron's job now.
     Run(Run),
+    /// Run a cron's past ticks, show the progress, or cancel.
+    ///
+    /// With --from and --to, run the ticks of those days, oldest first and behind other jobs. Ticks that already
+    /// have a job are skipped. Without them, show the cron's running or most recent backfill.
+    Backfill(Backfill),
     /// Show a cron's recent ticks and their outcomes.
     History(One),
     /// Show the upcoming ticks of a schedule or a cron.
@@ -91,6 +96,40 @@ pub(crate) struct Run {
     /// Stream the job's output until it finishes. The exit code reflects its outcome.
     #[arg(long)]
     pub(crate) follow: bool,
+    /// Add or replace a parameter for this run. Can be repeated.
+    #[arg(short, long = "param", value_name = "NAME=VALUE", value_parser = pair)]
+    pub(crate) params: Vec<(String, String)>,
+    /// The scheduled time that the job sees: an RFC 3339 time, or a date for that day's first tick [default: now].
+    #[arg(long, value_name = "DATE|TIME")]
+    pub(crate) at: Option<String>,
+}
+
+/// `stint cron backfill`.
+#[derive(Debug, Args)]
+pub(crate) struct Backfill {
+    #[command(flatten)]
+    pub(crate) one: One,
+    /// The first day, such as 2026-01-31, in the cron's time zone.
+    #[arg(long, value_name = "DATE", requires = "to")]
+    pub(crate) from: Option<String>,
+    /// The last day, which is included.
+    #[arg(long, value_name = "DATE", requires = "from")]
+    pub(crate) to: Option<String>,
+    /// Also run ticks that have a finished job: those whose latest job did not succeed, or all.
+    #[arg(long, value_parser = ["failed", "all"], requires = "from")]
+    pub(crate) rerun: Option<String>,
+    /// Number of ticks to run at a time, up to 64 [default: 1].
+    #[arg(long, value_name = "COUNT", requires = "from")]
+    pub(crate) max_running: Option<u32>,
+    /// List the ticks that would run, and change nothing.
+    #[arg(long, requires = "from", conflicts_with = "wait")]
+    pub(crate) dry_run: bool,
+    /// Cancel the running backfill and its unfinished jobs.
+    #[arg(long, conflicts_with_all = ["from", "to", "rerun", "max_running", "dry_run"])]
+    pub(crate) cancel: bool,
+    /// Report progress until the backfill has ended. The exit code reflects its outcome.
+    #[arg(long)]
+    pub(crate) wait: bool,
 }
 
 /// `stint cron put`.

@@ -1,5 +1,6 @@
 //! `stint cron`.
 
+mod backfill;
 mod change;
 
 use anyhow::bail;
@@ -40,13 +41,18 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             let cron = cron_of(caller, one).resume().await?;
             caller.printer.cron(&cron)?;
         }
-        Command::Run(Run { one, follow }) => {
-            let job = cron_of(caller, one).run().await?;
+        Command::Run(Run { one, follow, params, at }) => {
+            let parameters = Some(v0::StringMap { entries: parameters(params)? })
+                .filter(|map| !map.entries.is_empty());
+            let request =
+                v0::RunCronRequest { parameters, at: at.unwrap_or_default(), ..Default::default() };
+            let job = cron_of(caller, one).run_with(request).await?;
             if follow {
                 return job::follow(caller, &job.id).await;
             }
             caller.printer.job(&job)?;
         }
+        Command::Backfill(args) => return backfill::run(caller, args).await,
         Command::History(one) => {
             let ticks = cron_of(caller, one).history().await?;
             caller.printer.ticks(&ticks)?;

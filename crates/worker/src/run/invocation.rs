@@ -43,13 +43,17 @@ impl Invocation {
     ) -> Result<Self, String> {
         let none = Parameters::new();
         let parameters = job.spec.parameters.as_ref().unwrap_or(&none);
-        let run_variables = [
+        let time = job.scheduled_time();
+        let mut run_variables = vec![
             ("STINT_JOB_ID", job.id.to_string()),
             ("STINT_LEASE", run.lease.to_string()),
             ("STINT_ATTEMPT", job.attempt_in_chain(run).to_string()),
             ("STINT_WORKER_ID", run.worker.to_string()),
             ("STINT_ACTION", job.spec.action.to_string()),
+            ("STINT_SCHEDULED_AT", time.time()),
+            ("STINT_SCHEDULED_DATE", time.date()),
         ];
+        run_variables.extend(time.previous_time().map(|at| ("STINT_PREVIOUS_SCHEDULED_AT", at)));
         Self::resolve(action, parameters, run_variables, secret)
     }
 
@@ -57,7 +61,7 @@ impl Invocation {
     pub(crate) fn resolve(
         action: &Action,
         parameters: &Parameters,
-        run_variables: [(&str, String); 5],
+        run_variables: Vec<(&str, String)>,
         secret: Secret<'_>,
     ) -> Result<Self, String> {
         stint_declare::validate_parameters(action.all_declarations(), parameters)?;
@@ -88,7 +92,7 @@ impl Invocation {
 /// Builds the environment. A client can set only the `STINT_PARAM_*` variables.
 fn environment(
     action: &Action,
-    run_variables: [(&str, String); 5],
+    run_variables: Vec<(&str, String)>,
     parameters: &Parameters,
     secret: Secret<'_>,
 ) -> Result<BTreeMap<String, String>, String> {
@@ -98,7 +102,7 @@ fn environment(
         let value = secrets::fill(value, secret).map_err(|why| format!("{name}: {why}"))?;
         variables.insert(name.clone(), value);
     }
-    variables.extend(run_variables.map(owned));
+    variables.extend(run_variables.into_iter().map(owned));
     // The state machine checks this at submission, but the job may predate that check.
     stint_core::check_environment(parameters).map_err(|Mismatch { parameter, problem }| {
         format!("the parameter {parameter:?} {problem}")
@@ -144,6 +148,8 @@ mod tests {
             ("STINT_ATTEMPT", "1"),
             ("STINT_WORKER_ID", "00000000002a"),
             ("STINT_ACTION", "print"),
+            ("STINT_SCHEDULED_AT", "1970-01-01T00:00:00Z"),
+            ("STINT_SCHEDULED_DATE", "1970-01-01"),
             ("STINT_PARAM_IMAGE_NAME", "a b"),
             ("STINT_PARAM_PATH", "/evil"),
         ]

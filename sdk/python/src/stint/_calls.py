@@ -23,6 +23,8 @@ CURSORS = {"after": "next", "after_name": "next_name", "next": "next"}
 # job on any worker.
 FIELD_LEVELS = {
     "/stint.v0.Crons": {"name": 3, "paused": 3, "except": 3, "only": 3, "everywhere": 5},
+    "/stint.v0.Crons/RunCron": {"at": 6, "parameters": 6},
+    "/stint.v0.Crons/StartBackfill": {"from": 6},
     "/stint.v0.Jobs": {"where": 5, "prefer": 5},
     "/stint.v0.Workers": {"where": 5},
 }
@@ -51,7 +53,7 @@ class Calls:
         self, method: Unary[Request, Response], request: Request, *, timeout: float | None = None
     ) -> Response:
         """Makes any unary call, such as `call(rpc.Queues.PauseQueue, v0.PauseQueueRequest(action="scan"))`."""
-        levels = FIELD_LEVELS.get(method.path.rpartition("/")[0], {})
+        levels = FIELD_LEVELS.get(method.path.rpartition("/")[0], {}) | FIELD_LEVELS.get(method.path, {})
         for field, _ in request.ListFields():
             if levels.get(field.name, 0) > self._feature_level:
                 await self._check_level(field.name, levels[field.name])

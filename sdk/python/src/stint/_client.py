@@ -95,6 +95,8 @@ class Client:
     pause_cron = blocking(AsyncClient.pause_cron)
     resume_cron = blocking(AsyncClient.resume_cron)
     run_cron = blocking(AsyncClient.run_cron)
+    backfill = blocking(AsyncClient.backfill)
+    cancel_backfill = blocking(AsyncClient.cancel_backfill)
     delete_cron = blocking(AsyncClient.delete_cron)
     apply = blocking(AsyncClient.apply)
     export = blocking(AsyncClient.export)

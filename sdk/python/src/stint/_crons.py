@@ -2,6 +2,7 @@
 
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import aclosing
+from datetime import date, datetime
 from typing import Literal
 
 from . import _limits as limits
@@ -75,9 +76,46 @@ class Crons(Calls):
         """Resumes a paused cron."""
         return await self.call(rpc.Crons.ResumeCron, v0.ResumeCronRequest(action=action, name=name))
 
-    async def run_cron(self, action: str, name: str = "") -> v0.Job:
-        """Runs a cron now and returns the job. Raises `OutcomeUnknown` if the response is lost."""
-        return await self.call(rpc.Crons.RunCron, v0.RunCronRequest(action=action, name=name))
+    async def run_cron(
+        self,
+        action: str,
+        name: str = "",
+        *,
+        parameters: Mapping[str, str] | None = None,
+        at: date | None = None,
+    ) -> v0.Job:
+        """Runs a cron now and returns the job. Raises `OutcomeUnknown` if the response is lost.
+
+        `at` is the scheduled time that the job sees: a `datetime`, or a `date` for that day's first tick.
+        """
+        if isinstance(at, datetime):
+            values.timestamp(at)
+        request = v0.RunCronRequest(
+            action=action, name=name, parameters=values.parameters(parameters), at=at.isoformat() if at else ""
+        )
+        return await self.call(rpc.Crons.RunCron, request)
+
+    async def backfill(
+        self,
+        action: str,
+        first: date,
+        last: date,
+        *,
+        name: str = "",
+        rerun: Literal["failed", "all"] | None = None,
+        max_running: int | None = None,
+        dry_run: bool = False,
+    ) -> v0.StartBackfillResponse:
+        """Starts to run a cron's past ticks on the days from `first` to `last`. `cron().backfill` has the progress."""
+        request = v0.StartBackfillRequest(
+            action=action, name=name, to=last.isoformat(), rerun=rerun, max_running=max_running, dry_run=dry_run
+        )
+        setattr(request, "from", first.isoformat())
+        return await self.call(rpc.Crons.StartBackfill, request)
+
+    async def cancel_backfill(self, action: str, name: str = "") -> v0.Backfill:
+        """Cancels a cron's backfill and its unfinished jobs."""
+        return await self.call(rpc.Crons.CancelBackfill, v0.CancelBackfillRequest(action=action, name=name))
 
     async def delete_cron(self, action: str, name: str = "") -> None:
         """Deletes a cron but not its jobs. Raises `OutcomeUnknown` if the response is lost."""

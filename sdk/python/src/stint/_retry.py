@@ -14,6 +14,7 @@ IDEMPOTENT = {
     rpc.ActionConfigs.PutActionConfig,
     rpc.Cluster.RemoveReplica,
     rpc.Cluster.TransferLeader,
+    rpc.Crons.CancelBackfill,
     rpc.Crons.PauseCron,
     rpc.Crons.PutCron,
     rpc.Crons.ResumeCron,

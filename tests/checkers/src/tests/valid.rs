@@ -106,6 +106,7 @@ impl Scenario {
             retry_from: None,
             retry_chain: None,
             start: None,
+            origin: None,
         };
         self.apply(Command::Submit(new));
         self.call(id(number), CallKind::Submit(key), CallResult::Success(None));
@@ -238,6 +239,7 @@ fn run_cron(scenario: &mut Scenario) {
             passed: None,
             ticks: vec![cursor],
             has_more: false,
+            times: Vec::new(),
             next_run: Some(Timestamp::from_ms(cursor.as_ms() + 2_000)),
             day: None,
         }]));

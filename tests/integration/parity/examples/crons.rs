@@ -47,17 +47,8 @@ pub(super) fn cron_examples(operation: &str, cluster: &Cluster) -> Vec<Example> 
                 both(named("a/b")).fails_with("INVALID_PARAMETERS"),
             ]
         }
-        "RunCron" => {
-            let cron = r#"{"action":"noop","schedule":"@yearly","capacityMap":{"none":1}}"#;
-            cluster.post(0, "/api/v0/crons", cron).expect("request failed");
-            let generated = &["id", "retryFromID", "lastUpdated", "scheduledAt"];
-            put_named(cluster);
-            vec![
-                both(with_id("noop")).ignoring(generated),
-                both(with_id("x")).fails_with("NO_SUCH_CRON"),
-                both(named("weekly")).ignoring(generated),
-            ]
-        }
+        "RunCron" => run_cron(cluster),
+        "StartBackfill" | "CancelBackfill" => backfill(operation, cluster),
         "PreviewSchedule" => {
             cluster.post(0, "/api/v0/crons", YEARLY).expect("request failed");
             vec![
@@ -140,6 +131,49 @@ fn named(name: &'static str) -> ExampleRequest {
 }
 
 /// Creates two named crons, retrying until the feature level supports names.
+fn run_cron(cluster: &Cluster) -> Vec<Example> {
+    let cron = r#"{"action":"noop","schedule":"@yearly","capacityMap":{"none":1}}"#;
+    cluster.post(0, "/api/v0/crons", cron).expect("request failed");
+    let generated = &["id", "retryFromID", "lastUpdated", "scheduledAt", "scheduledFor"];
+    put_named(cluster);
+    vec![
+        both(with_id("noop")).ignoring(generated),
+        both(with_id("x")).fails_with("NO_SUCH_CRON"),
+        both(named("weekly")).ignoring(generated),
+        both(
+            with_id("noop")
+                .with_body(json!({"at": "2020-01-01", "parameters": {"a": "{scheduled:date}"}})),
+        )
+        .ignoring(generated),
+        both(with_id("noop").with_body(json!({"at": "yesterday"})))
+            .fails_with("INVALID_PARAMETERS"),
+    ]
+}
+
+fn backfill(operation: &str, cluster: &Cluster) -> Vec<Example> {
+    // No worker has this capacity, so the backfill stays at its first tick.
+    let cron = r#"{"action":"false","schedule":"@yearly","capacityMap":{"none":1}}"#;
+    cluster.post(0, "/api/v0/crons", cron).expect("request failed");
+    cluster.post(0, "/api/v0/crons", YEARLY).expect("request failed");
+    let range = json!({"from": "2020-01-01", "to": "2022-01-01"});
+    cluster.post(0, "/api/v0/crons/false/backfill", &range.to_string()).expect("request failed");
+    if operation == "CancelBackfill" {
+        return vec![
+            both(with_id("false")),
+            both(with_id("noop")).fails_with("CONFLICT"),
+            both(with_id("x")).fails_with("NO_SUCH_CRON"),
+        ];
+    }
+    let dry_run = json!({"from": "2020-01-01", "to": "2022-01-01", "dryRun": true});
+    let backwards = json!({"from": "2022-01-01", "to": "2020-01-01"});
+    vec![
+        both(with_id("noop").with_body(dry_run)),
+        both(with_id("false").with_body(range.clone())).fails_with("CONFLICT"),
+        both(with_id("x").with_body(range)).fails_with("NO_SUCH_CRON"),
+        both(with_id("noop").with_body(backwards)).fails_with("INVALID_PARAMETERS"),
+    ]
+}
+
 fn put_named(cluster: &Cluster) {
     for name in ["daily", "weekly"] {
         let mut cron = json!({"action": "noop", "schedule": "@yearly", "name": name});

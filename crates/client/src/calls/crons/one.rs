@@ -104,8 +104,67 @@ impl OneCron {
     pub async fn run(&self) -> Result<v0::Job, Error> {
         self.check().await?;
         let (action, name) = self.names();
-        let request = v0::RunCronRequest { action, name };
+        let request = v0::RunCronRequest { action, name, ..Default::default() };
         self.client.change(Retry::Unsafe, rpc!(CronsClient.run_cron(request))).await
+    }
+
+    /// Like [`Self::run`], with the `parameters` and the scheduled time `at` of the request. The handle supplies the
+    /// action and name.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let request = stint_client::v0::RunCronRequest { at: "2026-01-31".into(), ..Default::default() };
+    /// let job = client.cron("report", "weekly").run_with(request).await?;
+    /// assert_eq!(job.scheduled_date, "2026-01-31");
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn run_with(&self, request: v0::RunCronRequest) -> Result<v0::Job, Error> {
+        if request.at.is_empty() && request.parameters.is_none() {
+            return self.run().await;
+        }
+        self.client
+            .needs_level(level::BACKFILLS, "runs of a cron with a time or parameters")
+            .await?;
+        let (action, name) = self.names();
+        let request = v0::RunCronRequest { action, name, ..request };
+        self.client.change(Retry::Unsafe, rpc!(CronsClient.run_cron(request))).await
+    }
+
+    /// Starts to run the cron's past ticks. [`Self::get`] shows the progress. The handle supplies the action and name.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let (from, to) = ("2026-01-01".into(), "2026-01-31".into());
+    /// let request = stint_client::v0::StartBackfillRequest { from, to, ..Default::default() };
+    /// println!("{} ticks", client.cron("report", "weekly").start_backfill(request).await?.total);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn start_backfill(
+        &self,
+        request: v0::StartBackfillRequest,
+    ) -> Result<v0::StartBackfillResponse, Error> {
+        self.client.needs_level(level::BACKFILLS, "backfills").await?;
+        let (action, name) = self.names();
+        let retry = if request.dry_run { Retry::Safe } else { Retry::Unsafe };
+        let request = v0::StartBackfillRequest { action, name, ..request };
+        self.client.change(retry, rpc!(CronsClient.start_backfill(request))).await
+    }
+
+    /// Cancels the cron's backfill and its unfinished jobs.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// println!("{}", client.cron("report", "weekly").cancel_backfill().await?.status);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn cancel_backfill(&self) -> Result<v0::Backfill, Error> {
+        self.client.needs_level(level::BACKFILLS, "backfills").await?;
+        let (action, name) = self.names();
+        let request = v0::CancelBackfillRequest { action, name };
+        self.client.change(Retry::Safe, rpc!(CronsClient.cancel_backfill(request))).await
     }
 
     /// Returns the cron's recent ticks and their outcomes, newest first.

@@ -46,6 +46,17 @@ impl Crons for Configuration {
         self.0.done("run").await
     }
 
+    async fn start_backfill(
+        &self,
+        _: Request<v0::StartBackfillRequest>,
+    ) -> Reply<v0::StartBackfillResponse> {
+        self.0.done("backfill").await
+    }
+
+    async fn cancel_backfill(&self, _: Request<v0::CancelBackfillRequest>) -> Reply<v0::Backfill> {
+        self.0.done("cancel").await
+    }
+
     async fn get_cron_history(
         &self,
         _: Request<v0::GetCronHistoryRequest>,

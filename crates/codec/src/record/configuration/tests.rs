@@ -122,6 +122,7 @@ fn state() -> State {
         retry_from: None,
         retry_chain: None,
         start: None,
+        origin: None,
     });
     let spec = JobSpec { action: "sleep".into(), ..spec_with(None, None) };
     let other = Command::PutCron(Box::new(some_cron(spec, None)));
@@ -160,6 +161,7 @@ fn a_checkpoint_restores_all_configuration() {
         passed,
         ticks,
         has_more: false,
+        times: Vec::new(),
         next_run: None,
         day: None,
     };

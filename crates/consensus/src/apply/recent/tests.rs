@@ -30,6 +30,7 @@ fn submitted(bytes: usize) -> Event {
         policy: Policy::default(),
         retry_from: None,
         retry_chain: None,
+        origin: None,
         parent: None,
         start: None,
     };

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use stint_core::limits::{FIRINGS_PER_ENTRY_MAX, TICKS_CAUGHT_UP_MAX, TICKS_PER_ENTRY_MAX};
 use stint_core::{
-    AllowedDays, COMPACTION_ACTION, Command, Cron, CronKey, Firing, Generation, JobSpec, Passed,
-    Timestamp,
+    AllowedDays, COMPACTION_ACTION, Command, Cron, CronKey, Firing, Generation, JobSpec, Level,
+    Passed, Timestamp,
 };
 use stint_failpoint::failpoint;
-use stint_schedule::{Schedule, ScheduleError};
+use stint_schedule::{Schedule, ScheduleError, Timeline};
 use tokio::time::Instant;
 
 use crate::blocking::blocking;
@@ -52,7 +52,15 @@ pub(super) async fn fire(
     if due.is_empty() {
         return LEASE_CHECK_INTERVAL;
     }
-    let planned = blocking(move || plan_firings(&due, now)).await;
+    let has_times = requests.level() >= Level::SIXTH;
+    let planned = blocking(move || {
+        let mut plan = plan_firings(&due, now);
+        if has_times {
+            add_times(&mut plan.firings, &due);
+        }
+        plan
+    })
+    .await;
     let Ok(plan) = planned else { return LEASE_CHECK_INTERVAL };
     for (cron, error) in plan.failed {
         let (action, cron_name) = (cron.spec.action.as_str(), cron.name.as_deref());
@@ -147,7 +155,22 @@ fn plan_firing(
         has_more: has_backlog || !rest.is_empty(),
         next_run: rest.front().copied().or(next),
         day: None,
+        times: Vec::new(),
     })
+}
+
+/// Adds the scheduled time of each tick. The firings are in the order of `due`.
+fn add_times(firings: &mut [Firing], due: &[Due]) {
+    let mut due = due.iter();
+    for firing in firings {
+        let Some((cron, days)) = due.find(|(cron, _)| cron.generation == firing.generation) else {
+            return;
+        };
+        let Ok(timeline) = Timeline::of(cron, days.clone()) else { continue };
+        let mut hint = cron.last_tick;
+        firing.times =
+            firing.ticks.iter().map(|tick| timeline.time_of(*tick, hint.replace(*tick))).collect();
+    }
 }
 
 /// Estimates the memory that a job with this spec uses.

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use super::everywhere;
 use crate::change::{batch, submit};
-use crate::record::{Answer, CronKey, CronLink, Event, Events, Job, JobId, NewJob, Refusal, Reply};
+use crate::record::{
+    Answer, CronKey, CronLink, Event, Events, Job, JobId, NewJob, Origin, Refusal, Reply,
+    RunOptions,
+};
 use crate::state::State;
 
 /// Pauses or resumes a cron. Ticks during a pause count as missed, and the `missed` policy applies to them on
@@ -32,6 +35,7 @@ pub(crate) fn run(
     key: &CronKey,
     id: JobId,
     id_sequence: u64,
+    options: Option<&RunOptions>,
 ) -> Answer {
     let is_same = |job: &Job| {
         job.spec.action == key.action && job.cron.is_some_and(|link| link.tick.is_none())
@@ -40,17 +44,27 @@ pub(crate) fn run(
         return Ok(reply);
     }
     let cron = state.crons.get(key).ok_or_else(|| Refusal::NoSuchCron(key.truncated()))?;
-    let (spec, retries) = (cron.spec.clone(), cron.retries);
-    let link = CronLink { id: cron.id, tick: None };
-    let new = NewJob { retries, ..NewJob::new(id, id_sequence, spec) };
-    if cron.policy.everywhere {
-        return run_everywhere(state, events, &new, link);
+    let mut spec = cron.spec.clone();
+    for (name, value) in options.into_iter().flat_map(|options| &options.parameters) {
+        spec.parameters.get_or_insert_default().insert(name.to_owned(), value.to_owned());
     }
-    submit::admit(state, events, new, Some(link)).map(Reply::Submitted)
+    let time = options.map(|options| options.time);
+    let origin = Origin { cron: Some(CronLink { id: cron.id, tick: None }), time };
+    let new = NewJob {
+        retries: cron.retries,
+        // A backfill looks for the job of a tick at the time of that tick.
+        scheduled_at: time.map(|time| time.at.min(state.now)),
+        origin: Some(Box::new(origin)),
+        ..NewJob::new(id, id_sequence, spec)
+    };
+    if cron.policy.everywhere {
+        return run_everywhere(state, events, &new);
+    }
+    submit::admit(state, events, new).map(Reply::Submitted)
 }
 
 /// Creates one job for each available worker, all or none. The first job gets the requested id and is returned.
-fn run_everywhere(state: &mut State, events: &mut Events, new: &NewJob, link: CronLink) -> Answer {
+fn run_everywhere(state: &mut State, events: &mut Events, new: &NewJob) -> Answer {
     let workers = everywhere::workers(state, &new.spec.action).into_iter();
     let jobs = workers.filter(|(_, reason)| reason.is_none()).map(|(worker, _)| {
         let id = submit::free_id(state, new.id, state.now, format!("on {worker}"));
@@ -58,6 +72,6 @@ fn run_everywhere(state: &mut State, events: &mut Events, new: &NewJob, link: Cr
     });
     let mut jobs: Vec<_> = jobs.collect();
     jobs.first_mut().ok_or_else(|| Refusal::NoWorkerFor(new.spec.action.to_string()))?.id = new.id;
-    batch::admit_all(state, events, jobs, Some(link)).map_err(|(_, refusal)| refusal)?;
+    batch::admit_all(state, events, jobs).map_err(|(_, refusal)| refusal)?;
     Ok(Reply::Submitted(Arc::clone(state.expect_job(new.id))))
 }

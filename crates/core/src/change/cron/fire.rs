@@ -8,10 +8,17 @@ use crate::change::{cancel, expected, notify, submit};
 use crate::record::bounds::{at_most, count};
 use crate::record::{
     Answer, Cron, CronLink, Events, Firing, JobId, Level, Missed, NewJob, Notification, Occasion,
-    Overlap, Passed, Reply, Skip, SkipReason, Subject, TickOutcome, TickRecord, Timestamp,
-    WorkerId, limits,
+    Origin, Overlap, Passed, Reply, ScheduledTime, Skip, SkipReason, Subject, TickOutcome,
+    TickRecord, Timestamp, WorkerId, limits,
 };
 use crate::state::State;
+
+/// A tick, and its scheduled time if the leader supplied one.
+#[derive(Clone, Copy)]
+struct Tick {
+    at: Timestamp,
+    time: Option<ScheduledTime>,
+}
 
 /// Processes the ticks of several crons. A stale firing is ignored and does not affect the others.
 pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>) -> Answer {
@@ -100,13 +107,15 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
             Missed::One => is_last && number == missed,
             Missed::All => true,
         };
+        let tick = Tick { at: *tick, time: firing.time_of(*tick) };
         let fates = match (fires, cron.policy.everywhere) {
-            (true, true) => start_everywhere(state, events, cron, *tick),
-            (true, false) => vec![(None, start(state, events, cron, *tick, None))],
-            (false, _) => vec![(None, TickOutcome::skip(cron.why_missed(*tick)))],
+            (true, true) => start_everywhere(state, events, cron, tick),
+            (true, false) => vec![(None, start(state, events, cron, tick, None))],
+            (false, _) => vec![(None, TickOutcome::skip(cron.why_missed(tick.at)))],
         };
         for (worker, fate) in fates {
-            let record = TickRecord { first: *tick, last: *tick, count: 1, at: now, fate, worker };
+            let record =
+                TickRecord { first: tick.at, last: tick.at, count: 1, at: now, fate, worker };
             add(&mut records, record);
         }
     }
@@ -131,7 +140,7 @@ fn start_everywhere(
     state: &mut State,
     events: &mut Events,
     cron: &Cron,
-    tick: Timestamp,
+    tick: Tick,
 ) -> Vec<(Option<WorkerId>, TickOutcome)> {
     let mut fates = Vec::new();
     for (worker, reason) in everywhere::workers(state, &cron.spec.action) {
@@ -151,7 +160,7 @@ fn start(
     state: &mut State,
     events: &mut Events,
     cron: &Cron,
-    tick: Timestamp,
+    tick: Tick,
     worker: Option<WorkerId>,
 ) -> TickOutcome {
     if let Some(fate) = apply_overlap_policy(state, events, cron, worker) {
@@ -160,21 +169,23 @@ fn start(
     // The id is derived from the cron, its generation and the tick, so each tick maps to one job.
     let base = JobId::from_bytes(cron.id.to_bytes());
     let on = worker.map(|id| format!(" on {id}")).unwrap_or_default();
-    let id = submit::free_id(state, base, tick, format!("tick of {}{on}", cron.generation));
+    let id = submit::free_id(state, base, tick.at, format!("tick of {}{on}", cron.generation));
+    let link = CronLink { id: cron.id, tick: Some(tick.at) };
     let new = NewJob {
-        scheduled_at: Some(cron.with_jitter(tick)),
+        scheduled_at: Some(cron.with_jitter(tick.at)),
+        origin: Some(Box::new(Origin { cron: Some(link), time: tick.time })),
         retries: cron.retries,
         policy: everywhere::policy(worker),
         ..NewJob::new(id, state.sequence, cron.spec.clone())
     };
-    let link = CronLink { id: cron.id, tick: Some(tick) };
-    match submit::admit(state, events, new, Some(link)) {
+    match submit::admit(state, events, new) {
         Ok(job) => TickOutcome::Fired(job.id),
         Err(refusal) => TickOutcome::skip(SkipReason::of(&refusal)),
     }
 }
 
-/// Applies the overlap policy to the cron's unfinished jobs. Returns `Some` if the tick must be skipped.
+/// Applies the overlap policy to the cron's unfinished jobs, except those of a backfill. Returns `Some` if the tick
+/// must be skipped.
 fn apply_overlap_policy(
     state: &mut State,
     events: &mut Events,
@@ -188,14 +199,18 @@ fn apply_overlap_policy(
     let pinned =
         worker.map(|worker| state.index.pinned_by(cron.id, worker).take(max + 1).collect());
     let previous = pinned.as_ref().map_or_else(|| jobs_of(state, cron), |pinned| vec![pinned]);
-    let job = previous.iter().filter_map(|jobs| jobs.first()).min().copied()?;
+    let overlaps = |id: &&JobId| !state.expect_job(**id).is_backfill();
+    let job = previous.iter().filter_map(|jobs| jobs.iter().find(overlaps)).min().copied()?;
     let overlap = TickOutcome::Skipped(Skip { reason: SkipReason::Overlap, job: Some(job) });
     if cron.policy.overlap == Overlap::Skip {
         return Some(overlap);
     }
-    let are_all = previous.iter().map(|jobs| jobs.len()).sum::<usize>() <= max;
-    let mut oldest: Vec<_> =
-        previous.iter().flat_map(|jobs| jobs.iter().take(max)).copied().collect();
+    let mut oldest: Vec<_> = previous
+        .iter()
+        .flat_map(|jobs| jobs.iter().filter(overlaps).take(max + 1))
+        .copied()
+        .collect();
+    let are_all = oldest.len() <= max;
     oldest.sort_unstable();
     for job in oldest.into_iter().take(max) {
         // This cannot fail: each job was live, and canceling one does not end another.

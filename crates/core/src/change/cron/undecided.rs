@@ -121,6 +121,7 @@ mod tests {
             passed,
             ticks,
             has_more: false,
+            times: Vec::new(),
             next_run,
             day: None,
         };

@@ -17,6 +17,8 @@ impl Command {
             | Self::Disconnect(_)
             | Self::ForceCancel { .. }
             | Self::Decide { .. }
+            | Self::Backfill(_)
+            | Self::RunCron { options: Some(_), .. }
             | Self::ReportConditions(_)
             | Self::Report { run: Some(_), .. } => Level::SIXTH,
             Self::Declare(new) if new.changes.iter().any(is_of_sixth) => Level::SIXTH,
@@ -121,7 +123,7 @@ impl MembersChange {
 
 impl NewJob {
     fn needs_level(&self) -> Level {
-        if self.start.is_some() {
+        if self.start.is_some() || self.origin.is_some() {
             Level::SIXTH
         } else if self.policy.placement.is_some() {
             Level::FIFTH

@@ -1,7 +1,7 @@
 //! The leader's proposal of due ticks.
 
 use crate::record::bounds::count;
-use crate::record::{Cron, CronKey, Day, Generation, Level, Timestamp};
+use crate::record::{Cron, CronKey, Day, Generation, Level, ScheduledTime, Timestamp};
 
 /// The due ticks of one cron, as computed by the leader.
 ///
@@ -23,6 +23,8 @@ pub struct Firing {
     pub next_run: Option<Timestamp>,
     /// The date of all these ticks in the cron's time zone. Set if the cron has calendars.
     pub day: Option<Day>,
+    /// The scheduled times for `ticks`, oldest first. Empty below level 6.
+    pub times: Vec<ScheduledTime>,
 }
 
 /// Consecutive ticks that are counted but not listed.
@@ -36,12 +38,24 @@ pub struct Passed {
 impl Firing {
     /// Returns the feature level that this firing needs. Level 2 has no calendars.
     pub(crate) fn needs_level(&self) -> Level {
-        if self.day.is_some() { Level::THIRD } else { self.cron.needs_level() }
+        if !self.times.is_empty() {
+            Level::SIXTH
+        } else if self.day.is_some() {
+            Level::THIRD
+        } else {
+            self.cron.needs_level()
+        }
     }
 
     /// Returns the number of ticks, including those in `passed`.
     pub(crate) fn count(&self) -> u64 {
         self.passed.map_or(0, |passed| passed.count).saturating_add(count(self.ticks.len()))
+    }
+
+    /// Returns the scheduled time for one of the ticks.
+    pub(crate) fn time_of(&self, tick: Timestamp) -> Option<ScheduledTime> {
+        let index = self.times.binary_search_by_key(&tick, |time| time.at).ok()?;
+        self.times.get(index).copied()
     }
 
     /// Returns the last tick in the firing.

@@ -177,7 +177,12 @@ fn a_removed_schedule_reports_its_recovery() {
     let alerts = notify_rule(schedule.clone(), by("ops", &[Recovery]));
     cluster.rule([PutCron(Box::new(new_cron())), alerts]);
     for number in [1, 2] {
-        cluster.ok(Command::RunCron { cron: ACTION.into(), job: job(number), id_sequence: 0 });
+        cluster.ok(Command::RunCron {
+            cron: ACTION.into(),
+            job: job(number),
+            id_sequence: 0,
+            options: None,
+        });
     }
     let [first] = cluster.claim(1).try_into().expect("one job");
     cluster.finish(&first, exit(1));
@@ -245,7 +250,12 @@ fn random_prunes_keep_the_invariants_and_leave_nothing() {
                 0 => cluster.declare_command(SET_DEFAULT, prune_all(&cluster)),
                 1..16 => cluster.declare_command(SET_DEFAULT, random_changes(&mut rng, step)),
                 16..20 => Command::Submit(NewJob { spec: JobSpec::of(name), ..new_job(step) }),
-                20..24 => Command::RunCron { cron: name.into(), job: job(step), id_sequence: 0 },
+                20..24 => Command::RunCron {
+                    cron: name.into(),
+                    job: job(step),
+                    id_sequence: 0,
+                    options: None,
+                },
                 24..30 => Command::Claim { worker: worker(1), epoch: Epoch(1), max: 2 },
                 _ => {
                     running.map(|job| cluster.finish(&job, exit(rng.one_in(2).into())));

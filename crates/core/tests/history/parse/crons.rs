@@ -99,5 +99,15 @@ fn firing(words: &mut Words<'_>, state: &State, key: CronKey) -> Result<Firing, 
     let next_run = words.named("next").map(instant).transpose()?;
     let has_more = words.named("more").is_some();
     let ticks = words.plain.by_ref().map(instant).collect::<Result<_, _>>()?;
-    Ok(Firing { cron: key, generation, cursor, passed, ticks, has_more, next_run, day: None })
+    Ok(Firing {
+        cron: key,
+        generation,
+        cursor,
+        passed,
+        ticks,
+        has_more,
+        next_run,
+        day: None,
+        times: Vec::new(),
+    })
 }

@@ -32,6 +32,7 @@ pub(super) fn resolve(op: &Op, model: &Model) -> Option<Command> {
         Op::PauseCron(number) => Command::PauseCron { cron: cron_of(*number, model) },
         Op::ResumeCron(number) => Command::ResumeCron { cron: cron_of(*number, model) },
         Op::RunCron { number, id, lag } => Command::RunCron {
+            options: None,
             cron: cron_of(*number, model),
             job: numbered(*id),
             id_sequence: model.sequence.saturating_sub(*lag),
@@ -196,6 +197,7 @@ fn firing(cron: &Cron, number: u64, model: &Model) -> Firing {
         passed,
         ticks,
         has_more: number.is_multiple_of(5),
+        times: Vec::new(),
         next_run: (!number.is_multiple_of(23)).then(|| nth(wanted)),
         day: (!number.is_multiple_of(9))
             .then(|| Day(i32::try_from(number % 3).expect("a small number"))),

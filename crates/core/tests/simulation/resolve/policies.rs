@@ -69,6 +69,7 @@ fn retry(model: &Model, role_of_job: JobRole, id: u64) -> NewJob {
         policy,
         retry_from: Some(of),
         retry_chain: job.filter(|_| model.level > 1).map(stint_core::Job::chain_for_retry),
+        origin: None,
         parent: None,
         start: None,
     }

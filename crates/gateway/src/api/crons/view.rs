@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use stint_core::limits::WINDOW_DEFAULT;
 use stint_core::{
-    Cron, CronId, CronPolicy, Health, JobId, JobSpec, NewCron, State, Status, Subject, TickCounts,
-    TickOutcome, TickRecord, Timestamp,
+    Backfill, Cron, CronId, CronPolicy, Health, JobId, JobSpec, NewCron, State, Status, Subject,
+    TickCounts, TickOutcome, TickRecord, Timestamp,
 };
 
 use crate::api::{Api, ApiError};
@@ -19,6 +19,7 @@ pub(crate) struct CronRuns {
     /// The status of the most recent job, if known.
     last: Option<Status>,
     health: Option<Arc<Health>>,
+    backfill: Option<Arc<Backfill>>,
     /// The job status for each tick in the history, newest first. Empty in lists.
     pub(crate) ticks: Vec<Option<Status>>,
 }
@@ -64,6 +65,7 @@ pub(crate) struct CronView<'a> {
     /// The most recent job and its status.
     pub(crate) last_job: Option<(JobId, Option<Status>)>,
     pub(crate) health: Option<&'a Health>,
+    pub(crate) backfill: Option<&'a Backfill>,
 }
 
 /// Returns the policy's `missedWindow` as text, with the default filled in.
@@ -92,6 +94,7 @@ impl<'a> CronView<'a> {
             counts: Some(&cron.history.counts),
             last_job: last_job(cron).map(|job| (job, None)),
             health: None,
+            backfill: None,
         }
     }
 }
@@ -99,7 +102,12 @@ impl<'a> CronView<'a> {
 impl<'a> From<&'a CronRuns> for CronView<'a> {
     fn from(runs: &'a CronRuns) -> Self {
         let last_job = last_job(&runs.cron).map(|job| (job, runs.last));
-        Self { last_job, health: runs.health.as_deref(), ..Self::of(&runs.cron, runs.next_run) }
+        Self {
+            last_job,
+            health: runs.health.as_deref(),
+            backfill: runs.backfill.as_deref(),
+            ..Self::of(&runs.cron, runs.next_run)
+        }
     }
 }
 
@@ -124,6 +132,7 @@ impl<'a> From<&'a NewCron> for CronView<'a> {
             counts: None,
             last_job: None,
             health: None,
+            backfill: None,
         }
     }
 }
@@ -138,8 +147,8 @@ fn job_of(record: &TickRecord) -> Option<JobId> {
     if let TickOutcome::Fired(job) = record.fate { Some(job) } else { None }
 }
 
-fn health(state: &State, cron: &Cron) -> Option<Arc<Health>> {
-    state.health(&Subject::Schedule(cron.key())).cloned()
+fn health_and_backfill(state: &State, cron: &Cron) -> (Option<Arc<Health>>, Option<Arc<Backfill>>) {
+    (state.health(&Subject::Schedule(cron.key())).cloned(), state.backfill(&cron.key()).cloned())
 }
 
 impl Api {
@@ -151,12 +160,13 @@ impl Api {
         let last = crons.iter().map(|cron| last_job(cron)).collect();
         let last = self.replica.job_statuses(last).await.map_err(ApiError::from_read_error)?;
         let next = self.next_runs(&crons).await?;
-        let healths: Vec<_> =
-            self.replica.with_state(|state| crons.iter().map(|cron| health(state, cron)).collect());
+        let healths: Vec<_> = self.replica.with_state(|state| {
+            crons.iter().map(|cron| health_and_backfill(state, cron)).collect()
+        });
         let runs = crons.into_iter().zip(last).zip(next).zip(healths);
-        let runs = runs.map(|(((cron, last), next_run), health)| {
+        let runs = runs.map(|(((cron, last), next_run), (health, backfill))| {
             let ticks = Vec::new();
-            CronRuns { cron, next_run, last, health, ticks }
+            CronRuns { cron, next_run, last, health, backfill, ticks }
         });
         Ok(runs.collect())
     }
@@ -168,7 +178,7 @@ impl Api {
         let ticks = self.replica.job_statuses(jobs).await.map_err(ApiError::from_read_error)?;
         let last = newest.and_then(|newest| ticks.get(newest).copied().flatten());
         let next_run = self.next_run(&cron);
-        let health = self.replica.with_state(|state| health(state, &cron));
-        Ok(CronRuns { cron, next_run, last, health, ticks })
+        let (health, backfill) = self.replica.with_state(|state| health_and_backfill(state, &cron));
+        Ok(CronRuns { cron, next_run, last, health, backfill, ticks })
     }
 }

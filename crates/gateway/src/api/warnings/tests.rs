@@ -210,6 +210,7 @@ fn submit(state: &mut State, number: u8, need: (&str, u64)) {
         policy: Policy::default(),
         retry_from: None,
         retry_chain: None,
+        origin: None,
         parent: None,
         start: None,
     };

@@ -40,6 +40,8 @@ pub(super) const fn response_spec(operation: Operation) -> (u16, &'static str, &
         Operation::PauseCron | Operation::ResumeCron => (202, "The cron.", &[]),
         Operation::DeleteCron | Operation::DeleteActionConfig => (204, "Deleted.", &[]),
         Operation::RunCron | Operation::TestNotifier => (202, "The job, accepted and durable.", &[]),
+        Operation::StartBackfill => (200, "The new backfill, or what a dry run found.", &[409]),
+        Operation::CancelBackfill => (200, "The backfill.", &[409]),
         Operation::GetCronHistory => (200, "The ticks.", &[]),
         Operation::PreviewSchedule => (200, "The next ticks, earliest first.", &[404]),
         Operation::ListActions => (200, "The actions.", &[]),

@@ -102,6 +102,7 @@ fn json_of(name: &str, bytes: &[u8]) -> Value {
         Job ListJobsResponse BulkJobsResponse GetJobLogsResponse ListJobAttemptsResponse
         ListWorkersResponse Queue ListQueuesResponse
         Cron ListCronsResponse GetCronHistoryResponse PreviewScheduleResponse
+        Backfill StartBackfillResponse
         Action ListActionsResponse ActionConfig ListActionConfigsResponse ClusterSettings
         GetDeclarationsResponse DeclareResponse
         GetAttentionResponse Check ListChecksResponse CreateCheckUrlResponse ListNotifiersResponse

@@ -49,6 +49,11 @@ pub(in crate::print) fn cron(cron: &v0::Cron) -> String {
             ("expected by", Field::Time(health.expected_by.as_ref())),
         ]);
     }
+    fields.extend(
+        cron.backfill
+            .as_ref()
+            .map(|backfill| ("backfill", Field::Text(crate::print::backfill_progress(backfill)))),
+    );
     fields.push(("fired", Field::Text(cron.fired.to_string())));
     for (reason, count) in &cron.skipped {
         fields.push(("skipped", Field::text(&format!("{count} ({reason})"))));

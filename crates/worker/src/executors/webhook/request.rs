@@ -65,6 +65,12 @@ impl Delivery {
             let json = HeaderValue::from_static("application/json");
             headers.entry(CONTENT_TYPE).or_insert(json);
         }
+        let time = job.scheduled_time();
+        headers.insert("stint-scheduled-at", value("url", &time.time())?);
+        headers.insert("stint-scheduled-date", value("url", &time.date())?);
+        if let Some(previous) = time.previous_time() {
+            headers.insert("stint-previous-scheduled-at", value("url", &previous)?);
+        }
         let secret = parameter("secret").map(|name| {
             webhooks.secrets.get(name).map(Secret::bytes).ok_or_else(|| {
                 format!("the parameter \"secret\": this worker has no secret named \"{name}\"")

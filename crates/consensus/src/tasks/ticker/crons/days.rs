@@ -47,5 +47,6 @@ pub(super) fn plan(
         has_more: later > 0 || !rest.is_empty(),
         next_run: rest.first().copied().or(next),
         day: Some(day),
+        times: Vec::new(),
     }
 }

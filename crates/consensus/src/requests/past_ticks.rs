@@ -1,0 +1,140 @@
+//! Finds out which past ticks of a cron already have a job.
+//!
+//! History has no index by tick. It has one by action and `scheduled_at`, and the first job of a tick is scheduled
+//! at the tick, with or without jitter. The cost depends on the number of ticks and not on the size of history.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use stint_core::{Cron, Job, JobId, Rerun, Status, Timestamp};
+use stint_storage::{Error as StorageError, Filter, Key, StateStore};
+
+use crate::error::Error;
+use crate::limits::BACKFILL_KEYS_STEP;
+use crate::requests::handle::Requests;
+use crate::requests::read::decoded;
+
+/// A summary of the jobs of one tick.
+#[derive(Default)]
+struct TickJobs {
+    /// The sequence number of the latest job, and whether that job succeeded.
+    latest: (u64, bool),
+    has_unfinished: bool,
+}
+
+/// The jobs of one cron, by scheduled time.
+struct CronJobs {
+    cron: Arc<Cron>,
+    by_tick: BTreeMap<Timestamp, TickJobs>,
+}
+
+impl Requests {
+    /// Returns those of the ticks that a backfill has to run. This reads local data.
+    pub(crate) async fn ticks_to_run(
+        &self,
+        cron: Arc<Cron>,
+        mut ticks: Vec<Timestamp>,
+        rerun: Rerun,
+    ) -> Result<Vec<Timestamp>, Error> {
+        let mut jobs = CronJobs { cron: Arc::clone(&cron), by_tick: BTreeMap::new() };
+        {
+            // Jobs only move from here to history, so this order misses none.
+            let view = self.node.applied.read();
+            for job in view.state.unfinished_jobs_of(&cron).chain(view.leaving.values()) {
+                jobs.add(job);
+            }
+        }
+        let store = self.node.applied.store().state.clone();
+        let select = move || {
+            let added =
+                if rerun == Rerun::All { Ok(()) } else { jobs.add_history(&store, &ticks)? };
+            ticks.retain(|tick| jobs.needs_job(*tick, rerun));
+            Ok(added.map(|()| ticks))
+        };
+        self.node.blocking(select).await?
+    }
+
+    /// Returns the time before which retention has removed finished jobs, or `None` if it has removed none.
+    pub(crate) async fn history_start(&self) -> Result<Option<Timestamp>, Error> {
+        let (now, finished) = {
+            let view = self.node.applied.read();
+            let live = u64::try_from(view.state.live_count()).unwrap_or(u64::MAX);
+            (view.state.now(), view.state.last_job().saturating_sub(live))
+        };
+        self.node.flush_history().await?;
+        let store = self.node.applied.store().state.clone();
+        let read = move || Ok((store.oldest(1)?, store.oldest_tombstones(1)?.count));
+        let (oldest, tombstones) = self.node.blocking(read).await?;
+        let start = oldest.first.first().map_or(now, |ended| Timestamp::from_ms(ended.at));
+        Ok((oldest.count + tombstones < finished).then_some(start))
+    }
+}
+
+impl CronJobs {
+    /// Records a job, and returns whether it belongs to the cron.
+    fn add(&mut self, job: &Job) -> bool {
+        let is_own = job.cron.is_some_and(|link| link.id == self.cron.id);
+        if is_own && job.status != Status::Deleted {
+            let jobs = self.by_tick.entry(job.scheduled_time().at).or_default();
+            jobs.latest = jobs.latest.max((job.sequence, job.status == Status::Done));
+            jobs.has_unfinished |= !job.is_finished();
+        }
+        is_own
+    }
+
+    fn needs_job(&self, tick: Timestamp, rerun: Rerun) -> bool {
+        self.by_tick.get(&tick).is_none_or(|TickJobs { latest: (_, is_done), has_unfinished }| {
+            match rerun {
+                Rerun::None => false,
+                Rerun::Failed => !has_unfinished && !is_done,
+                Rerun::All => !has_unfinished,
+            }
+        })
+    }
+
+    /// Adds the finished jobs of these ticks, with their retries. The inner error is an undecodable record.
+    fn add_history(
+        &mut self,
+        store: &StateStore,
+        ticks: &[Timestamp],
+    ) -> Result<Result<(), Error>, StorageError> {
+        let cron = Arc::clone(&self.cron);
+        let times = ticks.iter().flat_map(|tick| [tick.as_ms(), cron.with_jitter(*tick).as_ms()]);
+        let mut ids = scheduled_at(store, &cron.spec.action, &times.collect())?;
+        // The jitter may have changed since a tick fired, but the id of its job does not depend on it.
+        ids.extend(ticks.iter().filter(|tick| **tick > cron.anchor).map(|tick| cron.job_id(*tick)));
+        while let Some(id) = ids.pop_first() {
+            let Some(body) = store.get(&id.to_bytes())? else { continue };
+            let job = match decoded(&body) {
+                Ok(job) => job,
+                Err(error) => return Ok(Err(error)),
+            };
+            if self.add(&job) {
+                ids.extend(job.retried_by);
+            }
+        }
+        Ok(Ok(()))
+    }
+}
+
+/// Returns the action's finished jobs whose `scheduled_at` is one of `times`. It skips over the jobs in between.
+fn scheduled_at(
+    store: &StateStore,
+    action: &str,
+    times: &BTreeSet<u64>,
+) -> Result<BTreeSet<JobId>, StorageError> {
+    let filter = Filter { action: Some(action.to_owned()), worker: None };
+    let before =
+        |ms: u64| ms.checked_sub(1).map(|scheduled_at| Key { scheduled_at, id: [0xff; 16] });
+    let (mut ids, mut last) = (BTreeSet::new(), None::<Key>);
+    while let Some(next) = times.range(last.map_or(0, |key| key.scheduled_at)..).next() {
+        let keys = store.list_oldest_first(&filter, before(*next).max(last), BACKFILL_KEYS_STEP)?;
+        let found = keys.iter().filter(|key| times.contains(&key.scheduled_at));
+        ids.extend(found.map(|key| JobId::from_bytes(key.id)));
+        if keys.len() < BACKFILL_KEYS_STEP {
+            break;
+        }
+        last = keys.last().copied();
+    }
+    Ok(ids)
+}

@@ -1,0 +1,76 @@
+//! Supplies running backfills with their next ticks. The cursor is in the log, so any leader can continue.
+
+use std::sync::Arc;
+
+use openraft::async_runtime::WatchReceiver as _;
+use stint_core::limits::BACKFILL_TICKS_PER_ENTRY_MAX;
+use stint_core::{Backfill, BackfillChange, BackfillTicks, Command};
+use stint_schedule::Timeline;
+
+use crate::blocking::blocking;
+use crate::error::Error;
+use crate::limits::{BACKFILL_CHECK_PAUSE, BACKFILL_RETRY_DELAY};
+use crate::requests::handle::Requests;
+
+/// Runs until shutdown. It is apart from the ticker, so that reading history never delays a live tick.
+pub(crate) async fn run(requests: Arc<Requests>) {
+    let mut progress = requests.node.applied.progress();
+    let mut server = requests.node.raft.server_metrics();
+    loop {
+        let is_leader = server.borrow_and_update().state.is_leader();
+        progress.borrow_and_update();
+        let due: Vec<_> = {
+            let view = requests.node.applied.read();
+            view.state
+                .running_backfills()
+                .filter(|one| is_leader && one.needs_ticks())
+                .cloned()
+                .collect()
+        };
+        if due.is_empty() {
+            tokio::time::sleep(BACKFILL_CHECK_PAUSE).await;
+            tokio::select! {
+                changed = progress.changed(), if is_leader => if changed.is_err() { return },
+                changed = server.changed() => if changed.is_err() { return },
+            }
+        }
+        for backfill in due {
+            if let Err(error) = extend(&requests, &backfill).await {
+                let action = backfill.request.cron.action.as_str();
+                tracing::warn!(%error, action, "cannot propose the next ticks of a backfill");
+                tokio::time::sleep(BACKFILL_RETRY_DELAY).await;
+            }
+        }
+    }
+}
+
+/// Proposes the ticks after the backfill's cursor, as many as fit one entry.
+async fn extend(requests: &Requests, backfill: &Backfill) -> Result<(), Error> {
+    let (request, after) = (&backfill.request, backfill.cursor);
+    let (cron, days) = {
+        let view = requests.node.applied.read();
+        let Some(cron) = view.state.cron(&request.cron) else { return Ok(()) };
+        (Arc::clone(cron), view.state.allowed_days(&cron.policy))
+    };
+    let timeline = Timeline::of(&cron, days).map_err(|error| Error::Failed(error.to_string()))?;
+    let end = request.until;
+    let list = move || {
+        let mut times: Vec<stint_core::ScheduledTime> = Vec::new();
+        for tick in timeline.ticks(after, end).take(BACKFILL_TICKS_PER_ENTRY_MAX) {
+            times.push(timeline.time_of(tick, times.last().map(|previous| previous.at)));
+        }
+        times
+    };
+    let mut ticks = blocking(list).await.map_err(|_| Error::ShuttingDown)?;
+    let all: Vec<_> = ticks.iter().map(|tick| tick.at).collect();
+    let count = all.len();
+    let until =
+        all.last().copied().filter(|_| count == BACKFILL_TICKS_PER_ENTRY_MAX).unwrap_or(end);
+    let wanted = requests.ticks_to_run(cron, all, request.rerun).await?;
+    ticks.retain(|tick| wanted.binary_search(&tick.at).is_ok());
+    let skipped = u64::try_from(count - ticks.len()).unwrap_or(u64::MAX);
+    let (id, cron) = (request.id, request.cron.clone());
+    let change = BackfillChange::Extend(BackfillTicks { id, cron, after, until, ticks, skipped });
+    let answer = requests.propose(Command::Backfill(Box::new(change)), None).await?;
+    answer.map(drop).map_err(|refusal| Error::Failed(refusal.to_string()))
+}

@@ -1,0 +1,188 @@
+//! Starts, advances and cancels backfills.
+//!
+//! The entry that finishes one job of a backfill also creates the next, so a new leader has nothing to recover.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::change::{cancel, submit};
+use crate::record::bounds::{at_most, count};
+use crate::record::{
+    Answer, Backfill, BackfillChange, BackfillCounts, BackfillStatus, BackfillTicks, Cron, CronKey,
+    CronLink, Event, Events, Job, JobId, NewBackfill, NewJob, Origin, Policy, Priority, Refusal,
+    Reply, ScheduledTime, SkipReason, Status, limits,
+};
+use crate::state::State;
+
+pub(crate) fn apply(state: &mut State, events: &mut Events, change: BackfillChange) -> Answer {
+    match change {
+        BackfillChange::Start(new) => start(state, new)?,
+        BackfillChange::Extend(ticks) => extend(state, ticks)?,
+        BackfillChange::Cancel(cron) => cancel(state, events, &cron),
+    }
+    Ok(Reply::Ok)
+}
+
+fn start(state: &mut State, new: NewBackfill) -> Result<(), Refusal> {
+    let cron =
+        state.crons.get(&new.cron).ok_or_else(|| Refusal::NoSuchCron(new.cron.truncated()))?;
+    match state.backfill(&new.cron) {
+        Some(previous) if previous.request.id == new.id => return Ok(()),
+        Some(previous) if previous.is_running() => return Err(Refusal::BackfillRunning(new.cron)),
+        Some(_) | None => {}
+    }
+    if !is_unchanged(cron, &new) || cron.next_run.is_some_and(|next| next <= new.until) {
+        return Err(Refusal::TicksChanged(new.cron));
+    }
+    let running = count(state.running_backfills().count()) + 1;
+    at_most("number of running backfills", running, count(limits::BACKFILLS_MAX))?;
+    at_most("number of ticks in a backfill", new.total, limits::BACKFILL_TICKS_MAX)?;
+    let (jobs, limit) = (new.max_running.into(), limits::BACKFILL_RUNNING_MAX.into());
+    at_most("number of simultaneous jobs of a backfill", jobs, limit)?;
+    state.backfills.put(Arc::new(Backfill {
+        started_at: state.now,
+        cursor: new.after,
+        pending: Vec::new(),
+        jobs: BTreeSet::new(),
+        counts: BackfillCounts::default(),
+        status: BackfillStatus::Running,
+        ended_at: None,
+        request: NewBackfill { max_running: new.max_running.max(1), ..new },
+    }));
+    Ok(())
+}
+
+/// Checks whether the cron still has the ticks that the backfill was requested for, with one job each.
+fn is_unchanged(cron: &Cron, request: &NewBackfill) -> bool {
+    cron.generation == request.generation && !cron.policy.everywhere
+}
+
+/// Appends ticks. A repeated or outdated command is ignored, so no tick gets two jobs.
+fn extend(state: &mut State, new: BackfillTicks) -> Result<(), Refusal> {
+    let limit = count(limits::BACKFILL_TICKS_PER_ENTRY_MAX);
+    at_most("ticks of a backfill per log entry", count(new.ticks.len()), limit)?;
+    let is_in_order = new.after < new.until
+        && new.ticks.is_sorted_by(|earlier, later| earlier.at < later.at)
+        && new.ticks.iter().all(|tick| new.after < tick.at && tick.at <= new.until);
+    let is_next = state.backfill(&new.cron).is_some_and(|backfill| {
+        backfill.needs_ticks()
+            && (backfill.request.id, backfill.cursor) == (new.id, new.after)
+            && new.until <= backfill.request.until
+    });
+    if is_in_order && is_next {
+        state.backfills.change(&new.cron, |backfill| {
+            backfill.cursor = new.until;
+            backfill.pending.extend(new.ticks);
+            backfill.counts.skipped = backfill.counts.skipped.saturating_add(new.skipped);
+        });
+    }
+    Ok(())
+}
+
+/// Ends the cron's backfill if it is running, and cancels its unfinished jobs. Idempotent.
+fn cancel(state: &mut State, events: &mut Events, cron: &CronKey) {
+    let Some(backfill) = state.backfill(cron) else { return };
+    let jobs = backfill.jobs.clone();
+    if backfill.is_running() {
+        end(state, cron, BackfillStatus::Canceled);
+    }
+    for job in jobs {
+        // This cannot fail: each job was live, and canceling one does not end another.
+        drop(cancel::cancel(state, events, job));
+    }
+}
+
+fn end(state: &mut State, cron: &CronKey, status: BackfillStatus) {
+    let now = state.now;
+    state.backfills.change(cron, |backfill| backfill.end(status, now));
+}
+
+/// Counts a finished job for its backfill, or lets its retry take its place.
+pub(crate) fn job_ended(state: &mut State, job: &Job) {
+    let link = job.cron.filter(|_| job.is_backfill());
+    let Some(cron) = link.and_then(|link| state.crons.key_of(&job.spec.action, link.id)) else {
+        return;
+    };
+    state.backfills.change(&cron, |backfill| {
+        if !backfill.jobs.remove(&job.id) {
+            return;
+        }
+        if let Some(retry) = job.retried_by {
+            backfill.jobs.insert(retry);
+        } else if job.status == Status::Done {
+            backfill.counts.succeeded += 1;
+        } else if job.has_failed_permanently() {
+            backfill.counts.failed += 1;
+        } else {
+            backfill.counts.canceled += 1;
+        }
+    });
+}
+
+/// Creates the jobs for which backfills have free slots, and ends the backfills that cannot go on. It runs after
+/// every command, and returns whether it created a job.
+pub(crate) fn start_jobs(state: &mut State, events: &mut Events) -> bool {
+    if state.backfills.is_empty() {
+        return false;
+    }
+    for event in &*events {
+        if let Event::CronDeleted(cron) = event {
+            state.backfills.remove(&cron.key());
+        }
+    }
+    let has_work = |backfill: &&Arc<Backfill>| {
+        let cron = state.crons.get(&backfill.request.cron);
+        backfill.has_work() || cron.is_some_and(|cron| !is_unchanged(cron, &backfill.request))
+    };
+    let crons = state.running_backfills().filter(has_work).map(|one| one.request.cron.clone());
+    let crons: Vec<_> = crons.collect();
+    let before = state.last_job;
+    for cron in crons {
+        while state.last_job - before < limits::BACKFILL_JOBS_PER_ENTRY_MAX
+            && step(state, events, &cron)
+        {}
+    }
+    state.last_job > before
+}
+
+/// Creates one job or ends the backfill. Returns whether it created a job.
+fn step(state: &mut State, events: &mut Events, key: &CronKey) -> bool {
+    let (Some(cron), Some(backfill)) = (state.crons.get(key), state.backfill(key)) else {
+        return false;
+    };
+    let status = if !is_unchanged(cron, &backfill.request) {
+        BackfillStatus::Stopped(SkipReason::Replaced)
+    } else if backfill.is_complete() {
+        BackfillStatus::Done
+    } else if let Some(time) = backfill.startable() {
+        let new = new_job(state, cron, backfill, time);
+        let id = new.id;
+        let Err(refusal) = submit::admit(state, events, new) else {
+            state.backfills.change(key, |backfill| {
+                backfill.pending.remove(0);
+                backfill.jobs.insert(id);
+            });
+            return true;
+        };
+        BackfillStatus::Stopped(SkipReason::of(&refusal))
+    } else {
+        return false;
+    };
+    end(state, key, status);
+    false
+}
+
+/// Builds the job for a tick. Its `scheduled_at` is the tick, by which a later backfill finds it in history.
+fn new_job(state: &State, cron: &Cron, backfill: &Backfill, time: ScheduledTime) -> NewJob {
+    let base = JobId::from_bytes(backfill.request.id.to_bytes());
+    let id = submit::free_id(state, base, state.now, format!("backfill of {}", time.at.as_ms()));
+    let link = CronLink { id: cron.id, tick: Some(time.at) };
+    let time = ScheduledTime { is_backfill: true, ..time };
+    NewJob {
+        scheduled_at: Some(time.at),
+        retries: cron.retries,
+        policy: Policy { priority: Priority::MIN, ..Policy::default() },
+        origin: Some(Box::new(Origin { cron: Some(link), time: Some(time) })),
+        ..NewJob::new(id, state.sequence, cron.spec.clone())
+    }
+}

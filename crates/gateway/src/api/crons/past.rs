@@ -1,0 +1,317 @@
+//! Runs a cron outside its schedule: once, for any scheduled time, or as a backfill of past ticks.
+
+use std::sync::Arc;
+
+use chrono::{DateTime, NaiveDate};
+use stint_consensus::{Error, blocking};
+use stint_core::limits::{BACKFILL_RUNNING_MAX, BACKFILL_TICKS_MAX};
+use stint_core::{
+    Backfill, BackfillChange, BackfillId, Command, Cron, CronKey, Day, JobId, JobSpec, Level,
+    NewBackfill, Rerun, RunOptions, ScheduledTime, State, Timestamp,
+};
+use stint_proto::v0;
+use stint_schedule::{Timeline, day_of};
+use uuid::Uuid;
+
+use super::{checked_key, truncated_key};
+use crate::api::jobs::check_spec_size;
+use crate::api::patterns::Patterns;
+use crate::api::{Api, ApiError, Caller, JobView};
+use crate::limits::{BACKFILL_CHECKED_MAX, BACKFILL_TICKS_SHOWN};
+use crate::parse::{self, quoted};
+
+/// The result of a request for a backfill.
+pub(crate) struct BackfillPlan {
+    /// `None` for a dry run.
+    pub(crate) backfill: Option<Arc<Backfill>>,
+    /// The number of ticks in the range.
+    pub(crate) total: u64,
+    /// The number of ticks that a dry run found to have a job.
+    pub(crate) skipped: u64,
+    /// The first few ticks that a dry run would run.
+    pub(crate) ticks: Vec<Timestamp>,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// The past ticks between two days.
+struct Range {
+    after: Timestamp,
+    until: Timestamp,
+    total: u64,
+    /// The first ticks, at most [`BACKFILL_CHECKED_MAX`].
+    first: Vec<Timestamp>,
+    /// The first tick on these days that the cron has yet to fire or skip.
+    undecided: Option<Timestamp>,
+}
+
+impl Api {
+    /// Creates a job from a cron immediately.
+    pub(crate) async fn run_cron(
+        &self,
+        caller: &Caller,
+        key: CronKey,
+        request: v0::RunCronRequest,
+    ) -> Result<JobView, ApiError> {
+        let key = checked_key(key)?;
+        let at = RunAt::parse(&request.at)?;
+        let parameters = parse::parameters(request.parameters).filter(|all| !all.is_empty());
+        let has_options = !request.at.is_empty() || parameters.is_some();
+        self.barrier().await?;
+        let options = if has_options || self.replica.with_state(State::level) >= Level::SIXTH {
+            let mut spec = JobSpec { parameters, ..JobSpec::of(&key.action) };
+            let ((_, timeline), now) = (self.timeline(&key)?, self.replica.now());
+            let time = blocking(move || at.resolve(&timeline, now)).await;
+            let time = time.map_err(|_| Error::ShuttingDown)?;
+            let parameters = spec.parameters.clone().unwrap_or_default();
+            time.expand_parameters(&mut spec, |_| true);
+            check_spec_size("request", &spec)?;
+            Patterns::default().check(&self.replica, &spec)?;
+            Some(Box::new(RunOptions { time, parameters }))
+        } else {
+            None
+        };
+        let id_sequence = self.replica.with_state(State::sequence);
+        let job = JobId::from_bytes(Uuid::now_v7().into_bytes());
+        self.created(caller, Command::RunCron { cron: key, job, id_sequence, options }, job).await
+    }
+
+    /// Starts a backfill, or only reports what it would run.
+    pub(crate) async fn start_backfill(
+        &self,
+        caller: &Caller,
+        key: CronKey,
+        request: v0::StartBackfillRequest,
+    ) -> Result<BackfillPlan, ApiError> {
+        let (from, to) = days(&request)?;
+        let rerun =
+            parse::one_of("rerun", Rerun::ALL.map(|one| (one.name(), one)), &request.rerun)?;
+        let max_running = request.max_running.unwrap_or(1);
+        if !(1..=BACKFILL_RUNNING_MAX).contains(&max_running) {
+            let expected = format!("an integer from 1 to {BACKFILL_RUNNING_MAX}");
+            return Err(ApiError::field("maxRunning", expected, max_running.to_string()));
+        }
+        self.barrier().await?;
+        let (cron, timeline) = self.timeline(&key)?;
+        if cron.policy.everywhere {
+            let reason = "a cron with `everywhere` cannot be backfilled, because the workers of past ticks are \
+                          unknown; run it for one tick with `stint cron run --at`";
+            return Err(ApiError::InvalidParameters(reason.to_owned()));
+        }
+        let slot = self.acquire_page_slot(caller).await?;
+        let (next_run, now) = (cron.next_run, self.replica.now());
+        let range = blocking(move || Range::new(&timeline, from, to, next_run, now)).await;
+        let range = range.map_err(|_| Error::ShuttingDown)??;
+        let warnings = self.backfill_warnings(&cron, &range, rerun).await?;
+        let Range { after, until, total, first, .. } = range;
+        let plan = BackfillPlan { backfill: None, total, skipped: 0, ticks: Vec::new(), warnings };
+        if request.dry_run {
+            return self.check_ticks(plan, cron, first, rerun).await;
+        }
+        drop(slot);
+        let (id, generation) =
+            (BackfillId::from_bytes(Uuid::now_v7().into_bytes()), cron.generation);
+        let new = NewBackfill {
+            id,
+            cron: key.clone(),
+            generation,
+            from,
+            to,
+            after,
+            until,
+            total,
+            rerun,
+            max_running,
+        };
+        self.execute(caller, Command::Backfill(Box::new(BackfillChange::Start(new)))).await?;
+        Ok(BackfillPlan { backfill: Some(self.backfill(&key)?), ..plan })
+    }
+
+    /// Cancels a cron's backfill and its unfinished jobs. A finished backfill stays as it is.
+    pub(crate) async fn cancel_backfill(
+        &self,
+        caller: &Caller,
+        key: CronKey,
+    ) -> Result<Arc<Backfill>, ApiError> {
+        self.barrier().await?;
+        self.backfill(&key)?;
+        self.execute(caller, Command::Backfill(Box::new(BackfillChange::Cancel(key.clone()))))
+            .await?;
+        self.backfill(&key)
+    }
+
+    /// Reads a cron's backfill from the local state.
+    fn backfill(&self, key: &CronKey) -> Result<Arc<Backfill>, ApiError> {
+        self.replica.with_state(|state| {
+            state.cron(key).ok_or_else(|| ApiError::NoSuchCron(truncated_key(key)))?;
+            let none = || format!("action \"{}\": its {key} has no backfill", key.action);
+            state.backfill(key).cloned().ok_or_else(|| ApiError::Conflict(none()))
+        })
+    }
+
+    /// Reads a cron from the local state, and parses its schedule.
+    fn timeline(&self, key: &CronKey) -> Result<(Arc<Cron>, Timeline), ApiError> {
+        let found = self.replica.with_state(|state| {
+            state.cron(key).map(|cron| (Arc::clone(cron), state.allowed_days(&cron.policy)))
+        });
+        let (cron, days) = found.ok_or_else(|| ApiError::NoSuchCron(truncated_key(key)))?;
+        let timeline = Timeline::of(&cron, days)?;
+        Ok((cron, timeline))
+    }
+
+    /// Completes the plan of a dry run by looking up the first ticks in history.
+    async fn check_ticks(
+        &self,
+        mut plan: BackfillPlan,
+        cron: Arc<Cron>,
+        first: Vec<Timestamp>,
+        rerun: Rerun,
+    ) -> Result<BackfillPlan, ApiError> {
+        let checked = first.len();
+        plan.ticks = self
+            .replica
+            .ticks_to_run(cron, first, rerun)
+            .await
+            .map_err(ApiError::from_read_error)?;
+        plan.skipped = u64::try_from(checked - plan.ticks.len()).unwrap_or(u64::MAX);
+        plan.ticks.truncate(BACKFILL_TICKS_SHOWN);
+        if u64::try_from(checked).is_ok_and(|checked| checked < plan.total) {
+            plan.warnings.push(format!(
+                "only the first {checked} ticks were checked for jobs, so the backfill may skip more"
+            ));
+        }
+        Ok(plan)
+    }
+
+    async fn backfill_warnings(
+        &self,
+        cron: &Cron,
+        range: &Range,
+        rerun: Rerun,
+    ) -> Result<Vec<String>, ApiError> {
+        let format_time = |at| ScheduledTime::utc(at).time();
+        let mut warnings = Vec::new();
+        let start = self.replica.history_start().await.map_err(ApiError::from_read_error)?;
+        if let Some(start) = start.filter(|start| rerun != Rerun::All && created_at(cron) < *start)
+            && range.first.first().is_some_and(|tick| *tick < start)
+        {
+            warnings.push(format!(
+                "retention has removed the jobs that finished before {}, so earlier ticks run even if they \
+                 have run before",
+                format_time(start)
+            ));
+        }
+        warnings.extend(range.undecided.map(|tick| {
+            let why = if cron.is_paused() {
+                "are left to the paused cron's `missed` policy"
+            } else {
+                "are left to the schedule"
+            };
+            format!("the ticks from {} on {why}", format_time(tick))
+        }));
+        Ok(warnings)
+    }
+}
+
+/// Returns the time in the cron's id, which is a version 7 UUID.
+fn created_at(cron: &Cron) -> Timestamp {
+    let seconds =
+        Uuid::from_bytes(cron.id.to_bytes()).get_timestamp().map_or(0, |at| at.to_unix().0);
+    Timestamp::from_ms(seconds.saturating_mul(1_000))
+}
+
+impl Range {
+    /// Lists the ticks on the days from `from` to `to`, up to now and before the cron's next tick.
+    fn new(
+        timeline: &Timeline,
+        from: Day,
+        to: Day,
+        next_run: Option<Timestamp>,
+        now: Timestamp,
+    ) -> Result<Self, ApiError> {
+        let [after, end] =
+            [from, Day(to.0 + 1)].map(|day| timeline.before(day).unwrap_or_default());
+        let decided =
+            next_run.map_or(now, |next| Timestamp::from_ms(next.as_ms().saturating_sub(1)));
+        let until = end.min(now).min(decided);
+        let (mut total, mut first) = (0_u64, Vec::new());
+        for tick in timeline.ticks(after, until) {
+            total += 1;
+            if total > BACKFILL_TICKS_MAX {
+                return Err(ApiError::InvalidParameters(format!(
+                    "the days from {from} to {to} have more than {BACKFILL_TICKS_MAX} ticks; backfill a shorter range"
+                )));
+            }
+            if first.len() < BACKFILL_CHECKED_MAX {
+                first.push(tick);
+            }
+        }
+        if total == 0 {
+            return Err(ApiError::InvalidParameters(format!(
+                "the cron has no past ticks from {from} to {to}; check its schedule and calendars, and that it was \
+                 not paused since before these days"
+            )));
+        }
+        let undecided = timeline.ticks(until, end).next();
+        Ok(Self { after, until, total, first, undecided })
+    }
+}
+
+/// Parses the first and last day of a backfill.
+fn days(request: &v0::StartBackfillRequest) -> Result<(Day, Day), ApiError> {
+    let read = |field: &str, text: &str| {
+        date(text).ok_or_else(|| {
+            ApiError::field(field, "a date such as 2026-01-31, from 1970 on", quoted(text))
+        })
+    };
+    let (from, to) = (read("from", &request.from)?, read("to", &request.to)?);
+    if to < from {
+        return Err(ApiError::field("to", format!("a date from {from} on"), to.to_string()));
+    }
+    Ok((from, to))
+}
+
+fn date(text: &str) -> Option<Day> {
+    let day = day_of(text.parse::<NaiveDate>().ok()?);
+    (text.len() == "2026-01-31".len() && day.0 >= 0).then_some(day)
+}
+
+/// The scheduled time that a manual run asks for.
+#[derive(Clone, Copy)]
+enum RunAt {
+    Now,
+    Day(Day),
+    Time(Timestamp),
+}
+
+impl RunAt {
+    fn parse(text: &str) -> Result<Self, ApiError> {
+        if text.is_empty() {
+            return Ok(Self::Now);
+        }
+        let time = || {
+            let ms = DateTime::parse_from_rfc3339(text).ok()?.timestamp_millis();
+            u64::try_from(ms).ok().map(|ms| Self::Time(Timestamp::from_ms(ms)))
+        };
+        let expected =
+            "a date such as 2026-01-31 or a time such as 2026-01-31T02:00:00+01:00, from 1970 on";
+        date(text)
+            .map(Self::Day)
+            .or_else(time)
+            .ok_or_else(|| ApiError::field("at", expected, quoted(text)))
+    }
+
+    /// Returns the scheduled time. A day stands for its first tick, or for its start if it has none.
+    fn resolve(self, timeline: &Timeline, now: Timestamp) -> ScheduledTime {
+        let at = match self {
+            Self::Now => now,
+            Self::Time(at) => at,
+            Self::Day(day) => {
+                let [after, until] =
+                    [day, Day(day.0 + 1)].map(|day| timeline.before(day).unwrap_or_default());
+                let start = Timestamp::from_ms(after.as_ms() + 1);
+                timeline.ticks(after, until).next().unwrap_or(start)
+            }
+        };
+        timeline.time_of(at, None)
+    }
+}

@@ -1,0 +1,50 @@
+//! Prints backfills and their dry runs.
+
+use stint_client::v0;
+
+use super::{Error, Printer, counted, json, line, note, plain};
+use crate::args::Output;
+
+impl Printer {
+    pub(crate) fn backfill(self, backfill: &v0::Backfill) -> Result<(), Error> {
+        self.show(backfill, || backfill_progress(backfill))
+    }
+
+    /// Prints the ticks of a dry run, one per line, and a summary on standard error.
+    pub(crate) fn backfill_plan(self, plan: &v0::StartBackfillResponse) -> Result<(), Error> {
+        if self.0 == Output::Json {
+            return json(plan);
+        }
+        plan.ticks.iter().try_for_each(|tick| line(&tick.to_string()))?;
+        let (to_run, listed) = (plan.total.saturating_sub(plan.skipped), plan.ticks.len());
+        let is_cut = u64::try_from(listed).is_ok_and(|listed| listed < to_run);
+        let cut = if is_cut { format!(" (the first {listed} are listed)") } else { String::new() };
+        note(&format!(
+            "would run {}{cut} and skip {}; nothing was changed (--dry-run)",
+            counted(to_run, "tick"),
+            plan.skipped
+        ));
+        Ok(())
+    }
+}
+
+/// Summarizes a backfill in one line.
+pub(crate) fn backfill_progress(backfill: &v0::Backfill) -> String {
+    let v0::Backfill { from, to, status, stop_reason, .. } = backfill;
+    let counts = [
+        (backfill.succeeded, "succeeded"),
+        (backfill.failed, "failed"),
+        (backfill.canceled, "canceled"),
+        (backfill.skipped, "skipped"),
+    ];
+    let decided: u64 = counts.iter().map(|(count, _)| count).sum();
+    let mut parts = vec![format!("{decided} of {}", counted(backfill.total, "tick"))];
+    parts.extend(
+        counts
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, what)| format!("{count} {what}")),
+    );
+    let reason = if stop_reason.is_empty() { String::new() } else { format!(" ({stop_reason})") };
+    plain(&format!("{from} to {to}: {status}{reason}, {}", parts.join(", ")))
+}
