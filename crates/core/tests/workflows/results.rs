@@ -1,6 +1,9 @@
 //! Results as parameters, and fan-outs over lists.
 
-use stint_core::{ActionOffer, JobResult, Status, Step, StepKind, Template, WaitReason, limits};
+use stint_core::{
+    ActionOffer, JobResult, NewJob, Origin, ScheduledTime, Status, Step, StepKind, Template,
+    WaitReason, limits,
+};
 
 use super::cluster::{
     Cluster, FLOW, WORK, fan_out, parameter, put, put_retried, put_workflow, reading, step,
@@ -63,6 +66,22 @@ fn an_unexpected_result_fails_the_step_that_reads_it() {
 fn unknown_placeholders_are_refused() {
     for text in ["{secret:db}", "{result:}", "{result:a..b}", "{item.}", "{scheduled:week}"] {
         assert!(Template::parse(text).unwrap_err().contains("is not a placeholder"), "{text}");
+    }
+}
+
+#[test]
+fn steps_and_items_have_the_scheduled_time_of_their_run() {
+    let dated = reading("each", "{item} {scheduled:date} {scheduled:time}").parameters;
+    let each = Step { parameters: dated, after: vec!["a".to_owned()], ..fan_out("each", "[1]", 0) };
+    let mut cluster = Cluster::with(vec![step("a", &[]), each]);
+    let origin = Some(Box::new(Origin { cron: None, time: Some(ScheduledTime::EXAMPLE) }));
+    let new = NewJob { origin, ..cluster.new_job(FLOW) };
+    let run = cluster.submit(new);
+    cluster.run(run, "a", 0, "");
+    let item = cluster.claim().remove(0);
+    assert_eq!(parameter(&item, "x"), "1 2026-01-31 2026-01-31T12:00:00Z");
+    for job in [cluster.step(run, "a"), item] {
+        assert_eq!(job.scheduled_time(), ScheduledTime::EXAMPLE);
     }
 }
 

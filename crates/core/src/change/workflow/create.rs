@@ -117,6 +117,8 @@ fn step_job(state: &State, parent: &Job, index: usize, part: Option<&Adopted>) -
             offer::complete(state, &mut spec, None)
         }
     };
+    let time = parent.scheduled_time();
+    time.expand_parameters(&mut spec, |name| given.parameters.contains(name));
     let policy = Policy { priority: parent.policy.priority, ..Policy::default() };
     let mut job = submit::waiting_job(state, record.job, spec, policy, retries, given);
     let link = StepLink {
@@ -139,6 +141,7 @@ fn step_job(state: &State, parent: &Job, index: usize, part: Option<&Adopted>) -
         ..Flow::default()
     };
     (job.parent, job.scheduled_at) = (Some(parent.id), parent.scheduled_at);
+    job.scheduled = Some(time);
     Some(job)
 }
 

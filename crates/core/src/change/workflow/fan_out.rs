@@ -119,7 +119,7 @@ fn item_job(state: &State, fan_out: JobId, link: StepLink) -> Job {
     let given = offer::AppliedDefaults::default();
     let mut job = submit::waiting_job(state, id, spec, policy, parent.retries_total, given);
     (job.from_config, job.defaulted) = (parent.from_config.clone(), parent.defaulted);
-    job.parent = Some(fan_out);
+    (job.parent, job.scheduled) = (Some(fan_out), parent.scheduled);
     let inputs = parent.inputs().map(|(name, job)| (name.to_owned(), job)).collect();
     *job.flow_mut() = Flow { step: Some(link), inputs, ..Flow::default() };
     alarm::set(state, &mut job);

@@ -19,7 +19,7 @@ pub(super) struct Filled {
 /// Returns the values that the templates of a run refer to.
 pub(super) fn scope(run: &Job) -> Scope<'_> {
     let progress = run.workflow_run().expect("the parent of a step is a run");
-    Scope { run: progress, parameters: run.spec.parameters.as_ref() }
+    Scope { run: progress, parameters: run.spec.parameters.as_ref(), time: run.scheduled_time() }
 }
 
 impl StepParameters {

@@ -4,10 +4,11 @@
 
 use super::json;
 use crate::record::bounds::truncated;
-use crate::record::{Parameters, Run, limits};
+use crate::record::{Parameters, Run, ScheduledTime, limits};
 
-/// A text with placeholders: `{result:STEP}`, `{item}`, either of them followed by `.field`, and `{NAME}` for a
-/// parameter of the run. `{{x}}` is the literal `{x}`. Other braces are text, so JSON needs no escaping.
+/// A text with placeholders: `{result:STEP}`, `{item}`, either of them followed by `.field`, `{scheduled:date}`,
+/// `{scheduled:time}`, and `{NAME}` for a parameter of the run. `{{x}}` is the literal `{x}`. Other braces are text, so
+/// JSON needs no escaping.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Template {
     text: String,
@@ -18,6 +19,8 @@ pub struct Template {
 enum Part {
     Text(String),
     Parameter(String),
+    ScheduledDate,
+    ScheduledTime,
     Result { step: String, path: Vec<String> },
     Item { path: Vec<String> },
 }
@@ -27,6 +30,7 @@ enum Part {
 pub(crate) struct Scope<'a> {
     pub(crate) run: &'a Run,
     pub(crate) parameters: Option<&'a Parameters>,
+    pub(crate) time: ScheduledTime,
 }
 
 /// A template in which only `{item}` is left, so that a fan-out reads a result once and not for each item.
@@ -110,6 +114,8 @@ impl Template {
             let text = match part {
                 Part::Text(text) => text.clone(),
                 Part::Parameter(name) => scope.parameter(name)?,
+                Part::ScheduledDate => scope.time.date(),
+                Part::ScheduledTime => scope.time.time(),
                 Part::Result { step, path } => scope.result(step, path)?,
                 Part::Item { path } => {
                     parts.push(BoundPart::Item { path: path.clone() });
@@ -145,7 +151,8 @@ impl Part {
         let is_complete = !first.is_empty() && path.iter().all(|name| !name.is_empty());
         match name.split_once(':') {
             Some(("result", _)) if is_complete => Ok(Self::Result { step: first, path }),
-            Some(("scheduled", "date" | "time")) => Ok(Self::Text(format!("{{{name}}}"))),
+            Some(("scheduled", "date")) => Ok(Self::ScheduledDate),
+            Some(("scheduled", "time")) => Ok(Self::ScheduledTime),
             None if first == "item" && is_complete => Ok(Self::Item { path }),
             None if first != "item" => Ok(Self::Parameter(name.to_owned())),
             Some(_) | None => Err(format!(
