@@ -17,78 +17,74 @@ x-confined: &confined
   # `drain_limit`, plus time to transfer leadership and flush to disk.
   stop_grace_period: 1m
   depends_on:
-    prepare: { condition: service_completed_successfully }
+    create: { condition: service_completed_successfully }
 
 x-replica: &replica
   <<: *confined
   image: ${STINT_IMAGE:-stint}
-  # `prepare` writes the replica and cluster ids next to the certificates.
-  entrypoint: [tini, --, sh, -ac, '. /etc/stint/tls/replica.env && exec stint "$$@"', stint]
   command: [serve]
+  # The configuration file is generated on the replica's volume. Variables such as these override its keys.
   environment:
-    STINT_CONFIG: /etc/stint/config/stint.toml
+    STINT_CONFIG: /var/lib/stint/stint.toml
+    STINT_WORKER__ACTIONS_FILE: /etc/stint/config/actions.toml
+    STINT_LOG__FORMAT: json
+    # Additional names that clients use for this host, separated by commas.
+    NAMES: ${STINT_NAMES:-}
   healthcheck:
     test: [CMD, stint, health]
     interval: 5s
     timeout: 5s
     start_period: 5m
 
-x-tools: &tools
-  context: .
-  args:
-    STINT: ${STINT_IMAGE:-stint}
-    PACKAGES: haproxy openssl
-
-x-administrator: &administrator
-  image: ${STINT_IMAGE:-stint}
-  # Only the owner of this directory can read the token.
-  user: "0"
-  healthcheck: { disable: true }
-  environment:
-    STINT_ADDRESS: replica-a:7400,replica-b:7400,replica-c:7400
-    STINT_CA: /files/ca.pem
-
 services:
-  # Creates the certificates, token and data directories of a new cluster, then exits.
-  prepare:
-    build: *tools
+  # Creates a new cluster, its first token and the invitations for the other services, then exits.
+  create:
+    image: ${STINT_IMAGE:-stint}
     user: "0"
-    network_mode: none
-    entrypoint: [bash, /steps/prepare]
+    # `stint cluster create` checks that it is reachable under the name that it advertises.
+    hostname: replica-a
+    entrypoint: [tini, --, sh, /steps/create]
+    healthcheck: { disable: true }
     environment:
-      # Additional names that clients use for this host, separated by commas.
-      NAMES: ${STINT_NAMES:-}
+      STINT_CONFIG: /var/lib/stint/stint.toml
     volumes:
       - ./steps:/steps:ro
-      - ./config:/etc/stint/config:ro
       - ./files:/files
-      - data-a:/volumes/a
+      - data-a:/var/lib/stint
       - data-b:/volumes/b
       - data-c:/volumes/c
+      - worker:/volumes/worker
 
   replica-a:
     <<: *replica
+    entrypoint: [tini, --, sh, /steps/start, replica-a]
     volumes:
+      - ./steps:/steps:ro
       # Mount the directory, because a mounted file goes stale when an editor replaces it.
       - ./config:/etc/stint/config:ro
-      - ./files/00000000000a:/etc/stint/tls:ro
       - data-a:/var/lib/stint
   replica-b:
     <<: *replica
+    entrypoint: [tini, --, sh, /steps/start, replica-b]
     volumes:
+      - ./steps:/steps:ro
       - ./config:/etc/stint/config:ro
-      - ./files/00000000000b:/etc/stint/tls:ro
       - data-b:/var/lib/stint
   replica-c:
     <<: *replica
+    entrypoint: [tini, --, sh, /steps/start, replica-c]
     volumes:
+      - ./steps:/steps:ro
       - ./config:/etc/stint/config:ro
-      - ./files/00000000000c:/etc/stint/tls:ro
       - data-c:/var/lib/stint
 
   balancer:
     <<: *confined
-    build: *tools
+    build:
+      context: .
+      args:
+        STINT: ${STINT_IMAGE:-stint}
+        PACKAGES: haproxy
     entrypoint: [tini, --, haproxy, -db, -f, /etc/stint/config/haproxy.cfg]
     environment:
       LISTEN: ":7400"
@@ -101,16 +97,6 @@ services:
       - ./files/public:/etc/stint/tls:ro
     ports: ["${STINT_PORT:-7400}:7400"]
 
-  # Creates the worker's invitation, then exits. This keeps the administrator's token away from jobs.
-  invite:
-    <<: *administrator
-    entrypoint: [tini, --, sh, /steps/invite]
-    volumes:
-      - ./steps:/steps:ro
-      - ./files:/files:ro
-      - worker:/var/lib/stint
-    depends_on: [replica-a, replica-b, replica-c]
-
   worker:
     <<: *confined
     image: ${STINT_IMAGE:-stint}
@@ -119,14 +105,17 @@ services:
     healthcheck: { disable: true }
     volumes:
       - ./config:/etc/stint/config:ro
-      - ./files/public:/etc/stint/tls:ro
       - worker:/var/lib/stint
-    depends_on:
-      invite: { condition: service_completed_successfully }
 
   # The command line, for `docker compose run`.
   stint:
-    <<: *administrator
+    image: ${STINT_IMAGE:-stint}
+    # Only the owner of this directory can read the token.
+    user: "0"
+    healthcheck: { disable: true }
+    environment:
+      STINT_ADDRESS: replica-a:7400,replica-b:7400,replica-c:7400
+      STINT_CA: /files/ca.pem
     profiles: [by-hand]
     entrypoint: [tini, --, stint, --token-file, /files/admin.token]
     working_dir: /config

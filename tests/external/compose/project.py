@@ -100,7 +100,11 @@ def output(job: str) -> str:
 
 
 def leader() -> str:
-    return "replica-" + str(wait_for("a leader", lambda: call("meta/cluster_status")["leaderID"]))[-1]
+    def look() -> str:
+        members = call("meta/cluster_status")["members"]
+        return next((one["clientAddress"].partition(":")[0] for one in members if one["isLeader"]), "")
+
+    return wait_for("a leader", look)
 
 
 def risen_level() -> int:
@@ -116,6 +120,7 @@ def risen_level() -> int:
 def wait_until_whole(workers: int = 4) -> None:
     for replica in REPLICAS:
         get("workers", at=replica)
+    wait_for("all voters", lambda: [one["isVoter"] for one in call("meta/cluster_status")["members"]] == [True] * 3)
     wait_for("all workers", lambda: [one["status"] for one in call("workers")["workers"]] == ["running"] * workers)
 
 

@@ -29,7 +29,7 @@ from project import (
     wait_until_whole,
 )
 
-CONFIG = Path("config/stint.toml")
+CONFIG = Path("config/actions.toml")
 SHIPPED = CONFIG.read_text()
 OVERRIDE = Path("compose.override.yaml")
 GREEDY = (Path(__file__).parent.parent / "memory-hog.toml").read_text()
@@ -106,7 +106,7 @@ def volumes_outlive_containers_and_a_lost_one_is_not_made_anew() -> None:
     assert output(job) == "hello, again"
     assert ended(submit("noop", where="role == worker"))["status"] == "done"
     assert len(get("workers")["workers"]) == 4, "the worker is who it was"
-    wait_for("the refusal", lambda: "stint init" in compose("logs", "replica-c"))
+    wait_for("the refusal", lambda: "its volume was lost" in compose("logs", "replica-c"))
 
     running = container("replica-a")
     try:
@@ -119,15 +119,15 @@ def volumes_outlive_containers_and_a_lost_one_is_not_made_anew() -> None:
 
 def a_cluster_of_an_older_program_is_upgraded_under_load() -> None:
     compose("down", "--volumes", "--timeout", "1")
-    docker("build", "--build-arg", "PACKAGES=haproxy openssl", "-t", "stint-jobs", ".")
+    docker("build", "--build-arg", "PACKAGES=haproxy", "-t", "stint-jobs", ".")
     older = Path("../older")
     older.mkdir()
     for suffix in ["", "-guardian"]:
         shutil.copy(os.environ["STINT_OLDER"] + suffix, older / f"stint{suffix}")
     (older / "Dockerfile").write_text("FROM stint-jobs\nCOPY stint stint-guardian /usr/local/bin/\n")
     docker("build", "-t", "stint-older", str(older))
-    OVERRIDE.write_text(json.dumps({"services": {name: {"image": "stint-older"} for name in ["prepare", *REPLICAS]}}))
-    CONFIG.write_text(SHIPPED.replace("declared_actions = true", ""))
+    OVERRIDE.write_text(json.dumps({"services": {name: {"image": "stint-older"} for name in ["create", *REPLICAS]}}))
+    CONFIG.write_text(SHIPPED)
     compose("up", "-d", "balancer", *REPLICAS)
     wait_until_whole(workers=3)
     level = risen_level()

@@ -2,7 +2,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-  - ../../../deploy/kubernetes/found
+  - ../../../deploy/kubernetes/replicas
 patches:
   - target: { kind: StatefulSet }
     patch: |

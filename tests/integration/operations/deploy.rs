@@ -6,81 +6,68 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use crate::support::certificates::Authority;
-use crate::support::cluster::CLUSTER_ID;
-use crate::support::program::STINT;
-use crate::support::read_repository_file;
+use crate::support::program::{STINT, stint};
+use crate::support::{loopback, read_repository_file};
 
-const HASH: &str = "0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a";
-/// Asserts that `stint config check` accepts this configuration and environment. Creates the replica's
-/// certificates where the configuration expects them.
-fn check(text: &str, env_vars: &[(String, String)], id: &str) {
+/// Asserts that a generated configuration is accepted with these variables, and returns its effective values.
+fn check(env_vars: &[(String, String)]) -> String {
     let dir = TempDir::new().expect("I/O error");
-    let authority = Authority::new(dir.path());
-    authority.sign("localhost", &dir.path().join("client"));
-    authority.sign(&format!("{id}.{CLUSTER_ID}.stint"), &dir.path().join("peer"));
-    let trusted = fs::read(&authority.certificate).expect("no certificate");
-    for name in ["ca.pem", "peer-ca.pem"] {
-        fs::write(dir.path().join(name), &trusted).expect("I/O error");
-    }
-    let localize =
-        |path: &str| path.replace("/etc/stint/tls/", &format!("{}/", dir.path().display()));
-    let text = text.replace("\"../tls/", &format!("\"{}/", dir.path().display()));
-    let file = dir.path().join("stint.toml");
-    fs::write(&file, text).expect("I/O error");
-    let run = Command::new(STINT)
-        .args(["config", "check"])
-        .env("STINT_CONFIG", &file)
-        .env("STINT_CLUSTER__ID", CLUSTER_ID)
-        .env("STINT_CLUSTER__ADMIN_TOKEN_HASH", HASH)
-        .envs(env_vars.iter().map(|(name, value)| (name, localize(value))))
-        .stdin(Stdio::null())
-        .output()
-        .expect("spawn failed");
-    let message = String::from_utf8_lossy(&run.stdout).into_owned();
-    assert!(message.contains(&format!("replica {id} can start")), "{id}: {run:?}");
+    let (file, data) = (dir.path().join("stint.toml"), dir.path().join("data"));
+    let (first, second) = loopback::next_net();
+    let (host, root) = (format!("127.{first}.{second}.1"), dir.path().display().to_string());
+    let created = stint(&[
+        "cluster",
+        "create",
+        "--allow-loopback",
+        &format!("--advertise={host}"),
+        &format!("--config={}", file.display()),
+        &format!("--data-dir={}", data.display()),
+        &format!("--invitations-dir={root}"),
+    ]);
+    assert_eq!(created.code, Some(0), "{created:?}");
+    let config = |verb| {
+        let mut command = Command::new(STINT);
+        command.args(["config", verb]).envs(env_vars.iter().cloned()).env("STINT_CONFIG", &file);
+        let run = command.stdin(Stdio::null()).output().expect("spawn failed");
+        assert!(run.status.success(), "{run:?}");
+        String::from_utf8_lossy(&run.stdout).into_owned()
+    };
+    assert!(config("check").contains("can start"));
+    config("show")
 }
 
 #[test]
 fn compose_replicas_can_start() {
-    for id in ["00000000000a", "00000000000b", "00000000000c"] {
-        let variable = ("STINT_REPLICA__ID".to_owned(), id.to_owned());
-        check(&read_repository_file("deploy/docker/config/stint.toml"), &[variable], id);
-    }
+    let compose = read_repository_file("deploy/docker/compose.yaml");
+    let config = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/docker/config");
+    let pairs = compose.lines().filter_map(|line| line.trim().split_once(": "));
+    let env_vars: Vec<_> = pairs
+        .filter(|(name, _)| name.starts_with("STINT_") && name.contains("__"))
+        .map(|(name, value)| (name.to_owned(), value.replace("/etc/stint/config", config)))
+        .collect();
+    let shown = check(&env_vars);
+    assert!(shown.contains("actions.toml"), "{shown}");
 }
 
-/// Extracts the literal environment variables of a manifest's first container, for pod `number`.
-fn env_vars(manifest: &str, number: usize) -> Vec<(String, String)> {
+/// Extracts the literal environment variables of a manifest.
+fn env_vars(manifest: &str) -> Vec<(String, String)> {
     let lines = manifest.lines().filter_map(|line| {
         let line = line.trim().strip_prefix("- { name: ")?.strip_suffix("\" }")?;
         let (name, value) = line.split_once(", value: \"")?;
-        Some((name.to_owned(), value.replace("$(NUMBER)", &number.to_string())))
+        Some((name.to_owned(), value.to_owned()))
     });
     lines.collect()
 }
 
 #[test]
 fn kubernetes_replicas_can_start() {
-    let map = read_repository_file("deploy/kubernetes/base/configuration.yaml");
-    let (_, text) = map.split_once("stint.toml: |\n").expect("no stint.toml");
-    let text: Vec<_> = text.lines().map(|line| line.strip_prefix("    ").unwrap_or(line)).collect();
-    for manifest in ["base/replicas.yaml", "found/prepare.yaml"] {
-        let manifest = read_repository_file(&format!("deploy/kubernetes/{manifest}"));
-        for number in 0..3 {
-            let mut env_vars = env_vars(&manifest, number);
-            assert!(env_vars.len() >= 2, "{env_vars:?}");
-            for (_, value) in &mut env_vars {
-                *value = value.replace(&format!("peer-{number}."), "peer.");
-            }
-            check(&text.join("\n"), &env_vars, &format!("00000000001{number}"));
-        }
-    }
+    let shown = check(&env_vars(&read_repository_file("deploy/kubernetes/replicas/replicas.yaml")));
+    assert!(shown.contains("stint-replicas"), "{shown}");
 }
 
 #[test]
 fn kubernetes_workers_can_start() {
     let dir = TempDir::new().expect("I/O error");
-    let authority = Authority::new(dir.path());
     for kind in ["workers", "nodes"] {
         let file = dir.path().join("worker.toml");
         let text = read_repository_file(&format!("deploy/kubernetes/{kind}/worker.toml"));
@@ -92,7 +79,6 @@ fn kubernetes_workers_can_start() {
         let run = Command::new(STINT)
             .args(["config", "check"])
             .env("STINT_CONFIG", &file)
-            .env("STINT_TLS__CA", &authority.certificate)
             .env("STINT_MACHINE__DATA_DIR", dir.path().join("worker"))
             .env("STINT_WORKER__LABELS", labels)
             .output()
@@ -105,10 +91,8 @@ fn kubernetes_workers_can_start() {
 /// jobs. `tests/external/kubernetes-cluster` tests the effect.
 #[test]
 fn kubernetes_runs_jobs_only_in_guaranteed_worker_pods() {
-    let map = read_repository_file("deploy/kubernetes/base/configuration.yaml");
-    let (_, text) = map.split_once("stint.toml: |\n").expect("no stint.toml");
-    let config: toml::Table = text.parse().expect("TOML");
-    assert_eq!(config["worker"]["enabled"].as_bool(), Some(false));
+    let replicas = env_vars(&read_repository_file("deploy/kubernetes/replicas/replicas.yaml"));
+    assert!(replicas.contains(&("STINT_WORKER__ENABLED".to_owned(), "false".to_owned())));
     for kind in ["workers", "nodes"] {
         let manifest = read_repository_file(&format!("deploy/kubernetes/{kind}/workers.yaml"));
         let value_of =

@@ -2,7 +2,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-  - configuration.yaml
+  - setup.yaml
   - services.yaml
   - replicas.yaml
   - disruption.yaml

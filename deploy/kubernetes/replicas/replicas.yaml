@@ -17,6 +17,7 @@ spec:
   template:
     metadata:
       labels: { app.kubernetes.io/name: stint }
+      annotations: { kubectl.kubernetes.io/default-container: stint }
     spec:
       automountServiceAccountToken: false
       # Service links would add STINT_* variables that look like configuration.
@@ -43,26 +44,38 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: { app.kubernetes.io/name: stint }
+      initContainers:
+        - name: setup
+          image: stint
+          imagePullPolicy: IfNotPresent
+          command: [sh, /etc/stint/setup/setup.sh]
+          env:
+            - name: POD
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - { name: STINT_CONFIG, value: "/var/lib/stint/stint.toml" }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: setup, mountPath: /etc/stint/setup, readOnly: true }
+            - { name: join, mountPath: /etc/stint/join, readOnly: true }
+            - { name: data, mountPath: /var/lib/stint }
+            - { name: tmp, mountPath: /tmp }
       containers:
         - name: stint
           image: stint
           imagePullPolicy: IfNotPresent
           args: [serve]
           env:
-            # The pod's index is the last digit of the replica id. This label requires Kubernetes 1.28.
-            - name: NUMBER
-              valueFrom:
-                fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" }
-            - { name: STINT_REPLICA__ID, value: "00000000001$(NUMBER)" }
-            - { name: STINT_TLS__CLIENT_CERTIFICATE, value: "/etc/stint/tls/client.pem" }
-            - { name: STINT_TLS__CLIENT_KEY, value: "/etc/stint/tls/client.key" }
-            - { name: STINT_TLS__PEER_CERTIFICATE, value: "/etc/stint/tls/peer-$(NUMBER).pem" }
-            - { name: STINT_TLS__PEER_KEY, value: "/etc/stint/tls/peer-$(NUMBER).key" }
-            - { name: STINT_TLS__PEER_CA, value: "/etc/stint/tls/peer-ca.pem" }
-            - name: STINT_CLUSTER__ID
-              valueFrom: { secretKeyRef: { name: stint, key: cluster-id } }
-            - name: STINT_CLUSTER__ADMIN_TOKEN_HASH
-              valueFrom: { secretKeyRef: { name: stint, key: admin-token-hash } }
+            # The configuration file is generated on the pod's volume. Variables such as these override its keys.
+            - { name: STINT_CONFIG, value: "/var/lib/stint/stint.toml" }
+            # Names for the certificate, in addition to `stint` and the pod's own.
+            - { name: STINT_TLS__NAMES, value: "['stint-replicas']" }
+            # Kubernetes kills the whole container if one job uses too much memory, so jobs run in separate pods.
+            # See ../workers or ../nodes.
+            - { name: STINT_WORKER__ENABLED, value: "false" }
+            - { name: STINT_LOG__FORMAT, value: "json" }
           ports:
             - { name: client, containerPort: 7400 }
             - { name: peer, containerPort: 7500 }
@@ -91,20 +104,18 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           volumeMounts:
-            - { name: configuration, mountPath: /etc/stint, readOnly: true }
-            - { name: certificates, mountPath: /etc/stint/tls, readOnly: true }
             - { name: data, mountPath: /var/lib/stint }
             - { name: tmp, mountPath: /tmp }
       volumes:
-        - name: configuration
-          configMap: { name: stint }
-        - name: certificates
-          secret: { secretName: stint-certificates, defaultMode: 0440 }
+        - name: setup
+          configMap: { name: stint-setup }
+        - name: join
+          secret: { secretName: stint-join, optional: true, defaultMode: 0440 }
         - name: tmp
           emptyDir: {}
   volumeClaimTemplates:
-    # The replica's Raft log and votes. The volume outlives the pod and the StatefulSet. A replica that loses
-    # it must not rejoin with the same id.
+    # The replica's Raft log and votes, and the authority's keys. The volume outlives the pod and the
+    # StatefulSet. A pod that loses it needs a new invitation.
     - metadata:
         name: data
         labels: { app.kubernetes.io/name: stint }
