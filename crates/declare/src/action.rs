@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use stint_core::{
     ActionOffer, ActionTraits, BUILT_IN_ACTIONS, Backoff, Declarations, JobOptions, Placement,
-    limits as core_limits,
+    Step, StepKind, Workflow, limits as core_limits,
 };
 
 use crate::error::KeyError;
@@ -24,11 +24,14 @@ pub(crate) mod container;
 pub(crate) mod parameters;
 mod raw;
 mod read;
+mod step;
 
 pub(crate) use backoff::{BackoffValue, check_backoff};
 pub use raw::Raw;
 pub(crate) use raw::{Choice, Defaults};
 pub use read::action;
+pub(crate) use read::without_command;
+pub(crate) use step::StepTable;
 
 /// A validated action definition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,6 +66,8 @@ pub struct Action {
     pub reuse: u32,
     /// The container to run the command in. `None` runs it directly on the worker.
     pub container: Option<Container>,
+    /// The steps, if the action is a workflow. It then has no command, and no worker runs it.
+    pub workflow: Option<Arc<Workflow>>,
 }
 
 /// The default interpreter for `shell`.
@@ -83,7 +88,37 @@ impl Action {
     /// Returns the canonical TOML that the cluster stores, without a table header. Equivalent actions produce
     /// identical text.
     pub fn definition(&self) -> String {
+        let step = |step: &Step| {
+            format!("steps.{} = {}\n", step.name, StepTable::write(step).into_inline())
+        };
+        self.steps().iter().map(step).fold(self.keys(), |keys, step| keys + &step)
+    }
+
+    /// Returns the keys of its table, without its steps.
+    pub(crate) fn keys(&self) -> String {
         Raw::write(self).into_text()
+    }
+
+    /// Rebuilds a workflow from its offer, which has everything that its table declares. Returns `None` for any
+    /// other action.
+    pub fn from_workflow_offer(offer: &ActionOffer) -> Option<Self> {
+        Some(Self {
+            workflow: Some(offer.workflow.clone()?),
+            description: offer.description.clone(),
+            defaults: offer.defaults.clone(),
+            declarations: offer.declarations.clone(),
+            ..Self::new(CommandLine::image_default())
+        })
+    }
+
+    /// Returns its steps. There are none unless it is a workflow.
+    pub fn steps(&self) -> &[Step] {
+        self.workflow.as_deref().map_or(&[], Workflow::steps)
+    }
+
+    /// Checks whether `action` holds the own command of one of its steps.
+    pub(crate) fn owns(&self, action: &str) -> bool {
+        self.steps().iter().any(|step| step.kind == StepKind::Command && step.action == action)
     }
 
     /// Creates an action that runs `command` with default settings.
@@ -103,6 +138,7 @@ impl Action {
             placement: None,
             reuse: 0,
             container: None,
+            workflow: None,
         }
     }
 
@@ -114,7 +150,7 @@ impl Action {
             defaults: self.defaults.clone(),
             declarations: self.all_declarations(),
             placement: self.placement.clone(),
-            workflow: None,
+            workflow: self.workflow.clone(),
         }
     }
 

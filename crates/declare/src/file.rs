@@ -32,6 +32,7 @@ pub struct File {
     /// Whether the set refuses to take declarations from other sets, and to lose its own to them. `None` leaves
     /// the set as it is in the cluster.
     pub exclusive: Option<bool>,
+    /// The actions, including workflows. The own command of a step is the action `WORKFLOW.STEP`.
     pub actions: BTreeMap<ActionName, Action>,
     /// The schedules, sorted by action and name.
     pub schedules: Vec<Schedule>,
@@ -102,7 +103,9 @@ impl File {
     /// Returns the feature level that the cluster needs for these declarations.
     pub fn needs_level(&self) -> Level {
         let needs_sixth = |action: &Action| {
-            action.waits_for_background || action.traits.disconnect_timeout.is_some()
+            action.workflow.is_some()
+                || action.waits_for_background
+                || action.traits.disconnect_timeout.is_some()
         };
         if self.actions.values().any(needs_sixth)
             || self.rules.contains_key(&RuleKey::Cluster)
@@ -119,6 +122,12 @@ impl File {
             return Level::FIFTH;
         }
         if self.rules.is_empty() { Level::THIRD } else { Level::FOURTH }
+    }
+
+    /// Returns the workflow in this file that has `action` as the own command of a step.
+    pub fn workflow_of_step<'a>(&self, action: &'a str) -> Option<&'a str> {
+        let (workflow, _) = action.rsplit_once('.')?;
+        self.actions.get(workflow)?.owns(action).then_some(workflow)
     }
 
     /// Looks up a schedule by action and name.

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Error, SeqAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
-use stint_core::CapacityMap;
+use stint_core::{CapacityMap, Parameters};
 use toml::Spanned;
 
 use crate::toml_text::{Entry, Keys, line, list, text};
@@ -185,6 +185,45 @@ value!(
     |all| all.into_iter().map(|(name, amount)| (name.into_inner(), amount.into_inner())).collect(),
     |all| all.iter().map(|(name, amount)| (name, amount.to_string())).collect::<Keys>().into_inline()
 );
+
+/// The value of `parameters` in a schedule, step, action config or notifier.
+pub(crate) type ParameterValues = BTreeMap<String, Scalar>;
+
+value!(
+    ParameterValues => Parameters,
+    |all| all.into_iter().map(|(name, value)| (name, value.0)).collect(),
+    |all| all.iter().map(|(name, value)| (name, line(value))).collect::<Keys>().into_inline()
+);
+
+/// A parameter value. Integers and booleans are converted to strings.
+#[derive(Debug)]
+pub(crate) struct Scalar(String);
+
+impl<'de> Deserialize<'de> for Scalar {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Any;
+        impl Visitor<'_> for Any {
+            type Value = Scalar;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a quoted string")
+            }
+
+            fn visit_str<E: Error>(self, text: &str) -> Result<Scalar, E> {
+                Ok(Scalar(text.to_owned()))
+            }
+
+            fn visit_i64<E: Error>(self, number: i64) -> Result<Scalar, E> {
+                Ok(Scalar(number.to_string()))
+            }
+
+            fn visit_bool<E: Error>(self, flag: bool) -> Result<Scalar, E> {
+                Ok(Scalar(flag.to_string()))
+            }
+        }
+        deserializer.deserialize_any(Any)
+    }
+}
 
 /// Deserializes a list of strings, with a helpful error for other values.
 pub(crate) struct StringList {

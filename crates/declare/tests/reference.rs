@@ -30,6 +30,11 @@ const SECTIONS: &[Section] = &[
     section("Top level", "", &[]),
     section("Defaults", "[defaults]", &[]),
     section("Action", "[actions.a]", &["command = ['true']"]),
+    section(
+        "Step",
+        "[actions.w.steps.first]\nshell = 'true'\n[actions.w.steps.s]",
+        &["action = 'a'"],
+    ),
     section("Parameter", "[actions.a]\nshell = 'true'\n[actions.a.parameters.p]", &[]),
     section("Backoff", "[actions.a]\nshell = 'true'\n[actions.a.backoff]", &["first = '1s'"]),
     section("Container", "[actions.a.container]", &["image = 'alpine'"]),
@@ -52,7 +57,8 @@ const SECTIONS: &[Section] = &[
 ];
 
 /// Pairs of a key and the required key that it replaces.
-const ALTERNATIVES: [(&str, &str); 2] = [("shell", "command"), ("mail", "webhook")];
+const ALTERNATIVES: [(&str, &str); 4] =
+    [("shell", "command"), ("steps", "command"), ("approval", "action"), ("mail", "webhook")];
 
 /// The calendar file that the examples refer to.
 const HOLIDAYS: &str = "BEGIN:VCALENDAR\nVERSION:2.0\nBEGIN:VEVENT\nUID:1\n\

@@ -53,7 +53,10 @@ pub fn duplicates<'a>(new: &'a File, existing: &'a File) -> Vec<(&'a str, &'a st
 fn jobs(file: &File) -> BTreeMap<&str, Job<'_>> {
     let mut jobs = BTreeMap::new();
     for schedule in &file.schedules {
-        let Some(action) = file.actions.get(&schedule.action) else { continue };
+        let Some(action) = file.actions.get(&schedule.action).filter(|it| it.workflow.is_none())
+        else {
+            continue;
+        };
         let job = jobs.entry(schedule.action.as_str()).or_insert_with(|| {
             let arguments = action.command.arguments(&Parameters::new(), &|name| Ok(name.into()));
             let mut words = arguments.unwrap_or_default();

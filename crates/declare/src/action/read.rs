@@ -23,7 +23,19 @@ use crate::schema::{Strings, Table as _};
 pub fn action(name: &str, raw: Spanned<Raw>) -> Result<Action, Vec<KeyError>> {
     let mut errors = Errors::new(format!("actions.{name}"));
     let command = command(&mut errors, &raw);
-    let mut raw = raw.into_inner();
+    validate(errors, command, raw.into_inner())
+}
+
+/// Validates the table of a workflow, without its steps.
+pub(crate) fn without_command(name: &str, raw: Raw) -> Result<Action, Vec<KeyError>> {
+    validate(Errors::new(format!("actions.{name}")), Some(CommandLine::image_default()), raw)
+}
+
+fn validate(
+    mut errors: Errors,
+    command: Option<CommandLine>,
+    mut raw: Raw,
+) -> Result<Action, Vec<KeyError>> {
     check_confinement(&mut errors, &raw);
     check_reuse(&mut errors, command.as_ref(), &raw);
     check_container(&mut errors, &raw);

@@ -60,7 +60,14 @@ pub fn differences(now: &File, wanted: &File, prune: bool) -> Vec<Difference> {
         table.rules.get_or_insert_default().push_str(&rules::keys(rule));
     }
     let differ = tables.into_iter().filter(|(_, (now, wanted))| now != wanted);
-    let each = differ.filter(|(_, (_, wanted))| prune || *wanted != Table::default());
+    // A workflow's table lists all its steps, so the command of a removed step goes without pruning.
+    let is_of_wanted_workflow = |subject: &Subject| {
+        let workflow = subject.action().and_then(|action| now.workflow_of_step(action));
+        workflow.is_some_and(|workflow| wanted.actions.contains_key(workflow))
+    };
+    let each = differ.filter(|(subject, (_, wanted))| {
+        prune || *wanted != Table::default() || is_of_wanted_workflow(subject)
+    });
     each.map(|(subject, (now, wanted))| Difference::new(subject, now, wanted)).collect()
 }
 

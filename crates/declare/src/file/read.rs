@@ -7,29 +7,31 @@ use std::ops::Range;
 use serde::Deserialize;
 use stint_core::limits::CALENDAR_DAYS_MAX;
 use stint_core::{
-    ActionName, Alerts, BUILT_IN_ACTIONS, CapacityMap, Mismatch, Notify, Parameters, Rule, RuleKey,
-    SET_DEFAULT, ScheduleName, SetName, Subject, check_environment, offers_within_limits,
+    ActionName, Alerts, Mismatch, Notify, Parameters, Rule, RuleKey, SET_DEFAULT, ScheduleName,
+    SetName, Subject, check_environment,
 };
 use toml::Spanned;
 use toml::de::DeValue;
 
 use super::rules::ACTION_RULE_KEYS;
-use super::schedule::{self, ParameterValues};
+use super::schedule;
 use super::tables::{Read, for_each, parse, split_off, table};
 use super::{File, Schedule, calendar};
+use crate::action::Defaults;
 use crate::action::parameters::Rules;
-use crate::action::{Defaults, Raw};
 use crate::error::KeyError;
 use crate::foreign::foreign;
 use crate::limits::PROBLEMS_MAX;
 use crate::memory::memory_to_read;
 use crate::names::{check_label, is_name};
 use crate::problem::Problem;
-use crate::schema::Value as _;
+use crate::schema::{ParameterValues, Value as _};
 use crate::source::Source;
 use crate::{Action, Sender};
 
+mod definition;
 mod rule_tables;
+mod workflow;
 
 /// Parses and merges several sources. An action and its schedules may be in different ones.
 ///
@@ -59,6 +61,8 @@ struct Reader {
     set: Option<SetName>,
     exclusive: Option<bool>,
     actions: BTreeMap<ActionName, (Action, Location)>,
+    /// The names of all `[actions.NAME]` tables, including those with only rules or schedules.
+    tables: BTreeMap<String, Location>,
     schedules: BTreeMap<(ActionName, Option<ScheduleName>), (Schedule, Location)>,
     known: schedule::ScheduleCache,
     action_configs: BTreeMap<ActionName, (Parameters, Location)>,
@@ -212,25 +216,19 @@ impl Reader {
         };
         let rules = split_off(&mut value, ACTION_RULE_KEYS);
         let has_keys = value.get_ref().as_table().is_none_or(|table| !table.is_empty());
-        if has_keys || schedules.is_none() && rules.is_none() {
-            let before = errors.len();
-            let action = action(name, &path, value, &self.defaults, errors)
-                .filter(|_| errors.len() == before);
-            let place = (self.number, name.span());
-            if let Some(action) = action {
-                match self.actions.entry(name.get_ref().into()) {
-                    Entry::Vacant(entry) => {
-                        entry.insert((action, place));
-                    }
-                    Entry::Occupied(_) => {
-                        let what = format!("{path}: this action is also declared in another file");
-                        errors.push(KeyError::new(&name.span(), &what));
-                    }
-                }
-            }
+        let action = if value.get_ref().get("steps").is_some() {
+            self.workflow(name, value, errors)
+        } else if has_keys || schedules.is_none() && rules.is_none() {
+            definition::action(name, name.get_ref(), value, &self.defaults, errors)
+        } else {
+            None
+        };
+        self.tables.insert(name.get_ref().clone(), (self.number, name.span()));
+        if let Some(action) = action {
+            self.insert_action(name, &path, action, errors);
         }
         if let Some(rules) = rules {
-            self.action_rules(name, rules, errors);
+            self.action_rules(name, &path, rules, errors);
         }
         let Some(schedules) = schedules else { return };
         let place = schedules.span();
@@ -242,6 +240,23 @@ impl Reader {
         };
         for value in schedules {
             self.schedule(name.get_ref(), value, zone, errors);
+        }
+    }
+
+    fn insert_action(
+        &mut self,
+        name: &Spanned<String>,
+        path: &str,
+        action: Action,
+        errors: &mut Vec<KeyError>,
+    ) {
+        let entry = (action, (self.number, name.span()));
+        let workflow = name.get_ref().rsplit_once('.').and_then(|(it, _)| self.actions.get(it));
+        // A clash with a step has its own error.
+        let is_step = workflow.is_some_and(|(workflow, _)| workflow.owns(name.get_ref()));
+        if self.actions.insert(name.get_ref().into(), entry).is_some() && !is_step {
+            let what = format!("{path}: this action is also declared in another file");
+            errors.push(KeyError::new(&name.span(), &what));
         }
     }
 
@@ -333,6 +348,11 @@ impl Reader {
             if let Err(Mismatch { parameter, problem }) = check_environment(&schedule.parameters) {
                 err(&format!("parameters: the parameter {parameter:?} {problem}"));
             }
+            if self.actions.get(action).is_some_and(|(known, _)| known.workflow.is_some())
+                && let Some(key) = workflow::unsupported_key(schedule)
+            {
+                err(&format!("{key}: this does not apply to a workflow; set it on a step"));
+            }
             // The schedules are sorted by action, so its rules are compiled only once.
             if rules.as_ref().is_none_or(|(of, _)| *of != action) {
                 let known = self.actions.get(action);
@@ -365,6 +385,7 @@ impl Reader {
                 "nothing is declared here; to declare an empty set, write just `set = \"NAME\"`";
             self.problems.push(Problem::of_file(name, what));
         }
+        self.check_step_names();
         // Schedules cannot be validated against an action that failed to parse.
         if self.errors.is_empty() && self.problems.is_empty() {
             self.check_references();
@@ -424,60 +445,6 @@ fn zone(zone: Spanned<String>, errors: &mut Vec<KeyError>) -> Option<String> {
     );
     errors.push(KeyError::new(&zone.span(), &what));
     None
-}
-
-/// Validates an action's definition, independently of any worker.
-fn action(
-    name: &Spanned<String>,
-    path: &str,
-    value: Spanned<DeValue<'_>>,
-    defaults: &Defaults,
-    errors: &mut Vec<KeyError>,
-) -> Option<Action> {
-    let place = name.span();
-    if BUILT_IN_ACTIONS.contains(&name.get_ref().as_str()) {
-        let what = format!(
-            "{path}: this action is built in: only schedules, limits, alarms and `notify` can be set for it"
-        );
-        errors.push(KeyError::new(&place, &what));
-        return None;
-    }
-    let before = errors.len();
-    let read = table::<Spanned<Raw>>(path, value, errors);
-    errors.iter_mut().skip(before).for_each(add_expected_rule_keys);
-    let Read { mut value, is_partial } = read?;
-    value.get_mut().inherit(defaults);
-    if let Some(dir) =
-        value.get_ref().working_dir.as_ref().filter(|dir| !dir.get_ref().is_absolute())
-        && value.get_ref().container.is_none()
-    {
-        let what = format!(
-            "{path}.working_dir: must be an absolute path, because workers do not know where this file is"
-        );
-        errors.push(KeyError::new(&dir.span(), &what));
-    }
-    let action = match crate::action::action(name.get_ref(), value) {
-        Ok(action) => action,
-        Err(more) => {
-            errors.extend(more.into_iter().filter(|err| !(is_partial && err.is_missing_key)));
-            return None;
-        }
-    };
-    let offer = BTreeMap::from([(name.get_ref().into(), action.offer())]);
-    let limits = offers_within_limits(&offer, &CapacityMap::default());
-    let checked = action.check(name.get_ref());
-    if let Err(why) = checked.and_then(|()| limits.map_err(|refusal| refusal.to_string())) {
-        errors.push(KeyError::new(&place, &format!("{path}: {why}")));
-    }
-    Some(action)
-}
-
-/// Adds the schedule and rule keys to an unknown-key error. They were split off before parsing, so serde does
-/// not list them.
-fn add_expected_rule_keys(err: &mut KeyError) {
-    let known = "\"interpreter\", ";
-    let more = ACTION_RULE_KEYS.join("\", \"");
-    err.message = err.message.replacen(known, &format!("{known}\"schedules\", \"{more}\", "), 1);
 }
 
 #[cfg(test)]

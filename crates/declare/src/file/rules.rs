@@ -10,13 +10,12 @@ use stint_core::{
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::schedule::ParameterValues;
 use super::tables::{Read, split_off, table};
 use crate::error::KeyError;
 use crate::limits::{STORM_MAX_DEFAULT, STORM_WITHIN_DEFAULT};
 use crate::names::is_name;
 use crate::notify::{Names, NotifyTable};
-use crate::schema::{self, Table as _, Value as _};
+use crate::schema::{self, ParameterValues, Table as _, Value as _};
 use crate::sender::{self, Sender};
 use crate::toml_text::{Keys, line};
 
@@ -285,7 +284,7 @@ pub fn misplaced(root: &DeTable<'_>) -> Option<KeyError> {
     let limits = limits.filter(|(_, value)| value.get_ref().is_table());
     let limits = limits.map(|(name, _)| (name.span(), format!("limits.{name}")));
     let of_actions = within("actions").into_iter().flatten().flat_map(|(name, action)| {
-        ACTION_RULE_KEYS.iter().chain(&["schedules"]).filter_map(move |key| {
+        ACTION_RULE_KEYS.iter().chain(&["schedules", "steps"]).filter_map(move |key| {
             let (found, _) = action.get_ref().as_table()?.get_key_value(*key)?;
             Some((found.span(), format!("actions.{name}.{key}")))
         })

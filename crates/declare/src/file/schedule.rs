@@ -1,11 +1,8 @@
 //! Reads and writes an `[[actions.NAME.schedules]]` table.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
-use serde::de::{Error, Visitor};
-use serde::{Deserialize, Deserializer};
-use stint_core::{Alerts, Missed, Overlap, Parameters, limits};
+use stint_core::{Alerts, Missed, Overlap, limits};
 use stint_schedule::ScheduleError;
 use toml::Spanned;
 
@@ -14,9 +11,9 @@ use super::rules::{AlertsTable, Period};
 use crate::error::{Errors, KeyError};
 use crate::names::{check_capacity, check_label};
 use crate::notify::NotifyTable;
-use crate::schema::{Amounts, Table as _, table, value, variants};
+use crate::schema::{Amounts, ParameterValues, Table as _, table, variants};
 use crate::text::Time;
-use crate::toml_text::{Keys, line};
+use crate::toml_text::line;
 
 table! {
     /// A schedule's table. [`AlertsTable`] writes the last four keys.
@@ -45,45 +42,6 @@ table! {
 
 variants!(MissedName => Missed { Skip, One, All });
 variants!(OverlapName => Overlap { Allow, Skip, Replace });
-
-/// The value of `parameters` in a schedule, action config or notifier.
-pub(super) type ParameterValues = BTreeMap<String, Value>;
-
-value!(
-    ParameterValues => Parameters,
-    |all| all.into_iter().map(|(name, value)| (name, value.0)).collect(),
-    |all| all.iter().map(|(name, value)| (name, line(value))).collect::<Keys>().into_inline()
-);
-
-/// A parameter value. Integers and booleans are converted to strings.
-#[derive(Debug)]
-pub(super) struct Value(String);
-
-impl<'de> Deserialize<'de> for Value {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Any;
-        impl Visitor<'_> for Any {
-            type Value = Value;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a quoted string")
-            }
-
-            fn visit_str<E: Error>(self, text: &str) -> Result<Value, E> {
-                Ok(Value(text.to_owned()))
-            }
-
-            fn visit_i64<E: Error>(self, number: i64) -> Result<Value, E> {
-                Ok(Value(number.to_string()))
-            }
-
-            fn visit_bool<E: Error>(self, flag: bool) -> Result<Value, E> {
-                Ok(Value(flag.to_string()))
-            }
-        }
-        deserializer.deserialize_any(Any)
-    }
-}
 
 impl Schedule {
     /// Returns the canonical keys of its table, without its alerts.

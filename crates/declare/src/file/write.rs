@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use stint_core::{CronKey, Rule, RuleKey, Subject};
+use stint_core::{ActionName, CronKey, Rule, RuleKey, StepKind, Subject};
 
-use super::schedule::ParameterValues;
 use super::{File, rules};
 use crate::Sender;
-use crate::schema::Value as _;
+use crate::action::StepTable;
+use crate::schema::{ParameterValues, Table as _, Value as _};
 use crate::toml_text::{Keys, key, line};
 
 /// Serializes a file. [`read`](super::read) parses the result back to an equal value.
@@ -57,12 +57,21 @@ pub fn write(file: &File) -> String {
         table(&format!("[action_configs.{}]", key(action)), &keys);
     }
     let mut schedules = file.schedules.iter().peekable();
-    for name in actions {
-        let mut keys = file.actions.get(name).map(crate::Action::definition).unwrap_or_default();
+    let action_keys = |name: &ActionName| {
+        let mut keys = file.actions.get(name).map(crate::Action::keys).unwrap_or_default();
         keys.extend(keys_of(RuleKey::Limits(name.clone())));
         keys.extend(keys_of(RuleKey::Alerts(Subject::Action(name.clone()))));
-        if !keys.is_empty() {
+        keys
+    };
+    for name in actions {
+        let keys = action_keys(name);
+        if !keys.is_empty() && file.workflow_of_step(name).is_none() {
             table(&format!("[actions.{}]", key(name)), &keys);
+        }
+        for step in file.actions.get(name).map_or(&[][..], crate::Action::steps) {
+            let mut keys = StepTable::write(step).into_text();
+            keys.extend((step.kind == StepKind::Command).then(|| action_keys(&step.action)));
+            table(&format!("[actions.{}.steps.{}]", key(name), step.name), &keys);
         }
         while let Some(schedule) = schedules.next_if(|schedule| schedule.action == *name) {
             let mut keys = schedule.text();

@@ -120,12 +120,12 @@ impl Api {
                 return Err(Error::LevelTooLow { needs: required_level, has: level }.into());
             }
             let current = self.replica.with_state(CurrentDeclarations::from_state);
-            let (now, file, source, prune) =
+            let (now, file, text, prune) =
                 (self.replica.now(), Arc::clone(&wanted), Arc::clone(&source), Arc::clone(&prune));
             let plan = move || {
-                let mut checked = collisions::check(&current, &file, &prune, take_over, &source)?;
+                let mut checked = collisions::check(&current, &file, &prune, take_over, &text)?;
                 checked.warnings.extend(placeholders::warnings(&file));
-                Ok((Plan::new(&current, &checked.wanted, &prune, now, &source)?, checked.warnings))
+                Ok((Plan::new(&current, &checked.wanted, &prune, now, &text)?, checked.warnings))
             };
             let (
                 Plan { set, revision, differences, left_out: omitted, fingerprint, changes },
@@ -157,9 +157,10 @@ impl Api {
             };
             match response {
                 Err(other) if is_concurrent_change(&other) => refusal = Some(other),
+                Err(other) => return Err(located(other, &wanted, &source)),
                 Ok(_) if is_dry_run => return Ok(declared),
-                response => {
-                    expect_done(&response?)?;
+                Ok(reply) => {
+                    expect_done(&reply)?;
                     self.wait_for_workers(is_first).await;
                     return Ok(self.add_refusals(wanted, declared).await);
                 }
@@ -185,6 +186,21 @@ fn is_concurrent_change(refusal: &Refusal) -> bool {
     let cause: &Refusal =
         if let Refusal::Change { refusal, .. } = refusal { refusal } else { refusal };
     matches!(cause, Refusal::DeclarationsChanged { .. } | Refusal::TicksChanged(_))
+}
+
+/// Converts a refusal. One about a workflow in the file gets the line of its step.
+fn located(refusal: Refusal, wanted: &File, source: &Source) -> ApiError {
+    let cause: &Refusal =
+        if let Refusal::Change { refusal, .. } = &refusal { refusal } else { &refusal };
+    if let Refusal::BadStep { workflow, error } = cause
+        && wanted.actions.contains_key(workflow.as_str())
+    {
+        let mut keys = vec!["actions", workflow, "steps", &error.step];
+        keys.retain(|key| !key.is_empty());
+        let message = format!("{}: {}", keys.join("."), error.problem);
+        return problems_error(&source.problems([(keys, message)]));
+    }
+    refusal.into()
 }
 
 /// Parses and validates the file.

@@ -77,17 +77,17 @@ impl Reader {
     pub(super) fn action_rules(
         &mut self,
         name: &Spanned<String>,
+        path: &str,
         value: Spanned<DeValue<'_>>,
         errors: &mut Vec<KeyError>,
     ) {
         let action = name.get_ref();
-        let path = format!("actions.{action}");
-        let Some((limits, alerts)) = rules::of_action(&path, value, errors) else { return };
+        let Some((limits, alerts)) = rules::of_action(path, value, errors) else { return };
         if limits != ActionLimits::default() {
-            self.rule(Rule::Limits(action.into(), limits), &path, name, errors);
+            self.rule(Rule::Limits(action.into(), limits), path, name, errors);
         }
         if alerts != Alerts::default() {
-            self.rule(Rule::Alerts(Subject::Action(action.into()), alerts), &path, name, errors);
+            self.rule(Rule::Alerts(Subject::Action(action.into()), alerts), path, name, errors);
         }
     }
 

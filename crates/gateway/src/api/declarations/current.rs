@@ -7,7 +7,7 @@ use stint_consensus::Error;
 use stint_core::{
     ActionConfig, ActionName, ActionOffer, BUILT_IN_ACTIONS, COMPACTION_ACTION, Calendar, Cron,
     CronId, CronKey, DeclaredAction, DeclaredRule, Level, Parameters, Rule, RuleKey, SENDER_PREFIX,
-    SET_DEFAULT, SetName, State, Timestamp, Worker,
+    SET_DEFAULT, SetName, State, Step, StepKind, Timestamp, Worker,
 };
 use stint_declare::{Action, File, Problem, Schedule, Sender, Subject};
 use stint_schedule::date_of;
@@ -58,6 +58,19 @@ impl CurrentDeclarations {
     pub(super) fn action(&self, name: &str) -> Option<&Arc<DeclaredAction>> {
         let at = self.actions.binary_search_by(|action| action.name.as_str().cmp(name));
         at.ok().and_then(|at| self.actions.get(at))
+    }
+
+    /// Returns the workflow that has `action` as the own command of a step.
+    pub(super) fn workflow_of_step<'a>(&self, action: &'a str) -> Option<&'a str> {
+        let (workflow, _) = action.rsplit_once('.')?;
+        let steps = self.action(workflow)?.offer.workflow.as_ref()?.steps();
+        let is_own = |step: &Step| step.kind == StepKind::Command && step.action == action;
+        steps.iter().any(is_own).then_some(workflow)
+    }
+
+    /// Returns the action whose table declares `action`: the workflow for a step, and otherwise the action itself.
+    fn table_of<'a>(&self, action: &'a str) -> &'a str {
+        self.workflow_of_step(action).unwrap_or(action)
     }
 
     pub(super) fn cron(&self, key: &CronKey) -> Option<&Arc<Cron>> {
@@ -114,7 +127,8 @@ impl CurrentDeclarations {
     /// Exports all declarations, or those of one set or action.
     pub(super) fn file(&self, set: Option<&str>, action: Option<&str>) -> Result<File, ApiError> {
         let is_in = |of: Option<&str>, name: &str| {
-            (set.is_none() || of == set) && action.is_none_or(|action| action == name)
+            (set.is_none() || of == set)
+                && action.is_none_or(|action| action == self.table_of(name))
         };
         // The compaction cron is managed through the settings.
         let is_from_settings = |cron: &Cron| {
@@ -150,7 +164,9 @@ impl CurrentDeclarations {
                 matches!(&declared.rule, Rule::Default(of, _) if *of != file.set);
             if !is_foreign_default
                 && !matches!(declared.rule, Rule::Exclusive(_))
-                && (action.is_none() || Subject::from(&declared.rule.key()).action() == action)
+                && (action.is_none()
+                    || Subject::from(&declared.rule.key()).action().map(|it| self.table_of(it))
+                        == action)
             {
                 self.add_rule(&mut file, &declared.rule)?;
             }
@@ -196,7 +212,9 @@ impl CurrentDeclarations {
                 let is_same = action.definition() == declared.definition;
                 let action = if is_same { action.clone() } else { read(declared)? };
                 file.actions.insert(name.clone(), action);
-            } else if prune.covers(Some(name)) && declared.set == wanted.set {
+            } else if prune.covers(Some(self.table_of(name))) && declared.set == wanted.set
+                || wanted.actions.contains_key(self.table_of(name))
+            {
                 file.actions.insert(name.clone(), read(declared)?);
             }
         }
@@ -246,7 +264,9 @@ impl CurrentDeclarations {
     ) -> bool {
         let key = declared.rule.key();
         let (subject, is_ours) = (Subject::from(&key), declared.set == wanted.set);
-        if wanted.rules.contains_key(&key) || is_ours && prune.covers(subject.action()) {
+        if wanted.rules.contains_key(&key)
+            || is_ours && prune.covers(subject.action().map(|it| self.table_of(it)))
+        {
             return true;
         }
         if let Subject::Set(_) = subject {
@@ -256,7 +276,7 @@ impl CurrentDeclarations {
             return wanted.schedule(action, name.as_deref()).is_some();
         }
         let Subject::Action(name) = subject else { return false };
-        if wanted.actions.contains_key(&name) {
+        if wanted.actions.contains_key(self.table_of(&name)) {
             return is_ours || self.action(&name).is_some_and(|action| action.set == declared.set);
         }
         let both =
@@ -275,6 +295,9 @@ fn schedule_sort_key(schedule: &Schedule) -> (&str, Option<&str>) {
 
 /// Parses the stored definition of an action.
 fn read(declared: &DeclaredAction) -> Result<Action, ApiError> {
+    if let Some(workflow) = Action::from_workflow_offer(&declared.offer) {
+        return Ok(workflow);
+    }
     Action::parse(&declared.name, &declared.definition)
         .map_err(|problems| unreadable("action", &declared.name, &problems))
 }

@@ -89,7 +89,10 @@ fn notify(rule: &Rule) -> Option<&Notify> {
 /// Returns the notifiers from the first table that configures the occasion, or `None` if there are none.
 fn notifiers_for<'a>(all: &[&'a Notify], occasion: Occasion) -> Option<&'a BTreeSet<String>> {
     let configured = |occasion| all.iter().find_map(|notify| notify.get(&occasion));
-    let is_alarm = matches!(occasion, Occasion::Late | Occasion::Slow | Occasion::Missing);
+    let is_alarm = matches!(
+        occasion,
+        Occasion::Late | Occasion::Slow | Occasion::Missing | Occasion::Approval
+    );
     let names = configured(occasion).or_else(|| configured(Occasion::Failure).filter(|_| is_alarm));
     names.filter(|names| !names.is_empty())
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use stint_core::{
     Alerts, Declarations, DeclaredRule, KeyPart, Notification, Notifier, Occasion, Parameters,
-    PerKey, Rule, RuleKey, Subject,
+    PerKey, Rule, RuleKey, Step, StepKind, Subject,
 };
 use stint_declare::{File, Source, validate_parameters};
 
@@ -42,6 +42,12 @@ pub(super) fn check(
     for action in wanted.action_configs.keys() {
         check.needs_action(&["action_configs", action], action);
     }
+    for (name, action) in &wanted.actions {
+        check.needs_own_name(name);
+        for step in action.steps().iter().filter(|step| step.kind == StepKind::Action) {
+            check.step(name, step);
+        }
+    }
     for rule in wanted.rules.values() {
         check.rule(rule);
     }
@@ -66,6 +72,15 @@ struct ReferenceCheck<'a> {
 
 impl<'a> ReferenceCheck<'a> {
     fn report(&mut self, keys: &[&'a str], message: &str) {
+        // The action of a step's own command is declared in the step's table.
+        if let ["actions", action, rest @ ..] = keys
+            && self.wanted.workflow_of_step(action).is_some()
+            && let Some((workflow, step)) = action.rsplit_once('.')
+        {
+            let keys = [&["actions", workflow, "steps", step], rest].concat();
+            self.problems.insert((keys.clone(), format!("{}: {message}", keys.join("."))));
+            return;
+        }
         // A schedule's name locates its line, but is not part of the key path.
         let path = match keys {
             ["actions", action, "schedules", _, rest @ ..] => {
@@ -132,6 +147,46 @@ impl<'a> ReferenceCheck<'a> {
         }
     }
 
+    /// Checks that an action does not replace a step of another file, nor a step an action of another set.
+    fn needs_own_name(&mut self, name: &'a str) {
+        let Some(workflow) = self.wanted.workflow_of_step(name) else {
+            return self.needs_action(&["actions", name], name);
+        };
+        let other = self.current.action(name).filter(|other| other.set != self.wanted.set);
+        if let Some(other) = other.filter(|_| self.current.workflow_of_step(name).is_none()) {
+            let step = name.rsplit('.').next().unwrap_or_default();
+            let set = &other.set;
+            let message = format!(
+                "its command needs the name \"{name}\", which an action of the set \"{set}\" has; rename the step"
+            );
+            self.report(&["actions", workflow, "steps", step], &message);
+        }
+    }
+
+    /// Checks that a step's action exists, and that the step passes the parameters that the action expects.
+    fn step(&mut self, workflow: &'a str, step: &'a Step) {
+        let (action, keys) = (&step.action, ["actions", workflow, "steps", &step.name, "action"]);
+        self.needs_action(&keys, action);
+        if let Some(owner) = self.wanted.workflow_of_step(action) {
+            self.report(&keys, &format!("this is a step of the workflow \"{owner}\"; declare it as an action to share it"));
+        }
+        let (declared, config) = self.parameters(action);
+        for (name, rules) in &declared.parameters {
+            let is_given = step.parameters.contains_key(name) || config.contains_key(name);
+            if rules.is_required && rules.default.is_none() && !is_given {
+                self.report(&keys, &format!("\"{action}\" requires the parameter \"{name}\"; add it to the step's `parameters`"));
+            }
+        }
+        for name in step.parameters.keys() {
+            if declared.is_closed && !declared.parameters.contains_key(name) {
+                self.report(
+                    &keys,
+                    &format!("\"{action}\" does not accept the parameter \"{name}\""),
+                );
+            }
+        }
+    }
+
     /// Checks that a rule outside the file keeps everything that it refers to.
     fn check_remaining_rule(&mut self, DeclaredRule { set, rule }: &'a DeclaredRule) {
         let gone = rule.needs().into_iter().filter(|needed| !self.has_rule(needed));
@@ -169,7 +224,10 @@ impl<'a> ReferenceCheck<'a> {
     }
 
     fn needs_action(&mut self, keys: &[&'a str], name: &str) {
-        if !self.has_action(name) {
+        let workflow = self.current.workflow_of_step(name);
+        if let Some(workflow) = workflow.filter(|it| !self.previous.actions.contains_key(*it)) {
+            self.report(keys, &format!("\"{name}\" is a step of the workflow \"{workflow}\", and only its table can configure it"));
+        } else if !self.has_action(name) {
             self.report(
                 keys,
                 &describe_missing("such action", self.current.action(name).is_some()),

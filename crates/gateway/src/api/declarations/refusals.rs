@@ -35,6 +35,7 @@ impl Api {
     pub(super) async fn add_refusals(&self, file: Arc<File>, mut declared: Declared) -> Declared {
         let (actions, workers): (Vec<_>, Vec<_>) = self.replica.with_state(|state| {
             let actions = file.actions.keys().filter_map(|name| state.declared_action(name));
+            let actions = actions.filter(|action| action.offer.workflow.is_none());
             let workers = state.workers().filter(|worker| worker.is_ready());
             (actions.cloned().collect(), workers.cloned().collect())
         });

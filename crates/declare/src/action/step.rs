@@ -1,0 +1,116 @@
+//! The keys that all steps of a workflow share. A step's own command has the keys of an action as well.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroU32;
+
+use serde::{Deserialize, Deserializer};
+use stint_core::{ForEach, Step, StepKind, Template, When};
+use toml::Spanned;
+
+use crate::error::Errors;
+use crate::schema::{ParameterValues, StringList, Table as _, Value as _, table, value, variants};
+use crate::text::Delay;
+use crate::toml_text::{Keys, line, list};
+
+table! {
+    /// An `[actions.NAME.steps.STEP]` table.
+    pub(crate) struct StepTable for step: Step, default Step::new("", StepKind::Command, "");
+    action: Option<String> = (step.kind == StepKind::Action).then(|| line(&step.action)),
+    approval: Option<ApprovalTable> = write_approval(&step.kind),
+    after: Option<StepNames> => after,
+    when: Option<WhenName> => when,
+    may_fail: Option<bool> => may_fail,
+    skip_exit_codes: Option<BTreeSet<i32>> => skip_exit_codes,
+    for_each: Option<Spanned<String>> = step.for_each.as_ref().map(|it| line(it.items.text())),
+    max_running: Option<Spanned<u32>> =
+        step.for_each.as_ref().and_then(|it| Some(it.max_running?.to_string())),
+    parameters: Option<Spanned<ParameterValues>> = write_templates(step),
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a table like { timeout = \"4h\" }, or {}")]
+struct ApprovalTable {
+    timeout: Option<Delay>,
+    #[serde(default)]
+    message: String,
+}
+
+/// The value of `after`. A single name may be written without brackets.
+#[derive(Debug)]
+struct StepNames(Vec<String>);
+
+impl<'de> Deserialize<'de> for StepNames {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let expected = "a step's name, or a list like [\"extract\", \"clean\"]";
+        StringList { expected, allows_single: true }.read(from).map(Self)
+    }
+}
+
+variants!(WhenName => When { Success, Failure, Always });
+value!(StepNames => Vec<String>, |names| names.0, |names| list(names));
+value!(
+    BTreeSet<i32> => BTreeSet<i32>,
+    |codes| codes,
+    |codes| format!("[{}]", codes.iter().map(i32::to_string).collect::<Vec<_>>().join(", "))
+);
+
+impl StepTable {
+    /// The keys that never belong to a step's own command. `max_running` does, unless the step has `for_each`.
+    pub(crate) const KEYS: &[&str] = &[
+        "action",
+        "approval",
+        "after",
+        "when",
+        "may_fail",
+        "skip_exit_codes",
+        "for_each",
+        "parameters",
+    ];
+
+    /// Converts the table. [`stint_core::Workflow::new`] checks the step against the others.
+    pub(crate) fn into_step(mut self, workflow: &str, name: &str, errors: &mut Errors) -> Step {
+        let own = Step::own_action(workflow, name);
+        let mut step = match (self.action.take(), self.approval.take()) {
+            (Some(action), _) => Step::new(name, StepKind::Action, &action),
+            (None, Some(ApprovalTable { timeout, message })) => {
+                Step::new(name, StepKind::Approval { timeout: timeout.read(), message }, &own)
+            }
+            (None, None) => Step::new(name, StepKind::Command, &own),
+        };
+        if let (Some(count), None) = (&self.max_running, &self.for_each) {
+            let what =
+                "this requires `for_each`; to limit an action, set it in the action's own table";
+            errors.report(count, "max_running", what);
+        }
+        errors.check_range(
+            "max_running",
+            self.max_running.as_ref(),
+            1..=stint_core::limits::ITEMS_AT_ONCE_MAX,
+        );
+        let max_running = self.max_running.take().read().and_then(NonZeroU32::new);
+        let items = errors.parse("for_each", &self.for_each, Template::parse);
+        step.for_each = items.map(|items| ForEach { items, max_running });
+        if let Some(all) = self.parameters.take() {
+            let place = all.span();
+            for (name, text) in &all.read().unwrap_or_default() {
+                let text = Spanned::new(place.clone(), text.to_owned());
+                let template = errors.parse(&format!("parameters.{name}"), &text, Template::parse);
+                step.parameters.extend(template.map(|template| (name.to_owned(), template)));
+            }
+        }
+        self.read(step)
+    }
+}
+
+fn write_approval(kind: &StepKind) -> Option<String> {
+    let StepKind::Approval { timeout, message } = kind else { return None };
+    let mut keys = Keys::default();
+    keys.add("timeout", timeout.as_ref().map(Delay::write));
+    keys.add("message", (!message.is_empty()).then(|| line(message)));
+    Some(keys.into_inline())
+}
+
+fn write_templates(step: &Step) -> Option<String> {
+    let all = step.parameters.iter().map(|(name, template)| (name.as_str(), line(template.text())));
+    (!step.parameters.is_empty()).then(|| all.collect::<Keys>().into_inline())
+}

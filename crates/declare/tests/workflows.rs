@@ -1,0 +1,130 @@
+//! Workflows in a jobs file: how they are read, written and compared, and their errors.
+
+use stint_core::{Level, RuleKey};
+use stint_declare::{Action, File, Source, differences, read, write};
+
+const NIGHTLY: &str = r#"set = "etl"
+
+[actions.nightly]
+deadline = "6h"
+parameters.region = { default = "eu" }
+max_running = 1
+
+[actions.nightly.steps.shops]
+shell = 'list-shops > "$STINT_RESULT"'
+retries = 2
+max_running = 3
+
+[actions.nightly.steps.export]
+skip_exit_codes = [3, 99]
+for_each = "{result:shops}"
+max_running = 8
+parameters = { day = "{scheduled:date}", shop = "{item.id} in {region}" }
+command = ["export", "{param:shop}", "{param:region}"]
+
+[actions.nightly.steps.review]
+approval = { timeout = "4h", message = "Load it?" }
+after = ["export"]
+
+[actions.nightly.steps.load]
+action = "load"
+after = ["review"]
+when = "always"
+may_fail = true
+parameters = { rows = "{result:export}" }
+
+[[actions.nightly.schedules]]
+schedule = "0 2 * * *"
+"#;
+
+fn parse(text: &str) -> Result<File, String> {
+    let lines = |all: Vec<_>| all.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n");
+    read(&[Source::of_text("jobs.toml", text)]).map_err(lines)
+}
+
+#[test]
+fn workflow_is_written_as_it_was_read() {
+    assert_eq!(write(&parse(NIGHTLY).unwrap()), NIGHTLY);
+}
+
+#[test]
+fn own_commands_become_ordinary_actions() {
+    let file = parse(NIGHTLY).unwrap();
+    let names: Vec<_> = file.actions.keys().collect();
+    assert_eq!(names, ["nightly", "nightly.export", "nightly.shops"]);
+    let shops = &file.actions["nightly.shops"];
+    assert_eq!(Action::parse("nightly.shops", &shops.definition()).as_ref(), Ok(shops));
+    assert!(file.rules.contains_key(&RuleKey::Limits("nightly.shops".into())));
+    assert!(!file.rules.contains_key(&RuleKey::Limits("nightly.export".into())));
+    assert_eq!(file.needs_level(), Level::SIXTH);
+}
+
+#[test]
+fn workflow_is_rebuilt_from_its_offer() {
+    let file = parse(NIGHTLY).unwrap();
+    let nightly = &file.actions["nightly"];
+    assert_eq!(Action::from_workflow_offer(&nightly.offer()).as_ref(), Some(nightly));
+}
+
+#[test]
+fn default_placement_applies_only_to_commands() {
+    let file = parse("defaults.where = 'gpu'\nactions.w.steps.a.shell = 'true'").unwrap();
+    assert!(file.actions["w"].placement.is_none());
+    assert!(file.actions["w.a"].placement.is_some());
+}
+
+#[test]
+fn removed_step_loses_its_command_without_pruning() {
+    let one = "[actions.w.steps]\na.shell = 'true'\n";
+    let two = format!("{one}b = {{ shell = 'true', after = 'a' }}");
+    let found = differences(&parse(&two).unwrap(), &parse(one).unwrap(), false);
+    let found: Vec<_> = found.iter().map(ToString::to_string).collect();
+    let graph = "~ action w\n    - steps.b = { after = [\"a\"] }";
+    assert_eq!(found, [graph, "- action w.b\n    - shell = \"true\""]);
+}
+
+#[test]
+fn errors_have_the_line_of_their_key() {
+    for (lines, line, expected) in [
+        ("action = 'x'\nafter = ['typo']", 5, "steps.b.after: there is no step \"typo\""),
+        ("action = 'x'\nafter = 'b'", 5, "steps.b.after: these steps wait for each other: b -> b"),
+        ("after = 'a'", 3, "steps.b: a step is a table with exactly one of"),
+        ("action = 'x'\nshell = 'y'", 3, "steps.b: a step is a table with exactly one of"),
+        ("action = 'x'\nretries = 1", 5, "steps.b: unknown key \"retries\""),
+        ("shell = 'x'\naftr = 'a'", 5, "\"after\", \"when\""),
+        ("shell = 'x'\nretries = 9999", 5, "steps.b.retries: 9999 is out of range"),
+        ("action = 'x'\nmax_running = 2", 5, "steps.b.max_running: this requires `for_each`"),
+        ("action = 'x'\nfor_each = '[]'\nmax_running = 0", 6, "0 is out of range"),
+        ("action = 'x'\nparameters.p = '{item}'", 5, "steps.b.parameters: {item} exists only"),
+        ("action = 'x'\nparameters.p = '{dya}'", 5, "the workflow has no parameter \"dya\""),
+        ("command = ['x', '{param:p}']", 4, "steps.b.command: {param:p} cannot be filled"),
+        (
+            "shell = 'echo {result:a.id}'",
+            4,
+            "steps.b.shell: a result is passed only as a parameter",
+        ),
+        ("shell = 'x'\nschedules = []", 5, "a step cannot have a schedule"),
+        ("approval = true", 4, "steps.b.approval: invalid type"),
+        ("action = 'x'\n[actions.w]\nretries = 1", 6, "a workflow cannot have the key \"retries\""),
+        ("action = 'x'\n[actions.'w.a']\nshell = 'x'", 5, "the step \"a\" of the workflow \"w\""),
+        (
+            "action = 'x'\n[[actions.w.schedules]]\nschedule = '@daily'\nretries = 1",
+            5,
+            "schedules.retries: this does not apply",
+        ),
+    ] {
+        let text = format!("[actions.w.steps.a]\nshell = 'true'\n[actions.w.steps.b]\n{lines}");
+        let error = parse(&text).unwrap_err();
+        let is_right = error.starts_with(&format!("jobs.toml:{line}:")) && error.contains(expected);
+        assert!(is_right && error.lines().count() == 1, "{lines}: {error}");
+    }
+}
+
+#[test]
+fn workflow_needs_1_to_256_steps() {
+    for count in [0, 257] {
+        let steps: Vec<_> = (0..count).map(|n| format!("s{n}.action = 'noop'")).collect();
+        let error = parse(&format!("[actions.w.steps]\n{}", steps.join("\n"))).unwrap_err();
+        assert!(error.contains("actions.w.steps: a workflow must have 1 to 256 steps"), "{error}");
+    }
+}
