@@ -66,6 +66,10 @@ fn declarations_that_do_not_fit_together_are_refused() {
     let calls = |name, action| put_workflow(name, vec![calling(action, "a", &[])]);
     let wide = (0..16).map(|n| calling("wide", &format!("s{n}"), &[])).collect();
     let over_flow = Step { action: FLOW.into(), ..fan_out("each", "[]", 0) };
+    let gathering = vec![
+        fan_out("each", "[]", 0),
+        Step { action: FLOW.into(), ..reading("a", "{result:each}") },
+    ];
     for (changes, expected) in [
         (
             vec![calls("x", "typo")],
@@ -79,6 +83,7 @@ fn declarations_that_do_not_fit_together_are_refused() {
             "more than 4096 steps",
         ),
         (vec![put_workflow("x", vec![over_flow])], "do not apply to the workflow"),
+        (vec![put_workflow("x", gathering)], "cannot take them"),
         (vec![pool, uses(FLOW), uses(WORK)], "both use the limit \"db\""),
     ] {
         let mut cluster = Cluster::with(vec![step("a", &[])]);

@@ -79,13 +79,18 @@ impl<'a> Walk<'a> {
     ) -> Result<usize, Refusal> {
         self.path.push(name);
         for step in workflow.steps() {
-            let visited = self.visit(step, ancestors + 1);
+            let visited = self.visit(workflow, step, ancestors + 1);
             visited.map_err(|problem| refusal(name, step.error("action", problem)))?;
         }
         Ok(self.steps)
     }
 
-    fn visit(&mut self, step: &'a Step, ancestors: usize) -> Result<(), String> {
+    fn visit(
+        &mut self,
+        workflow: &Workflow,
+        step: &'a Step,
+        ancestors: usize,
+    ) -> Result<(), String> {
         self.steps += 1;
         let action = step.action.as_str();
         if self.steps > limits::DESCENDANTS_MAX {
@@ -124,8 +129,13 @@ impl<'a> Walk<'a> {
                 "`for_each` and `skip_exit_codes` do not apply to the workflow \"{action}\""
             ));
         }
+        if step.parameters.values().any(|template| workflow.gathered_by(template).is_some()) {
+            return Err(format!(
+                "gathered results are a file on one worker, so the workflow \"{action}\" cannot take them"
+            ));
+        }
         self.path.push(action);
-        nested.steps().iter().try_for_each(|step| self.visit(step, ancestors + 1))?;
+        nested.steps().iter().try_for_each(|step| self.visit(nested, step, ancestors + 1))?;
         self.path.pop();
         Ok(())
     }
