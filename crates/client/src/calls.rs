@@ -18,4 +18,5 @@ mod tokens;
 pub(crate) mod wait;
 pub(crate) mod watch;
 mod workers;
+mod workflows;
 pub(crate) mod written;

@@ -3,6 +3,7 @@
 mod access;
 mod action_configs;
 mod actions;
+mod after;
 mod attention;
 mod audit;
 mod authorize;
@@ -34,6 +35,7 @@ mod submission;
 mod tokens;
 mod warnings;
 mod workers;
+mod workflows;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -65,6 +67,7 @@ pub(crate) use settings::SettingsView;
 pub(crate) use statistics::Statistics;
 pub(crate) use submission::Submission;
 pub(crate) use workers::WorkersPage;
+pub(crate) use workflows::RunView;
 
 pub(crate) use crate::api_error::ApiError;
 

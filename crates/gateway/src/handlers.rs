@@ -7,6 +7,7 @@ mod cluster;
 mod definitions;
 mod jobs;
 mod workers;
+mod workflows;
 
 use crate::api::ApiError;
 

@@ -421,3 +421,13 @@ pub(crate) const BACKFILL_CHECKED_MAX: usize = 20_160;
 
 /// The most ticks that the dry run of a backfill lists.
 pub(crate) const BACKFILL_TICKS_SHOWN: usize = 100;
+
+/// The runs on a page of `GET /runs`, by default and at most. Each has up to 256 steps.
+pub(crate) const RUNS_PAGE_DEFAULT: u32 = 20;
+pub(crate) const RUNS_PAGE_MAX: u32 = 100;
+
+/// How often a submission with `after` is proposed. Each further try means that a predecessor has just finished.
+pub(crate) const AFTER_TRIES_MAX: usize = 64;
+
+/// The steps that an error message lists, so that it stays short.
+pub(crate) const STEPS_NAMED_MAX: usize = 8;

@@ -50,6 +50,11 @@ operations! {
     GetJobLogs: Jobs, GET "/jobs/{id}/logs", Viewer;
     ListJobAttempts: Jobs, GET "/jobs/{id}/attempts", Viewer;
     ListJobNotifications: Jobs, GET "/jobs/{id}/notifications", Viewer;
+    GetRun: Workflows, GET "/jobs/{id}/steps", Viewer;
+    ListRuns: Workflows, GET "/runs", Viewer;
+    ResumeJob: Workflows, POST "/jobs/{id}/resume", Operator;
+    ApproveJob: Workflows, POST "/jobs/{id}/approve", Operator;
+    RejectJob: Workflows, POST "/jobs/{id}/reject", Operator;
     ListWorkers: Workers, GET "/workers", Viewer;
     SetWorkerCapacity: Workers, POST "/workers/{id}/capacity", Operator;
     ListQueues: Queues, GET "/queues", Viewer;

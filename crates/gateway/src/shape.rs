@@ -8,6 +8,7 @@ mod cluster;
 mod configuration;
 mod queue;
 mod worker;
+mod workflow;
 
 use std::sync::Arc;
 
@@ -29,6 +30,7 @@ pub(crate) use configuration::{
 };
 pub(crate) use queue::{bulk, queue};
 pub(crate) use worker::{listed_worker, worker, worker_invited, workers_envelope};
+pub(crate) use workflow::{run, runs};
 
 use crate::api::{
     self, CallerInfo, CronView, Invited, JobView, Page, Subject, latest, result, source,
@@ -160,6 +162,14 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         pinned_worker_id: job.policy.pinned_to().map_or_else(String::new, |id| id.to_string()),
         result,
         result_reference,
+        end_detail: job.end_reason().map(|reason| reason.detail.clone()).unwrap_or_default(),
+        role: workflow::role(job).to_owned(),
+        run_id: job.step().map_or_else(String::new, |link| link.run.to_string()),
+        step: job.step().map(|link| link.name.clone()).unwrap_or_default(),
+        item: job.step().and_then(|link| u32::try_from(link.item?).ok()),
+        after: job.after().iter().flat_map(|it| &it.jobs).map(|one| one.job.to_string()).collect(),
+        when: job.after().map_or("", |after| after.when.name()).to_owned(),
+        approval: job.approval().map(workflow::approval),
     }
 }
 

@@ -6,6 +6,7 @@
 mod attention;
 mod crons;
 mod workers;
+mod workflows;
 
 use serde_json::{Value, json};
 
@@ -193,6 +194,9 @@ fn queue_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
                 both(with_id(UNKNOWN_ID)).fails_with("NO_SUCH_JOB"),
                 both(with_id("x")).fails_with("NO_SUCH_JOB"),
             ]
+        }
+        "GetRun" | "ListRuns" | "ResumeJob" | "ApproveJob" | "RejectJob" => {
+            workflows::for_operation(operation, cluster)
         }
         "BulkJobs" => bulk_jobs(cluster),
         "ListQueues" => {

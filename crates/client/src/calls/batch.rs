@@ -32,6 +32,9 @@ impl Client {
         &self,
         batch: v0::SubmitJobsRequest,
     ) -> Result<Vec<v0::SubmittedJob>, Error> {
+        if batch.jobs.iter().any(|job| !job.after.is_empty()) {
+            self.needs_level(super::level::WORKFLOWS, "jobs with `after`").await?;
+        }
         let has_keys = !batch.idempotency_key.is_empty()
             || batch.jobs.iter().all(|job| !job.idempotency_key.is_empty());
         let policy = if has_keys { Retry::Safe } else { Retry::Unsafe };

@@ -38,6 +38,9 @@ impl Client {
         if !submission.r#where.is_empty() {
             self.needs_level(level::PLACEMENT, "jobs with `where`").await?;
         }
+        if !submission.after.is_empty() {
+            self.needs_level(level::WORKFLOWS, "jobs with `after`").await?;
+        }
         let has_key = !submission.idempotency_key.is_empty();
         let policy = if has_key { Retry::Safe } else { Retry::Unsafe };
         self.change(policy, rpc!(JobsClient.submit_job(submission))).await
@@ -214,7 +217,11 @@ impl Client {
     /// # Errors
     /// [`Code::Conflict`] if the job has finished, and [`Code::NoSuchJob`] if it does not exist.
     pub async fn cancel_job(&self, id: &str) -> Result<(), Error> {
-        let request = v0::CancelJobRequest { id: id.to_owned() };
+        self.cancel(id, false).await
+    }
+
+    pub(super) async fn cancel(&self, id: &str, force: bool) -> Result<(), Error> {
+        let request = v0::CancelJobRequest { id: id.to_owned(), force };
         let canceled = self.change(Retry::Safe, rpc!(JobsClient.cancel_job(request))).await;
         let Err(error) = canceled else { return Ok(()) };
         // An earlier attempt whose response was lost may have canceled it.

@@ -17,6 +17,9 @@ pub(crate) const PLACEMENT: u32 = 5;
 /// The feature level that added scheduled times and backfills.
 pub(crate) const BACKFILLS: u32 = 6;
 
+/// The feature level that added workflows and `after`.
+pub(crate) const WORKFLOWS: u32 = 6;
+
 impl Client {
     /// Fails unless all replicas support this feature level. Once the cluster has reached it, the result is
     /// cached.

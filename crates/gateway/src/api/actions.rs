@@ -27,9 +27,9 @@ impl ActionView {
     fn from_state(state: &State, name: &str) -> Option<Self> {
         // Notifier actions cannot be submitted, and are listed with the notifiers instead.
         let offer = state.offer(name).filter(|_| !name.starts_with(SENDER_PREFIX))?.clone();
-        let mut offering = state
-            .workers()
-            .filter(|worker| worker.status == WorkerStatus::Running && state.may_run(worker, name));
+        let live = state.workers().filter(|worker| worker.status == WorkerStatus::Running);
+        let is_workflow = offer.workflow.is_some();
+        let mut offering = live.filter(|worker| is_workflow || state.may_run(worker, name));
         let shown = offering.by_ref().take(ACTION_WORKERS_SHOWN);
         let workers: Vec<_> = shown.map(|worker| worker.id).collect();
         let worker_count = workers.len() + offering.count();
@@ -63,6 +63,8 @@ impl Api {
             let last = names.last().filter(|_| names.len() == step);
             let last = last.map(|name| (*name).to_owned());
             let matching = names.into_iter().filter(|name| name.contains(text));
+            // The own command of a step is shown as part of its workflow.
+            let matching = matching.filter(|name| state.workflow_of_step(name).is_none());
             let views = matching.filter_map(|name| ActionView::from_state(state, name));
             all.extend(views.take(limit.saturating_sub(all.len())));
             last.filter(|_| all.len() < limit)

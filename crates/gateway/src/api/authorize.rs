@@ -17,13 +17,14 @@ use crate::operation::Operation;
 use crate::parse::{shown, truncate_action};
 
 /// The operations that a run token allows, limited to the run's job and its descendants.
-const RUN_OPERATIONS: [Operation; 6] = [
+const RUN_OPERATIONS: [Operation; 7] = [
     Operation::SubmitJob,
     Operation::SubmitJobs,
     Operation::GetJob,
     Operation::CancelJob,
     Operation::GetJobLogs,
     Operation::ListJobAttempts,
+    Operation::GetRun,
 ];
 
 /// The object of an operation. It need not exist.

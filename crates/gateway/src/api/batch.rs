@@ -18,9 +18,9 @@ use super::{Api, ApiError, Caller, IdempotencyKey, Submission};
 use crate::limits::SMALL_BATCH_MAX;
 
 /// A batch of 1 to [`BATCH_MAX`] submissions.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Batch {
-    jobs: Vec<Submission>,
+    pub(super) jobs: Vec<Submission>,
     /// The idempotency key for jobs that have none of their own.
     key: Option<IdempotencyKey>,
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use stint_consensus::{List, PageStart};
 use stint_core::{
-    Bulk, Command, Filter, Job, JobId, JobSpec, Level, NewJob, Policy, Reply, Status,
+    Bulk, Command, Filter, Job, JobId, JobSpec, Level, NewJob, Policy, Reply, Start, Status,
     limits::BULK_MAX,
 };
 use stint_proto::v0;
@@ -50,7 +50,9 @@ impl BulkOperation {
         match self {
             Self::Cancel => !job.is_finished() && !job.cancel_requested,
             Self::Delete => !job.delete_requested,
-            Self::Retry => job.is_finished() && job.status != Status::Deleted,
+            Self::Retry => {
+                job.is_finished() && job.status != Status::Deleted && job.step().is_none()
+            }
         }
     }
 }
@@ -237,12 +239,30 @@ impl Api {
                 "job {original}: only a finished job can be retried, but its status is {status}"
             )));
         }
+        if let Some(link) = job.step() {
+            return Err(ApiError::Conflict(format!(
+                "job {original} is the step \"{}\" of a workflow and cannot be retried alone; resume its run {}",
+                link.name, link.root
+            )));
+        }
+        self.submit_again(caller, &job, key, generated, None).await
+    }
+
+    /// Submits a finished job again. `generated` is a state sequence number from before the job was read.
+    pub(super) async fn submit_again(
+        &self,
+        caller: &Caller,
+        job: &Job,
+        key: Option<IdempotencyKey>,
+        generated: u64,
+        start: Option<Box<Start>>,
+    ) -> Result<JobView, ApiError> {
         let has_key = key.is_some();
         let id = key.map_or_else(
             || JobId::from_bytes(Uuid::now_v7().into_bytes()),
             |key| key.job_of(caller.user().unwrap_or_default()),
         );
-        let new = self.new_retry(&job, id, generated);
+        let new = NewJob { start, ..self.new_retry(job, id, generated) };
         self.submit_new(caller, new, has_key).await
     }
 

@@ -126,7 +126,7 @@ fn match_existing(job: Arc<Job>, new: &NewJob) -> Result<Arc<Job>, ApiError> {
 pub(super) fn check_repeated(job: &Job, new: &NewJob) -> Result<(), ApiError> {
     if job.status == Status::Deleted || job.delete_requested {
         Err(conflict(job.id, "which was deleted"))
-    } else if job.matches_submission(new) {
+    } else if job.matches_submission(new) && super::after::is_same(job, new) {
         Ok(())
     } else {
         Err(key_conflict(job.id))

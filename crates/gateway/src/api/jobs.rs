@@ -192,10 +192,18 @@ impl Api {
         Ok(self.without_foreign(caller, view).await)
     }
 
-    /// Cancels an unfinished job. Repeating the call has no further effect.
-    pub(crate) async fn cancel_job(&self, caller: &Caller, id: JobId) -> Result<(), ApiError> {
+    /// Cancels an unfinished job. Repeating the call has no further effect. A run still executes its `always` steps,
+    /// unless `is_forced`.
+    pub(crate) async fn cancel_job(
+        &self,
+        caller: &Caller,
+        id: JobId,
+        is_forced: bool,
+    ) -> Result<(), ApiError> {
         caller.set_job(id);
-        match self.propose(caller, Command::Cancel { job: id }).await? {
+        let command =
+            if is_forced { Command::ForceCancel { job: id } } else { Command::Cancel { job: id } };
+        match self.propose(caller, command).await? {
             Ok(reply) => expect_done(&reply),
             Err(Refusal::NoSuchJob(_)) => {
                 let status = self.existing(id).await?.status;
@@ -223,7 +231,7 @@ impl Api {
     }
 
     pub(super) fn view(&self, job: Arc<Job>) -> JobView {
-        let wait_reason = if job.is_claimable() {
+        let wait_reason = if job.is_claimable() || job.is_blocked() || job.awaits_approval() {
             self.replica.with_state(|state| state.why_waiting(&job))
         } else {
             None

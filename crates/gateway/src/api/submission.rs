@@ -1,9 +1,9 @@
 //! Validates a request to run a job, and turns it into the job to propose.
 
-use stint_core::{JobId, JobSpec, NewJob, Placement, Policy, Prefer, Timestamp};
+use stint_core::{After, JobId, JobSpec, NewJob, Placement, Policy, Prefer, Start, Timestamp};
 use stint_proto::v0;
 
-use super::{ApiError, Caller, IdempotencyKey};
+use super::{ApiError, Caller, IdempotencyKey, after};
 use crate::parse;
 
 /// A request to run a job.
@@ -15,6 +15,8 @@ pub(crate) struct Submission {
     /// The earliest start time. `None` means now.
     pub(crate) scheduled_at: Option<Timestamp>,
     pub(crate) policy: Policy,
+    /// The jobs to wait for. `after` looks up their outcomes before the job is proposed.
+    pub(crate) after: Option<After>,
     pub(crate) key: Option<IdempotencyKey>,
 }
 
@@ -35,12 +37,13 @@ impl Submission {
             placement: Placement::of(parse::selector(&request.r#where)?, prefer),
         };
         let key = IdempotencyKey::from_field(&request.idempotency_key)?;
-        Ok(Self { spec, retries, scheduled_at, policy, key })
+        let after = after::read(&request.after, &request.when)?;
+        Ok(Self { spec, retries, scheduled_at, policy, after, key })
     }
 
     /// Builds the job to propose, given its id and the state sequence number at which the id was generated.
     pub(super) fn into_job(self, caller: &Caller, id: JobId, generated: u64) -> NewJob {
-        let Self { spec, retries, scheduled_at, policy, key: _ } = self;
+        let Self { spec, retries, scheduled_at, policy, after, key: _ } = self;
         let (retry_from, retry_chain, parent) = (None, None, caller.parent());
         NewJob {
             id,
@@ -52,7 +55,7 @@ impl Submission {
             policy,
             retry_from,
             retry_chain,
-            start: None,
+            start: after.map(|after| Box::new(Start::After(after))),
             origin: None,
         }
     }

@@ -48,6 +48,14 @@ pub(super) async fn retry_job(
     call.retry_job(request.into_inner()).await.map_err(|error| for_submission(has_key, &error))
 }
 
+pub(super) async fn resume_job(
+    call: &Call,
+    request: Request<v0::ResumeJobRequest>,
+) -> Result<v0::Job> {
+    let has_key = !request.get_ref().idempotency_key.is_empty();
+    call.resume_job(request.into_inner()).await.map_err(|error| for_submission(has_key, &error))
+}
+
 pub(super) async fn bulk_jobs(
     call: &Call,
     request: Request<v0::BulkJobsRequest>,

@@ -58,6 +58,13 @@ services! {
         list_job_attempts(ListJobAttemptsRequest) -> v0::ListJobAttemptsResponse;
         list_job_notifications(ListJobNotificationsRequest) -> v0::ListJobNotificationsResponse;
     }
+    workflows_server::Workflows {
+        get_run(GetRunRequest) -> v0::Run;
+        list_runs(ListRunsRequest) -> v0::ListRunsResponse;
+        resume_job(ResumeJobRequest) -> v0::Job = adapters;
+        approve_job(DecideJobRequest) -> v0::Job;
+        reject_job(DecideJobRequest) -> v0::Job;
+    }
     queues_server::Queues {
         list_queues(ListQueuesRequest) -> v0::ListQueuesResponse = adapters;
         pause_queue(PauseQueueRequest) -> v0::Queue;

@@ -16,6 +16,9 @@ impl Call {
 
     pub(crate) async fn submit_job(&self, request: Submission) -> Result<v0::Job> {
         let (api, caller) = self.authorize(Resource::Action(&request.spec.action)).await?;
+        if request.after.is_some() {
+            return Ok(shape::job(&Box::pin(api.submit_job_after(caller, request)).await?));
+        }
         Ok(shape::job(&api.submit_job(caller, request).await?))
     }
 
@@ -24,6 +27,9 @@ impl Call {
             self.authorize(Resource::Action(&job.spec.action)).await?;
         }
         let (api, caller) = self.authorize(Resource::Any).await?;
+        if request.jobs().iter().any(|job| job.after.is_some()) {
+            return Ok(shape::submitted(&Box::pin(api.submit_jobs_after(caller, request)).await?));
+        }
         Ok(shape::submitted(&api.submit_jobs(caller, request).await?))
     }
 
@@ -49,7 +55,7 @@ impl Call {
     ) -> Result<v0::CancelJobResponse> {
         let id = parse::job_id(&request.id)?;
         let (api, caller) = self.authorize(Resource::Job(id)).await?;
-        api.cancel_job(caller, id).await?;
+        api.cancel_job(caller, id, request.force).await?;
         Ok(v0::CancelJobResponse {})
     }
 

@@ -41,7 +41,10 @@ impl Location {
             Self::Path
         } else if name == "idempotency_key" {
             Self::Header
-        } else if method == Method::GET || name == "name" && path.starts_with("/crons/{id}") {
+        } else if method == Method::GET
+            || operation == Operation::CancelJob
+            || name == "name" && path.starts_with("/crons/{id}")
+        {
             // An action can have several crons, so `name` completes the path's id.
             Self::Query
         } else {
@@ -59,6 +62,9 @@ pub(super) fn is_body_optional(operation: Operation) -> bool {
             | Operation::PauseQueue
             | Operation::RunCron
             | Operation::DrainWorker
+            | Operation::ResumeJob
+            | Operation::ApproveJob
+            | Operation::RejectJob
             | Operation::ReportCheck
     )
 }

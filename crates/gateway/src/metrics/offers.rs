@@ -25,6 +25,7 @@ impl Offers {
         // An action's crons are adjacent, so `dedup` leaves one entry per action.
         let mut actions: Vec<_> = crons.map(|cron| &cron.spec.action).collect();
         actions.dedup();
+        actions.retain(|action| state.workflow(action).is_none());
         let mut hints = self.0.lock();
         if hints.len() > actions.len() {
             hints.retain(|action, _| actions.binary_search(&action).is_ok());
@@ -42,9 +43,9 @@ impl Offers {
     }
 }
 
-/// Returns whether any live worker can run the action.
+/// Returns whether any live worker can run the action. A workflow needs none.
 pub(crate) fn is_offered(state: &State, action: &str) -> bool {
-    state.workers().any(|worker| runs(state, worker, action))
+    state.workflow(action).is_some() || state.workers().any(|worker| runs(state, worker, action))
 }
 
 /// Returns whether the worker is live, offers the action and has the labels that it requires.
@@ -58,7 +59,8 @@ pub(crate) struct DeclaredActions(BTreeMap<Option<Selector>, Vec<Arc<DeclaredAct
 impl DeclaredActions {
     pub(crate) fn new(actions: Vec<Arc<DeclaredAction>>) -> Self {
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for action in actions.into_iter().filter(|one| !one.name.starts_with(SENDER_PREFIX)) {
+        let commands = actions.into_iter().filter(|one| one.offer.workflow.is_none());
+        for action in commands.filter(|one| !one.name.starts_with(SENDER_PREFIX)) {
             groups.entry(action.offer.selector().cloned()).or_default().push(action);
         }
         Self(groups)

@@ -39,6 +39,7 @@ pub(crate) fn action(view: ActionView) -> v0::Action {
         set: set.unwrap_or_default().into(),
         r#where,
         prefer,
+        steps: offer.workflow.as_deref().map(super::workflow::steps).unwrap_or_default(),
         worker_count: u32::try_from(worker_count).unwrap_or(u32::MAX),
     }
 }

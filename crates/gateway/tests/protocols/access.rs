@@ -328,7 +328,9 @@ async fn audit_log_records_caller_change_and_result() {
         request.metadata_mut().insert("x-request-id", "by-grpc".parse().expect("a value"));
         Ok(request)
     });
-    jobs.cancel_job(v0::CancelJobRequest { id: id.clone() }).await.expect("a response");
+    jobs.cancel_job(v0::CancelJobRequest { id: id.clone(), force: false })
+        .await
+        .expect("a response");
     // Neither reads nor unauthorized requests are recorded.
     assert_eq!(cluster.request_as("GET", "/api/v0/tokens", operator, "").await.status, 403);
 

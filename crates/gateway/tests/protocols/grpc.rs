@@ -115,7 +115,7 @@ async fn errors_match_on_both_protocols() {
     let status = jobs.get_job(v0::GetJobRequest { id: id.clone() }).await.expect_err("a refusal");
     assert_eq!(reason(&status), missing);
     assert_eq!(status.get_details_error_info().expect("one").metadata["jobID"], id);
-    let status = jobs.cancel_job(v0::CancelJobRequest { id: "x".to_owned() }).await;
+    let status = jobs.cancel_job(v0::CancelJobRequest { id: "x".to_owned(), force: false }).await;
     assert_eq!(reason(&status.expect_err("a refusal")), missing);
     let request = v0::GetJobLogsRequest { id, stream: true, ..Default::default() };
     assert_eq!(reason(&jobs.get_job_logs(request).await.expect_err("a refusal")), missing);
@@ -126,8 +126,13 @@ async fn errors_match_on_both_protocols() {
     assert_eq!(violations[0].field, "running");
 
     let job = cluster.submit(r#"{"action":"noop"}"#).await.to_string();
-    jobs.cancel_job(v0::CancelJobRequest { id: job.clone() }).await.expect("canceled");
-    let status = jobs.cancel_job(v0::CancelJobRequest { id: job }).await.expect_err("a refusal");
+    jobs.cancel_job(v0::CancelJobRequest { id: job.clone(), force: false })
+        .await
+        .expect("canceled");
+    let status = jobs
+        .cancel_job(v0::CancelJobRequest { id: job, force: false })
+        .await
+        .expect_err("a refusal");
     assert_eq!(reason(&status), (Code::FailedPrecondition, "CONFLICT".to_owned()));
     cluster.stop().await;
 }

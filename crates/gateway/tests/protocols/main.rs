@@ -26,3 +26,4 @@ mod slow;
 mod streams;
 mod watch;
 mod workers;
+mod workflows;

@@ -24,6 +24,10 @@ pub(super) const fn response_spec(operation: Operation) -> (u16, &'static str, &
         Operation::BulkJobs => (200, "The progress of this call.", &[]),
         Operation::GetJobLogs => (200, "The output lines. With stream=true, one JSON object per line as it is committed.", &[]),
         Operation::ListJobAttempts => (200, "The runs.", &[]),
+        Operation::GetRun => (200, "The run.", &[]),
+        Operation::ListRuns => (200, "A page of runs.", &[]),
+        Operation::ResumeJob => (202, "The new run, accepted and durable.", &[409]),
+        Operation::ApproveJob | Operation::RejectJob => (200, "The job of the approval step.", &[409]),
         Operation::ListWorkers => (200, "The workers.", &[]),
         Operation::SetWorkerCapacity => (202, "The capacity was changed.", &[]),
         Operation::DrainWorker => (202, "The worker takes no new jobs.", &[]),
@@ -109,6 +113,7 @@ fn refusal(status: u16) -> &'static str {
 fn topic(operation: Operation) -> (&'static str, &'static str) {
     match operation.grpc().0.rsplit('.').next().unwrap_or_default() {
         "Jobs" => ("jobs", "The job."),
+        "Workflows" => ("workflows", "The job."),
         "Workers" => ("workers", "The worker."),
         "Queues" => ("queues", "The action."),
         "Crons" => ("crons", "The action."),

@@ -18,6 +18,8 @@ const NAMES: &[(&str, &str)] = &[
     ("InviteWorkerResponse", "WorkerInvitation"),
     ("ListJobAttemptsResponse", "Attempts"),
     ("GetJobLogsResponse", "LogLines"),
+    ("ResumeJobRequest", "RunResume"),
+    ("DecideJobRequest", "ApprovalDecision"),
     ("BulkJobsRequest", "BulkForm"),
     ("BulkJobsResponse", "Bulk"),
     ("SetWorkerCapacityRequest", "WorkerCapacity"),

@@ -100,7 +100,7 @@ fn json_of(name: &str, bytes: &[u8]) -> Value {
     }
     one_of!(
         Job ListJobsResponse BulkJobsResponse GetJobLogsResponse ListJobAttemptsResponse
-        ListWorkersResponse Queue ListQueuesResponse
+        Run ListRunsResponse ListWorkersResponse Queue ListQueuesResponse
         Cron ListCronsResponse GetCronHistoryResponse PreviewScheduleResponse
         Backfill StartBackfillResponse
         Action ListActionsResponse ActionConfig ListActionConfigsResponse ClusterSettings
@@ -226,6 +226,9 @@ fn rules_list_the_values_that_the_code_has() {
     assert_eq!(rule("Cron.missed").values, Missed::ALL.map(Missed::name));
     assert_eq!(rule("Cron.overlap").values, Overlap::ALL.map(Overlap::name));
     assert_eq!(rule("CronTick.skip_reason").values, SkipReason::ALL.map(SkipReason::name));
+    assert_eq!(rule("Job.when").values, stint_core::When::ALL.map(stint_core::When::name));
+    let states = stint_core::StepState::ALL.map(stint_core::StepState::name);
+    assert_eq!(rule("RunStep.state").values, states);
     assert_eq!(rule("Token.role").values, Role::ALL.map(Role::name));
 }
 
@@ -255,6 +258,8 @@ fn rules_state_the_limits_that_the_code_enforces() {
     check("PauseQueueRequest.reason", &core::PAUSE_REASON_BYTES_MAX);
     check("ListJobAttemptsResponse.attempts", &core::ATTEMPTS_MAX);
     check("WaitDetail.job_ids WaitDetail.worker_ids", &core::WAIT_NAMES_MAX);
+    check("SubmitJobRequest.after", &core::PREDECESSORS_MAX);
+    check("DecideJobRequest.comment", &core::APPROVAL_TEXT_BYTES_MAX);
     check("Job.attempts", &limits::ATTEMPTS_SHOWN);
     check("BulkJobsResponse.ids", &limits::BULK_IDS_SHOWN);
     check("ListJobsRequest.text JobFilter.text", &limits::TEXT_BYTES_MAX);

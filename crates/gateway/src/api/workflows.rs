@@ -1,0 +1,174 @@
+//! Operations on runs of workflows: reading, resuming, and deciding approvals.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stint_consensus::List;
+use stint_core::{Command, Decision, Job, JobId, Refusal, Start, State, Status, StepRecord};
+use stint_proto::v0;
+
+use super::jobs::expect_done;
+use super::selection::{self, format_cursor, parse_cursor};
+use super::{Api, ApiError, Caller, IdempotencyKey, JobView};
+use crate::limits::{RUNS_PAGE_DEFAULT, RUNS_PAGE_MAX, STEPS_NAMED_MAX};
+use crate::parse::quoted;
+
+/// A run as clients see it.
+pub(crate) struct RunView {
+    pub(crate) view: JobView,
+    /// The records of its steps, with the progress of unfinished ones.
+    pub(crate) steps: Vec<StepRecord>,
+}
+
+impl Api {
+    pub(crate) async fn get_run(&self, caller: &Caller, id: JobId) -> Result<RunView, ApiError> {
+        let view = self.get_job(caller, id).await?;
+        require_run(&view.job)?;
+        Ok(self.run_view(view))
+    }
+
+    /// Returns a page of runs, and the cursor of the next page.
+    pub(crate) async fn list_runs(
+        &self,
+        caller: &Caller,
+        request: v0::ListRunsRequest,
+    ) -> Result<(Vec<RunView>, String), ApiError> {
+        let v0::ListRunsRequest { action, cron, limit, after } = request;
+        let filter = selection::read(v0::JobFilter { action, cron, ..v0::JobFilter::default() })?;
+        let limit = match limit.unwrap_or(RUNS_PAGE_DEFAULT) {
+            0 => RUNS_PAGE_MAX,
+            limit => limit.min(RUNS_PAGE_MAX),
+        };
+        let list = List {
+            filter: filter.expect("only a malformed worker id yields no filter"),
+            from: parse_cursor("after", &after)?,
+            limit: usize::try_from(limit).unwrap_or(usize::MAX),
+            ..List::default()
+        };
+        let _slot = self.acquire_page_slot(caller).await?;
+        let (jobs, rest) =
+            self.replica.list_jobs(&list).await.map_err(ApiError::from_read_error)?;
+        let runs = jobs.into_iter().filter(|job| job.workflow_run().is_some());
+        let runs = runs.map(|job| self.run_view(self.view(job))).collect();
+        Ok((runs, rest.map(format_cursor).unwrap_or_default()))
+    }
+
+    fn run_view(&self, view: JobView) -> RunView {
+        RunView { steps: self.replica.with_state(|state| state.steps_of(&view.job)), view }
+    }
+
+    /// Starts a new run that adopts the successful work of a finished one.
+    pub(crate) async fn resume_job(
+        &self,
+        caller: &Caller,
+        id: JobId,
+        request: &v0::ResumeJobRequest,
+    ) -> Result<JobView, ApiError> {
+        let key = IdempotencyKey::from_field(&request.idempotency_key)?;
+        let from = match (request.from.as_str(), request.from_step.as_str()) {
+            ("", "") => None,
+            (from, "") | ("", from) => Some(from),
+            (_, other) => {
+                return Err(ApiError::field("fromStep", "nothing besides `from`", quoted(other)));
+            }
+        };
+        let generated = self.replica.with_state(State::sequence);
+        let jobs = self.jobs_of_run(caller, id).await?;
+        let run = jobs.get(&id).ok_or_else(|| ApiError::NoSuchJob(id.to_string()))?;
+        check_resumable(run, from)?;
+        let action = &run.spec.action;
+        let workflow = self.replica.with_state(|state| state.workflow(action).cloned());
+        let workflow = workflow.ok_or_else(|| {
+            ApiError::Conflict(format!(
+                "run {id} cannot be resumed: \"{action}\" is no longer a workflow"
+            ))
+        })?;
+        let adopted = workflow.adopt(run, &jobs, from);
+        let adopted =
+            adopted.map_err(|error| ApiError::invalid_value("from", error.to_string()))?;
+        self.submit_again(caller, run, key, generated, Some(Box::new(Start::Resume(adopted)))).await
+    }
+
+    /// Approves or rejects the approval step `id`, or a step of the run `id`. Returns the step's job.
+    pub(crate) async fn decide(
+        &self,
+        caller: &Caller,
+        id: JobId,
+        request: v0::DecideJobRequest,
+        is_approved: bool,
+    ) -> Result<JobView, ApiError> {
+        let job = find_approval(&self.jobs_of_run(caller, id).await?, id, &request.step)?;
+        let by = caller.user().unwrap_or_default().to_owned();
+        let decision = Box::new(Decision { is_approved, by, comment: request.comment });
+        match self.propose(caller, Command::Decide { job, decision }).await? {
+            // The step has just been decided, or has timed out.
+            Err(Refusal::NoSuchJob(_)) => return Err(Refusal::NotAwaitingApproval(job).into()),
+            reply => expect_done(&reply?)?,
+        }
+        self.get_job(caller, job).await
+    }
+
+    /// Returns a job and, if it is a run, the jobs of its steps.
+    async fn jobs_of_run(&self, caller: &Caller, id: JobId) -> Result<Jobs, ApiError> {
+        let _slot = self.acquire_page_slot(caller).await?;
+        let mut jobs = self.replica.run_jobs(id).await.map_err(ApiError::from_read_error)?;
+        jobs.retain(|_, job| job.id != id || job.status != Status::Deleted);
+        Ok(jobs)
+    }
+}
+
+type Jobs = BTreeMap<JobId, Arc<Job>>;
+
+fn require_run(job: &Job) -> Result<(), ApiError> {
+    if job.workflow_run().is_some() {
+        return Ok(());
+    }
+    let hint = job.step().map(|link| format!("; it is a step of the run {}", link.run));
+    let (id, hint) = (job.id, hint.unwrap_or_default());
+    Err(ApiError::InvalidParameters(format!("job {id} is not a run of a workflow{hint}")))
+}
+
+fn check_resumable(run: &Job, from: Option<&str>) -> Result<(), ApiError> {
+    require_run(run)?;
+    let problem = if let Some(link) = run.step() {
+        format!("it is a nested workflow; resume the outer run {}", link.root)
+    } else if !run.is_finished() {
+        format!("it has not finished; its status is {}", run.status)
+    } else if run.status == Status::Done && from.is_none() {
+        "it has succeeded; name the step to repeat from, or retry the whole run".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(ApiError::Conflict(format!("run {} cannot be resumed: {problem}", run.id)))
+}
+
+/// Returns the job that a decision on the job `id` applies to.
+fn find_approval(jobs: &Jobs, id: JobId, step: &str) -> Result<JobId, ApiError> {
+    let job = jobs.get(&id).ok_or_else(|| ApiError::NoSuchJob(id.to_string()))?;
+    // A job that is not a run is its own only candidate.
+    let root =
+        if job.workflow_run().is_some() { Some(id) } else { job.step().map(|link| link.run) };
+    let waiting = jobs.values().filter(|job| job.awaits_approval());
+    let waiting: Vec<_> = waiting.map(|job| (step_path(jobs, job, root), job.id)).collect();
+    let mut matching = waiting.iter().filter(|(path, _)| step.is_empty() || path == step);
+    match (matching.next(), matching.next()) {
+        (Some((_, job)), None) => Ok(*job),
+        _ if waiting.is_empty() => Err(Refusal::NotAwaitingApproval(id).into()),
+        _ => {
+            let paths: Vec<_> =
+                waiting.iter().map(|(path, _)| path.as_str()).take(STEPS_NAMED_MAX).collect();
+            let expected = format!("a step that is waiting for approval ({})", paths.join(", "));
+            Err(ApiError::field("step", expected, quoted(step)))
+        }
+    }
+}
+
+/// Returns the name of a step as seen from the run `root`, such as `inner/review`.
+fn step_path(jobs: &Jobs, job: &Job, root: Option<JobId>) -> String {
+    let links = std::iter::successors(job.step(), |link| {
+        jobs.get(&link.run).filter(|run| Some(run.id) != root)?.step()
+    });
+    let mut names: Vec<_> = links.map(|link| link.name.as_str()).collect();
+    names.reverse();
+    names.join("/")
+}

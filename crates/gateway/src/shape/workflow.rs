@@ -1,0 +1,105 @@
+//! Converts workflows and their runs to messages.
+
+use prost::Message as _;
+use stint_core::{Approval, ItemCounts, Job, JobRole, StepKind, StepRecord, Workflow};
+use stint_proto::v0;
+
+use super::timestamp;
+use crate::api::{RunView, cursor_after};
+use crate::limits::GRPC_LIST_BYTES_MAX;
+
+pub(crate) fn run(view: &RunView) -> v0::Run {
+    let job = &*view.view.job;
+    let run = job.workflow_run();
+    let definitions = run.map(|run| steps(&run.workflow)).unwrap_or_default();
+    let failure = run.and_then(|run| run.failure.as_ref());
+    let resumed_from = run.filter(|run| run.is_resumed).map(|_| job.retry_from);
+    v0::Run {
+        job: Some(super::job(&view.view)),
+        steps: definitions.into_iter().zip(&view.steps).map(run_step).collect(),
+        started_at: job.started_at().map(timestamp),
+        failed_step: failure.map(|failure| failure.step.clone()).unwrap_or_default(),
+        failed_job_id: failure.map(|failure| failure.job.to_string()).unwrap_or_default(),
+        resumed_from_id: resumed_from.map(|id| id.to_string()).unwrap_or_default(),
+    }
+}
+
+/// Converts a page of runs. It ends early if it would exceed the message size of gRPC clients.
+pub(crate) fn runs(views: &[RunView], next: String) -> v0::ListRunsResponse {
+    let (mut runs, mut bytes, mut last) = (Vec::new(), 0, None);
+    for view in views {
+        let run = run(view);
+        bytes += run.encoded_len();
+        if let Some(last) = last.filter(|_| bytes > GRPC_LIST_BYTES_MAX) {
+            return v0::ListRunsResponse { runs, next: cursor_after(last) };
+        }
+        runs.push(run);
+        last = Some(&*view.view.job);
+    }
+    v0::ListRunsResponse { runs, next }
+}
+
+pub(super) fn steps(workflow: &Workflow) -> Vec<v0::StepDefinition> {
+    let all = workflow.steps();
+    let name = |index: &usize| all.get(*index).map(|step| step.name.clone());
+    let steps = all.iter().enumerate().map(|(index, step)| v0::StepDefinition {
+        name: step.name.clone(),
+        kind: kind(&step.kind).to_owned(),
+        action: step.action.to_string(),
+        after: workflow.predecessors(index).iter().filter_map(name).collect(),
+        when: step.when.name().to_owned(),
+        may_fail: step.may_fail,
+        for_each: step.for_each.as_ref().map_or("", |it| it.items.text()).to_owned(),
+    });
+    steps.collect()
+}
+
+fn kind(kind: &StepKind) -> &'static str {
+    match kind {
+        StepKind::Action => "action",
+        StepKind::Command => "command",
+        StepKind::Approval { .. } => "approval",
+    }
+}
+
+fn run_step((definition, record): (v0::StepDefinition, &StepRecord)) -> v0::RunStep {
+    let counts = |ItemCounts { total, succeeded, failed, skipped }| v0::ItemCounts {
+        total,
+        succeeded,
+        failed,
+        skipped,
+    };
+    v0::RunStep {
+        definition: Some(definition),
+        state: record.state.name().to_owned(),
+        job_id: record.job.to_string(),
+        adopted: record.is_adopted,
+        end_reason: record.reason.map_or("", stint_core::EndKind::name).to_owned(),
+        released_at: record.released_at.map(timestamp),
+        started_at: record.started_at.map(timestamp),
+        ended_at: record.ended_at.map(timestamp),
+        items: record.items.map(counts),
+    }
+}
+
+/// Returns the `role` of a job.
+pub(super) fn role(job: &Job) -> &'static str {
+    match job.flow.as_ref().map(|flow| &flow.role) {
+        None | Some(JobRole::Process) => "",
+        Some(JobRole::Run(_)) => "run",
+        Some(JobRole::FanOut(_)) => "fan_out",
+        Some(JobRole::Approval(_)) => "approval",
+    }
+}
+
+pub(super) fn approval(approval: &Approval) -> v0::Approval {
+    let decision = approval.decision.as_ref();
+    let verdict = decision.map_or("", |it| if it.is_approved { "approved" } else { "rejected" });
+    v0::Approval {
+        message: approval.message.clone(),
+        times_out_at: approval.times_out_at.map(timestamp),
+        decision: verdict.to_owned(),
+        by: decision.map(|it| it.by.clone()).unwrap_or_default(),
+        comment: decision.map(|it| it.comment.clone()).unwrap_or_default(),
+    }
+}
