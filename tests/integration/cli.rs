@@ -4,6 +4,7 @@ mod dev;
 mod import;
 mod released;
 mod terminal;
+mod workflows;
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};

@@ -153,3 +153,10 @@ pub(crate) const AUTHORITY_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// The time between two requests for the progress of a backfill.
 pub(crate) const BACKFILL_POLL_PAUSE: Duration = Duration::from_millis(500);
+
+/// The shortest pause between two checks for new output of a workflow run.
+pub(crate) const RUN_POLL_PAUSE: Duration = Duration::from_millis(250);
+
+/// The pause as a multiple of the time that the last check took, so that following a large run cannot keep the
+/// cluster busy.
+pub(crate) const RUN_POLL_PAUSE_FACTOR: u32 = 2;

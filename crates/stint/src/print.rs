@@ -19,12 +19,14 @@ mod load;
 mod table;
 mod terminal;
 mod workers;
+mod workflow;
 
 pub(crate) use attention::shell_word;
 pub(crate) use backfill::backfill_progress;
 pub(crate) use cluster::{ClusterView, describe_backup, hex, rfc3339};
 pub(crate) use load::{Better, Compared, Row, Unit};
 pub(crate) use stint_text::{counted, plain};
+pub(crate) use workflow::step_tree;
 
 /// A failure to write to standard output.
 #[derive(Debug, Error)]

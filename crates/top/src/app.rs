@@ -16,6 +16,7 @@ use crate::limits;
 use crate::operation::{CronName, Operation};
 use crate::output::Output;
 use crate::screen::{self, Tab};
+use crate::steps::StepRow;
 
 mod keys;
 #[cfg(test)]
@@ -213,6 +214,19 @@ impl App {
         self.subject().is_some_and(|id| self.data.job(&id).is_some_and(fits))
     }
 
+    /// Returns whether the subject is a waiting approval, or a run whose details show one.
+    fn awaits_approval(&self) -> bool {
+        let is_waiting = |row: &StepRow| {
+            row.step.state == "waiting"
+                && row.step.definition.as_ref().is_some_and(|it| it.kind == "approval")
+        };
+        self.subject_is(|job| {
+            let detail = self.data.job.as_ref().filter(|detail| detail.job.id == job.id);
+            job.wait_detail.as_ref().is_some_and(|wait| wait.kind == "approval")
+                || detail.is_some_and(|detail| detail.steps.iter().any(is_waiting))
+        })
+    }
+
     /// Returns whether a command applies now. Commands that the cluster would refuse are not offered.
     pub(crate) fn offers(&self, command: Command) -> bool {
         let is_list = self.job.is_none() && self.output.is_none();
@@ -231,7 +245,16 @@ impl App {
             }
             Command::Delete => self.may_change && self.subject_is(|job| job.status != "deleted"),
             Command::Retry => {
-                self.may_change && self.subject_is(|job| is_over(job) && job.status != "deleted")
+                self.may_change
+                    && self.subject_is(|job| {
+                        is_over(job) && job.status != "deleted" && job.step.is_empty()
+                    })
+            }
+            Command::Approve | Command::Reject => self.may_change && self.awaits_approval(),
+            Command::Resume => {
+                let is_outermost_run = |job: &Job| job.role == "run" && job.step.is_empty();
+                let has_failed = |job: &Job| matches!(job.status.as_str(), "error" | "cancel");
+                self.may_change && self.subject_is(|job| is_outermost_run(job) && has_failed(job))
             }
             Command::Pause => {
                 self.may_change && is_list && is_pausable && self.selection().is_some()

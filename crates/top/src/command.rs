@@ -80,6 +80,9 @@ pub(crate) enum Command {
     Cancel,
     Delete,
     Retry,
+    Approve,
+    Reject,
+    Resume,
     Pause,
 }
 
@@ -103,7 +106,7 @@ const fn entry(
 }
 
 /// All bindings, most important first. Those without help text are covered by the one before.
-pub(crate) const ENTRIES: [Entry; 26] = [
+pub(crate) const ENTRIES: [Entry; 29] = [
     entry(Command::Quit, &[Key::Char('q'), Key::Interrupt], "q", "quit", "quit"),
     entry(Command::Help, &[Key::Char('?')], "?", "help", "show this help"),
     entry(
@@ -132,6 +135,15 @@ pub(crate) const ENTRIES: [Entry; 26] = [
     entry(Command::Cancel, &[Key::Char('c')], "c", "cancel", "cancel the job"),
     entry(Command::Delete, &[Key::Char('d')], "d", "delete", "delete the job and its output"),
     entry(Command::Retry, &[Key::Char('r')], "r", "retry", "run the job again"),
+    entry(
+        Command::Approve,
+        &[Key::Char('a')],
+        "a",
+        "approve",
+        "approve a step; x rejects it; R resumes a failed run",
+    ),
+    entry(Command::Reject, &[Key::Char('x')], "x", "reject", ""),
+    entry(Command::Resume, &[Key::Char('R')], "R", "resume", ""),
     entry(
         Command::Pause,
         &[Key::Char('p')],

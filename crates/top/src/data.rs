@@ -8,6 +8,8 @@ use stint_client::v0::{
     Queue, Sample,
 };
 
+use crate::steps::StepRow;
+
 /// A kind of data that is fetched, and can fail, independently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
@@ -38,6 +40,8 @@ pub(crate) struct ClusterReport {
 pub(crate) struct Detail {
     pub(crate) job: Job,
     pub(crate) children: Vec<Job>,
+    /// The steps, if the job is a workflow run. They are shown in place of its children.
+    pub(crate) steps: Vec<StepRow>,
 }
 
 /// A message from a background task to the user interface.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use stint_client::Timestamp;
 use stint_client::v0::{CapacityMap, Job, StringMap};
 
+use crate::steps::step_reason;
 use crate::text::plain;
 
 /// The value of a field. Each view formats times and maps in its own way.
@@ -42,20 +43,33 @@ impl<'a> Field<'a> {
     }
 }
 
+/// Returns the name of the job's step, such as `load`, or `export[3]` for an item. It is empty for other jobs.
+pub fn step_name(job: &Job) -> String {
+    job.item.map_or_else(|| job.step.clone(), |item| format!("{}[{item}]", job.step))
+}
+
 /// Returns a job's fields with their labels, in the order of `stint job get`. The result is not included.
 pub fn job_fields(job: &Job) -> Vec<(&'static str, Field<'_>)> {
     let children = job.children_left.zip(job.children_failed);
     let children = children.map(|(left, failed)| format!("{left} unfinished, {failed} failed"));
+    let is_decided = job.approval.as_ref().is_some_and(|approval| !approval.decision.is_empty());
     let retries = format!("{} of {}", job.retries_left, job.retries_total);
     vec![
         ("id", Field::text(&job.id)),
         ("retry of", Field::text_if(job.retry_from_id != job.id, &job.retry_from_id)),
         ("parent", Field::text(&job.parent_id)),
+        ("run", Field::text(&job.run_id)),
+        ("step", Field::text(&step_name(job))),
         ("action", Field::text(&job.action)),
         ("status", Field::text(&job.status)),
         ("ended because", Field::text(&job.end_reason)),
+        ("end detail", Field::text(&job.end_detail)),
         ("retried by", Field::text(&job.retried_by_id)),
         ("waits because", Field::text(&job.wait_reason)),
+        ("after", Field::text(&job.after.join(", "))),
+        ("when", Field::text_if(job.when != "success", &job.when)),
+        ("question", Field::text(job.approval.as_ref().map_or("", |approval| &approval.message))),
+        ("decision", Field::text_if(is_decided, &step_reason(job))),
         ("children", Field::Text(children.unwrap_or_default())),
         ("worker", Field::text(&job.worker_id)),
         ("where", Field::text(&job.r#where)),

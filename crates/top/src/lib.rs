@@ -20,13 +20,15 @@ mod output;
 mod run;
 mod screen;
 mod source;
+mod steps;
 mod terminal;
 mod text;
 
 pub use error::Error;
-pub use fields::{Field, job_fields};
+pub use fields::{Field, job_fields, step_name};
 pub use once::once;
 pub use run::run;
+pub use steps::{StepRow, step_reason, step_rows};
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -17,6 +17,14 @@ pub(crate) enum Operation {
         /// The idempotency key, so that a repeated request creates only one job.
         key: String,
     },
+    /// Starts a run that adopts the successful steps of this one.
+    Resume {
+        id: String,
+        key: String,
+    },
+    /// Approves this step, or the waiting step of this run.
+    Approve(String),
+    Reject(String),
     /// Pauses the queue of this action.
     PauseQueue(String),
     ResumeQueue(String),
@@ -48,6 +56,11 @@ impl Operation {
             Self::Cancel(id) => format!("cancel job {id}"),
             Self::Delete(id) => format!("delete job {id} and its output"),
             Self::Retry { id, .. } => format!("run job {id} again as a new job"),
+            Self::Resume { id, .. } => {
+                format!("resume run {id}, repeating the steps that did not succeed")
+            }
+            Self::Approve(id) => format!("approve job {id}"),
+            Self::Reject(id) => format!("reject job {id}"),
             Self::PauseQueue(action) => {
                 format!("pause the queue of {action}, so that none of its jobs start")
             }
@@ -76,6 +89,16 @@ impl Operation {
             Self::Retry { id, key } => {
                 let job = client.retry_job(id, key).await?;
                 Ok(format!("retrying {id} as job {}", job.id))
+            }
+            Self::Resume { id, key } => {
+                let job = client.resume_job(id, "", key).await?;
+                Ok(format!("resuming {id} as job {}", job.id))
+            }
+            Self::Approve(id) => {
+                Ok(format!("approved {}", client.approve_job(id, "", "").await?.step))
+            }
+            Self::Reject(id) => {
+                Ok(format!("rejected {}", client.reject_job(id, "", "").await?.step))
             }
             Self::PauseQueue(action) => {
                 client.pause_queue(action, "").await?;

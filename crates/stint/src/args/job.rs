@@ -20,7 +20,11 @@ pub(crate) enum Command {
     /// List jobs, most recently scheduled first.
     List(List),
     /// Show a job, its attempts, and why it is waiting.
+    ///
+    /// A workflow run is shown with the tree of its steps.
     Get(One),
+    /// List the steps of a workflow run.
+    Steps(One),
     /// Print a job's result, which its process wrote to the file `STINT_RESULT`.
     ///
     /// The exit code reflects the job's outcome. The result of a failed job goes to standard error.
@@ -33,7 +37,8 @@ pub(crate) enum Command {
     },
     /// Print a job's output.
     ///
-    /// With `--output json` each line is one JSON object with `data`, `lineNum` and `source`.
+    /// With `--output json` each line is one JSON object with `data`, `lineNum` and `source`. For a workflow run, this
+    /// prints the output of all its steps, each line with its step's name.
     Logs(Logs),
     /// List a job's attempts, oldest first.
     Attempts(One),
@@ -46,11 +51,19 @@ pub(crate) enum Command {
     /// Cancel jobs. Waiting jobs are canceled immediately, and running jobs are stopped by their worker.
     ///
     /// Give job IDs or a filter.
-    Cancel(Many),
+    Cancel(Cancel),
     /// Delete jobs and their output, canceling any that are unfinished.
     ///
     /// Give job IDs or a filter.
     Delete(Many),
+    /// Start a new workflow run that keeps the successful steps of a finished one, and print its ID.
+    ///
+    /// The other steps run again with their current commands.
+    Resume(Resume),
+    /// Approve a workflow step that is waiting for approval.
+    Approve(Decide),
+    /// Reject a workflow step that is waiting for approval, which fails the step.
+    Reject(Decide),
     /// Wait for a job to finish, up to --timeout. The exit code reflects its outcome.
     Wait(Wait),
 }
@@ -60,6 +73,48 @@ pub(crate) enum Command {
 pub(crate) struct One {
     /// Job ID.
     pub(crate) id: String,
+}
+
+/// `stint job cancel`.
+#[derive(Debug, Args)]
+pub(crate) struct Cancel {
+    /// Also cancel the steps of a workflow run that have `when = "always"`. Needs job IDs.
+    #[arg(long, requires = "ids")]
+    pub(crate) force: bool,
+    #[command(flatten)]
+    pub(crate) many: Many,
+}
+
+/// `stint job resume`.
+#[derive(Debug, Args)]
+pub(crate) struct Resume {
+    /// The run's job ID.
+    pub(crate) id: String,
+    /// Also repeat this step and all steps after it. Write a nested workflow's step as inner/load.
+    #[arg(long, value_name = "STEP", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) from: Option<String>,
+    /// Repeating the command with the same key returns the same run.
+    #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) idempotency_key: Option<String>,
+    /// Wait for the run to finish, up to --timeout. The exit code reflects its outcome.
+    #[arg(long)]
+    pub(crate) wait: bool,
+    /// Stream the output of its steps until the run finishes.
+    #[arg(long)]
+    pub(crate) follow: bool,
+}
+
+/// `stint job approve` and `stint job reject`.
+#[derive(Debug, Args)]
+pub(crate) struct Decide {
+    /// The job ID of the run or of its approval step.
+    pub(crate) id: String,
+    /// The step, if several steps of the run are waiting for approval.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) step: Option<String>,
+    /// A comment to record with the decision.
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) comment: Option<String>,
 }
 
 /// `stint job wait`.
@@ -85,7 +140,7 @@ pub(crate) struct Submit {
     /// Each line is a job in API format: {"action":"scan","parameters":{"image":"alpine"}}. ACTION and the
     /// other options supply defaults. The command is safe to repeat: jobs already submitted from a file with
     /// the same name are skipped, unless --idempotency-key differs.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["at", "expires", "unique", "wait", "follow"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["after", "at", "expires", "unique", "wait", "follow"])]
     pub(crate) from: Option<PathBuf>,
     /// Run only on workers whose labels match, such as "gpu && zone != us". The action's own condition still
     /// applies.
@@ -100,6 +155,12 @@ pub(crate) struct Submit {
     /// a duration from now (10m).
     #[arg(long, value_name = "TIME", value_parser = ahead)]
     pub(crate) at: Option<Timestamp>,
+    /// Start only after this job has finished, including its retries. Can be repeated.
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    pub(crate) after: Vec<String>,
+    /// With --after: run if all those jobs succeeded, if one failed, or always [default: success].
+    #[arg(long, value_name = "OUTCOME", requires = "after", value_parser = ["success", "failure", "always"])]
+    pub(crate) when: Option<String>,
     /// Repeating a submission with the same key returns the same job. 1 to 255 visible ASCII characters.
     #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) idempotency_key: Option<String>,
@@ -126,6 +187,8 @@ impl Submit {
         Ok(v0::SubmitJobRequest {
             action: self.action.unwrap_or_default(),
             scheduled_at: self.at,
+            after: self.after,
+            when: self.when.unwrap_or_default(),
             idempotency_key: self.idempotency_key.unwrap_or_default(),
             priority: self.priority,
             unique_key: self.unique.unwrap_or_default(),

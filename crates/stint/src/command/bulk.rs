@@ -13,6 +13,8 @@ use crate::usage::Usage;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Operation {
     Cancel,
+    /// Also cancels the `always` steps of a run. Only for jobs that are given by ID.
+    ForceCancel,
     Delete,
     Retry,
 }
@@ -20,7 +22,7 @@ pub(super) enum Operation {
 impl Operation {
     const fn name(self) -> &'static str {
         match self {
-            Self::Cancel => "cancel",
+            Self::Cancel | Self::ForceCancel => "cancel",
             Self::Delete => "delete",
             Self::Retry => "retry",
         }
@@ -34,6 +36,7 @@ pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> an
             let id = &ids::job(caller, id).await?;
             match operation {
                 Operation::Cancel => caller.client.cancel_job(id).await?,
+                Operation::ForceCancel => caller.client.force_cancel_job(id).await?,
                 Operation::Delete => caller.client.delete_job(id).await?,
                 Operation::Retry => {
                     let job = caller.client.retry_job(id, "").await?;
@@ -134,12 +137,16 @@ mod tests {
         let verb = Cli::try_parse_from(all).map_err(|error| error.to_string())?.command;
         let Verb::Job(command) = verb else { panic!("{verb:?}") };
         let (operation, many) = match command {
-            job::Command::Cancel(many) => (Operation::Cancel, many),
+            job::Command::Cancel(args) => (Operation::Cancel, args.many),
             job::Command::Delete(many) => (Operation::Delete, many),
             job::Command::Retry(many) => (Operation::Retry, many),
             job::Command::Submit(_)
             | job::Command::List(_)
             | job::Command::Get(_)
+            | job::Command::Steps(_)
+            | job::Command::Resume(_)
+            | job::Command::Approve(_)
+            | job::Command::Reject(_)
             | job::Command::Result { .. }
             | job::Command::Logs(_)
             | job::Command::Attempts(_)

@@ -3,6 +3,7 @@
 mod batch;
 mod file;
 mod result;
+mod workflow;
 
 use std::io::{IsTerminal as _, stderr};
 use std::time::SystemTime;
@@ -31,8 +32,9 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         }
         Command::Get(one) => {
             let job = caller.client.get_job(&ids::job(caller, &one.id).await?).await?;
-            caller.printer.job(&job)?;
+            workflow::show(caller, &job).await?;
         }
+        Command::Steps(one) => workflow::steps(caller, &ids::job(caller, &one.id).await?).await?,
         Command::Logs(args) => {
             let Logs { id, follow, offset, limit } = args;
             let id = ids::job(caller, &id).await?;
@@ -48,7 +50,14 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             caller.printer.notifications(&caller.client.list_job_notifications(&id).await?)?;
         }
         Command::Retry(many) => bulk::run(caller, bulk::Operation::Retry, many).await?,
-        Command::Cancel(many) => bulk::run(caller, bulk::Operation::Cancel, many).await?,
+        Command::Cancel(args) => {
+            let operation =
+                if args.force { bulk::Operation::ForceCancel } else { bulk::Operation::Cancel };
+            bulk::run(caller, operation, args.many).await?;
+        }
+        Command::Resume(args) => return workflow::resume(caller, args).await,
+        Command::Approve(args) => workflow::decide(caller, args, true).await?,
+        Command::Reject(args) => workflow::decide(caller, args, false).await?,
         Command::Delete(many) => bulk::run(caller, bulk::Operation::Delete, many).await?,
         Command::Wait(one) if one.children => {
             let id = ids::job(caller, &one.id).await?;
@@ -57,7 +66,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         }
         Command::Wait(one) => {
             let job = wait(caller, &ids::job(caller, &one.id).await?).await?;
-            caller.printer.job(&job)?;
+            workflow::show(caller, &job).await?;
             return Ok(Exit::of_job(&job));
         }
     }
@@ -70,6 +79,9 @@ async fn submit(caller: &Caller, mut args: Submit) -> anyhow::Result<Exit> {
     }
     let (is_followed, is_waited_for) = (args.follow, args.wait);
     let at = args.at;
+    for id in &mut args.after {
+        *id = ids::job(caller, id).await?;
+    }
     let job = caller.client.submit_job(args.into_request()?).await?;
     if job.existing {
         print::note(&format!("job {} has this unique key and is still unfinished", job.id));
@@ -77,15 +89,25 @@ async fn submit(caller: &Caller, mut args: Submit) -> anyhow::Result<Exit> {
     if let Some(at) = at {
         print::note(&format!("scheduled for {}", local::in_full(&at)));
     }
+    report_new_job(caller, &job, is_followed, is_waited_for).await
+}
+
+/// Follows a new job, waits for it, or only prints its ID.
+async fn report_new_job(
+    caller: &Caller,
+    job: &v0::Job,
+    is_followed: bool,
+    is_waited_for: bool,
+) -> anyhow::Result<Exit> {
     if is_followed {
         return follow(caller, &job.id).await;
     }
     if is_waited_for {
         let job = wait(caller, &job.id).await?;
-        caller.printer.job(&job)?;
+        workflow::show(caller, &job).await?;
         return Ok(Exit::of_job(&job));
     }
-    caller.printer.submitted(&job)?;
+    caller.printer.submitted(job)?;
     if stderr().is_terminal() {
         print::note(&format!("follow it with: stint job logs -f {}", job.id));
     }
@@ -157,6 +179,9 @@ async fn truncation_note(
 /// Prints a job's output lines as they arrive.
 pub(super) async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::Result<()> {
     let began = Instant::now();
+    if matches!(caller.client.get_job(id).await?.role.as_str(), "run" | "fan_out") {
+        return workflow::logs(caller, id, range).await;
+    }
     let wait_timeout = caller.wait_timeout.filter(|_| range.follow);
     let mut logs = caller.client.job_logs(id, range);
     loop {
@@ -194,6 +219,9 @@ pub(super) async fn wait(caller: &Caller, id: &str) -> Result<v0::Job, Error> {
             print::shell_word(&job.action)
         ));
     }
+    if job.status == "error" && job.role == "run" && job.step.is_empty() {
+        print::note(&format!("repeat the steps that did not succeed with: stint job resume {id}"));
+    }
     Ok(job)
 }
 
@@ -201,6 +229,9 @@ fn progress(job: &v0::Job) -> String {
     let mut text = format!("job {}: {}", job.id, job.status);
     if !job.worker_id.is_empty() {
         text = format!("{text} on worker {}, attempt {}", job.worker_id, job.attempt);
+    }
+    if !job.end_detail.is_empty() {
+        return format!("{text}: {}", print::plain(&job.end_detail));
     }
     if !job.wait_reason.is_empty() {
         text = format!("{text}: {}", job.wait_reason);

@@ -20,7 +20,7 @@ pub(super) use action::{action, actions};
 pub(super) use cluster::{cluster, statistics};
 pub(super) use configuration::{action_config, action_configs, settings};
 pub(super) use cron::{cron, crons, preview, ticks};
-pub(super) use jobs::{Medium, jobs};
+pub(super) use jobs::{Medium, jobs, length};
 
 /// Creates a table without borders, so that its columns are easy to select and cut.
 pub(super) fn new(head: &[&str]) -> Table {

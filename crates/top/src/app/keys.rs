@@ -117,11 +117,19 @@ impl App {
             Command::Output => self.output = self.subject().map(Output::of),
             Command::Cancel => self.ask(self.subject().map(Operation::Cancel)),
             Command::Delete => self.ask(self.subject().map(Operation::Delete)),
-            Command::Retry => {
+            Command::Retry | Command::Resume => {
                 let key = self.now.wall.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
                 let key = format!("top-{}-{key}", std::process::id());
-                self.ask(self.subject().map(|id| Operation::Retry { id, key }));
+                self.ask(self.subject().map(|id| {
+                    if command == Command::Retry {
+                        Operation::Retry { id, key }
+                    } else {
+                        Operation::Resume { id, key }
+                    }
+                }));
             }
+            Command::Approve => self.ask(self.subject().map(Operation::Approve)),
+            Command::Reject => self.ask(self.subject().map(Operation::Reject)),
             Command::Pause => self.ask(self.pause_operation()),
         }
     }

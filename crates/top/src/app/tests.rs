@@ -235,6 +235,7 @@ fn details_show_attempts_and_children() {
     app.apply(Update::Job(Box::new(Detail {
         job: parent,
         children: vec![job("bbbbbbb1", "running")],
+        steps: Vec::new(),
     })));
     let lines = shown(&mut app, 80, 30);
     assert!(row(&lines, "RUN ").contains("WORKER"));

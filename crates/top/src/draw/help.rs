@@ -9,7 +9,11 @@ pub(crate) fn lines(app: &App) -> Vec<String> {
         app.may_change
             || !matches!(
                 command,
-                Command::Cancel | Command::Delete | Command::Retry | Command::Pause
+                Command::Cancel
+                    | Command::Delete
+                    | Command::Retry
+                    | Command::Approve
+                    | Command::Pause
             )
     };
     let line = |entry: &crate::command::Entry| format!("{:<10} {}", entry.shown, entry.help);

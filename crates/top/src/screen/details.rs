@@ -8,6 +8,7 @@ use super::tone_of;
 use crate::cells::Tone;
 use crate::data::Detail;
 use crate::fields::{Field, job_fields};
+use crate::steps::StepRow;
 use crate::text;
 
 /// The order of fields in this view. An unlisted field follows the field before it in [`job_fields`].
@@ -82,14 +83,37 @@ pub(crate) fn lines(detail: &Detail, now: SystemTime) -> Vec<(String, Tone)> {
     for (number, line) in job.result().lines().enumerate() {
         add_row(if number == 0 { name } else { "" }, text::plain(line), Tone::Plain);
     }
-    add_row(
-        "output",
-        format!("{} (press l to follow)", text::counted(job.line_count, "line")),
-        Tone::Plain,
-    );
+    if detail.steps.is_empty() {
+        add_row(
+            "output",
+            format!("{} (press l to follow)", text::counted(job.line_count, "line")),
+            Tone::Plain,
+        );
+    }
     lines.push((String::new(), Tone::Plain));
-    lines.extend(attempts(job, now));
-    lines.extend(children(detail, now));
+    if detail.steps.is_empty() {
+        lines.extend(attempts(job, now));
+        lines.extend(children(detail, now));
+    } else {
+        lines.extend(steps(&detail.steps, now));
+    }
+    lines
+}
+
+fn steps(rows: &[StepRow], now: SystemTime) -> Vec<(String, Tone)> {
+    let width = rows.iter().map(|row| row.label.chars().count() + 2).max().unwrap_or_default();
+    let mut lines =
+        vec![(format!("{:<width$}{:<11}{:<9}DETAIL", "STEP", "STATE", "TOOK"), Tone::Faint)];
+    lines.extend(rows.iter().map(|row| {
+        let took = row.took(now).map_or_else(|| "-".to_owned(), text::in_two_units);
+        let state = text::plain(&row.step.state);
+        let tone = match state.as_str() {
+            "failed" => Tone::Bad,
+            "blocked" | "skipped" | "canceled" => Tone::Faint,
+            other => tone_of(other),
+        };
+        (format!("{:<width$}{state:<11}{took:<9}{}", row.label, row.detail), tone)
+    }));
     lines
 }
 

@@ -10,6 +10,7 @@ use stint_client::{Client, Code, Error, Timestamp};
 use crate::app::Query;
 use crate::data::{ClusterReport, Detail, Update};
 use crate::screen::Tab;
+use crate::steps::step_rows;
 use crate::{Options, limits};
 
 /// Maximum queues for which a wait reason is fetched: about one screen.
@@ -167,17 +168,19 @@ async fn detail(client: &Client, id: &str) -> Result<Detail, Error> {
                 status,
                 ..Default::default()
             };
-            return Ok(Detail { job, children: Vec::new() });
+            return Ok(Detail { job, children: Vec::new(), steps: Vec::new() });
         }
         Err(error) => return Err(error),
     };
-    let mut children = Vec::new();
-    if job.children_left.is_some() {
+    let (mut children, mut steps) = (Vec::new(), Vec::new());
+    if job.role == "run" {
+        steps = step_rows(client, &client.get_run(id).await?).await?;
+    } else if job.children_left.is_some() {
         let (parent, limit) = (id.to_owned(), Some(limits::CHILDREN_MAX));
         let request = ListJobsRequest { parent, limit, ..Default::default() };
         children = client.page_jobs(request).await?.jobs;
     }
-    Ok(Detail { job, children })
+    Ok(Detail { job, children, steps })
 }
 
 /// Returns each queue's wait reason, sampled from one of its due jobs.

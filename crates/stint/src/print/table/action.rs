@@ -21,7 +21,8 @@ pub(in crate::print) fn actions(actions: &[v0::Action]) -> String {
 
 pub(in crate::print) fn action(action: &v0::Action) -> String {
     let has_more_workers = worker_count(action) > action.workers.len();
-    let head = details([
+    let is_workflow = !action.steps.is_empty();
+    let fields = [
         ("action", Field::text(&action.name)),
         ("description", Field::text(&action.description)),
         ("set", Field::text(&action.set)),
@@ -38,7 +39,15 @@ pub(in crate::print) fn action(action: &v0::Action) -> String {
         ("capacity", Field::amounts(action.capacity_map.as_ref())),
         ("children", Field::text_if(action.children, "its jobs can submit child jobs")),
         ("parameters", Field::text_if(action.only_declared, "only those listed below")),
-    ]);
+    ];
+    // A workflow has no process of its own.
+    let applies = |(label, _): &(&'static str, _)| {
+        !is_workflow || !["workers", "on worker loss", "backoff", "retries"].contains(label)
+    };
+    let mut head = details(fields.into_iter().filter(applies));
+    if is_workflow {
+        head = format!("{head}\n\n{}", steps(&action.steps));
+    }
     if action.parameters.is_empty() {
         return head;
     }
@@ -52,6 +61,22 @@ pub(in crate::print) fn action(action: &v0::Action) -> String {
         ]);
     }
     format!("{head}\n\n{}", text(&table))
+}
+
+fn steps(steps: &[v0::StepDefinition]) -> String {
+    let mut table = new(&["step", "runs", "after", "when", "for each"]);
+    for step in steps {
+        let runs = if step.kind == "action" { &step.action } else { &step.kind };
+        let tolerated = if step.may_fail { " (may fail)" } else { "" };
+        table.add_row([
+            plain(&step.name),
+            plain(&format!("{runs}{tolerated}")),
+            or_dash(&step.after.join(",")),
+            or_dash(&step.when),
+            or_dash(&step.for_each),
+        ]);
+    }
+    text(&table)
 }
 
 /// Returns the number of workers. Older replicas list all of them but send no count.

@@ -147,7 +147,7 @@ fn took(job: &v0::Job, now: SystemTime) -> String {
 }
 
 /// Formats a duration in its two largest units, or in tenths of a second if it is short.
-fn length(length: Duration) -> String {
+pub(in crate::print) fn length(length: Duration) -> String {
     let s = length.as_secs();
     if s < 10 {
         format!("{s}.{}s", length.subsec_millis() / 100)

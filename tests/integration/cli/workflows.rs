@@ -1,0 +1,152 @@
+//! Workflows through the command line: applying and exporting them, and following, approving and resuming runs.
+
+use std::fs;
+
+use crate::support::{Cluster, Options, wait_for};
+
+/// `load` fails until the file `fixed` exists in `DIR`.
+const ETL: &str = r#"set = "etl"
+
+[actions.etl.steps.extract]
+shell = 'echo extracted; echo [1,2] > "$STINT_RESULT"'
+
+[actions.etl.steps.clean]
+for_each = "{result:extract}"
+parameters = { n = "{item}" }
+command = ["echo", "cleaned", "{param:n}"]
+
+[actions.etl.steps.nested]
+action = "inner"
+after = ["clean"]
+
+[actions.etl.steps.load]
+after = ["nested"]
+shell = "echo loading; test -e DIR/fixed"
+
+[actions.inner.steps.index]
+shell = "echo indexed"
+"#;
+
+const GATED: &str = "[actions.gated.steps]\nreview.approval.message = 'Publish?'\n\
+    publish = { action = 'noop', after = 'review' }\n\
+    cleanup = { action = 'noop', after = 'publish', when = 'always' }";
+
+fn start() -> Cluster {
+    let cluster =
+        Cluster::start(&Options { worker: "declared_actions = true", ..Options::one_replica() });
+    cluster.wait_for_newest_level();
+    cluster
+}
+
+/// Returns the line of a step in the output of `stint job get`.
+fn step_line(cluster: &Cluster, run: &str, step: &str) -> String {
+    let shown = cluster.stint_ok(&["job", "get", run]).out;
+    let line = shown.lines().find(|line| line.contains(&format!("─ {step} ")));
+    line.unwrap_or_else(|| panic!("no step {step}: {shown}")).to_owned()
+}
+
+#[track_caller]
+fn assert_step(cluster: &Cluster, run: &str, step: &str, expected: &[&str]) {
+    let line = step_line(cluster, run, step);
+    assert!(expected.iter().all(|text| line.contains(text)), "{expected:?}: {line}");
+}
+
+fn submit(cluster: &Cluster, args: &[&str]) -> String {
+    cluster.stint_ok(&[&["job", "submit"], args].concat()).out.trim().to_owned()
+}
+
+#[test]
+fn failed_run_is_followed_and_resumed() {
+    let cluster = start();
+    cluster.apply(&ETL.replace("DIR", &cluster.dir().display().to_string()));
+    let followed =
+        cluster.stint(&["--timeout", "1m", "job", "submit", "etl", "--follow"]).assert_code(1);
+    let mut lines: Vec<_> = followed.out.lines().collect();
+    lines[1..3].sort_unstable();
+    let expected = [
+        "extract | extracted",
+        "clean[0] | cleaned 1",
+        "clean[1] | cleaned 2",
+        "nested/index | indexed",
+        "load | loading",
+    ];
+    assert_eq!(lines, expected, "{followed:?}");
+    let (_, run) = followed.err.trim().rsplit_once("stint job resume ").expect("a hint");
+    assert_eq!(cluster.stint_ok(&["job", "logs", run]).out.lines().count(), expected.len());
+    assert_step(&cluster, run, "clean", &["succeeded", "2 of 2 items"]);
+    assert_step(&cluster, run, "index", &["│  └─", "succeeded"]);
+    assert_step(&cluster, run, "load", &["failed"]);
+
+    fs::write(cluster.dir().join("fixed"), "").expect("I/O error");
+    assert_eq!(cluster.stint_ok(&["job", "resume", run, "--follow"]).out, "load | loading\n");
+    let again = cluster.stint_ok(&["job", "resume", run, "--from", "nested", "--wait"]).out;
+    assert_eq!(again.matches("from the earlier run").count(), 2, "{again}");
+}
+
+#[test]
+fn approval_decides_which_steps_run() {
+    let cluster = start();
+    cluster.apply(GATED);
+    for (command, code, publish, cleanup) in [
+        (&["approve", "--comment", "fine"][..], 0, "succeeded", "succeeded"),
+        (&["reject"], 1, "skipped", "succeeded"),
+        (&["cancel", "--force"], 3, "run was canceled", "run was canceled"),
+    ] {
+        let run = submit(&cluster, &["gated"]);
+        let dependant = submit(&cluster, &["noop", "--after", &run, "--when", "always"]);
+        wait_for("the approval", || {
+            let line = step_line(&cluster, &run, "review");
+            if line.contains("waiting") { Ok(()) } else { Err(line) }
+        });
+        assert_eq!(cluster.stint_json(&["job", "get", &dependant])["status"], "waiting");
+        cluster.stint_ok(&[&["job"], command, &[&run]].concat());
+        cluster.stint(&["job", "wait", &run]).assert_code(code);
+        assert_step(&cluster, &run, "publish", &[publish]);
+        assert_step(&cluster, &run, "cleanup", &[cleanup]);
+        cluster.stint_ok(&["job", "wait", &dependant]);
+    }
+}
+
+#[test]
+fn steps_are_exported_and_removed_with_their_table() {
+    let cluster = start();
+    cluster.apply(ETL);
+    assert_eq!(cluster.stint_ok(&["export"]).out, ETL);
+    cluster.try_apply(ETL, &["--dry-run"]).assert_code(0);
+    let shown = cluster.stint_ok(&["action", "show", "etl"]).out;
+    assert!(shown.contains("{result:extract}") && !shown.contains("backoff"), "{shown}");
+
+    let renamed = ETL.replace("steps.load", "steps.store");
+    cluster.apply(&renamed);
+    assert_eq!(cluster.stint_ok(&["export"]).out, renamed);
+    cluster.try_apply("set = 'etl'", &["--prune", "--yes"]).assert_code(0);
+    assert_eq!(cluster.stint_ok(&["export", "--set", "etl"]).out, "set = \"etl\"\n");
+}
+
+#[test]
+fn cluster_reports_a_bad_step_with_its_line() {
+    let cluster = start();
+    cluster.apply(ETL);
+    for (text, line, expected) in [
+        ("[actions.w.steps.a]\naction = 'typo'", 2, "there is no such action"),
+        ("\n[actions.w.steps.a]\naction = 'w'", 2, "contain each other"),
+        ("[actions.w.steps.a]\naction = 'etl.load'", 2, "is a step of the workflow"),
+        ("[actions.'etl.load']\nshell = 'true'", 1, "is a step of the workflow"),
+        (
+            "[actions.w.steps.a]\nshell = 'true'\nuses = 'db'",
+            3,
+            "steps.a.uses: there is no [limits.db]",
+        ),
+        (
+            "limits.db.max_running = 1\n[actions.w]\nuses = 'db'\nsteps.a = { shell = 'true', uses = 'db' }",
+            4,
+            "both use the limit",
+        ),
+    ] {
+        let error = cluster.try_apply(text, &["--yes"]).assert_code(1).err;
+        assert!(
+            error.contains(&format!("jobs.toml:{line}:")) && error.contains(expected),
+            "{error}"
+        );
+    }
+}
