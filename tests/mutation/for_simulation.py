@@ -27,6 +27,16 @@ BUGS = [
          "total.saturating_sub(in_use.amount(name))",
          "total.saturating_sub(if SABOTAGED { 0 } else { in_use.amount(name) })"),
     ]),
+    ("a step runs although its predecessor failed", [
+        ("core/src/record/flow/outcome.rs",
+         "Self::Success if has_failed =>",
+         "Self::Success if has_failed && !SABOTAGED =>"),
+    ]),
+    ("a step that always runs does not wait for its predecessors", [
+        ("core/src/change/workflow/run.rs",
+         "is_settled.get(*at) == Some(&true));",
+         "is_settled.get(*at) == Some(&true))\n            || (SABOTAGED && step.when == When::Always);"),
+    ]),
     ("claims ignore limits", [
         ("core/src/state/limiters.rs",
          "        self.of_action.get(action).map_or(",

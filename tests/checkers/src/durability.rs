@@ -149,11 +149,20 @@ fn check_final_jobs(history: &History, violations: &mut Vec<String>) {
             }
         }
     }
+    check_causes(history, violations);
+}
+
+/// Checks that each job exists only if it was submitted and not deleted, and that its final status has a cause.
+fn check_causes(history: &History, violations: &mut Vec<String>) {
+    let accepted = history.accepted();
     let deletions = history.calls.iter().filter(|call| call.kind == CallKind::Delete);
     let successful = deletions.filter(|call| matches!(call.result, CallResult::Success(_)));
     let deleted: BTreeSet<_> = successful.filter_map(|call| call.job).collect();
+    let steps = history.steps();
     for final_job in &history.final_jobs {
-        check_final_status(history, final_job, violations);
+        if !steps.contains(&final_job.job) {
+            check_final_status(history, final_job, violations);
+        }
         if deleted.contains(&final_job.job)
             && final_job.status.as_deref().is_some_and(|status| status != "deleted")
         {

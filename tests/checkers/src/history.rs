@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use stint_core::{
     CapacityMap, DeclaredRule, Epoch, Event, Job, JobId, LeaseId, State, Status, Storm, Timestamp,
-    Worker, WorkerId, WorkerStatus,
+    Worker, WorkerId, WorkerStatus, Workflow,
 };
 
 /// The job parameter that identifies the submission which created the job.
@@ -23,6 +23,8 @@ pub struct History {
     pub calls: Vec<Call>,
     pub runs: Vec<Run>,
     pub final_jobs: Vec<FinalJob>,
+    /// The graph of each workflow run, if the entries came from a watch, whose events do not include it.
+    pub graphs: BTreeMap<JobId, Arc<Workflow>>,
     /// The index of the last entry at the time all faults were healed.
     pub healed_at_index: Option<u64>,
     /// When the final check of every job on every member finished.
@@ -60,6 +62,12 @@ impl History {
         self.entries
             .iter()
             .flat_map(|(index, entry)| entry.events.iter().map(move |event| (*index, entry, event)))
+    }
+
+    /// Returns the steps and items of workflow runs. Their run can cancel them without a client's request.
+    pub fn steps(&self) -> BTreeSet<JobId> {
+        let jobs = self.events().filter_map(|(_, _, event)| event.job());
+        jobs.filter(|job| job.step().is_some()).map(|job| job.id).collect()
     }
 
     /// Returns whether some entries were not observed.

@@ -44,7 +44,9 @@ impl Leases {
         for event in entry.events.iter() {
             let Some(job) = event.job() else { continue };
             let live = job.attempts.iter().filter(|attempt| attempt.end.is_none()).count();
-            if live != usize::from(job.status.is_running() && job.ending.is_none()) {
+            if live
+                != usize::from(job.status.is_running() && job.ending.is_none() && job.has_process())
+            {
                 report(format!("job {} is {}, and has {live} leases", job.id, job.status));
             }
             if !matches!(event, Event::Claimed(_)) {

@@ -10,6 +10,7 @@ mod bounds;
 mod capacity;
 mod durability;
 mod fencing;
+mod graphs;
 mod history;
 mod lease;
 mod limits;
@@ -23,9 +24,11 @@ mod results;
 mod tests;
 mod ticks;
 pub mod transitions;
+mod workflows;
 
 pub use capacity::Capacities;
 pub use fencing::check_heartbeats;
+pub use graphs::{NO_WORKFLOWS, SKIP_CODE, STEP_ACTION, WORKFLOW, random_workflows};
 pub use history::*;
 pub use lease::Leases;
 pub use limits::Limits;
@@ -48,6 +51,7 @@ pub const TICKS: Guarantee = ("each tick has one job or one skip reason", ticks:
 pub const CAPACITY: Guarantee = ("capacity is never exceeded", capacity::check);
 pub const LIMITS: Guarantee = ("limits hold for the whole cluster", limits::check);
 pub const NOTIFICATIONS: Guarantee = ("each failure is notified once", notifications::check);
+pub const STEPS: Guarantee = ("each step is released once", workflows::check);
 pub const READS: Guarantee = ("reads by id are linearizable", reads::check);
 pub const BOUNDS: Guarantee = ("bounded", bounds::check);
 pub const LOG_CONSISTENCY: Guarantee = ("one log", log_consistency::check);
@@ -55,7 +59,7 @@ pub const TRANSITIONS: Guarantee = ("status transitions are valid", transitions:
 pub const OUTPUT: Guarantee = ("output is complete and unchanged", output::check);
 
 /// All guarantees. Checking them requires a history with every entry and every run.
-pub const ALL: [Guarantee; 13] = [
+pub const ALL: [Guarantee; 14] = [
     DURABILITY,
     LEASE,
     FENCING,
@@ -64,6 +68,7 @@ pub const ALL: [Guarantee; 13] = [
     CAPACITY,
     LIMITS,
     NOTIFICATIONS,
+    STEPS,
     READS,
     BOUNDS,
     LOG_CONSISTENCY,

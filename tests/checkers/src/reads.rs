@@ -133,7 +133,8 @@ fn check_causes(
     versions: &BTreeMap<JobId, Vec<Version>>,
     violations: &mut Vec<String>,
 ) {
-    for (job, job_versions) in versions {
+    let steps = history.steps();
+    for (job, job_versions) in versions.iter().filter(|(job, _)| !steps.contains(job)) {
         for version in job_versions {
             let is_requested = |call: &Call| {
                 let is_cause = match call.kind {

@@ -4,6 +4,7 @@ mod corruptions;
 mod crons;
 mod rules;
 mod stale_reads;
+mod steps;
 mod valid;
 mod watch;
 

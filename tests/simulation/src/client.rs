@@ -1,5 +1,7 @@
 //! A client that sends one request at a time to a random replica over the simulated network.
 
+mod workflows;
+
 use std::time::Duration;
 
 use bytes::Bytes;

@@ -170,7 +170,7 @@ impl Fault {
 }
 
 /// The names of all faults and disruptive operations. A test checks that each one occurs in some seed.
-pub(crate) const KINDS: [&str; 32] = [
+pub(crate) const KINDS: [&str; 36] = [
     "power cut",
     "kill",
     "cut",
@@ -203,6 +203,10 @@ pub(crate) const KINDS: [&str; 32] = [
     "member removed",
     "snapshot installed",
     "repeated submission",
+    "workflows declared",
+    "workflows pruned",
+    "step released",
+    "run resumed",
 ];
 
 /// Returns the fault's name in [`KINDS`].

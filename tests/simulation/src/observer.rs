@@ -103,6 +103,9 @@ impl consensus::ApplyObserver for Observer {
                 matches!(event, stint_core::Event::WorkerChanged(worker)
                     if state.disconnected_runs(worker).next().is_some())
             };
+            if events.iter().any(|event| matches!(event, stint_core::Event::Released(_))) {
+                self.trace.count("step released");
+            }
             if events.iter().any(has_disconnected) {
                 self.trace.count("disconnected run");
             }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use prost::Message as _;
-use stint_checkers::Run;
+use stint_checkers::{Run, SKIP_CODE, STEP_ACTION};
 use stint_consensus::{
     Config, JoinConfig, LogRetention, Member, Replica, Timing, WallClock, join_via,
 };
@@ -221,6 +221,9 @@ pub(crate) fn worker(name: &str, dir: PathBuf, trace: &Trace) -> stint_worker::C
     for action in CRONS.map(|(action, _)| action).into_iter().chain([ACTION, NOTIFIER]) {
         config.actions.insert(action.to_owned(), Action::new(command.clone()));
     }
+    let mut step_action = Action::new(command);
+    step_action.defaults.retries = Some(1);
+    config.actions.insert(STEP_ACTION.to_owned(), step_action);
     // Some faults end within this timeout and some after it. Half of the workers have no timeout.
     if ["two", "three", "forge"].contains(&name)
         && let Some(action) = config.actions.get_mut(ACTION)
@@ -285,7 +288,10 @@ impl Runner for FakeRunner {
                 tokio::time::sleep(Duration::from_millis(ms)).await;
             }
             // A failing run encodes its lease in the exit code, so that checkers can identify it.
-            let code = if code == 0 { 0 } else { 1 + i32::try_from(lease.0 % 200).unwrap_or(0) };
+            let code = match i32::try_from(code) {
+                Ok(code @ (0 | SKIP_CODE)) => code,
+                _ => 1 + i32::try_from(lease.0 % 200).unwrap_or(0),
+            };
             running.end(code);
             code
         })

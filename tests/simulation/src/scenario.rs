@@ -28,7 +28,9 @@ use crate::{audit, client};
 /// The last host is not an initial member.
 const HOSTS: [&str; 4] = ["one", "two", "three", "four"];
 pub(crate) const INITIAL_MEMBERS: usize = 3;
-const CLIENT_NAMES: [&str; 2] = ["alice", "bob"];
+const CLIENT_NAMES: [&str; 3] = ["alice", "bob", WORKFLOW_CLIENT];
+/// The client that uses workflows instead of plain jobs.
+const WORKFLOW_CLIENT: &str = "carol";
 /// The start time of every simulation. It is a multiple of every cron's period.
 pub(crate) const EPOCH_MS: u64 = 1_800_000_000_000;
 
@@ -135,7 +137,11 @@ fn start_clients(
             jobs: Vec::new(),
         };
         sim.client(name, async move {
-            client.run(FAULT_PHASE).await;
+            if name == WORKFLOW_CLIENT {
+                client.run_workflows(FAULT_PHASE).await;
+            } else {
+                client.run(FAULT_PHASE).await;
+            }
             Ok(())
         });
     }

@@ -133,6 +133,8 @@ fn summarize_event(event: &Event) -> String {
     match event {
         Event::Submitted(job) => format!("submitted {}", job.id),
         Event::Due(job) => format!("due {}", job.id),
+        Event::Released(job) => format!("released {}", job.id),
+        Event::Started(job) => format!("started {}", job.id),
         Event::Claimed(job) => format!("claimed {} {:?}", job.id, job.lease()),
         Event::WorkerLost(job) | Event::Ended(job) | Event::CancelRequested(job) => {
             format!("{} {}", job.status, job.id)

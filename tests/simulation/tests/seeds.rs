@@ -146,6 +146,8 @@ fn promises_hold_in_reproducible_simulations() {
     assert_eq!(traces.len(), count, "different seeds should have different traces");
     let has_rules = results.iter().any(|(.., output)| output.contains("limits declared"));
     assert!(has_rules || count == 1, "no seed exercised limits and notifications");
+    let has_steps = results.iter().any(|(.., output)| output.contains("step released"));
+    assert!(has_steps || count == 1, "no seed ran a workflow");
     if count >= FULL_COVERAGE_SEEDS {
         check_kinds(&results.iter().map(|(.., output)| output.as_str()).collect::<String>());
     }

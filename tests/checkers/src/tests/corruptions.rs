@@ -6,10 +6,10 @@ use std::time::Duration;
 use stint_core::{AttemptEnd, CapacityMap, Event, Job, LeaseId, Status, Timestamp, WorkerStatus};
 
 use super::valid::SLOT;
-use super::{rules, stale_reads};
+use super::{rules, stale_reads, steps};
 use crate::{
     BOUNDS, CAPACITY, CallKind, CallResult, DURABILITY, FENCING, Guarantee, History, LEASE, LIMITS,
-    LOG_CONSISTENCY, NOTIFICATIONS, OUTPUT, READS, RESULTS, TICKS, TRANSITIONS,
+    LOG_CONSISTENCY, NOTIFICATIONS, OUTPUT, READS, RESULTS, STEPS, TICKS, TRANSITIONS,
 };
 
 /// A description, the responsible checker, the corruption, and a fragment of the expected violation.
@@ -53,6 +53,15 @@ pub(super) const CORRUPTIONS: &[Corruption] = &[
         rules::fake_notification,
         "matches no failure",
     ),
+    ("a step is released twice", STEPS, steps::release_twice, "released twice"),
+    ("a step runs without a release", STEPS, steps::drop_release, "without being released"),
+    ("a step stays blocked", STEPS, steps::drop_release, "still blocked"),
+    ("a step is released early", STEPS, steps::drop_predecessor_end, "before its predecessors"),
+    ("a run ends before a step", STEPS, steps::drop_predecessor_end, "ended before its step"),
+    ("a step runs after a failure", STEPS, steps::fail_predecessor, "despite UpstreamFailed"),
+    ("a run succeeds despite a failure", STEPS, steps::fail_predecessor, "it is done, but"),
+    ("a step is skipped without a reason", STEPS, steps::drop_reason, "no valid reason"),
+    ("a step has the wrong reason", STEPS, steps::change_reason, "no valid reason"),
     ("two runs overlap", FENCING, overlap, "overlap"),
     ("a run never ends and another begins", FENCING, overlap_endless_run, "overlap"),
     ("a run begins before its claim", FENCING, run_early, "had no lease"),

@@ -1,15 +1,18 @@
 //! Builds a valid history by applying commands to the real state machine.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use stint_core::{
-    ActionOffer, CapacityMap, Command, CronId, CronPolicy, Epoch, Event, Exit, ExitCause, Finished,
-    Firing, Incarnation, Job, JobId, JobSpec, LeaseId, Line, NewCron, NewJob, Policy, Registration,
-    Span, State, Stream, Timestamp, WorkerId,
+    ActionOffer, CapacityMap, Command, CronId, CronPolicy, Declare, DeclaredChange, Epoch, Event,
+    Exit, ExitCause, Finished, Firing, Incarnation, Job, JobId, JobSpec, LeaseId, Level, Line,
+    NewCron, NewJob, Policy, Registration, Span, State, Step, StepKind, Stream, Timestamp, When,
+    WorkerId, Workflow,
 };
 
 use crate::{
-    Call, CallKind, CallResult, Entry, FinalJob, History, JobResponse, JobSnapshot, KEY, Run, Sizes,
+    Call, CallKind, CallResult, Entry, FinalJob, History, JobResponse, JobSnapshot, KEY, Run,
+    Sizes, WORKFLOW,
 };
 
 const EPOCH_MS: u64 = 1_800_000_000_000;
@@ -94,8 +97,12 @@ impl Scenario {
     }
 
     fn submit(&mut self, number: u8) {
+        self.submit_with(number, |_| {});
+    }
+
+    fn submit_with(&mut self, number: u8, adjust: impl FnOnce(&mut JobSpec)) {
         let key = format!("alice-{number}");
-        let new = NewJob {
+        let mut new = NewJob {
             id: id(number),
             id_sequence: self.state.sequence(),
             spec: spec(ACTION, Some(&key)),
@@ -108,6 +115,7 @@ impl Scenario {
             start: None,
             origin: None,
         };
+        adjust(&mut new.spec);
         self.apply(Command::Submit(new));
         self.call(id(number), CallKind::Submit(key), CallResult::Success(None));
     }
@@ -160,8 +168,8 @@ impl Scenario {
     }
 }
 
-/// Returns a history with two workers, a cron, and three jobs: one succeeds, one is canceled while running,
-/// and one is deleted.
+/// Returns a history with two workers, a cron, a workflow run, and three jobs: one succeeds, one is canceled
+/// while running, and one is deleted.
 pub(super) fn valid_history() -> History {
     let epoch = Timestamp::from_ms(EPOCH_MS);
     let history = History { epoch, lease: Duration::from_secs(4), ..History::default() };
@@ -182,6 +190,7 @@ pub(super) fn valid_history() -> History {
     }
     run_jobs(&mut scenario);
     run_cron(&mut scenario);
+    run_workflow(&mut scenario);
     record_final_states(&mut scenario);
     scenario.history
 }
@@ -248,6 +257,32 @@ fn run_cron(scenario: &mut Scenario) {
         scenario.finish(1, running.id, lease, ExitCause::Own);
     }
     scenario.apply(Command::DeleteCron { cron: CRON_ACTION.into(), undecided: None });
+}
+
+/// Runs `extract` and then `load`. The step `alert` is skipped, because nothing fails.
+fn run_workflow(scenario: &mut Scenario) {
+    let step = |name: &str, after: &[&str], when| Step {
+        after: after.iter().map(|name| (*name).to_owned()).collect(),
+        when,
+        ..Step::new(name, StepKind::Action, ACTION)
+    };
+    let steps = vec![
+        step("extract", &[], When::Success),
+        step("load", &["extract"], When::Success),
+        step("alert", &["extract"], When::Failure),
+    ];
+    let workflow = Some(Arc::new(Workflow::new(steps).expect("the graph is valid")));
+    let offer = ActionOffer { workflow, ..ActionOffer::default() }.into();
+    let changes =
+        vec![DeclaredChange::PutAction { name: WORKFLOW.into(), definition: String::new(), offer }];
+    scenario.apply(Command::RaiseLevel { to: Level::SIXTH });
+    let revision = scenario.state.revision();
+    scenario.apply(Command::Declare(Box::new(Declare { set: "flows".into(), revision, changes })));
+    scenario.submit_with(4, |spec| (spec.action, spec.capacity_map) = (WORKFLOW.into(), None));
+    for _ in 0..2 {
+        let running = scenario.start_run(1);
+        scenario.finish(1, running.id, running.lease().unwrap_or_default(), ExitCause::Own);
+    }
 }
 
 fn record_final_states(scenario: &mut Scenario) {
