@@ -132,6 +132,21 @@ fn batch_and_worker_workloads_clean_up() {
 }
 
 #[test]
+fn workflow_workload_reports_its_figures_and_cleans_up() {
+    let cluster = cluster();
+    let small = ["workflows", "--steps", "5", "--items", "20", "--blocked", "10", "--seconds", "1"];
+    let measured = figures(&cluster, &small);
+    for name in
+        ["chainStepMs", "plainPerSecond", "fanOutPerSecond", "jobUnblockedMs", "jobBlockedMs"]
+    {
+        assert!(number(&measured, name) > 0.0, "{name} in {measured}");
+    }
+    assert!(number(&measured, "idleCpuBlockedMs") >= 0.0, "{measured}");
+    assert_eq!(cluster.list(0, "order=newest"), Ok(Vec::new()));
+    assert!(!cluster.stint_ok(&["export"]).out.contains("stint-bench"));
+}
+
+#[test]
 fn comparison_fails_on_a_regression() {
     let cluster = cluster();
     let dir = tempfile::tempdir().expect("I/O error");

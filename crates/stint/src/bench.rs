@@ -33,6 +33,7 @@ mod saved;
 mod submit;
 mod times;
 mod workers;
+mod workflows;
 
 use cost::Meter;
 use saved::SavedRun;
@@ -134,6 +135,7 @@ async fn measure(global: &Global, command: Command, stopped: Stopped) -> anyhow:
         Command::Crons { .. }
         | Command::Latency { .. }
         | Command::Outage { .. }
+        | Command::Workflows(_)
         | Command::Idle { .. } => 1,
     };
     let target = target(global, count, stopped).await?;
@@ -141,6 +143,7 @@ async fn measure(global: &Global, command: Command, stopped: Stopped) -> anyhow:
         Command::Submit(load) => submit::run(&target, load).await,
         Command::Batch(args) => batch::run(&target, args).await,
         Command::Workers(args) => workers::run(&target, args).await,
+        Command::Workflows(args) => workflows::run(&target, args).await,
         Command::Life { load, job_options } => life::run(&target, load, job_options).await,
         Command::Read { load, jobs } => read::run(&target, load, jobs).await,
         Command::List { load, limit } => list::run(&target, load, limit).await,
@@ -228,6 +231,21 @@ async fn remove(connections: &[Client], ids: Vec<String>) -> anyhow::Result<()> 
     match failed {
         Some(error) => bail!("failed to delete {count} jobs: {error}"),
         None => Ok(()),
+    }
+}
+
+/// Deletes all jobs that match a filter. That is a hundred times faster than deleting them one by one.
+async fn remove_matching(client: &Client, filter: v0::JobFilter) -> anyhow::Result<()> {
+    let mut bulk = v0::BulkJobsRequest {
+        operation: "delete".to_owned(),
+        filter: Some(filter),
+        ..Default::default()
+    };
+    loop {
+        bulk.next = client.bulk_jobs(bulk.clone()).await?.next;
+        if bulk.next.is_empty() {
+            return Ok(());
+        }
     }
 }
 

@@ -55,6 +55,11 @@ pub(crate) enum Command {
     /// The workers run in this process, each on its own connection, and are revoked afterwards. They can
     /// claim other users' jobs of built-in actions, so do not run this against a production cluster.
     Workers(Workers),
+    /// Measure workflows: the time per step of a chain, the rate of a fan-out, and the cost of blocked runs.
+    ///
+    /// Declares three workflows in the set `stint-bench-workflows`, which needs an admin token, and removes
+    /// them afterwards.
+    Workflows(Workflows),
     /// Measure end-to-end job throughput, from submission to completion.
     ///
     /// Times come from the job records, which are read after all jobs finish so that polling does not affect
@@ -145,6 +150,7 @@ impl Command {
             Self::Submit(_) => "submit",
             Self::Batch(_) => "batch",
             Self::Workers(_) => "workers",
+            Self::Workflows(_) => "workflows",
             Self::Life { .. } => "life",
             Self::Read { .. } => "read",
             Self::List { .. } => "list",
@@ -217,4 +223,24 @@ pub(crate) struct Workers {
     pub(crate) kill: Option<i32>,
     #[command(flatten)]
     pub(crate) load: Load,
+}
+
+/// `stint bench workflows`.
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct Workflows {
+    /// Number of steps in the chain.
+    #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub(crate) steps: u16,
+    /// Number of items in the fan-out, and of the plain jobs that it is compared with.
+    #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u16).range(1..=10_000))]
+    pub(crate) items: u16,
+    /// Number of runs that wait for an approval.
+    #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    pub(crate) blocked: u32,
+    /// Duration of each idle measurement in seconds.
+    #[arg(long, value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    pub(crate) seconds: u64,
+    /// Do not delete the jobs and workflows afterwards.
+    #[arg(long)]
+    pub(crate) keep: bool,
 }

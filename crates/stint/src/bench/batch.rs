@@ -7,7 +7,7 @@ use stint_client::{Client, Timestamp, v0};
 use tokio::time::Instant;
 
 use super::times::{Latencies, in_a_year, rate};
-use super::{ACTION, Target, distribution, noop};
+use super::{ACTION, Target, distribution, noop, remove_matching};
 use crate::args::bench::Batch;
 use crate::print::{self, Row, Unit};
 
@@ -54,21 +54,14 @@ async fn measure(target: &Target, args: Batch, at: Timestamp) -> anyhow::Result<
     Ok(rows)
 }
 
-/// Deletes the jobs by filter. Deleting them one by one would take a hundred times as long as the benchmark.
+/// Deletes the jobs that are scheduled for `at`.
 async fn remove(client: &Client, at: Timestamp) -> anyhow::Result<()> {
     print::note("deleting the jobs; keep them with --keep");
-    let filter = Some(v0::JobFilter {
+    let filter = v0::JobFilter {
         action: ACTION.to_owned(),
         since: Some(at),
         until: Some(Timestamp { nanos: at.nanos + 1_000_000, ..at }),
         ..Default::default()
-    });
-    let mut bulk =
-        v0::BulkJobsRequest { operation: "delete".to_owned(), filter, ..Default::default() };
-    loop {
-        bulk.next = client.bulk_jobs(bulk.clone()).await?.next;
-        if bulk.next.is_empty() {
-            return Ok(());
-        }
-    }
+    };
+    remove_matching(client, filter).await
 }
