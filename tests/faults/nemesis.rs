@@ -11,6 +11,7 @@ mod deployment;
 mod injection;
 mod load;
 mod matrix;
+mod workflows;
 
 use std::fmt::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};

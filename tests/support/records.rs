@@ -14,9 +14,9 @@ use stint_checkers::{
 };
 use stint_client::{Timestamp as ApiTimestamp, v0};
 use stint_core::{
-    Attempt, AttemptEnd, CapacityMap, DefaultedFields, Epoch, Event, Job, JobExtra, JobId, JobSpec,
-    LeaseId, Names, Policy, Skip, SkipReason, Status, TickOutcome, TickRecord, Timestamp, WorkerId,
-    WorkerStatus,
+    Attempt, AttemptEnd, CapacityMap, DefaultedFields, EndKind, EndReason, Epoch, Event, Flow, Job,
+    JobExtra, JobId, JobRole, JobSpec, LeaseId, Names, Policy, Skip, SkipReason, Status, StepLink,
+    TickOutcome, TickRecord, Timestamp, WorkerId, WorkerStatus,
 };
 
 use super::{Cluster, watcher};
@@ -147,6 +147,8 @@ fn job(received: &v0::Job) -> Arc<Job> {
         delete_requested: status == Status::Deleted,
         attempt_count: received.attempt,
         attempts: received.attempts.iter().map(attempt).collect(),
+        retried_by: (!received.retried_by_id.is_empty()).then(|| parse_id(&received.retried_by_id)),
+        flow: flow(received),
         ..JobExtra::default()
     };
     Arc::new(Job {
@@ -173,6 +175,25 @@ fn job(received: &v0::Job) -> Arc<Job> {
     })
 }
 
+/// Converts the fields that tie a job to a workflow.
+fn flow(received: &v0::Job) -> Option<Box<Flow>> {
+    let step = (!received.run_id.is_empty()).then(|| StepLink {
+        run: parse_id(&received.run_id),
+        root: parse_id(&received.run_id),
+        name: received.step.clone(),
+        index: 0,
+        item: received.item.and_then(|item| item.try_into().ok()),
+        lists_items: false,
+    });
+    let kind = EndKind::ALL.into_iter().find(|kind| kind.name() == received.end_reason);
+    let end_reason = kind.map(|kind| EndReason { kind, detail: received.end_detail.clone() });
+    // The checkers need to know only whether the job has a process.
+    let role =
+        if received.role.is_empty() { JobRole::Process } else { JobRole::FanOut(Box::default()) };
+    let flow = Flow { role, step, end_reason, ..Flow::default() };
+    (flow != Flow::default()).then(|| Box::new(flow))
+}
+
 /// Converts a watch message, or returns `None` if it is not about a job.
 fn event(received: &v0::WatchResponse) -> Option<Event> {
     let job = || {
@@ -181,6 +202,8 @@ fn event(received: &v0::WatchResponse) -> Option<Event> {
     Some(match received.kind.as_str() {
         "job_submitted" => Event::Submitted(job()),
         "job_due" => Event::Due(job()),
+        "job_released" => Event::Released(job()),
+        "job_started" => Event::Started(job()),
         "job_claimed" => Event::Claimed(job()),
         "job_cancel_requested" => Event::CancelRequested(job()),
         "job_worker_lost" => Event::WorkerLost(job()),

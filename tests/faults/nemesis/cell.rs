@@ -22,6 +22,7 @@ use super::deployment::Deployment;
 use super::injection::InjectedFault;
 use super::load::{Caller, Load};
 use super::matrix::{Cell, Target, name_of};
+use super::workflows::{self, WorkflowLoad};
 
 /// How long a fault lasts. It exceeds lease and election timeouts.
 const FAULT_DURATION: Duration = Duration::from_secs(4);
@@ -70,6 +71,8 @@ impl CellRunner {
         let caller = Caller::new(&self.deployment);
         let name = format!("{}.{seed}", name_of(cell));
         let heartbeat_jobs = self.start_heartbeat_jobs(&caller, &name);
+        let first_event = self.commits.events().len();
+        let workflow_load = WorkflowLoad::start(&self.deployment.cluster, &caller, seed);
         let mut load = Load::start(&caller, &name, seed);
         wait_for("the clients to be served", || match load.call_log.accepted_jobs().len() {
             0..5 => Err("not yet"),
@@ -93,6 +96,7 @@ impl CellRunner {
         }
         load.stop();
         self.cancel_heartbeat_jobs(&heartbeat_jobs, &load.call_log);
+        workflow_load.finish(&self.deployment.cluster);
         self.wait_until_idle(&caller, &name);
         let recorded = self.commits.events().clone();
         let observations = Observations {
@@ -103,15 +107,28 @@ impl CellRunner {
             // Jobs fail when their guardians are killed.
             may_fail: cell.1 == Target::Worker,
         };
-        let violations = observations.violations();
-        let first_violations: Vec<_> = violations.iter().take(20).map(String::as_str).collect();
-        assert!(
-            violations.is_empty(),
-            "{} violations:\n{}",
-            violations.len(),
-            first_violations.join("\n")
-        );
-        for id in &heartbeat_jobs {
+        let (runs, mut violations) =
+            workflows::check(&self.deployment.cluster, &recorded[first_event..]);
+        violations.extend(observations.violations());
+        self.assert_no_violations(&violations, &heartbeat_jobs);
+        let change = match change {
+            Change::Join(_) => "one joined",
+            Change::Leave => "one left",
+        };
+        format!(
+            "victims {victims:?}, {change}, {}, {runs} workflow runs, writes after {:.1} s, {} events with {} gaps",
+            summary(&load.call_log.calls()),
+            recovery_time.as_secs_f32(),
+            recorded.len(),
+            recorded.iter().filter(|(_, event)| event.is_none()).count(),
+        )
+    }
+
+    /// Asserts that the checkers found nothing, that runs were fenced, and that each tick is accounted for.
+    fn assert_no_violations(&self, violations: &[String], heartbeat_jobs: &[String]) {
+        let first = violations[..violations.len().min(20)].join("\n");
+        assert!(violations.is_empty(), "{} violations:\n{first}", violations.len());
+        for id in heartbeat_jobs {
             self.heartbeats.assert_no_overlap(id);
             assert_eq!(
                 self.heartbeats.alive(id),
@@ -122,17 +139,6 @@ impl CellRunner {
         for cron in &self.crons {
             assert_each_tick_once(&self.deployment.cluster, cron);
         }
-        let change = match change {
-            Change::Join(_) => "one joined",
-            Change::Leave => "one left",
-        };
-        format!(
-            "victims {victims:?}, {change}, {}, writes after {:.1} s, {} events with {} gaps",
-            summary(&load.call_log.calls()),
-            recovery_time.as_secs_f32(),
-            recorded.len(),
-            recorded.iter().filter(|(_, event)| event.is_none()).count(),
-        )
     }
 
     pub(super) fn stop(self) {

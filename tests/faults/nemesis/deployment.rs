@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use stint_checkers::STEP_ACTION;
+
 use crate::faults::fencing::heartbeats::Heartbeats;
 use crate::support::disk::{Disk, copy};
 use crate::support::joining::Layout;
@@ -29,7 +31,9 @@ impl Deployment {
         let actions = format!(
             "{}[actions.say]\ncommand = [\"sh\", \"-c\", \"for i in 1 2 3 4 5 6 7 8; do echo line $i of $STINT_JOB_ID; sleep 0.1; done\"]\n\
              [actions.tick]\ncommand = [\"true\"]\n[actions.tock]\ncommand = [\"true\"]\n\
-             [actions.spin]\nshell = 'while :; do :; done'\n",
+             [actions.spin]\nshell = 'while :; do :; done'\n\
+             [actions.{STEP_ACTION}]\nretries = 1\nbackoff = '10ms'\n\
+             shell = 'sleep \"$STINT_PARAM_MS\"e-3; exit $STINT_PARAM_CODE'\n",
             heartbeat_actions(heartbeats)
         );
         let capacity = format!("{{ slots = {SLOTS} }}");
