@@ -11,11 +11,11 @@ use crate::schema::value;
 use crate::toml_text::line;
 
 /// Deserializes a value with a unit. For a bare number, the error suggests adding `unit`.
-pub(crate) fn with_unit<'de, D, T>(deserializer: D, unit: &'static str) -> Result<T, D::Error>
-where
-    D: Deserializer<'de>,
-    T: TryFrom<String, Error = String>,
-{
+pub(crate) fn with_unit<'de, D: Deserializer<'de>, T>(
+    deserializer: D,
+    unit: &'static str,
+    parse: impl FnOnce(&str) -> Result<T, String>,
+) -> Result<T, D::Error> {
     struct Amount(&'static str);
     impl Visitor<'_> for Amount {
         type Value = String;
@@ -33,7 +33,7 @@ where
             Err(E::custom(format!("{number} has no unit: write it like \"{number}{unit}\"")))
         }
     }
-    T::try_from(deserializer.deserialize_any(Amount(unit))?).map_err(D::Error::custom)
+    parse(&deserializer.deserialize_any(Amount(unit))?).map_err(D::Error::custom)
 }
 
 /// A duration such as `100ms`.
@@ -42,15 +42,7 @@ pub struct Length(pub Duration);
 
 impl<'de> Deserialize<'de> for Length {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        with_unit(deserializer, "s")
-    }
-}
-
-impl TryFrom<String> for Length {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        length(&text).map(Self)
+        with_unit(deserializer, "s", length).map(Self)
     }
 }
 
@@ -80,15 +72,7 @@ pub(crate) struct Time(pub(crate) Timeout);
 
 impl<'de> Deserialize<'de> for Time {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        with_unit(deserializer, "s")
-    }
-}
-
-impl TryFrom<String> for Time {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        duration(&text).map(Self)
+        with_unit(deserializer, "s", duration).map(Self)
     }
 }
 
@@ -98,7 +82,7 @@ pub struct Size(pub u64);
 
 impl<'de> Deserialize<'de> for Size {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        with_unit(deserializer, "MiB")
+        with_unit(deserializer, "MiB", |text| Self::try_from(text.to_owned()))
     }
 }
 

@@ -129,34 +129,15 @@ impl Reader {
                     "set" => self.set(&value, &mut errors),
                     "exclusive" => self.exclusive(&value, &mut errors),
                     "cluster" => self.cluster(value, &mut errors),
-                    "actions" => {
-                        for_each(value, "actions", &mut errors, |name, value, errors| {
-                            self.action(name, value, zone.as_deref(), errors);
-                        });
-                    }
-                    "action_configs" => {
-                        for_each(value, "action_configs", &mut errors, |name, value, errors| {
-                            self.action_config(name, value, errors);
-                        });
-                    }
-                    "calendars" => {
-                        for_each(value, "calendars", &mut errors, |name, value, errors| {
-                            self.calendar(source, name, value, errors);
-                        });
-                    }
-                    "notifiers" => {
-                        for_each(value, "notifiers", &mut errors, |name, value, errors| {
-                            self.notifier(name, value, errors);
-                        });
-                    }
-                    "limits" => {
-                        for_each(value, "limits", &mut errors, |name, value, errors| {
-                            self.limit(name, value, errors);
-                        });
-                    }
-                    "checks" => {
-                        for_each(value, "checks", &mut errors, |name, value, errors| {
-                            self.check(name, value, errors);
+                    kind if is_known(kind) => {
+                        for_each(value, kind, &mut errors, |name, value, errors| match kind {
+                            "actions" => self.action(name, value, zone.as_deref(), errors),
+                            "action_configs" => self.action_config(name, value, errors),
+                            "calendars" => self.calendar(source, name, value, errors),
+                            "notifiers" => self.notifier(name, value, errors),
+                            "limits" => self.limit(name, value, errors),
+                            "checks" => self.check(name, value, errors),
+                            _ => unreachable!("the key {kind} has no reader"),
                         });
                     }
                     other => errors.push(KeyError::new(&key.span(), &unknown_key_error(other))),

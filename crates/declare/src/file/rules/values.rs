@@ -73,14 +73,12 @@ fn format_rate(rate: Rate) -> String {
 
 impl<'de> Deserialize<'de> for RateValue {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        with_unit(from, "/m")
+        with_unit(from, "/m", Self::parse)
     }
 }
 
-impl TryFrom<String> for RateValue {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
+impl RateValue {
+    fn parse(text: &str) -> Result<Self, String> {
         let none = || {
             format!("{text:?} is not a rate: write it like \"30/m\" (s, m, h, d) or \"100/15m\"")
         };
