@@ -11,6 +11,7 @@ import basics
 import faults
 import functions
 import manual
+import workflows
 from cluster import TIMEOUT, Cluster
 
 
@@ -19,7 +20,7 @@ def main(program: str, name_filter: str = "") -> None:
     signal.signal(signal.SIGALRM, signal.default_int_handler)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory() as work, closing(Cluster(program, Path(work))) as cluster:
-        for test in [*basics.TESTS, *functions.TESTS, *faults.TESTS, *manual.TESTS]:
+        for test in [*basics.TESTS, *functions.TESTS, *workflows.TESTS, *faults.TESTS, *manual.TESTS]:
             if name_filter in test.__name__:
                 signal.alarm(2 * TIMEOUT)
                 started = time.monotonic()

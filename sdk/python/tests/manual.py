@@ -19,16 +19,19 @@ def blocks(page: str, language: str) -> list[str]:
 
 def documented_examples_run(cluster: Cluster, client: Client) -> None:
     programs = blocks("python.md", "python")
-    (module,) = (block for block in programs if block.startswith("# app/jobs.py"))
-    programs.remove(module)
     work = cluster.work / "manual"
     (work / "app").mkdir(parents=True)
-    (work / "app/jobs.py").write_text(module)
+    for module in [block for block in programs if block.startswith("# app/")]:
+        programs.remove(module)
+        (work / module.partition("\n")[0].removeprefix("# ")).write_text(module)
     # The package is not installed for the workers' interpreter.
     (work / "stint").symlink_to(os.path.dirname(stint.__file__))
     client.apply(declare("app.jobs", work).stdout)
     output = subprocess.check_output([sys.executable, "-c", "".join(programs)], cwd=work, text=True)
     equal(output.split(), ["1", "2", "3", "done", "done", "done", "42", "42", "False", "True"])
+    client.apply(declare("app.orders", work).stdout)
+    run = client.wait(client.submit("daily").id)
+    equal(client.result(client.workflow_run(run.id).steps[-1].job_id), b"42")
 
 
 def plain_grpcio_fails_over_from_a_dead_replica(cluster: Cluster, client: Client) -> None:

@@ -9,6 +9,24 @@ from ._client import AsyncClient, Client
 from ._function import Function, job
 from ._handle import AsyncHandle, Handle
 from ._jobs import is_over
+from ._workflow import ITEM, SCHEDULED_DATE, SCHEDULED_TIME, Step, Value, Workflow
 from .v0 import rpc
 
-__all__ = ["AsyncClient", "AsyncHandle", "Client", "Function", "Handle", "errors", "is_over", "job", "rpc", "v0"]
+__all__ = [
+    "ITEM",
+    "SCHEDULED_DATE",
+    "SCHEDULED_TIME",
+    "AsyncClient",
+    "AsyncHandle",
+    "Client",
+    "Function",
+    "Handle",
+    "Step",
+    "Value",
+    "Workflow",
+    "errors",
+    "is_over",
+    "job",
+    "rpc",
+    "v0",
+]

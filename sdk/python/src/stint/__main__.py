@@ -8,7 +8,7 @@ from contextlib import redirect_stdout
 from types import ModuleType
 
 from ._declare import declarations
-from ._run import serve
+from ._run import Target, serve
 
 
 def main() -> int:
@@ -21,12 +21,16 @@ def main() -> int:
     declare.add_argument("--directory", default=os.getcwd(), help="the code's directory on the workers (default: here)")
     run = commands.add_parser("run", help="run a job (used by workers)")
     run.add_argument("target", metavar="MODULE:FUNCTION")
+    run.add_argument("--gathered", action="append", default=[], metavar="NAME", help="an argument that is in a file")
+    run.add_argument(
+        "--argument", action="append", default=[], metavar="NAME", help="with --gathered, another argument"
+    )
     args = parser.parse_args()
 
     if args.command == "run":
         if "STINT_RESULT" not in os.environ:
             run.error("STINT_RESULT is not set: this command is for workers. To test a function, call it directly")
-        return serve(args.target)
+        return serve(Target(args.target, args.argument, args.gathered))
     modules = [load(name) for name in args.modules]
     try:
         text = declarations(modules, set=args.set or args.modules[0], python=args.python, directory=args.directory)

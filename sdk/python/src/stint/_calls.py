@@ -26,6 +26,7 @@ FIELD_LEVELS = {
     "/stint.v0.Crons/RunCron": {"at": 6, "parameters": 6},
     "/stint.v0.Crons/StartBackfill": {"from": 6},
     "/stint.v0.Jobs": {"where": 5, "prefer": 5},
+    "/stint.v0.Jobs/SubmitJob": {"after": 6},
     "/stint.v0.Workers": {"where": 5},
 }
 
@@ -53,10 +54,7 @@ class Calls:
         self, method: Unary[Request, Response], request: Request, *, timeout: float | None = None
     ) -> Response:
         """Makes any unary call, such as `call(rpc.Queues.PauseQueue, v0.PauseQueueRequest(action="scan"))`."""
-        levels = FIELD_LEVELS.get(method.path.rpartition("/")[0], {}) | FIELD_LEVELS.get(method.path, {})
-        for field, _ in request.ListFields():
-            if levels.get(field.name, 0) > self._feature_level:
-                await self._check_level(field.name, levels[field.name])
+        await self._check_fields(method.path, request)
         request = retry.with_key(request)
         body, is_safe = method.encode(request), retry.is_safe(method, request)
         attempt_timeout = (
@@ -151,8 +149,17 @@ class Calls:
         except AttemptFailed as failure:
             raise AttemptFailed(str(failure), may_have_applied=False) from None
 
+    async def _check_fields(self, path: str, request: Message) -> None:
+        levels = FIELD_LEVELS.get(path.rpartition("/")[0], {}) | FIELD_LEVELS.get(path, {})
+        for field, _ in request.ListFields():
+            if levels.get(field.name, 0) > self._feature_level:
+                await self._check_level(field.name, levels[field.name])
+
     async def _check_level(self, field: str, level: int) -> None:
-        status = await self.call(rpc.Cluster.GetClusterStatus, v0.GetClusterStatusRequest())
+        try:
+            status = await self.call(rpc.Cluster.GetClusterStatus, v0.GetClusterStatusRequest())
+        except errors.NotAuthorized:
+            return  # A job's token may not read the cluster status.
         self._feature_level = status.feature_level
         supported_by_all = min((member.newest_feature_level for member in status.members), default=0)
         if max(status.feature_level, supported_by_all) < level:

@@ -6,6 +6,7 @@ from typing import Concatenate, ParamSpec, Self, TypeVar, Unpack, cast
 
 from ._crons import Crons, Declarations
 from ._jobs import Jobs
+from ._runs import Runs
 from ._settings import Options
 from ._watch import Watch
 
@@ -13,7 +14,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-class AsyncClient(Jobs, Crons, Declarations, Watch):
+class AsyncClient(Jobs, Runs, Crons, Declarations, Watch):
     """A client for the tasks of one event loop. By default it uses the same cluster as the command line."""
 
     async def __aenter__(self) -> Self:
@@ -88,6 +89,12 @@ class Client:
     result = blocking(AsyncClient.result)
     logs = iterating(AsyncClient.logs)
     watch = iterating(AsyncClient.watch)
+
+    workflow_run = blocking(AsyncClient.workflow_run)
+    workflow_runs = iterating(AsyncClient.workflow_runs)
+    resume = blocking(AsyncClient.resume)
+    approve = blocking(AsyncClient.approve)
+    reject = blocking(AsyncClient.reject)
 
     put_cron = blocking(AsyncClient.put_cron)
     cron = blocking(AsyncClient.cron)

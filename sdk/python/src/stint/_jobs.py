@@ -43,6 +43,7 @@ class Jobs(Calls):
         jobs = [submission(action, each, options) for each in parameters]
         if not jobs:
             return []
+        await self._check_fields(rpc.Jobs.SubmitJob.path, jobs[0])
         response = await self.call(rpc.Jobs.SubmitJobs, v0.SubmitJobsRequest(jobs=jobs, idempotency_key=key))
         return [job.id for job in response.jobs]
 
@@ -79,10 +80,10 @@ class Jobs(Calls):
                 for job in page.jobs:
                     yield job
 
-    async def cancel(self, id: str) -> None:
-        """Cancels a job. Raises `Conflict` if it has already finished."""
+    async def cancel(self, id: str, *, force: bool = False) -> None:
+        """Cancels a job. Raises `Conflict` if it has finished. A run executes its `always` steps, unless `force`."""
         try:
-            await self.call(rpc.Jobs.CancelJob, v0.CancelJobRequest(id=id))
+            await self.call(rpc.Jobs.CancelJob, v0.CancelJobRequest(id=id, force=force))
         except errors.Conflict as refusal:
             # An earlier attempt whose response was lost may have canceled the job.
             if not refusal.is_repetition or (await self.job(id)).status != "cancel":

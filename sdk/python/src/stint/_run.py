@@ -10,14 +10,35 @@ import signal
 import socket
 import sys
 import traceback
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from . import _limits as limits
 from ._function import Function
+from ._signature import variable_name
 
 
-def serve(target: str) -> int:
+@dataclass(frozen=True)
+class Target:
+    """The function to run, as `MODULE:FUNCTION`. A step that gathers results also lists its arguments."""
+
+    name: str
+    plain: Sequence[str]
+    gathered: Sequence[str]
+
+    def environment(self) -> Mapping[str, str]:
+        if not self.gathered:
+            return os.environ
+        # Such a step also gets the parameters of its run, which must not replace the function's defaults.
+        given = {name: os.environ[name] for name in map(variable_name, [*self.plain, *self.gathered])}
+        for name in map(variable_name, self.gathered):
+            given[name] = Path(given[name]).read_text(encoding="utf-8")
+        return given
+
+
+def serve(target: Target) -> int:
     """Runs the jobs that the worker sends, and returns the exit code of the last."""
     # By default, SIGTERM would kill Python without running its `finally` blocks.
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
@@ -33,11 +54,11 @@ def serve(target: str) -> int:
                 return code
 
 
-def run_job(target: str, runner: asyncio.Runner) -> int:
+def run_job(target: Target, runner: asyncio.Runner) -> int:
     result = Path(os.environ["STINT_RESULT"])
     try:
-        function = find(target)
-        value = function.function(**function.signature.arguments(os.environ))
+        function = find(target.name)
+        value = function.function(**function.signature.arguments(target.environment()))
         if inspect.iscoroutine(value):
             value = runner.run(value)
         data = function.signature.result.encode(value)

@@ -42,9 +42,7 @@ class Replica:
     """The replica id in the last response from this address, or empty if it had none."""
 
 
-def with_context(
-    addresses: str | Sequence[str] | None, options: Options
-) -> tuple[str | Sequence[str] | None, Options]:
+def with_context(addresses: str | Sequence[str] | None, options: Options) -> tuple[str | Sequence[str] | None, Options]:
     """Takes what was not given from a context. An address alone means another cluster, which must not get its token."""
     name = options.get("context")
     if not name and (addresses is not None or os.environ.get("STINT_ADDRESS")):

@@ -33,11 +33,20 @@ class Signature:
         }
 
     def parameters(self, /, *args: object, **kwargs: object) -> dict[str, str]:
+        return {name: self.parameter(name, value) for name, value in self._bind(args, kwargs).items()}
+
+    def parameter(self, name: str, value: object) -> str:
+        return self._arguments[name].to_parameter(value)
+
+    def check_names(self, arguments: Mapping[str, object]) -> None:
+        """Raises `TypeError` if an argument is missing or unknown."""
+        self._bind((), arguments)
+
+    def _bind(self, args: tuple[object, ...], kwargs: Mapping[str, object]) -> Mapping[str, object]:
         try:
-            given = self._signature.bind(*args, **kwargs).arguments
+            return self._signature.bind(*args, **kwargs).arguments
         except TypeError as error:
             raise TypeError(f"{self._name}: {error}") from None
-        return {name: self._arguments[name].to_parameter(value) for name, value in given.items()}
 
     def arguments(self, environment: Mapping[str, str]) -> dict[str, object]:
         given = (name for name in self._arguments if variable_name(name) in environment)

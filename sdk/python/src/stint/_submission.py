@@ -1,6 +1,6 @@
 """The options of a job submission."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Literal, TypedDict
 
@@ -22,6 +22,8 @@ class Submission(TypedDict, total=False):
     priority: int | None
     where: str
     prefer: Prefer | None
+    after: Sequence[str]
+    when: Literal["success", "failure", "always"] | None
     unique_key: str
     idempotency_key: str
 
@@ -41,6 +43,8 @@ def submission(action: str, parameters: Mapping[str, str] | None, options: Submi
         priority=options.get("priority"),
         where=options.get("where"),
         prefer=options.get("prefer"),
+        after=values.string_list(options.get("after", ())),
+        when=options.get("when"),
         unique_key=options.get("unique_key"),
         idempotency_key=options.get("idempotency_key"),
     )

@@ -1,0 +1,56 @@
+"""Tests of workflows that are composed of functions, and of jobs that wait for others."""
+
+import time
+
+import pipeline
+from cluster import Cluster, equal, raises
+from functions import declare
+
+import stint
+from stint import Client, errors
+
+
+def wait_for_review(client: Client, run: str) -> None:
+    while (state := client.workflow_run(run).steps[2].state) == "blocked":
+        time.sleep(0.05)
+    equal(state, "waiting")
+
+
+def composed_workflow_resumes_after_a_rejection(cluster: Cluster, client: Client) -> None:
+    client.apply(declare("pipeline").stdout)
+    first = client.submit("etl", {"day": "2026-12-24"})
+    cleanup = client.submit("noop", after=[first.id], when="failure")
+    wait_for_review(client, first.id)
+    client.reject(first.id, comment="too early")
+    with raises(errors.JobFailed, "too early"):
+        client.result(first.id)
+    equal(client.wait(cleanup.id).status, "done")
+
+    second = client.resume(first.id)
+    wait_for_review(client, second.id)
+    equal(client.approve(second.id).approval.decision, "approved")
+    equal(client.wait(second.id).status, "done")
+
+    run, _ = client.workflow_runs("etl")
+    equal([step.adopted for step in run.steps], [True, True, False, False])
+    equal(pipeline.load.handle(run.steps[3].job_id).result(), "{day} [240, 120] the default")
+
+    third = client.resume(second.id, from_step="review")
+    client.cancel(third.id, force=True)
+    equal(client.wait(third.id).status, "cancel")
+
+
+def steps_are_validated_when_they_are_added(cluster: Cluster, client: Client) -> None:
+    other = stint.Workflow("other")
+    with raises(TypeError, "missing a required argument: 'by'"):
+        other.step(pipeline.scale, {"row": 1})
+    with raises(TypeError, "'by' must be int"):
+        other.step(pipeline.scale, {"row": 1, "by": "2"})
+    with raises(ValueError, "belongs to another workflow"):
+        other.step("noop", after=[pipeline.review])
+    other.step("noop")
+    with raises(ValueError, "already has a step 'noop'"):
+        other.step("noop")
+
+
+TESTS = [composed_workflow_resumes_after_a_rejection, steps_are_validated_when_they_are_added]
