@@ -210,6 +210,13 @@ pub(crate) fn selector(text: &str) -> Result<Option<Selector>, ApiError> {
     read.map_err(|error| ApiError::invalid_value("where", error.to_string()))
 }
 
+/// Converts a time back to its protobuf form.
+pub(crate) fn timestamp(at: Timestamp) -> ProtoTimestamp {
+    let seconds = i64::try_from(at.as_ms() / 1_000).unwrap_or(LAST_SECOND).min(LAST_SECOND);
+    let nanos = i32::try_from(at.as_ms() % 1_000 * 1_000_000).unwrap_or(0);
+    ProtoTimestamp { seconds, nanos }
+}
+
 /// Parses a worker status filter. An empty string matches all.
 pub(crate) fn worker_status(text: &str) -> Result<Option<WorkerStatus>, ApiError> {
     let all = [WorkerStatus::Running, WorkerStatus::Dead, WorkerStatus::Shutdown];
@@ -265,7 +272,6 @@ pub(crate) fn truncate_action(text: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shape::timestamp;
 
     #[test]
     fn accepts_timestamps_from_1970_to_9999() {

@@ -12,11 +12,10 @@ mod workflow;
 
 use std::sync::Arc;
 
-use prost_types::Timestamp as ProtoTimestamp;
 use stint_consensus::{AuditPage, AuditRecord};
 use stint_core::{
-    Attempt, CapacityMap, Job, JobResult, Parameters, Placement, Role, RuleKey, Timeout, Timestamp,
-    Token, WaitReason,
+    Attempt, CapacityMap, Job, JobResult, Parameters, Placement, Role, RuleKey, Timeout, Token,
+    WaitReason,
 };
 use stint_proto::v0;
 
@@ -24,11 +23,9 @@ pub(crate) use action::action;
 pub(crate) use attention::{attention, check, check_url, notifications, notifiers};
 pub(crate) use backfill::{backfill, backfill_plan};
 pub(crate) use batch::submitted;
-pub(crate) use cluster::{authority, cluster, diagnostics, invitations, statistics};
-pub(crate) use configuration::{
-    action_config, cron, declarations, declared, history, preview, settings, tick,
-};
-pub(crate) use queue::{bulk, queue};
+pub(crate) use cluster::{authority, cluster};
+pub(crate) use configuration::{action_config, cron, declarations, history, settings, tick};
+pub(crate) use queue::queue;
 pub(crate) use worker::{listed_worker, worker, worker_invited, workers_envelope};
 pub(crate) use workflow::{run, runs};
 
@@ -36,7 +33,7 @@ use crate::api::{
     self, CallerInfo, CronView, Invited, JobView, Page, Subject, latest, result, source,
 };
 use crate::identity::Secret;
-use crate::limits::LAST_SECOND;
+use crate::parse::timestamp;
 use crate::reason;
 
 pub(crate) fn audit(record: AuditRecord) -> v0::AuditRecord {
@@ -97,12 +94,6 @@ pub(crate) fn caller_info(caller: CallerInfo) -> v0::Caller {
         token_id: caller.token.map_or_else(String::new, |id| id.to_string()),
         expires_at: caller.expires_at.map(timestamp),
     }
-}
-
-pub(crate) fn timestamp(at: Timestamp) -> ProtoTimestamp {
-    let seconds = i64::try_from(at.as_ms() / 1_000).unwrap_or(LAST_SECOND).min(LAST_SECOND);
-    let nanos = i32::try_from(at.as_ms() % 1_000 * 1_000_000).unwrap_or(0);
-    ProtoTimestamp { seconds, nanos }
 }
 
 fn text(timeout: Option<&Timeout>) -> String {

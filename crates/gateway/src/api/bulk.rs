@@ -23,14 +23,14 @@ use crate::parse::quoted;
 
 /// The operation to apply to each job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BulkOperation {
+enum BulkOperation {
     Cancel,
     Delete,
     Retry,
 }
 
 impl BulkOperation {
-    pub(crate) const fn name(self) -> &'static str {
+    const fn name(self) -> &'static str {
         match self {
             Self::Cancel => "cancel",
             Self::Delete => "delete",
@@ -55,23 +55,6 @@ impl BulkOperation {
             }
         }
     }
-}
-
-/// The progress of one bulk call.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct BulkView {
-    pub(crate) operation: BulkOperation,
-    pub(crate) is_dry_run: bool,
-    /// The number of scanned jobs that matched.
-    pub(crate) matched: u64,
-    /// The number of matching jobs that were changed.
-    pub(crate) changed: u64,
-    /// The number of matching jobs for which the operation was refused.
-    pub(crate) refused: u64,
-    /// The first few matching jobs.
-    pub(crate) ids: Vec<JobId>,
-    /// The cursor for the next call, or `None` if the operation is complete.
-    pub(crate) next: Option<String>,
 }
 
 /// The state of a bulk operation between calls.
@@ -110,7 +93,7 @@ impl Api {
         &self,
         caller: &Caller,
         request: v0::BulkJobsRequest,
-    ) -> Result<BulkView, ApiError> {
+    ) -> Result<v0::BulkJobsResponse, ApiError> {
         let started = Instant::now();
         let key = IdempotencyKey::from_field(&request.idempotency_key)?;
         let operation = BulkOperation::from_name(&request.operation)?;
@@ -124,14 +107,10 @@ impl Api {
             None => self.begin_bulk(caller, key).await?,
         };
         let is_dry_run = request.dry_run;
-        let mut view = BulkView {
-            operation,
-            is_dry_run,
-            matched: 0,
-            changed: 0,
-            refused: 0,
-            ids: Vec::new(),
-            next: None,
+        let mut view = v0::BulkJobsResponse {
+            operation: request.operation,
+            dry_run: is_dry_run,
+            ..Default::default()
         };
         let Some(filter) = selection::read(filter)? else { return Ok(view) };
         let filter = Filter { created_up_to: Some(cursor.up_to), ..filter };
@@ -145,22 +124,23 @@ impl Api {
             let jobs = jobs.into_iter().filter(|job| operation.applies_to(job));
             let jobs: Vec<_> = jobs.collect();
             let mut step = view.clone();
-            step.record(&jobs);
+            record(&mut step, &jobs);
             if !is_dry_run
-                && let Err(error) = self.bulk_step(caller, &cursor, &jobs, &mut step).await
+                && let Err(error) =
+                    self.bulk_step(caller, operation, &cursor, &jobs, &mut step).await
             {
                 // Earlier steps are committed and this one is safe to repeat, so report the progress so far.
                 if view.matched == 0 {
                     return Err(error);
                 }
-                view.next = Some(cursor.text());
+                view.next = cursor.text();
                 return Ok(view);
             }
             view = step;
             let Some(rest) = rest else { return Ok(view) };
             cursor.from = rest;
             if started.elapsed() >= limits::BULK_TIME {
-                view.next = Some(cursor.text());
+                view.next = cursor.text();
                 return Ok(view);
             }
         }
@@ -184,9 +164,10 @@ impl Api {
     async fn bulk_step(
         &self,
         caller: &Caller,
+        operation: BulkOperation,
         cursor: &Cursor,
         jobs: &[Arc<Job>],
-        view: &mut BulkView,
+        view: &mut v0::BulkJobsResponse,
     ) -> Result<(), ApiError> {
         let generated = self.replica.with_state(stint_core::State::sequence);
         let mut rest = jobs;
@@ -194,7 +175,7 @@ impl Api {
             let (now, later) = rest.split_at(fit_in_one_entry(rest));
             rest = later;
             let ids = || now.iter().map(|job| job.id).collect();
-            let bulk = match view.operation {
+            let bulk = match operation {
                 BulkOperation::Cancel => Bulk::Cancel(ids()),
                 BulkOperation::Delete => Bulk::Delete(ids()),
                 BulkOperation::Retry => {
@@ -290,12 +271,11 @@ impl Api {
     }
 }
 
-impl BulkView {
-    fn record(&mut self, jobs: &[Arc<Job>]) {
-        self.matched += u64::try_from(jobs.len()).unwrap_or(u64::MAX);
-        let space = limits::BULK_IDS_SHOWN.saturating_sub(self.ids.len());
-        self.ids.extend(jobs.iter().take(space).map(|job| job.id));
-    }
+/// Counts matching jobs, and lists the first few.
+fn record(view: &mut v0::BulkJobsResponse, jobs: &[Arc<Job>]) {
+    view.matched += u64::try_from(jobs.len()).unwrap_or(u64::MAX);
+    let space = limits::BULK_IDS_SHOWN.saturating_sub(view.ids.len());
+    view.ids.extend(jobs.iter().take(space).map(|job| job.id.to_string()));
 }
 
 /// Returns how many of the jobs fit into one log entry, at least one.

@@ -34,15 +34,6 @@ fn matches(request: &v0::ListCronsRequest, after: &CronKey, cron: &Cron) -> bool
         && (cron_action, name) > (&after.action, &after.name)
 }
 
-/// The upcoming ticks of a schedule.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Preview {
-    /// The times at which jobs are due, earliest first.
-    pub(crate) ticks: Vec<Timestamp>,
-    /// `None` means UTC.
-    pub(crate) time_zone: Option<String>,
-}
-
 impl Api {
     pub(crate) async fn list_crons(
         &self,
@@ -196,7 +187,7 @@ impl Api {
         caller: &Caller,
         key: CronKey,
         request: v0::PreviewScheduleRequest,
-    ) -> Result<Preview, ApiError> {
+    ) -> Result<v0::PreviewScheduleResponse, ApiError> {
         let v0::PreviewScheduleRequest { schedule, time_zone, count, except, only, .. } = request;
         let (except, only) = (except.into_iter().collect(), only.into_iter().collect());
         let policy = CronPolicy { except, only, ..CronPolicy::default() };
@@ -248,8 +239,9 @@ impl Api {
             let first =
                 first.and_then(|tick| if is_kept(&tick) { Some(tick) } else { next(&tick) });
             let due = |tick| cron.as_ref().map_or(tick, |cron: &Arc<Cron>| cron.with_jitter(tick));
-            let ticks = std::iter::successors(first, next).take(count).map(due).collect();
-            Preview { ticks, time_zone: schedule.time_zone().map(str::to_owned) }
+            let ticks = std::iter::successors(first, next).take(count).map(due);
+            let time_zone = schedule.time_zone().unwrap_or_default().to_owned();
+            v0::PreviewScheduleResponse { ticks: ticks.map(parse::timestamp).collect(), time_zone }
         };
         blocking(predict).await.map_err(|error| ApiError::internal(&error.to_string()))
     }

@@ -22,8 +22,6 @@ mod plan;
 mod references;
 mod refusals;
 
-pub(crate) use plan::Difference;
-
 use current::CurrentDeclarations;
 use plan::Plan;
 
@@ -56,21 +54,6 @@ impl Prune {
     }
 }
 
-/// The result of applying declarations, or of a dry run.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Declared {
-    pub(crate) set: SetName,
-    pub(crate) is_dry_run: bool,
-    /// The differences, up to a size limit. Empty if nothing changes.
-    pub(crate) differences: Vec<Difference>,
-    /// The number of omitted differences.
-    pub(crate) left_out: u64,
-    /// The fingerprint of all differences.
-    pub(crate) plan: String,
-    /// Consequences that the caller may not intend.
-    pub(crate) warnings: Vec<String>,
-}
-
 /// The file name used in error messages.
 const NAME: &str = "text";
 
@@ -97,7 +80,7 @@ impl Api {
         &self,
         caller: &Caller,
         request: v0::DeclareRequest,
-    ) -> Result<Declared, ApiError> {
+    ) -> Result<v0::DeclareResponse, ApiError> {
         let v0::DeclareRequest { text, dry_run: is_dry_run, take_over, plan: agreed, .. } = request;
         let set = parse::label("set", &request.set)?;
         if text.is_empty() {
@@ -127,21 +110,20 @@ impl Api {
                 checked.warnings.extend(placeholders::warnings(&file));
                 Ok((Plan::new(&current, &checked.wanted, &prune, now, &text)?, checked.warnings))
             };
-            let (
-                Plan { set, revision, differences, left_out: omitted, fingerprint, changes },
-                warnings,
-            ) = self.run_blocking(caller, plan).await?;
+            let (plan, warnings) = self.run_blocking(caller, plan).await?;
+            let Plan { set, revision, differences, left_out, fingerprint, changes } = plan;
             // With no changes left, this may be a retry of a request whose response was lost.
             if !agreed.is_empty() && agreed != fingerprint && !changes.is_empty() {
                 let reason = "the declarations have changed since the plan was shown, so nothing was applied; \
                            review the new differences and apply again";
                 return Err(ApiError::Conflict(reason.to_owned()));
             }
-            let declared = Declared {
-                set: set.clone(),
-                is_dry_run,
+            let declared = v0::DeclareResponse {
+                set: set.to_string(),
+                changed: !differences.is_empty(),
+                dry_run: is_dry_run,
                 differences,
-                left_out: omitted,
+                left_out,
                 plan: fingerprint,
                 warnings,
             };

@@ -5,32 +5,14 @@ use std::fs;
 use std::io::Read as _;
 use std::path::Path;
 
-use stint_core::{Timestamp, WorkerId};
+use stint_proto::v0;
 use tokio::runtime::Handle;
 
 use super::{Api, ApiError, Caller};
 use crate::VERSION;
 use crate::config::process_info::truncate;
 use crate::limits::{HOST_FILE_BYTES_MAX, PAGE_TEXT_BYTES_MAX, THREADS_SHOWN};
-
-/// A replica's diagnostics. They contain no secrets and no job parameters.
-pub(crate) struct Diagnostics {
-    pub(crate) replica: WorkerId,
-    pub(crate) version: &'static str,
-    pub(crate) at: Timestamp,
-    /// `ready`, or the reason why the replica is not.
-    pub(crate) readiness: String,
-    /// The configuration, with the source of each value.
-    pub(crate) configuration: String,
-    /// The latest log lines, oldest first.
-    pub(crate) log: Vec<String>,
-    /// The number of earlier log lines since startup.
-    pub(crate) log_lines_before: u64,
-    /// The Prometheus metrics.
-    pub(crate) metrics: String,
-    /// Kernel information about the host and this process, by topic.
-    pub(crate) machine: BTreeMap<String, String>,
-}
+use crate::parse::timestamp;
 
 /// The kernel files to include. None of them contains process arguments or environment variables.
 const FILES: &[(&str, &str)] = &[
@@ -48,8 +30,12 @@ const FILES: &[(&str, &str)] = &[
 ];
 
 impl Api {
-    /// Collects whatever is readable. Only the readiness check depends on other replicas.
-    pub(crate) async fn diagnostics(&self, caller: &Caller) -> Result<Diagnostics, ApiError> {
+    /// Collects whatever is readable. Only the readiness check depends on other replicas. The result has no
+    /// secrets and no job parameters.
+    pub(crate) async fn diagnostics(
+        &self,
+        caller: &Caller,
+    ) -> Result<v0::DiagnosticsResponse, ApiError> {
         let _slot = self.acquire_page_slot(caller).await?;
         let readiness = match self.readiness().await {
             Ok(()) => "ready".to_owned(),
@@ -69,10 +55,10 @@ impl Api {
             ),
         );
         let (log, log_lines_before) = self.process_info.lines();
-        Ok(Diagnostics {
-            replica: self.replica.id(),
-            version: VERSION,
-            at: self.replica.now(),
+        Ok(v0::DiagnosticsResponse {
+            replica: self.replica.id().to_string(),
+            version: VERSION.to_owned(),
+            at: Some(timestamp(self.replica.now())),
             readiness,
             configuration: truncate(&self.process_info.configuration(), PAGE_TEXT_BYTES_MAX)
                 .to_owned(),

@@ -4,6 +4,7 @@ use stint_consensus::MemberStatus;
 use stint_core::{
     Command, Labels, MembersChange, Span, Timeout, Timestamp, TokenHash, TokenId, WorkerId,
 };
+use stint_proto::v0;
 use stint_tls::{Keyring, Rotation};
 
 use super::{Api, ApiError, Caller};
@@ -14,16 +15,6 @@ use crate::{limits, parse};
 pub(crate) struct Invited {
     pub(crate) invitation: Invitation,
     pub(crate) expires_at: Timestamp,
-}
-
-/// An invitation that can still be used.
-pub(crate) struct OpenInvitation {
-    pub(crate) hash: TokenHash,
-    pub(crate) is_for_replica: bool,
-    pub(crate) expires_at: Timestamp,
-    pub(crate) uses: u32,
-    pub(crate) used: u32,
-    pub(crate) labels: Labels,
 }
 
 impl Api {
@@ -66,31 +57,33 @@ impl Api {
     }
 
     /// Returns the invitations that can still be used, sorted by expiry.
-    pub(crate) async fn list_invitations(&self) -> Result<Vec<OpenInvitation>, ApiError> {
+    pub(crate) async fn list_invitations(&self) -> Result<v0::ListInvitationsResponse, ApiError> {
+        let invitations = self.open_invitations().await?.into_iter().map(|(_, one)| one);
+        Ok(v0::ListInvitationsResponse { invitations: invitations.collect() })
+    }
+
+    /// Returns the invitations that can still be used, sorted by expiry, each with the hash of its secret.
+    async fn open_invitations(&self) -> Result<Vec<(TokenHash, v0::OpenInvitation)>, ApiError> {
         self.barrier().await?;
+        let open = |hash, kind: &str, expires_at, uses, used, labels| {
+            let (id, kind) = (TokenId::of(hash).to_string(), kind.to_owned());
+            let at = Some(parse::timestamp(expires_at));
+            (expires_at, hash, v0::OpenInvitation { id, kind, expires_at: at, uses, used, labels })
+        };
         let mut all: Vec<_> = self.replica.with_state(|state| {
-            let replicas = state.invitations().map(|one| OpenInvitation {
-                hash: one.hash,
-                is_for_replica: true,
-                expires_at: one.expires_at,
-                uses: 1,
-                used: one.taken_by.is_some().into(),
-                labels: Labels::default(),
+            let replicas = state.invitations().map(|one| {
+                let used = u32::from(one.taken_by.is_some());
+                open(one.hash, "replica", one.expires_at, 1, used, Labels::default())
             });
-            let workers = state.worker_invitations().map(|one| OpenInvitation {
-                hash: one.hash,
-                is_for_replica: false,
-                expires_at: one.expires_at,
-                uses: one.uses,
-                used: one.used,
-                labels: one.labels.clone(),
+            let workers = state.worker_invitations().map(|one| {
+                open(one.hash, "worker", one.expires_at, one.uses, one.used, one.labels.clone())
             });
             replicas.chain(workers).collect()
         });
         let now = self.replica.now();
-        all.retain(|one| one.used < one.uses && one.expires_at > now);
-        all.sort_by_key(|one| one.expires_at);
-        Ok(all)
+        all.retain(|(expires_at, _, one)| one.used < one.uses && *expires_at > now);
+        all.sort_by_key(|(expires_at, ..)| *expires_at);
+        Ok(all.into_iter().map(|(_, hash, one)| (hash, one)).collect())
     }
 
     /// Revokes an invitation that can still be used.
@@ -100,7 +93,7 @@ impl Api {
         id: &str,
     ) -> Result<(), ApiError> {
         let wanted = parse::uuid(id).map(TokenId::from_bytes);
-        let mut hashes = self.list_invitations().await?.into_iter().map(|one| one.hash);
+        let mut hashes = self.open_invitations().await?.into_iter().map(|(hash, _)| hash);
         let hash = hashes.find(|hash| Some(TokenId::of(*hash)) == wanted);
         let hash = hash.ok_or_else(|| ApiError::NoSuchInvitation(parse::shown(id).to_owned()))?;
         self.execute(caller, Command::Members(Box::new(MembersChange::RevokeInvitation { hash })))

@@ -2,26 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use stint_core::{Status, Timestamp, WorkerId};
+use stint_core::{Status, Timestamp};
+use stint_proto::v0;
 use tokio::time::timeout;
 
 use super::Api;
 use crate::limits;
 use crate::metrics::Sample;
-
-/// Statistics from the responding replica's applied state.
-pub(crate) struct Statistics {
-    pub(crate) replica: WorkerId,
-    /// The recent intervals, oldest first.
-    pub(crate) samples: Vec<Sample>,
-    /// The number of jobs in each status, including history. `None` if it is currently unavailable.
-    pub(crate) jobs: Option<BTreeMap<&'static str, u64>>,
-}
+use crate::parse::timestamp;
 
 impl Api {
     /// Returns the samples after `since` and the job counts. The samples are local, so they are returned even
     /// without a leader.
-    pub(crate) async fn statistics(&self, since: Option<Timestamp>) -> Statistics {
+    pub(crate) async fn statistics(&self, since: Option<Timestamp>) -> v0::GetStatisticsResponse {
         let counted = timeout(limits::METRICS_COUNT_TIMEOUT, self.replica.count_jobs()).await;
         let jobs = match counted {
             Ok(Ok(jobs)) => jobs,
@@ -31,16 +24,32 @@ impl Api {
             }
             Err(_) => None,
         };
-        Statistics {
-            replica: self.replica.id(),
-            samples: self.metrics.samples_since(since),
-            jobs: jobs.map(|counts| by_name(&counts)),
+        v0::GetStatisticsResponse {
+            replica: self.replica.id().to_string(),
+            interval_seconds: limits::SAMPLE_INTERVAL.as_secs(),
+            samples: self.metrics.samples_since(since).into_iter().map(sample).collect(),
+            jobs: jobs.map(|counts| by_name(&counts)).unwrap_or_default(),
         }
     }
 }
 
 /// Keys the counts by status name, including zeros. Deleted jobs are omitted.
-fn by_name(counts: &BTreeMap<Status, u64>) -> BTreeMap<&'static str, u64> {
+fn by_name(counts: &BTreeMap<Status, u64>) -> BTreeMap<String, u64> {
     let listed = Status::ALL.into_iter().filter(|status| *status != Status::Deleted);
-    listed.map(|status| (status.name(), counts.get(&status).copied().unwrap_or(0))).collect()
+    listed
+        .map(|status| (status.name().to_owned(), counts.get(&status).copied().unwrap_or(0)))
+        .collect()
+}
+
+fn sample(sample: Sample) -> v0::Sample {
+    let ended = sample.ended.into_iter().map(|(status, count)| (status.to_owned(), count));
+    v0::Sample {
+        at: Some(timestamp(sample.at)),
+        submitted: sample.submitted,
+        ended: ended.collect(),
+        due: sample.due,
+        running: sample.running,
+        scheduled: sample.scheduled,
+        oldest_due_ms: sample.oldest_due_ms,
+    }
 }

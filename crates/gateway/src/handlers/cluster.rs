@@ -44,7 +44,7 @@ impl Call {
         request: v0::GetStatisticsRequest,
     ) -> Result<v0::GetStatisticsResponse> {
         let (api, _) = self.authorize(Resource::Cluster).await?;
-        Ok(shape::statistics(api.statistics(parse::instant("since", request.since)?).await))
+        Ok(api.statistics(parse::instant("since", request.since)?).await)
     }
 
     pub(crate) async fn get_diagnostics(
@@ -52,7 +52,7 @@ impl Call {
         _: v0::GetDiagnosticsRequest,
     ) -> Result<v0::DiagnosticsResponse> {
         let (api, caller) = self.authorize(Resource::Cluster).await?;
-        Ok(shape::diagnostics(api.diagnostics(caller).await?))
+        api.diagnostics(caller).await
     }
 
     pub(crate) async fn backup(&self, _: v0::BackupRequest) -> Result<BackupReader> {
@@ -74,7 +74,7 @@ impl Call {
         _: v0::ListInvitationsRequest,
     ) -> Result<v0::ListInvitationsResponse> {
         let (api, _) = self.authorize(Resource::Cluster).await?;
-        Ok(shape::invitations(api.list_invitations().await?))
+        api.list_invitations().await
     }
 
     pub(crate) async fn revoke_invitation(

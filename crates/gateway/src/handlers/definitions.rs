@@ -90,7 +90,7 @@ impl Call {
         let key = parse::cron_key(&request.action, &request.name)?;
         let resource = if key.action.is_empty() { Resource::Any } else { Resource::Cron(&key) };
         let (api, caller) = self.authorize(resource).await?;
-        Ok(shape::preview(api.preview(caller, key, request).await?))
+        api.preview(caller, key, request).await
     }
 
     pub(crate) async fn list_actions(
@@ -154,7 +154,7 @@ impl Call {
     /// The text may name the set, so `Api::declare` authorizes the set once it has parsed the text.
     pub(crate) async fn declare(&self, request: v0::DeclareRequest) -> Result<v0::DeclareResponse> {
         let (api, caller) = self.authorize(Resource::Any).await?;
-        Ok(shape::declared(api.declare(caller, request).await?))
+        api.declare(caller, request).await
     }
 
     pub(crate) async fn list_checks(

@@ -71,7 +71,7 @@ impl Call {
         request: v0::BulkJobsRequest,
     ) -> Result<v0::BulkJobsResponse> {
         let (api, caller) = self.authorize(Resource::Any).await?;
-        Ok(shape::bulk(api.bulk_jobs(caller, request).await?))
+        api.bulk_jobs(caller, request).await
     }
 
     pub(crate) async fn get_job_logs(&self, id: &str, query: LogQuery) -> Result<LogReader> {

@@ -1,15 +1,12 @@
-//! Converts cluster status, invitations, diagnostics and statistics to messages.
+//! Converts the cluster status and the certificate authority to messages.
 
 use stint_consensus::MemberStatus;
-use stint_core::{Level, TokenId};
+use stint_core::Level;
 use stint_proto::v0;
 use stint_tls::{Fingerprint, Keyring};
 
-use super::timestamp;
 use crate::VERSION;
-use crate::api::{ClusterView, Diagnostics, OpenInvitation, Statistics, health, issues};
-use crate::limits::SAMPLE_INTERVAL;
-use crate::metrics::Sample;
+use crate::api::{ClusterView, health, issues};
 
 pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
     let current_issues = issues::collect(&view)
@@ -63,59 +60,10 @@ fn disk_space(member: &MemberStatus) -> Option<(u64, u64)> {
     member.condition.as_ref()?.disk
 }
 
-pub(crate) fn invitations(all: Vec<OpenInvitation>) -> v0::ListInvitationsResponse {
-    let invitation = |one: OpenInvitation| v0::OpenInvitation {
-        id: TokenId::of(one.hash).to_string(),
-        kind: if one.is_for_replica { "replica" } else { "worker" }.to_owned(),
-        expires_at: Some(timestamp(one.expires_at)),
-        uses: one.uses,
-        used: one.used,
-        labels: one.labels,
-    };
-    v0::ListInvitationsResponse { invitations: all.into_iter().map(invitation).collect() }
-}
-
 /// Returns only the public part of a keyring.
 pub(crate) fn authority(keyring: &Keyring) -> v0::Authority {
     let certificates = keyring.client_authorities();
     let fingerprint =
         Fingerprint::of_first(&certificates).map(|it| it.to_string()).unwrap_or_default();
     v0::Authority { certificates, fingerprint, is_rotating: keyring.is_rotating() }
-}
-
-pub(crate) fn diagnostics(found: Diagnostics) -> v0::DiagnosticsResponse {
-    v0::DiagnosticsResponse {
-        replica: found.replica.to_string(),
-        version: found.version.to_owned(),
-        at: Some(timestamp(found.at)),
-        readiness: found.readiness,
-        configuration: found.configuration,
-        log: found.log,
-        log_lines_before: found.log_lines_before,
-        metrics: found.metrics,
-        machine: found.machine,
-    }
-}
-
-pub(crate) fn statistics(found: Statistics) -> v0::GetStatisticsResponse {
-    let jobs = found.jobs.into_iter().flatten();
-    v0::GetStatisticsResponse {
-        replica: found.replica.to_string(),
-        interval_seconds: SAMPLE_INTERVAL.as_secs(),
-        samples: found.samples.into_iter().map(sample).collect(),
-        jobs: jobs.map(|(status, count)| (status.to_owned(), count)).collect(),
-    }
-}
-
-fn sample(sample: Sample) -> v0::Sample {
-    let ended = sample.ended.into_iter().map(|(status, count)| (status.to_owned(), count));
-    v0::Sample {
-        at: Some(timestamp(sample.at)),
-        submitted: sample.submitted,
-        ended: ended.collect(),
-        due: sample.due,
-        running: sample.running,
-        scheduled: sample.scheduled,
-        oldest_due_ms: sample.oldest_due_ms,
-    }
 }

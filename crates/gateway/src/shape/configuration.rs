@@ -4,7 +4,7 @@ use stint_core::{ActionConfig, Status, TickOutcome, TickRecord};
 use stint_proto::v0;
 
 use super::{amounts, strings, text, timestamp};
-use crate::api::{CronRuns, CronView, Declared, Difference, Preview, SettingsView, missed_window};
+use crate::api::{CronRuns, CronView, SettingsView, missed_window};
 
 pub(crate) fn cron(cron: CronView<'_>) -> v0::Cron {
     let spec = cron.spec;
@@ -78,31 +78,6 @@ pub(crate) fn declarations(text: String) -> v0::GetDeclarationsResponse {
     v0::GetDeclarationsResponse { text }
 }
 
-pub(crate) fn declared(declared: Declared) -> v0::DeclareResponse {
-    let Declared { set, is_dry_run, differences, left_out: omitted, plan, warnings } = declared;
-    let difference = |difference| {
-        let Difference { change, kind, action, name, text, unfinished_jobs } = difference;
-        let (change, kind) = (change.to_owned(), kind.to_owned());
-        v0::Difference {
-            change,
-            kind,
-            action: action.unwrap_or_default().into(),
-            name: name.unwrap_or_default(),
-            text,
-            unfinished_jobs,
-        }
-    };
-    v0::DeclareResponse {
-        set: set.into(),
-        changed: !differences.is_empty(),
-        dry_run: is_dry_run,
-        differences: differences.into_iter().map(difference).collect(),
-        left_out: omitted,
-        plan,
-        warnings,
-    }
-}
-
 /// Represents unlimited settings as 0 and the empty string, as v0 does.
 pub(crate) fn settings(view: &SettingsView) -> v0::ClusterSettings {
     let settings = &view.settings;
@@ -123,9 +98,4 @@ pub(crate) fn history(runs: &CronRuns) -> v0::GetCronHistoryResponse {
     let ticks = runs.cron.history.records.iter().rev().zip(&runs.ticks);
     let history = ticks.map(|(record, status)| tick(record, *status)).collect();
     v0::GetCronHistoryResponse { history }
-}
-
-pub(crate) fn preview(preview: Preview) -> v0::PreviewScheduleResponse {
-    let ticks = preview.ticks.into_iter().map(timestamp).collect();
-    v0::PreviewScheduleResponse { ticks, time_zone: preview.time_zone.unwrap_or_default() }
 }

@@ -1,22 +1,9 @@
-//! Converts queues and bulk results to messages.
+//! Converts queues to messages.
 
 use stint_core::QueueStatus;
 use stint_proto::v0;
 
 use super::timestamp;
-use crate::api::BulkView;
-
-pub(crate) fn bulk(view: BulkView) -> v0::BulkJobsResponse {
-    v0::BulkJobsResponse {
-        operation: view.operation.name().to_owned(),
-        dry_run: view.is_dry_run,
-        matched: view.matched,
-        changed: view.changed,
-        refused: view.refused,
-        ids: view.ids.iter().map(ToString::to_string).collect(),
-        next: view.next.unwrap_or_default(),
-    }
-}
 
 pub(crate) fn queue(queue: &QueueStatus) -> v0::Queue {
     let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use stint_core::{
     ActionTraits, AttemptEnd, CronId, CronPolicy, DefaultedFields, Epoch, JobExtra, JobSpec,
-    LeaseId, Missed, Names, Overlap, Policy, Status, WorkerId,
+    LeaseId, Missed, Names, Overlap, Policy, Status, Timestamp, WorkerId,
 };
 
 use super::*;

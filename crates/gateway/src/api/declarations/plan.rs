@@ -8,6 +8,7 @@ use stint_core::{
     NewCron, SENDER_PREFIX, SetName, Timestamp,
 };
 use stint_declare::{File, Schedule, Source, Subject, differences};
+use stint_proto::v0;
 use stint_schedule::{ScheduleError, day_of};
 use uuid::Uuid;
 
@@ -16,30 +17,13 @@ use super::{Prune, affected, references};
 use crate::api::ApiError;
 use crate::limits;
 
-/// One difference, as reported to clients.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Difference {
-    /// `add`, `change` or `remove`.
-    pub(crate) change: &'static str,
-    /// `set`, `cluster`, `defaults`, `notifier`, `limit`, `check`, `calendar`, `action`, `action_config` or `schedule`.
-    pub(crate) kind: &'static str,
-    /// Empty if the declaration belongs to no action.
-    pub(crate) action: Option<ActionName>,
-    /// The declaration's own name, if it has one.
-    pub(crate) name: Option<String>,
-    /// A heading, followed by the removed and added lines.
-    pub(crate) text: String,
-    /// The jobs that outlive a removed action or schedule, or that get other limits or alerts.
-    pub(crate) unfinished_jobs: u64,
-}
-
 /// The changes that apply a file, and their description.
 pub(super) struct Plan {
     pub(super) set: SetName,
     /// The revision of the declarations that the plan is based on.
     pub(super) revision: u64,
     /// The differences, up to a size limit.
-    pub(super) differences: Vec<Difference>,
+    pub(super) differences: Vec<v0::Difference>,
     /// The number of omitted differences.
     pub(super) left_out: u64,
     /// A hash of all differences. Unlike the revision, it is not affected by unrelated changes.
@@ -87,7 +71,7 @@ impl Plan {
             }
             // Job counts are not in the fingerprint, because they change while the user reviews the plan.
             let jobs = affected::jobs(current, &previous, wanted, &difference.subject);
-            let difference = Difference::of(difference, jobs);
+            let difference = describe(difference, jobs);
             bytes += difference.text.len();
             listed.push(difference);
         }
@@ -102,32 +86,37 @@ impl Plan {
     }
 }
 
-impl Difference {
-    fn of(difference: &stint_declare::Difference, jobs: Option<(u64, String)>) -> Self {
-        let (kind, action, name) = match difference.subject.clone() {
-            Subject::Set(name) => ("set", None, Some(name.into())),
-            Subject::Cluster => ("cluster", None, None),
-            Subject::Defaults(name) => ("defaults", None, Some(name.into())),
-            Subject::Notifier(name) => ("notifier", None, Some(name)),
-            Subject::Limit(name) => ("limit", None, Some(name)),
-            Subject::Check(name) => ("check", None, Some(name)),
-            Subject::Calendar(name) => ("calendar", None, Some(name)),
-            Subject::Action(action) => ("action", Some(action), None),
-            Subject::ActionConfig(action) => ("action_config", Some(action), None),
-            Subject::Schedule { action, name } => {
-                ("schedule", Some(action), name.map(String::from))
-            }
-        };
-        let change = match (&difference.now, &difference.wanted) {
-            (None, _) => "add",
-            (Some(_), None) => "remove",
-            (Some(_), Some(_)) => "change",
-        };
-        let (unfinished_jobs, text) = match jobs {
-            Some((count, line)) => (count, format!("{difference}\n    ! {line}")),
-            None => (0, difference.to_string()),
-        };
-        Self { change, kind, action, name, text, unfinished_jobs }
+/// Describes a difference for clients. `jobs` is the number of affected jobs, with a line about them.
+fn describe(difference: &stint_declare::Difference, jobs: Option<(u64, String)>) -> v0::Difference {
+    let (kind, action, name) = match difference.subject.clone() {
+        Subject::Set(name) => ("set", None, Some(name.into())),
+        Subject::Cluster => ("cluster", None, None),
+        Subject::Defaults(name) => ("defaults", None, Some(name.into())),
+        Subject::Notifier(name) => ("notifier", None, Some(name)),
+        Subject::Limit(name) => ("limit", None, Some(name)),
+        Subject::Check(name) => ("check", None, Some(name)),
+        Subject::Calendar(name) => ("calendar", None, Some(name)),
+        Subject::Action(action) => ("action", Some(action), None),
+        Subject::ActionConfig(action) => ("action_config", Some(action), None),
+        Subject::Schedule { action, name } => ("schedule", Some(action), name.map(String::from)),
+    };
+    let change = match (&difference.now, &difference.wanted) {
+        (None, _) => "add",
+        (Some(_), None) => "remove",
+        (Some(_), Some(_)) => "change",
+    };
+    let (unfinished_jobs, text) = match jobs {
+        Some((count, line)) => (count, format!("{difference}\n    ! {line}")),
+        None => (0, difference.to_string()),
+    };
+    let (action, name) = (action.map(String::from).unwrap_or_default(), name.unwrap_or_default());
+    v0::Difference {
+        change: change.to_owned(),
+        kind: kind.to_owned(),
+        action,
+        name,
+        text,
+        unfinished_jobs,
     }
 }
 

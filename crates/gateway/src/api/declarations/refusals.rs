@@ -5,8 +5,9 @@ use std::sync::Arc;
 use stint_consensus::blocking;
 use stint_core::{DeclaredAction, State, Worker};
 use stint_declare::File;
+use stint_proto::v0;
 
-use super::{Api, Declared};
+use super::Api;
 use crate::limits::{REFUSALS_POLL_PAUSE, REFUSALS_WAIT_MAX, REFUSALS_WARNED_MAX};
 
 impl Api {
@@ -32,7 +33,11 @@ impl Api {
     }
 
     /// Adds a warning for each action of the file whose jobs would wait because workers refuse it.
-    pub(super) async fn add_refusals(&self, file: Arc<File>, mut declared: Declared) -> Declared {
+    pub(super) async fn add_refusals(
+        &self,
+        file: Arc<File>,
+        mut declared: v0::DeclareResponse,
+    ) -> v0::DeclareResponse {
         let (actions, workers): (Vec<_>, Vec<_>) = self.replica.with_state(|state| {
             let actions = file.actions.keys().filter_map(|name| state.declared_action(name));
             let actions = actions.filter(|action| action.offer.workflow.is_none());

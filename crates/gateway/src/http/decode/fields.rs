@@ -11,8 +11,8 @@ use stint_proto::v0;
 
 use crate::api::ApiError;
 use crate::http::time;
-use crate::parse::{quoted, shown};
-use crate::{limits, shape};
+use crate::limits;
+use crate::parse::{quoted, shown, timestamp};
 
 /// The values of a request's fields. Null counts as missing.
 #[derive(Debug, Default)]
@@ -148,7 +148,7 @@ impl Source for Fields {
 
     fn timestamp(&mut self, field: &Field) -> Result<Option<prost_types::Timestamp>, ApiError> {
         let at = self.take(field, |name, value| time::parse(name, &string(name, value)?))?;
-        Ok(at.flatten().map(shape::timestamp))
+        Ok(at.flatten().map(timestamp))
     }
 
     fn string_map(&mut self, field: &Field) -> Result<Option<v0::StringMap>, ApiError> {
