@@ -115,45 +115,25 @@ impl App {
     }
 
     /// Applies an update from a background task.
-    pub(crate) fn apply(&mut self, update: Update) {
+    pub(crate) fn apply(&mut self, mut update: Update) {
         let now = self.now.steady;
         if let Update::Done(outcome) = update {
             let text = outcome.unwrap_or_else(|why| format!("failed: {why}"));
             self.note = Some((text, now));
             return;
         }
-        let update = self.take_output(update);
+        // Output goes to its buffer, but the update still counts as a sign of life.
+        if let Update::Lines(job, lines) = &mut update
+            && let Some(output) = self.output_of(job)
+        {
+            output.take(std::mem::take(lines));
+        } else if let Update::OutputEnded(job) = &update
+            && let Some(output) = self.output_of(job)
+        {
+            output.has_ended = true;
+        }
         if let Some(text) = self.data.take(update, now) {
             self.note = Some((text, now));
-        }
-    }
-
-    /// Moves output lines into the buffer. The emptied update is returned, because it still counts as a sign
-    /// of life.
-    fn take_output(&mut self, update: Update) -> Update {
-        match update {
-            Update::Lines(job, lines) => {
-                if let Some(output) = self.output_of(&job) {
-                    output.take(lines);
-                }
-                Update::Lines(job, Vec::new())
-            }
-            Update::OutputEnded(job) => {
-                if let Some(output) = self.output_of(&job) {
-                    output.has_ended = true;
-                }
-                Update::OutputEnded(job)
-            }
-            Update::Jobs(..)
-            | Update::Workers(_)
-            | Update::Queues(..)
-            | Update::Crons(_)
-            | Update::Cluster(_)
-            | Update::Statistics(_)
-            | Update::Job(_)
-            | Update::Watching
-            | Update::Failed(..)
-            | Update::Done(_) => update,
         }
     }
 

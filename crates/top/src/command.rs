@@ -1,59 +1,6 @@
 //! Key bindings.
 
-use crossterm::event::{KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
-
-/// The keys that the application uses.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Key {
-    Char(char),
-    Up,
-    Down,
-    Left,
-    Right,
-    PageUp,
-    PageDown,
-    Home,
-    End,
-    Enter,
-    Escape,
-    Tab,
-    BackTab,
-    Backspace,
-    /// Ctrl-C.
-    Interrupt,
-}
-
-impl Key {
-    /// Converts a terminal event, ignoring unused keys.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "most terminal keys are unused")]
-    pub(crate) fn of(event: KeyEvent) -> Option<Self> {
-        if event.kind == KeyEventKind::Release {
-            return None;
-        }
-        let is_control = event.modifiers.contains(KeyModifiers::CONTROL);
-        Some(match event.code {
-            KeyCode::Char('c') if is_control => Self::Interrupt,
-            KeyCode::Char(_) if is_control || event.modifiers.contains(KeyModifiers::ALT) => {
-                return None;
-            }
-            KeyCode::Char(c) => Self::Char(c),
-            KeyCode::Up => Self::Up,
-            KeyCode::Down => Self::Down,
-            KeyCode::Left => Self::Left,
-            KeyCode::Right => Self::Right,
-            KeyCode::PageUp => Self::PageUp,
-            KeyCode::PageDown => Self::PageDown,
-            KeyCode::Home => Self::Home,
-            KeyCode::End => Self::End,
-            KeyCode::Enter => Self::Enter,
-            KeyCode::Esc => Self::Escape,
-            KeyCode::Tab => Self::Tab,
-            KeyCode::BackTab => Self::BackTab,
-            KeyCode::Backspace => Self::Backspace,
-            _ => return None,
-        })
-    }
-}
+pub(crate) use crossterm::event::KeyCode as Key;
 
 /// An action that a key triggers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,11 +54,11 @@ const fn entry(
 
 /// All bindings, most important first. Those without help text are covered by the one before.
 pub(crate) const ENTRIES: [Entry; 29] = [
-    entry(Command::Quit, &[Key::Char('q'), Key::Interrupt], "q", "quit", "quit"),
+    entry(Command::Quit, &[Key::Char('q')], "q", "quit", "quit"),
     entry(Command::Help, &[Key::Char('?')], "?", "help", "show this help"),
     entry(
         Command::Back,
-        &[Key::Escape, Key::Backspace],
+        &[Key::Esc, Key::Backspace],
         "esc",
         "back",
         "go back, or clear the filter",
@@ -195,7 +142,10 @@ impl Command {
 
 #[cfg(test)]
 mod tests {
+    use crossterm::event::{KeyEvent, KeyModifiers};
+
     use super::*;
+    use crate::app::{App, Now};
 
     #[test]
     fn no_key_is_bound_twice() {
@@ -207,9 +157,11 @@ mod tests {
 
     #[test]
     fn control_c_quits_and_does_not_cancel() {
-        let event = KeyEvent::new(KeyCode::Char('c'), KeyModifiers::CONTROL);
-        assert_eq!(Key::of(event).and_then(Command::of), Some(Command::Quit));
-        let event = KeyEvent::new(KeyCode::Char('c'), KeyModifiers::NONE);
-        assert_eq!(Key::of(event).and_then(Command::of), Some(Command::Cancel));
+        let mut app = App::new(String::new(), true, false, Now::read());
+        app.handle(KeyEvent::new(Key::Char('c'), KeyModifiers::NONE));
+        assert!(!app.should_quit);
+        assert_eq!(Command::of(Key::Char('c')), Some(Command::Cancel));
+        app.handle(KeyEvent::new(Key::Char('c'), KeyModifiers::CONTROL));
+        assert!(app.should_quit);
     }
 }

@@ -12,16 +12,9 @@ use crate::text;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Printable {
     pub(crate) number: u64,
-    pub(crate) source: Source,
+    /// The API's name for the stream that it came from.
+    pub(crate) source: String,
     pub(crate) text: String,
-}
-
-/// The stream that a line came from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Source {
-    Stdout,
-    Stderr,
-    Stint,
 }
 
 /// The latest lines of one job, and the scroll position.
@@ -44,14 +37,9 @@ impl Output {
     /// Appends lines, dropping the oldest beyond the limit.
     pub(crate) fn take(&mut self, lines: Vec<LogLine>) {
         for line in lines {
-            let source = match line.source.as_str() {
-                "stderr" => Source::Stderr,
-                "stint" => Source::Stint,
-                _ => Source::Stdout,
-            };
             let written = Written::of(&line).bytes;
             let text = text::output(&String::from_utf8_lossy(&written), limits::LINE_CHARS_MAX);
-            self.lines.push_back(Printable { number: line.line_num, source, text });
+            self.lines.push_back(Printable { number: line.line_num, source: line.source, text });
             if self.lines.len() > limits::LINES_MAX {
                 self.lines.pop_front();
                 self.position = self.position.map(|position| position.saturating_sub(1));

@@ -6,7 +6,6 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use crate::app::{App, Now};
-use crate::command::Key;
 use crate::error::Error;
 use crate::source::Source;
 use crate::terminal::Screen;
@@ -42,9 +41,7 @@ pub async fn run(options: &Options) -> Result<(), Error> {
             event = keys.next() => match event {
                 Some(Ok(Event::Key(event))) => {
                     app.tick(Now::read());
-                    if let Some(key) = Key::of(event) {
-                        app.press(key);
-                    }
+                    app.handle(event);
                 }
                 // The next iteration redraws at the new size.
                 Some(Ok(Event::Resize(..) | Event::FocusGained | Event::FocusLost | Event::Mouse(_) | Event::Paste(_))) => {}

@@ -2,6 +2,8 @@
 
 use std::time::UNIX_EPOCH;
 
+use crossterm::event::{KeyEvent, KeyEventKind, KeyModifiers};
+
 use super::{App, Dialog, Tab};
 use crate::command::{Command, Key};
 use crate::data::Topic;
@@ -11,12 +13,19 @@ use crate::operation::Operation;
 use crate::output::Output;
 
 impl App {
-    /// Handles a key press.
-    pub(crate) fn press(&mut self, key: Key) {
-        if key == Key::Interrupt {
+    /// Handles a terminal's key event. Ctrl-C quits, and other shortcuts are ignored.
+    pub(crate) fn handle(&mut self, event: KeyEvent) {
+        let KeyEvent { code, modifiers, kind, .. } = event;
+        let is_shortcut = matches!(code, Key::Char(_))
+            && modifiers.intersects(KeyModifiers::CONTROL | KeyModifiers::ALT);
+        if code == Key::Char('c') && modifiers.contains(KeyModifiers::CONTROL) {
             self.should_quit = true;
-            return;
+        } else if kind != KeyEventKind::Release && !is_shortcut {
+            self.press(code);
         }
+    }
+
+    pub(crate) fn press(&mut self, key: Key) {
         match self.dialog.take() {
             Some(Dialog::Typing(text)) => self.edit_input(text, key),
             Some(Dialog::Confirm(operation)) => self.confirm(operation, key),
@@ -30,26 +39,16 @@ impl App {
         }
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most terminal keys are unused")]
     fn edit_input(&mut self, mut text: String, key: Key) {
         match key {
             Key::Enter => return self.search(&text),
-            Key::Escape => return,
+            Key::Esc => return,
             Key::Backspace => {
                 text.pop();
             }
             Key::Char(c) if text.len() + c.len_utf8() <= limits::FILTER_MAX => text.push(c),
-            Key::Char(_)
-            | Key::Up
-            | Key::Down
-            | Key::Left
-            | Key::Right
-            | Key::PageUp
-            | Key::PageDown
-            | Key::Home
-            | Key::End
-            | Key::Tab
-            | Key::BackTab
-            | Key::Interrupt => {}
+            _ => {}
         }
         self.dialog = Some(Dialog::Typing(text));
     }
@@ -75,7 +74,7 @@ impl App {
         if matches!(key, Key::Char('y' | 'Y')) {
             self.note = Some((format!("{} ...", operation.describe()), self.now.steady));
             self.confirmed.push(operation);
-        } else if !matches!(key, Key::Char('n' | 'N' | 'q') | Key::Escape) {
+        } else if !matches!(key, Key::Char('n' | 'N' | 'q') | Key::Esc) {
             self.dialog = Some(Dialog::Confirm(operation));
         }
     }

@@ -244,7 +244,7 @@ fn details_show_attempts_and_children() {
     assert!(row(&lines, "bbbbbbb1").contains("running"));
     app.press(Key::End);
     assert!(shown(&mut app, 80, 10).iter().any(|line| line.contains("bbbbbbb1")));
-    app.press(Key::Escape);
+    app.press(Key::Esc);
     assert_eq!(
         (app.query().job, app.selection()),
         (None, Some("aaaaaaa3-bbbb-7ccc-8ddd-eeee0199aaaa".into()))
@@ -275,7 +275,7 @@ fn output_view_follows_and_searches() {
     app.press(Key::End);
     app.apply(Update::OutputEnded(id));
     assert!(row(&shown(&mut app, 80, 24), "52 lines; complete").contains("output of"));
-    app.press(Key::Escape);
+    app.press(Key::Esc);
     assert_eq!(app.query().output, None);
 }
 
@@ -353,7 +353,7 @@ fn keys_filter_sort_and_switch_tabs() {
     app.press(Key::Enter);
     assert_eq!(app.query().filter.request(1).status, "waiting");
     assert_eq!(app.rows().len(), 1, "the word filters the rows");
-    app.press(Key::Escape);
+    app.press(Key::Esc);
     assert!(app.query().filter.is_empty());
     press(&mut app, "sss");
     let lines = shown(&mut app, 80, 24);
@@ -446,8 +446,8 @@ fn any_terminal_size_renders() {
             press(&mut app, keys);
             assert_eq!(shown(&mut app, columns, rows).len(), usize::from(rows));
         }
-        app.press(Key::Escape);
-        app.press(Key::Escape);
+        app.press(Key::Esc);
+        app.press(Key::Esc);
     }
 }
 

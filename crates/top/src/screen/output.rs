@@ -1,7 +1,7 @@
 //! The job output view.
 
 use crate::cells::Tone;
-use crate::output::{Output, Printable, Source};
+use crate::output::{Output, Printable};
 use crate::text;
 
 /// Returns the header line.
@@ -22,10 +22,10 @@ pub(crate) fn head(output: &Output, height: usize) -> String {
 pub(crate) fn lines(output: &Output, height: usize) -> Vec<(String, Tone)> {
     let words = output.words.to_lowercase();
     let line = |line: &Printable| {
-        let (mark, tone) = match line.source {
-            Source::Stdout => (' ', Tone::Plain),
-            Source::Stderr => ('E', Tone::Warn),
-            Source::Stint => ('S', Tone::Faint),
+        let (mark, tone) = match line.source.as_str() {
+            "stderr" => ('E', Tone::Warn),
+            "stint" => ('S', Tone::Faint),
+            _ => (' ', Tone::Plain),
         };
         let has_words = !words.is_empty() && line.text.to_lowercase().contains(&words);
         let tone = if has_words { Tone::Good } else { tone };

@@ -1,6 +1,5 @@
 //! Follows the output of the selected job.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use stint_client::v0::LogLine;
@@ -26,24 +25,17 @@ pub(super) async fn follow(
 ) {
     loop {
         let output = query.borrow_and_update().output.clone();
-        let is_changed = |now: &Query| now.output != output;
-        let changed = match &output {
-            None => query.wait_for(is_changed).await,
-            Some(job) => tokio::select! {
-                changed = query.wait_for(is_changed) => changed,
-                never = all_lines(&client, job, &sender) => match never {},
-            },
+        let streaming = async {
+            if let Some(job) = &output {
+                lines(&client, job, &sender).await;
+            }
+            std::future::pending::<()>().await;
         };
-        if changed.is_err() {
-            return;
+        tokio::select! {
+            changed = query.wait_for(|now| now.output != output) => if changed.is_err() { return },
+            () = streaming => {}
         }
     }
-}
-
-/// Streams one job's output, then waits forever.
-async fn all_lines(client: &Client, job: &str, sender: &mpsc::Sender<Update>) -> Infallible {
-    lines(client, job, sender).await;
-    std::future::pending().await
 }
 
 /// Streams one job's output to its end, starting a few screens before the current last line.
