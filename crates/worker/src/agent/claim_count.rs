@@ -8,9 +8,10 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use stint_core::Epoch;
 
 use crate::config::Config;
@@ -75,7 +76,7 @@ impl ClaimCount {
 
     /// Overwrites in place at a fixed width, so that a crash leaves the old count or the new one.
     fn write(&self, epoch: Epoch) {
-        let mut current = self.lock();
+        let mut current = self.current.lock();
         *current = (epoch, if current.0 == epoch { current.1.saturating_add(1) } else { 1 });
         let text = format!("{:020} {:020}\n", epoch.0, current.1);
         self.log_failure(self.file().and_then(|file| file.write_all_at(text.as_bytes(), 0)));
@@ -89,9 +90,5 @@ impl ClaimCount {
         if let Err(error) = result {
             tracing::warn!(%error, path = %self.path.display(), "cannot record a claim");
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, (Epoch, u64)> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,10 +1,10 @@
 //! Records when each pulled container image was last used, so that old ones can be removed.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use std::{fs, io};
 
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -38,7 +38,7 @@ impl Images {
 
     /// Runs `collect` in the background, unless a collection ran recently.
     pub(crate) fn collect_if_due(&self, collect: impl Future<Output = ()> + Send + 'static) {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         if last.as_ref().is_none_or(|(at, _)| at.elapsed() >= CLEANUP_INTERVAL) {
             last.insert((Instant::now(), JoinSet::new())).1.spawn(collect);
         }

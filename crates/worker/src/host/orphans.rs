@@ -10,8 +10,8 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use rustix::process::{Pid, Signal};
 use stint_core::{JobId, LeaseId};
 use stint_guardian::engine::ContainerRef;
@@ -82,11 +82,7 @@ impl RunRecords {
 
     /// Marks a run's processes as kept for later jobs, so that they are not leftovers.
     pub(crate) fn keep(&self, lease: LeaseId) {
-        self.kept().insert(lease);
-    }
-
-    fn kept(&self) -> MutexGuard<'_, BTreeSet<LeaseId>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.kept.lock().insert(lease);
     }
 
     /// Records the run's guardian.
@@ -110,7 +106,7 @@ impl RunRecords {
 
     /// Removes the record and the cgroup of a run whose processes are all gone.
     pub(crate) fn end(&self, lease: LeaseId) {
-        self.kept().remove(&lease);
+        self.kept.lock().remove(&lease);
         self.cgroups.remove(lease);
         if let Err(error) = fs::remove_file(self.path(lease))
             && error.kind() != io::ErrorKind::NotFound
@@ -200,7 +196,7 @@ impl RunRecords {
 
     /// Returns whether this run may have left processes.
     pub(crate) fn has(&self, lease: LeaseId) -> bool {
-        let is_kept = self.kept().contains(&lease);
+        let is_kept = self.kept.lock().contains(&lease);
         !is_kept && self.path(lease).exists()
     }
 

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use stint_core::{JobResult, LeaseId};
 use stint_worker_api::Cluster;
 
@@ -94,12 +95,12 @@ impl Context {
     }
 
     pub(crate) fn put_result(&self, lease: LeaseId, result: JobResult) {
-        self.results.lock().unwrap_or_else(PoisonError::into_inner).insert(lease, result);
+        self.results.lock().insert(lease, result);
     }
 
     /// Removes and returns a finished run's result. Call it after every run.
     pub(crate) fn take_result(&self, lease: LeaseId) -> Option<Arc<JobResult>> {
-        self.results.lock().unwrap_or_else(PoisonError::into_inner).remove(&lease).map(Arc::new)
+        self.results.lock().remove(&lease).map(Arc::new)
     }
 
     /// Kills idle guardians and warm processes. Busy ones are not reused after their job.

@@ -7,9 +7,10 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::time::{TimerfdClockId, TimerfdFlags, timerfd_create};
 use stint_core::LeaseId;
 use stint_guardian::Boottime;
@@ -70,7 +71,7 @@ pub(crate) struct Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        lock(&self.state).runs.remove(&self.run_id);
+        self.state.lock().runs.remove(&self.run_id);
     }
 }
 
@@ -100,7 +101,7 @@ impl Lease {
     /// Extends the lease to `until`. An expired lease is never revived, because its runs have already been
     /// killed.
     pub(crate) fn renew(&self, until: Boottime) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.until.is_some_and(|end| end < until && end > self.now()) {
             state.previous = state.until.replace(until);
             self.arm(until);
@@ -110,7 +111,7 @@ impl Lease {
 
     /// Begins a new lease. All runs of earlier leases must have ended.
     pub(crate) fn begin(&self, until: Boottime) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         assert!(state.runs.is_empty(), "{} runs of an earlier lease are left", state.runs.len());
         *state = LeaseState { until: Some(until), ..LeaseState::default() };
         self.arm(until);
@@ -118,7 +119,7 @@ impl Lease {
 
     /// Ends an expired lease, and kills the runs without a `disconnect_timeout`. Returns the expiry time.
     pub(crate) fn expire(&self) -> Boottime {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.expire();
         state.expired_at.unwrap_or_else(|| self.now())
     }
@@ -128,7 +129,7 @@ impl Lease {
     /// Runs with IDs up to `last_lease` may no longer start, because the cluster may have reassigned their
     /// jobs.
     pub(crate) fn resume(&self, until: Boottime, last_lease: LeaseId) -> bool {
-        let (mut state, now) = (lock(&self.state), self.now());
+        let (mut state, now) = (self.state.lock(), self.now());
         if until <= now {
             return false;
         }
@@ -141,23 +142,23 @@ impl Lease {
 
     /// Checks whether this run was claimed before the worker last reconnected.
     pub(crate) fn predates_reconnect(&self, run: LeaseId) -> bool {
-        run <= lock(&self.state).reconnected_at
+        run <= self.state.lock().reconnected_at
     }
 
     /// Checks whether this run may be started now.
     pub(crate) fn may_start(&self, run: LeaseId) -> bool {
-        lock(&self.state).valid_for(run, self.now()).is_some()
+        self.state.lock().valid_for(run, self.now()).is_some()
     }
 
     /// Returns whether there is an unexpired lease.
     pub(crate) fn is_valid(&self) -> bool {
-        lock(&self.state).valid(self.now()).is_some()
+        self.state.lock().valid(self.now()).is_some()
     }
 
     /// Returns whether lease expiry may have killed a run: either the lease has expired, or the previous
     /// deadline has passed and a guardian may have missed the last renewal.
     pub(crate) fn may_have_killed(&self) -> bool {
-        let (state, now) = (lock(&self.state), self.now());
+        let (state, now) = (self.state.lock(), self.now());
         state.valid(now).is_none() || state.previous.is_some_and(|end| end <= now)
     }
 
@@ -169,7 +170,7 @@ impl Lease {
         link: &Arc<T>,
         timeout: Duration,
     ) -> Option<(Subscription, Boottime)> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let until = state.valid_for(run_id.lease, self.now())?.plus(timeout);
         let link: Arc<T> = Arc::clone(link);
         state.runs.insert(run_id, Guardian { link, timeout, until });
@@ -178,7 +179,7 @@ impl Lease {
 
     /// Ends the lease early, and kills all runs immediately.
     pub(crate) fn end(&self) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.until = None;
         state.runs.values().for_each(|run| run.link.send_order(&Order::Kill));
     }
@@ -221,7 +222,7 @@ impl Lease {
 
     /// Ends the lease if its deadline has passed, and returns whether this call did so.
     fn expire_if_due(&self) -> bool {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let is_due = state.until.is_some_and(|until| until <= self.now());
         if is_due {
             state.expire();
@@ -273,11 +274,6 @@ impl LeaseState {
             run.link.send_order(&Order::Kill);
         }
     }
-}
-
-fn lock(state: &Mutex<LeaseState>) -> MutexGuard<'_, LeaseState> {
-    // A panic cannot leave the state inconsistent: each change is one assignment.
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

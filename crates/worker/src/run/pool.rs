@@ -1,9 +1,10 @@
 //! A pool of idle processes, limited in size and idle time.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -41,12 +42,12 @@ impl<T: Send + 'static> Pool<T> {
     }
 
     pub(crate) fn generation(&self) -> Generation {
-        self.lock().generation
+        self.state.lock().generation
     }
 
     /// Adds an item, or disposes of it if the pool was cleared after it was started or taken.
     pub(crate) fn put(self: &Arc<Self>, generation: Generation, item: T) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if generation != state.generation {
             return (self.dispose)(item);
         }
@@ -63,14 +64,14 @@ impl<T: Send + 'static> Pool<T> {
 
     /// Takes the newest matching item, so that surplus ones expire.
     pub(crate) fn take(&self, fits: impl Fn(&T) -> bool) -> Option<T> {
-        let waiting = &mut self.lock().waiting;
+        let waiting = &mut self.state.lock().waiting;
         let index = waiting.iter().rposition(|(_, item)| fits(item))?;
         waiting.remove(index).map(|(_, item)| item)
     }
 
     /// Disposes of all items and starts the next generation.
     pub(crate) fn clear(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.generation.0 += 1;
         state.waiting.drain(..).for_each(|(_, item)| (self.dispose)(item));
     }
@@ -83,17 +84,13 @@ impl<T: Send + 'static> Pool<T> {
 
     /// Disposes of expired items, and returns the next expiry time.
     fn expire(&self) -> Option<Instant> {
-        let (mut state, now) = (self.lock(), Instant::now());
+        let (mut state, now) = (self.state.lock(), Instant::now());
         let old = state.waiting.partition_point(|(until, _)| *until <= now);
         state.waiting.drain(..old).for_each(|(_, item)| (self.dispose)(item));
         if state.waiting.is_empty() {
             state.timer = None;
         }
         state.waiting.front().map(|(until, _)| *until)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State<T>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,9 +1,9 @@
 //! The root process of each run, through which the worker finds the run's other processes.
 
 use std::collections::BTreeMap;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex};
 use rustix::process::Pid;
 use stint_core::LeaseId;
 
@@ -24,49 +24,48 @@ struct Root {
 
 impl Roots {
     pub(crate) fn insert(&self, lease: LeaseId, guardian: Pid) {
-        self.lock().insert(lease, Root { pid: guardian, is_container: false, is_evicted: false });
+        self.runs
+            .lock()
+            .insert(lease, Root { pid: guardian, is_container: false, is_evicted: false });
         self.inserted.notify_one();
     }
 
     pub(crate) fn insert_container(&self, lease: LeaseId, init: Pid) {
-        self.lock().insert(lease, Root { pid: init, is_container: true, is_evicted: false });
+        self.runs.lock().insert(lease, Root { pid: init, is_container: true, is_evicted: false });
     }
 
     pub(crate) fn remove(&self, lease: LeaseId) {
-        self.lock().remove(&lease);
+        self.runs.lock().remove(&lease);
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.lock().len()
+        self.runs.lock().len()
     }
 
     pub(crate) fn is_evicted(&self, lease: LeaseId) -> bool {
-        self.lock().get(&lease).is_some_and(|root| root.is_evicted)
+        self.runs.lock().get(&lease).is_some_and(|root| root.is_evicted)
     }
 
     pub(super) fn get(&self, lease: LeaseId) -> Option<Pid> {
-        self.lock().get(&lease).map(|root| root.pid)
+        self.runs.lock().get(&lease).map(|root| root.pid)
     }
 
     /// Returns the guardians of the runs that are not in a container.
     pub(super) fn guardians(&self) -> Vec<(LeaseId, Pid)> {
-        let runs = self.lock();
+        let runs = self.runs.lock();
         let processes = runs.iter().filter(|(_, root)| !root.is_container);
         processes.map(|(lease, root)| (*lease, root.pid)).collect()
     }
 
     /// Marks a run as evicted. Returns false if the run has ended.
     pub(super) fn mark_evicted(&self, lease: LeaseId) -> bool {
-        self.lock().get_mut(&lease).map(|root| root.is_evicted = true).is_some()
+        self.runs.lock().get_mut(&lease).map(|root| root.is_evicted = true).is_some()
     }
 
     /// Blocks until there is a run. Returns false on timeout.
     pub(super) fn wait_for_any(&self, timeout: Duration) -> bool {
-        let waited = self.inserted.wait_timeout_while(self.lock(), timeout, |runs| runs.is_empty());
-        !waited.unwrap_or_else(PoisonError::into_inner).0.is_empty()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<LeaseId, Root>> {
-        self.runs.lock().unwrap_or_else(PoisonError::into_inner)
+        let mut runs = self.runs.lock();
+        self.inserted.wait_while_for(&mut runs, |runs| runs.is_empty(), timeout);
+        !runs.is_empty()
     }
 }
