@@ -12,7 +12,7 @@ use stint_worker_api::Update;
 
 use crate::args::worker::Run;
 use crate::config::{self, Layers, LogFormat, RemoteWorker};
-use crate::daemon::reload::Reload;
+use crate::daemon::reload::{Owner, Reload};
 use crate::daemon::stops::StopRequests;
 use crate::daemon::{certificates, logging, supervisor};
 use crate::exit::Exit;
@@ -153,8 +153,9 @@ async fn work(
         let worker = worker.expect("a configuration was given");
         let upgrades = Upgrades::listen(Pinned::of_remote_worker(config));
         supervisor::ready();
+        let (owner, reloader) = (Owner::RemoteWorker { page_url }, Some(worker.reloader()));
         let reload =
-            Reload::of_remote_worker(layers.clone(), fixed.clone(), worker.reloader(), page_url);
+            Reload { layers: layers.clone(), fixed: fixed.clone(), worker: reloader, owner };
         let asked = tokio::select! {
             why = stop_requests.next() => Ok(why),
             error = worker.failed() => Err(error),

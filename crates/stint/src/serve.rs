@@ -23,7 +23,7 @@ use crate::args::Serve;
 use crate::config;
 use crate::config::{Config, LogFormat};
 use crate::daemon::certificates::{self, Certificates};
-use crate::daemon::reload::Reload;
+use crate::daemon::reload::{Owner, Reload};
 use crate::daemon::stops::StopRequests;
 use crate::daemon::{logging, supervisor};
 use crate::exit::Exit;
@@ -100,7 +100,8 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
         let upgrades = Upgrades::listen(pinned);
         supervisor::ready();
         let worker = parts.worker.as_ref().map(Worker::reloader);
-        let reload = Reload::new(layers, fixed, worker, parts.replica.clone(), process_info);
+        let owner = Owner::Replica(parts.replica.clone(), process_info);
+        let reload = Reload { layers, fixed, worker, owner };
         let sender = parts.worker.as_ref().map(Worker::direct_sender);
         let alerts = cluster_alerts::run(parts.replica.clone(), sender, parts.data_dir.clone());
         let (replica, watched) = (parts.replica.clone(), parts.replica.clone());

@@ -104,6 +104,11 @@ impl Reading {
 
     /// Returns the cost per operation, given `count` operations between this reading and a later one.
     pub(super) fn rows_until(&self, after: &Self, count: u64, operation: &str) -> Vec<Row> {
+        let count = count.max(1);
+        let cpu = |time: Duration| {
+            let ns = time.as_nanos() / u128::from(count);
+            Unit::Processor(Duration::from_nanos(u64::try_from(ns).unwrap_or(u64::MAX)))
+        };
         let mut rows = Vec::new();
         let (mut all, mut written, mut known) = (Duration::ZERO, Some(0_u64), 0);
         for (id, before) in &self.replicas {
@@ -114,42 +119,21 @@ impl Reading {
             all += usage.cpu;
             written = written.zip(usage.written).map(|(sum, one)| sum + one);
             let label = format!("CPU time of replica {id} per {operation}");
-            rows.push(Row::new(
-                format!("cpuOf{id}"),
-                label,
-                Unit::Processor(time_per_operation(usage.cpu, count)),
-            ));
+            rows.push(Row::new(format!("cpuOf{id}"), label, cpu(usage.cpu)));
         }
         if known > 0 {
             let label = format!("total CPU time of {known} replicas per {operation}");
-            rows.push(Row::new(
-                "cpuOfReplicas",
-                label,
-                Unit::Processor(time_per_operation(all, count)),
-            ));
+            rows.push(Row::new("cpuOfReplicas", label, cpu(all)));
         }
         let label = format!("CPU time of the load generator per {operation}");
         let own_cpu = after.own_cpu.saturating_sub(self.own_cpu);
-        rows.push(Row::new(
-            "cpuOfLoad",
-            label,
-            Unit::Processor(time_per_operation(own_cpu, count)),
-        ));
+        rows.push(Row::new("cpuOfLoad", label, cpu(own_cpu)));
         if let Some(written) = written.filter(|_| known > 0) {
             let label = format!("bytes written by {known} replicas per {operation}");
-            rows.push(Row::new("written", label, Unit::Bytes(bytes_per_operation(written, count))));
+            rows.push(Row::new("written", label, Unit::Bytes(written / count)));
         }
         rows
     }
-}
-
-fn time_per_operation(time: Duration, count: u64) -> Duration {
-    let ns = time.as_nanos() / u128::from(count.max(1));
-    Duration::from_nanos(u64::try_from(ns).unwrap_or(u64::MAX))
-}
-
-fn bytes_per_operation(bytes: u64, count: u64) -> u64 {
-    bytes / count.max(1)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use toml::{Table, Value};
 
-use super::keys::{KEYS, Kind};
+use super::keys;
 use super::source::{Error, Source};
 use super::{Config, RemoteWorker, check};
 use crate::usage::Usage;
@@ -32,8 +32,7 @@ impl Generated {
     /// Applies `--set` flags. A value that is not valid TOML is a string.
     pub(crate) fn apply(&mut self, flags: &[(String, String)]) {
         for (key, text) in flags {
-            let is_text = key.starts_with("worker.labels.")
-                || KEYS.iter().any(|known| known.path == key && known.kind == Kind::Text);
+            let is_text = keys::is_text(key);
             let value = text.parse::<Value>().ok().filter(|value| !is_text || value.is_str());
             let path: Vec<_> = key.split('.').collect();
             insert(&mut self.table, &path, value.unwrap_or_else(|| text.as_str().into()));

@@ -12,24 +12,22 @@ use super::remote_worker::default_data_dir;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Key {
     pub(super) path: &'static str,
-    pub(super) kind: Kind,
+    /// Whether a variable or `--set` gives an unquoted string instead of a TOML value, so that an ID of only
+    /// digits is not parsed as a number.
+    is_text: bool,
 }
 
-/// How a value is written in an environment variable or `--set`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    /// An unquoted string, so that an ID of only digits is not parsed as a number.
-    Text,
-    /// A TOML value.
-    Toml,
+/// Returns whether the value of the key at `path` is written as an unquoted string.
+pub(super) fn is_text(path: &str) -> bool {
+    path.starts_with("worker.labels.") || KEYS.iter().any(|key| key.path == path && key.is_text)
 }
 
 const fn text(path: &'static str) -> Key {
-    Key { path, kind: Kind::Text }
+    Key { path, is_text: true }
 }
 
 const fn toml(path: &'static str) -> Key {
-    Key { path, kind: Kind::Toml }
+    Key { path, is_text: false }
 }
 
 /// All keys, in display order.

@@ -8,7 +8,7 @@ use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use super::keys::{self, Kind};
+use super::keys;
 use super::source::{Error, Source};
 
 /// The prefix of all variables that set a key.
@@ -100,9 +100,7 @@ impl Part {
 
     /// Returns whether the key takes an unquoted string.
     pub(super) fn is_text(&self) -> bool {
-        let path = self.path.join(".");
-        path.starts_with("worker.labels.")
-            || keys::KEYS.iter().any(|key| key.path == path && key.kind == Kind::Text)
+        keys::is_text(&self.path.join("."))
     }
 }
 

@@ -46,13 +46,7 @@ impl TryFrom<String> for ClusterId {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let is_digit = |b: u8| b.is_ascii_digit() || (b'a'..=b'f').contains(&b);
-        let number = if text.len() == 32 && text.bytes().all(is_digit) {
-            u128::from_str_radix(&text, 16).ok()
-        } else {
-            None
-        };
-        number.map(|number| Self(number.to_be_bytes())).ok_or_else(|| {
+        parse_hex(&text).map(Self).ok_or_else(|| {
             format!(
                 "invalid cluster ID \"{text}\": expected 32 lower-case hexadecimal digits, \
                  identical on all replicas and unique to this cluster; generate one with \
@@ -73,15 +67,7 @@ impl TryFrom<String> for AdminTokenHash {
     fn try_from(text: String) -> Result<Self, String> {
         // Accept the output of `sha256sum FILE`, which appends the file name.
         let text = text.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
-        let mut hash = [0; 32];
-        let pairs = text.as_bytes().chunks(2);
-        let is_digit = |b: u8| b.is_ascii_digit() || (b'a'..=b'f').contains(&b);
-        let is_hash = text.len() == 64 && text.bytes().all(is_digit);
-        for (byte, pair) in hash.iter_mut().zip(pairs) {
-            let digits = std::str::from_utf8(pair).unwrap_or_default();
-            *byte = u8::from_str_radix(digits, 16).unwrap_or_default();
-        }
-        if is_hash {
+        if let Some(hash) = parse_hex(&text) {
             return Ok(Self(TokenHash(hash)));
         }
         // Do not echo the value, in case it is the token itself.
@@ -89,6 +75,14 @@ impl TryFrom<String> for AdminTokenHash {
              `printf %s TOKEN | sha256sum`"
             .to_owned())
     }
+}
+
+/// Parses exactly `N` bytes of lower-case hexadecimal digits.
+fn parse_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
+    let digit = |c: char| u8::try_from(c.to_digit(16).filter(|_| !c.is_ascii_uppercase())?).ok();
+    let digits: Vec<u8> = text.chars().map(digit).collect::<Option<_>>()?;
+    let (pairs, []) = digits.as_chunks::<2>() else { return None };
+    pairs.iter().map(|&[high, low]| high * 16 + low).collect::<Vec<_>>().try_into().ok()
 }
 
 /// A listen address: an IP address and a port.

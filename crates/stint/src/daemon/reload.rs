@@ -20,16 +20,16 @@ const TOPIC: &str = "configuration";
 
 /// The state needed to reload a configuration.
 pub(crate) struct Reload {
-    layers: Layers,
+    pub(crate) layers: Layers,
     /// The startup values of the keys that need a restart to change.
-    fixed: BTreeMap<&'static str, String>,
+    pub(crate) fixed: BTreeMap<&'static str, String>,
     /// `None` if the process runs no jobs.
-    worker: Option<Reloader>,
-    owner: Owner,
+    pub(crate) worker: Option<Reloader>,
+    pub(crate) owner: Owner,
 }
 
 /// The kind of process being reloaded.
-enum Owner {
+pub(crate) enum Owner {
     /// A replica, with the diagnostics that hold a copy of its configuration.
     Replica(Replica, Arc<ProcessInfo>),
     /// A remote worker, with the default base URL for links.
@@ -37,25 +37,6 @@ enum Owner {
 }
 
 impl Reload {
-    pub(crate) fn new(
-        layers: Layers,
-        fixed: BTreeMap<&'static str, String>,
-        worker: Option<Reloader>,
-        replica: Replica,
-        process_info: Arc<ProcessInfo>,
-    ) -> Self {
-        Self { layers, fixed, worker, owner: Owner::Replica(replica, process_info) }
-    }
-
-    pub(crate) fn of_remote_worker(
-        layers: Layers,
-        fixed: BTreeMap<&'static str, String>,
-        worker: Reloader,
-        page_url: String,
-    ) -> Self {
-        Self { layers, fixed, worker: Some(worker), owner: Owner::RemoteWorker { page_url } }
-    }
-
     /// Reloads the configuration on every SIGHUP.
     pub(crate) async fn on(mut self, mut hang_ups: Signal) -> Infallible {
         (self, ()) = self.run_blocking(Self::warn_of_missing).await;

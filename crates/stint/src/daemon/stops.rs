@@ -1,6 +1,6 @@
 //! Shutdown triggers: signals and the end of standard input.
 
-use std::io::{ErrorKind, Read as _};
+use std::io;
 
 use anyhow::Context as _;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -102,15 +102,7 @@ fn end_of_stdin() -> anyhow::Result<oneshot::Receiver<()>> {
     std::thread::Builder::new()
         .name("stdin".to_owned())
         .spawn(move || {
-            let mut buffer = [0; 1_024];
-            let mut input = std::io::stdin().lock();
-            loop {
-                match input.read(&mut buffer) {
-                    Ok(count) if count > 0 => {}
-                    Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                    Ok(_) | Err(_) => break,
-                }
-            }
+            io::copy(&mut io::stdin().lock(), &mut io::sink()).ok();
             drop(alive);
         })
         .context("cannot watch standard input")?;
