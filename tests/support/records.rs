@@ -106,7 +106,7 @@ fn timestamp(time: Option<&ApiTimestamp>) -> Timestamp {
 /// Converts a cron tick from the API.
 pub(crate) fn tick_record(received: &v0::CronTick) -> TickRecord {
     let job = (!received.job_id.is_empty()).then(|| parse_id(&received.job_id));
-    let reason = SkipReason::ALL.into_iter().find(|reason| reason.name() == received.skip_reason);
+    let reason = SkipReason::named(&received.skip_reason);
     let fate = match (reason, job) {
         (Some(reason), job) => TickOutcome::Skipped(Skip { reason, job }),
         (None, Some(job)) if received.skip_reason.is_empty() => TickOutcome::Fired(job),
@@ -126,7 +126,7 @@ pub(crate) fn tick_record(received: &v0::CronTick) -> TickRecord {
 
 /// Converts a job from a watch event. Fields that the API does not expose get their defaults.
 fn job(received: &v0::Job) -> Arc<Job> {
-    let status = Status::ALL.into_iter().find(|status| status.name() == received.status);
+    let status = Status::named(&received.status);
     let status = status.unwrap_or_else(|| panic!("unknown status: {received:?}"));
     let attempt = |attempt: &v0::Attempt| Attempt {
         number: attempt.number,

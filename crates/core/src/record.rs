@@ -1,5 +1,8 @@
 //! Plain data types: commands, stored records, replies and events. None of them depends on the state.
 
+#[macro_use]
+mod named;
+
 mod action;
 mod alert;
 mod backfill;

@@ -240,7 +240,7 @@ pub(crate) fn one_of<T: Default, const N: usize>(
 
 pub(crate) fn role(text: &str) -> Result<Role, ApiError> {
     let names = Role::ALL.map(Role::name).join(", ");
-    Role::of_name(text)
+    Role::named(text)
         .ok_or_else(|| ApiError::field("role", format!("one of {names}"), quoted(text)))
 }
 

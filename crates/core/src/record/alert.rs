@@ -19,29 +19,31 @@ pub enum Subject {
     Condition(String),
 }
 
-/// The kind of event that a notification reports.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Occasion {
-    /// A job failed and will not be retried.
-    Failure,
-    /// The first success after a failure or a `missing` alarm.
-    Recovery,
-    /// Any success.
-    Success,
-    /// A job has not started within [`Alerts::late`].
-    Late,
-    /// A job has run for longer than [`Alerts::slow`].
-    Slow,
-    /// There was no success within [`Alerts::expect_every`].
-    Missing,
-    /// Ticks were skipped unintentionally, or a job expired before it started.
-    Skipped,
-    /// The worker that ran a job died.
-    WorkerLost,
-    /// A step of a workflow waits for a person.
-    Approval,
-    /// A user is testing the notifier.
-    Test,
+named_enum! {
+    /// The kind of event that a notification reports.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum Occasion {
+        /// A job failed and will not be retried.
+        Failure = "failure",
+        /// The first success after a failure or a `missing` alarm.
+        Recovery = "recovery",
+        /// Any success.
+        Success = "success",
+        /// A job has not started within [`Alerts::late`].
+        Late = "late",
+        /// A job has run for longer than [`Alerts::slow`].
+        Slow = "slow",
+        /// There was no success within [`Alerts::expect_every`].
+        Missing = "missing",
+        /// Ticks were skipped unintentionally, or a job expired before it started.
+        Skipped = "skipped",
+        /// The worker that ran a job died.
+        WorkerLost = "worker_lost",
+        /// A step of a workflow waits for a person.
+        Approval = "approval",
+        /// A user is testing the notifier.
+        Test = "test",
+    }
 }
 
 /// Notifier names by occasion. An empty set disables notifications, and an absent occasion inherits them.
@@ -133,25 +135,4 @@ impl Occasion {
         Self::WorkerLost,
         Self::Approval,
     ];
-
-    /// Returns the name used in files, the API and the log.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Failure => "failure",
-            Self::Recovery => "recovery",
-            Self::Success => "success",
-            Self::Late => "late",
-            Self::Slow => "slow",
-            Self::Missing => "missing",
-            Self::Skipped => "skipped",
-            Self::WorkerLost => "worker_lost",
-            Self::Approval => "approval",
-            Self::Test => "test",
-        }
-    }
-
-    /// Looks up an occasion by name.
-    pub fn named(name: &str) -> Option<Self> {
-        Self::DECLARED.into_iter().chain([Self::Test]).find(|one| one.name() == name)
-    }
 }

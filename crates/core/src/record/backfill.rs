@@ -42,28 +42,17 @@ pub struct NewBackfill {
     pub max_running: u32,
 }
 
-/// The policy for a tick that already has a job. A tick with an unfinished job is always skipped.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Rerun {
-    /// Skip the tick.
-    #[default]
-    None,
-    /// Run the tick again unless its latest job succeeded.
-    Failed,
-    /// Run the tick again.
-    All,
-}
-
-impl Rerun {
-    pub const ALL: [Self; 3] = [Self::None, Self::Failed, Self::All];
-
-    /// Returns the name used in the API.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::None => "none",
-            Self::Failed => "failed",
-            Self::All => "all",
-        }
+named_enum! {
+    /// The policy for a tick that already has a job. A tick with an unfinished job is always skipped.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+    pub enum Rerun {
+        /// Skip the tick.
+        #[default]
+        None = "none",
+        /// Run the tick again unless its latest job succeeded.
+        Failed = "failed",
+        /// Run the tick again.
+        All = "all",
     }
 }
 

@@ -49,28 +49,17 @@ impl Placement {
     }
 }
 
-/// A strategy for choosing among eligible workers. It applies for [`crate::limits::RESERVATION_TIME`] after a job is
-/// due.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Prefer {
-    /// Prefer the worker with the fewest runs.
-    Spread,
-    /// Prefer the worker with the most runs.
-    Pack,
-    /// Prefer the worker that last ran the action.
-    Same,
-}
-
-impl Prefer {
-    pub const ALL: [Self; 3] = [Self::Spread, Self::Pack, Self::Same];
-
-    /// Returns the name used in the API.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Spread => "spread",
-            Self::Pack => "pack",
-            Self::Same => "same",
-        }
+named_enum! {
+    /// A strategy for choosing among eligible workers. It applies for [`crate::limits::RESERVATION_TIME`] after a job
+    /// is due.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Prefer {
+        /// Prefer the worker with the fewest runs.
+        Spread = "spread",
+        /// Prefer the worker with the most runs.
+        Pack = "pack",
+        /// Prefer the worker that last ran the action.
+        Same = "same",
     }
 }
 
@@ -84,7 +73,7 @@ impl FromStr for Prefer {
     type Err = ParsePreferError;
 
     fn from_str(text: &str) -> Result<Self, ParsePreferError> {
-        Self::ALL.into_iter().find(|prefer| prefer.name() == text).ok_or(ParsePreferError)
+        Self::named(text).ok_or(ParsePreferError)
     }
 }
 

@@ -1,44 +1,33 @@
 //! Job statuses and their transition table.
 
-/// The lifecycle stage of a job. [`Status::name`] gives its name in the v0 API.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Status {
-    /// Unclaimed, waiting to be picked up by a worker.
-    Waiting,
-    /// Being run by a worker.
-    Running,
-    /// Completed successfully.
-    Done,
-    /// Completed with errors.
-    Error,
-    /// Cancellation was requested, and its worker is stopping it.
-    CancelRequest,
-    /// Canceled, not fully executed.
-    Cancel,
-    /// The job and its output have been removed.
-    Deleted,
-    /// Its worker was declared dead; other workers can claim the job.
-    WorkerDead,
-    /// Its worker was stopped gracefully; other workers can claim the job.
-    WorkerShutdown,
-    /// Its dead worker has returned and is stopping any leftover processes.
-    WorkerResurrection,
+named_enum! {
+    /// The lifecycle stage of a job. [`Status::name`] gives its name in the v0 API.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Status {
+        /// Unclaimed, waiting to be picked up by a worker.
+        Waiting = "waiting",
+        /// Being run by a worker.
+        Running = "running",
+        /// Completed successfully.
+        Done = "done",
+        /// Completed with errors.
+        Error = "error",
+        /// Cancellation was requested, and its worker is stopping it.
+        CancelRequest = "cancel_request",
+        /// Canceled, not fully executed.
+        Cancel = "cancel",
+        /// The job and its output have been removed.
+        Deleted = "deleted",
+        /// Its worker was declared dead; other workers can claim the job.
+        WorkerDead = "worker_dead",
+        /// Its worker was stopped gracefully; other workers can claim the job.
+        WorkerShutdown = "worker_shutdown",
+        /// Its dead worker has returned and is stopping any leftover processes.
+        WorkerResurrection = "worker_resurrection",
+    }
 }
 
 impl Status {
-    pub const ALL: [Self; 10] = [
-        Self::Waiting,
-        Self::Running,
-        Self::Done,
-        Self::Error,
-        Self::CancelRequest,
-        Self::Cancel,
-        Self::Deleted,
-        Self::WorkerDead,
-        Self::WorkerShutdown,
-        Self::WorkerResurrection,
-    ];
-
     /// Checks whether a job may change from this status to `next`.
     ///
     /// Every status change is checked here. Like a waiting job, one that lost its worker can be canceled
@@ -74,22 +63,6 @@ impl Status {
     /// Checks whether the job has a live lease and holds capacity.
     pub const fn is_running(self) -> bool {
         matches!(self, Self::Running | Self::CancelRequest)
-    }
-
-    /// Returns the name used in the v0 API.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Waiting => "waiting",
-            Self::Running => "running",
-            Self::Done => "done",
-            Self::Error => "error",
-            Self::CancelRequest => "cancel_request",
-            Self::Cancel => "cancel",
-            Self::Deleted => "deleted",
-            Self::WorkerDead => "worker_dead",
-            Self::WorkerShutdown => "worker_shutdown",
-            Self::WorkerResurrection => "worker_resurrection",
-        }
     }
 }
 

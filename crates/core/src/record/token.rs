@@ -13,33 +13,16 @@ pub const FIRST_USER: &str = "admin";
 /// The prefix of a run token's secret, which is followed by 64 hex digits. A user token is never that long.
 pub const RUN_TOKEN_PREFIX: &str = "stint_job_";
 
-/// The permissions of a token. Each role includes those before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Role {
-    /// Has read-only access.
-    Viewer,
-    /// Can also manage jobs, capacities, crons and action configs.
-    Operator,
-    /// Can also manage tokens and settings, and read the audit log.
-    Admin,
-}
-
-impl Role {
-    /// All roles, least privileged first.
-    pub const ALL: [Self; 3] = [Self::Viewer, Self::Operator, Self::Admin];
-
-    /// Returns the name used in the API.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Viewer => "viewer",
-            Self::Operator => "operator",
-            Self::Admin => "admin",
-        }
-    }
-
-    /// Looks up a role by name.
-    pub fn of_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|role| role.name() == name)
+named_enum! {
+    /// The permissions of a token. Each role includes those before it.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Role {
+        /// Has read-only access.
+        Viewer = "viewer",
+        /// Can also manage jobs, capacities, crons and action configs.
+        Operator = "operator",
+        /// Can also manage tokens and settings, and read the audit log.
+        Admin = "admin",
     }
 }
 

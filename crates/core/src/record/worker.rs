@@ -8,25 +8,16 @@ use crate::record::{
     LeaseId, RemoteIdentity, Saturated, Span, Timestamp, WorkerId,
 };
 
-/// The liveness of a worker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum WorkerStatus {
-    /// It renews its lease.
-    Running,
-    /// Its lease expired. It keeps the runs that have a `disconnect_timeout`.
-    Dead,
-    /// It shut down gracefully.
-    Shutdown,
-}
-
-impl WorkerStatus {
-    /// Returns the name used in the v0 API.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Running => "running",
-            Self::Dead => "dead",
-            Self::Shutdown => "shutdown",
-        }
+named_enum! {
+    /// The liveness of a worker.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum WorkerStatus {
+        /// It renews its lease.
+        Running = "running",
+        /// Its lease expired. It keeps the runs that have a `disconnect_timeout`.
+        Dead = "dead",
+        /// It shut down gracefully.
+        Shutdown = "shutdown",
     }
 }
 

@@ -70,16 +70,18 @@ pub enum StepKind {
     },
 }
 
-/// The condition on its predecessors under which a job runs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub enum When {
-    /// All of them succeeded.
-    #[default]
-    Success,
-    /// At least one of them failed, or did not run because of an earlier failure.
-    Failure,
-    /// They have finished, in whatever way.
-    Always,
+named_enum! {
+    /// The condition on its predecessors under which a job runs.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+    pub enum When {
+        /// All of them succeeded.
+        #[default]
+        Success = "success",
+        /// At least one of them failed, or did not run because of an earlier failure.
+        Failure = "failure",
+        /// They have finished, in whatever way.
+        Always = "always",
+    }
 }
 
 /// The settings of a step that runs one job for each item of a list.
@@ -348,24 +350,6 @@ fn links_of(steps: &[Step]) -> Vec<Links> {
         }
     }
     links
-}
-
-impl When {
-    pub const ALL: [Self; 3] = [Self::Success, Self::Failure, Self::Always];
-
-    /// Returns the name used in files and the API.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Success => "success",
-            Self::Failure => "failure",
-            Self::Always => "always",
-        }
-    }
-
-    /// Looks up a condition by name.
-    pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|when| when.name() == name)
-    }
 }
 
 impl StepError {

@@ -375,7 +375,7 @@ fn token(words: &mut Words<'_>, state: &State) -> Result<Command, String> {
     let expires_in = words.named_span("expires")?;
     Ok(Command::CreateToken(Box::new(NewToken {
         user,
-        role: Role::of_name(role).ok_or_else(|| format!("{role} is not a role"))?,
+        role: Role::named(role).ok_or_else(|| format!("{role} is not a role"))?,
         hash: hash(words)?,
         expires_at: expires_in.map(|ms| state.now().plus(Span::from_ms(ms))),
         description: words.named("for").unwrap_or_default().to_owned(),

@@ -4,54 +4,32 @@ use std::collections::BTreeSet;
 
 use crate::record::{CronId, Span, Timeout, Timestamp, limits};
 
-/// The policy for missed ticks. A tick is missed if it could not be processed within its window, or if the
-/// cron was paused. Ticks within the window always fire.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub enum Missed {
-    /// Skip all missed ticks.
-    Skip,
-    /// Fire the last missed tick, unless a tick within the window fires.
-    #[default]
-    One,
-    /// Fire every missed tick, up to the latest [`limits::TICKS_CAUGHT_UP_MAX`].
-    All,
-}
-
-impl Missed {
-    pub const ALL: [Self; 3] = [Self::Skip, Self::One, Self::All];
-
-    /// Returns the name used in the API.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Skip => "skip",
-            Self::One => "one",
-            Self::All => "all",
-        }
+named_enum! {
+    /// The policy for missed ticks. A tick is missed if it could not be processed within its window, or if the
+    /// cron was paused. Ticks within the window always fire.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+    pub enum Missed {
+        /// Skip all missed ticks.
+        Skip = "skip",
+        /// Fire the last missed tick, unless a tick within the window fires.
+        #[default]
+        One = "one",
+        /// Fire every missed tick, up to the latest [`limits::TICKS_CAUGHT_UP_MAX`].
+        All = "all",
     }
 }
 
-/// The policy for a tick while an earlier job of the cron is unfinished.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub enum Overlap {
-    /// Create the job anyway.
-    #[default]
-    Allow,
-    /// Skip the tick.
-    Skip,
-    /// Cancel the earlier jobs and create the new one.
-    Replace,
-}
-
-impl Overlap {
-    pub const ALL: [Self; 3] = [Self::Allow, Self::Skip, Self::Replace];
-
-    /// Returns the name used in the API.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Allow => "allow",
-            Self::Skip => "skip",
-            Self::Replace => "replace",
-        }
+named_enum! {
+    /// The policy for a tick while an earlier job of the cron is unfinished.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+    pub enum Overlap {
+        /// Create the job anyway.
+        #[default]
+        Allow = "allow",
+        /// Skip the tick.
+        Skip = "skip",
+        /// Cancel the earlier jobs and create the new one.
+        Replace = "replace",
     }
 }
 

@@ -43,81 +43,44 @@ pub struct Skip {
     pub job: Option<JobId>,
 }
 
-/// The reason why a tick created no job.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum SkipReason {
-    /// The tick was not processed within its window, and the `missed` policy does not catch up on it.
-    Missed,
-    /// Like `Missed`, but the cron was paused at the time of the tick.
-    Paused,
-    /// More than [`limits::TICKS_CAUGHT_UP_MAX`] ticks were waiting to be caught up on.
-    TooMany,
-    /// An earlier job was unfinished.
-    Overlap,
-    /// The limit on unfinished jobs was reached.
-    QueueFull,
-    /// No worker offers the action any more.
-    NoSuchAction,
-    /// The action's jobs already had too many different capacity maps.
-    TooManyShapes,
-    /// The job would have had too many parameters, including those of the action config.
-    TooManyParameters,
-    /// The action rejected the job's parameters.
-    BadParameters,
-    /// The cron's calendars exclude the day.
-    Calendar,
-    /// The cron was replaced while the tick was due.
-    Replaced,
-    /// The cron was deleted while the tick was due.
-    Deleted,
-    /// The worker was dead or stopped.
-    WorkerGone,
-    /// The worker was draining.
-    WorkerDraining,
-    /// No worker both offers the action and matches its selector.
-    NoWorker,
+named_enum! {
+    /// The reason why a tick created no job.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum SkipReason {
+        /// The tick was not processed within its window, and the `missed` policy does not catch up on it.
+        Missed = "missed",
+        /// Like `Missed`, but the cron was paused at the time of the tick.
+        Paused = "paused",
+        /// More than [`limits::TICKS_CAUGHT_UP_MAX`] ticks were waiting to be caught up on.
+        TooMany = "too_many",
+        /// An earlier job was unfinished.
+        Overlap = "overlap",
+        /// The limit on unfinished jobs was reached.
+        QueueFull = "queue_full",
+        /// No worker offers the action any more.
+        NoSuchAction = "no_such_action",
+        /// The action's jobs already had too many different capacity maps.
+        TooManyShapes = "too_many_shapes",
+        /// The job would have had too many parameters, including those of the action config.
+        TooManyParameters = "too_many_parameters",
+        /// The action rejected the job's parameters.
+        BadParameters = "bad_parameters",
+        /// The cron's calendars exclude the day.
+        Calendar = "calendar",
+        /// The cron was replaced while the tick was due.
+        Replaced = "replaced",
+        /// The cron was deleted while the tick was due.
+        Deleted = "deleted",
+        /// The worker was dead or stopped.
+        WorkerGone = "worker_gone",
+        /// The worker was draining.
+        WorkerDraining = "worker_draining",
+        /// No worker both offers the action and matches its selector.
+        NoWorker = "no_worker",
+    }
 }
 
 impl SkipReason {
-    pub const ALL: [Self; 15] = [
-        Self::Missed,
-        Self::Paused,
-        Self::TooMany,
-        Self::Overlap,
-        Self::QueueFull,
-        Self::NoSuchAction,
-        Self::TooManyShapes,
-        Self::TooManyParameters,
-        Self::BadParameters,
-        Self::Calendar,
-        Self::Replaced,
-        Self::Deleted,
-        Self::WorkerGone,
-        Self::WorkerDraining,
-        Self::NoWorker,
-    ];
-
-    /// Returns the name used in the API.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Missed => "missed",
-            Self::Paused => "paused",
-            Self::TooMany => "too_many",
-            Self::Overlap => "overlap",
-            Self::QueueFull => "queue_full",
-            Self::NoSuchAction => "no_such_action",
-            Self::TooManyShapes => "too_many_shapes",
-            Self::TooManyParameters => "too_many_parameters",
-            Self::BadParameters => "bad_parameters",
-            Self::Calendar => "calendar",
-            Self::Replaced => "replaced",
-            Self::Deleted => "deleted",
-            Self::WorkerGone => "worker_gone",
-            Self::WorkerDraining => "worker_draining",
-            Self::NoWorker => "no_worker",
-        }
-    }
-
     /// Maps the refusal of a tick's job to a skip reason.
     pub(crate) fn of(refusal: &Refusal) -> Self {
         if matches!(refusal, Refusal::NoSuchAction(_) | Refusal::BadStep { .. }) {

@@ -12,20 +12,22 @@ pub enum Conclusion {
     Skipped,
 }
 
-/// The stage of a step.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StepState {
-    /// It waits for its predecessors.
-    Blocked,
-    /// It waits for a worker, a limit, a retry or a person.
-    Waiting,
-    Running,
-    Succeeded,
-    Failed,
-    /// It was canceled or deleted.
-    Canceled,
-    /// It did not run or it skipped itself, for the reason in [`StepRecord::reason`].
-    Skipped,
+named_enum! {
+    /// The stage of a step.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum StepState {
+        /// It waits for its predecessors.
+        Blocked = "blocked",
+        /// It waits for a worker, a limit, a retry or a person.
+        Waiting = "waiting",
+        Running = "running",
+        Succeeded = "succeeded",
+        Failed = "failed",
+        /// It was canceled or deleted.
+        Canceled = "canceled",
+        /// It did not run or it skipped itself, for the reason in [`StepRecord::reason`].
+        Skipped = "skipped",
+    }
 }
 
 /// The reason why a job ended, where its status and attempts do not say.
@@ -36,28 +38,30 @@ pub struct EndReason {
     pub detail: String,
 }
 
-/// The kind of an [`EndReason`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum EndKind {
-    /// It did not run, because a predecessor failed.
-    UpstreamFailed,
-    /// It did not run, because a predecessor was skipped.
-    UpstreamSkipped,
-    /// It runs only after a failure, and there was none.
-    NothingFailed,
-    /// It did not run, because its run was canceled or reached its deadline.
-    RunCanceled,
-    /// Its process exited with one of the step's `skip_exit_codes`.
-    Skipped,
-    /// Its parameters or its list of items could not be built.
-    BadInput,
-    /// A person rejected the approval.
-    Rejected,
-    ApprovalTimeout,
-    /// The run reached its deadline.
-    Deadline,
-    /// A step of the run, or an item of the fan-out, failed.
-    StepFailed,
+named_enum! {
+    /// The kind of an [`EndReason`].
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum EndKind {
+        /// It did not run, because a predecessor failed.
+        UpstreamFailed = "upstream_failed",
+        /// It did not run, because a predecessor was skipped.
+        UpstreamSkipped = "upstream_skipped",
+        /// It runs only after a failure, and there was none.
+        NothingFailed = "nothing_failed",
+        /// It did not run, because its run was canceled or reached its deadline.
+        RunCanceled = "run_canceled",
+        /// Its process exited with one of the step's `skip_exit_codes`.
+        Skipped = "skipped",
+        /// Its parameters or its list of items could not be built.
+        BadInput = "bad_input",
+        /// A person rejected the approval.
+        Rejected = "rejected",
+        ApprovalTimeout = "approval_timeout",
+        /// The run reached its deadline.
+        Deadline = "deadline",
+        /// A step of the run, or an item of the fan-out, failed.
+        StepFailed = "step_failed",
+    }
 }
 
 /// The failure that a run or fan-out reports.
@@ -125,16 +129,6 @@ impl StepRecord {
 }
 
 impl StepState {
-    pub const ALL: [Self; 7] = [
-        Self::Blocked,
-        Self::Waiting,
-        Self::Running,
-        Self::Succeeded,
-        Self::Failed,
-        Self::Canceled,
-        Self::Skipped,
-    ];
-
     pub const fn is_final(self) -> bool {
         !matches!(self, Self::Blocked | Self::Waiting | Self::Running)
     }
@@ -143,35 +137,9 @@ impl StepState {
     pub const fn is_failure(self) -> bool {
         matches!(self, Self::Failed | Self::Canceled)
     }
-
-    /// Returns the name used in the API.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Blocked => "blocked",
-            Self::Waiting => "waiting",
-            Self::Running => "running",
-            Self::Succeeded => "succeeded",
-            Self::Failed => "failed",
-            Self::Canceled => "canceled",
-            Self::Skipped => "skipped",
-        }
-    }
 }
 
 impl EndKind {
-    pub const ALL: [Self; 10] = [
-        Self::UpstreamFailed,
-        Self::UpstreamSkipped,
-        Self::NothingFailed,
-        Self::RunCanceled,
-        Self::Skipped,
-        Self::BadInput,
-        Self::Rejected,
-        Self::ApprovalTimeout,
-        Self::Deadline,
-        Self::StepFailed,
-    ];
-
     /// Checks whether the job was skipped, and nothing failed to cause that.
     pub const fn is_harmless(self) -> bool {
         matches!(self, Self::UpstreamSkipped | Self::NothingFailed | Self::Skipped)
@@ -180,21 +148,5 @@ impl EndKind {
     /// Checks whether the job was skipped, for whatever reason.
     pub const fn is_skip(self) -> bool {
         self.is_harmless() || matches!(self, Self::UpstreamFailed | Self::RunCanceled)
-    }
-
-    /// Returns the name used in the API.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::UpstreamFailed => "upstream_failed",
-            Self::UpstreamSkipped => "upstream_skipped",
-            Self::NothingFailed => "nothing_failed",
-            Self::RunCanceled => "run_canceled",
-            Self::Skipped => "skipped",
-            Self::BadInput => "bad_input",
-            Self::Rejected => "rejected",
-            Self::ApprovalTimeout => "approval_timeout",
-            Self::Deadline => "deadline",
-            Self::StepFailed => "step_failed",
-        }
     }
 }
