@@ -53,4 +53,5 @@ mod integration {
     mod top;
     pub(crate) mod upgrade;
     mod workers;
+    mod workflow_guide;
 }
