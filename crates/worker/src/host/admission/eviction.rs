@@ -2,9 +2,10 @@
 //!
 //! The kernel's OOM killer acts only when it can reclaim nothing more. Until then it drops the page cache, which
 //! holds this program's code, and every thread waits for the disk. That can last minutes, which is long enough
-//! to lose the lease and the leadership. The check has its own thread, so that it runs on as few pages as
-//! possible. The kernel remains the fallback.
+//! to lose the lease and the leadership. The worker therefore acts while its code still fits into memory,
+//! on a thread that waits for nothing else. The kernel remains the fallback.
 
+use std::fs;
 use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::Duration;
@@ -12,8 +13,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::limits::{
-    EVICTION_BYTES_MAX, EVICTION_DIVISOR, EVICTION_PAUSE, FILL_BYTES_PER_MS,
-    MEMORY_CHECK_PAUSE_MIN, SAMPLE_INTERVAL_MAX,
+    EVICTION_PAUSE, FILL_BYTES_PER_MS, MEMORY_CHECK_PAUSE_MIN, SAMPLE_INTERVAL_MAX,
 };
 use super::roots::Roots;
 use super::sample::{Sampler, usage};
@@ -35,7 +35,7 @@ pub(crate) fn start_eviction(sampler: Arc<Sampler>, roots: Weak<Roots>) {
 /// Evicts a run if memory is low. Returns the time until the next check.
 fn check(sampler: &Sampler, roots: &Roots) -> Duration {
     let Some(space) = sampler.memory() else { return SAMPLE_INTERVAL_MAX };
-    let floor_bytes = (space.total_bytes / EVICTION_DIVISOR).min(EVICTION_BYTES_MAX);
+    let floor_bytes = sampler.floor_bytes(space);
     if let Some(spare_bytes) = space.free_bytes.checked_sub(floor_bytes) {
         let until_full = Duration::from_millis(spare_bytes / FILL_BYTES_PER_MS);
         return until_full.clamp(MEMORY_CHECK_PAUSE_MIN, SAMPLE_INTERVAL_MAX);
@@ -53,7 +53,6 @@ fn evict_largest(roots: &Roots, needed_bytes: u64) {
         let mut pids = Vec::new();
         let bytes = usage(guardian, |pid| pids.extend(pid.parse().ok().and_then(Pid::from_raw)))?
             .resident_bytes;
-        pids.retain(|pid| *pid != guardian);
         Some((bytes, lease, pids))
     };
     let runs: Vec<_> = roots.guardians().into_iter().filter_map(measure).collect();
@@ -62,7 +61,10 @@ fn evict_largest(roots: &Roots, needed_bytes: u64) {
         return;
     };
     if total_bytes >= needed_bytes && roots.mark_evicted(lease) {
-        for pid in pids {
+        // The list starts with the guardian, which is two processes if the run has a PID namespace.
+        let name = |pid: &Pid| fs::read(format!("/proc/{}/comm", pid.as_raw_nonzero())).ok();
+        let guardian = pids.first().and_then(name);
+        for pid in pids.into_iter().skip_while(|pid| name(pid) == guardian) {
             // The process may have exited already.
             kill_process(pid, Signal::KILL).ok();
         }

@@ -97,11 +97,10 @@ pub(super) const SIZE_LIFETIME: Duration = Duration::from_secs(10);
 /// machine may be counting on the same memory.
 pub(super) const LAST_FIT_PAUSE: Duration = Duration::from_secs(2);
 
-/// The divisor for the share of total memory below which a run is evicted. The share is smaller than the
-/// reserve, so runs of the expected size are never evicted.
-pub(super) const EVICTION_DIVISOR: u64 = 16;
+/// The divisor for the largest share of total memory that is kept free for the program's code.
+pub(super) const EVICTION_DIVISOR: u64 = 5;
 
-/// No run is evicted while this much memory is available. It holds the program's code several times over.
+/// No run is evicted while this much memory is available. It holds the code that even a debug build uses.
 pub(super) const EVICTION_BYTES_MAX: u64 = 64 << 20;
 
 /// The time that a killed run gets to release its memory before the next check.

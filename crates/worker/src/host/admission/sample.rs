@@ -8,7 +8,8 @@ use rustix::process::Pid;
 use stint_core::{Bottleneck, LeaseId};
 
 use super::limits::{
-    CPU_PRESSURE_PERCENT, IO_PRESSURE_PERCENT, MEMORY_PRESSURE_PERCENT, SAMPLE_TASKS_MAX,
+    CPU_PRESSURE_PERCENT, EVICTION_BYTES_MAX, EVICTION_DIVISOR, IO_PRESSURE_PERCENT,
+    MEMORY_PRESSURE_PERCENT, SAMPLE_TASKS_MAX,
 };
 use super::roots::Roots;
 use crate::host::cgroup::{MemoryCgroups, MemorySpace};
@@ -45,6 +46,8 @@ pub(crate) struct Sampler {
     memory_cgroups: MemoryCgroups,
     /// Whether the kernel lists a thread's children (`CONFIG_PROC_CHILDREN`).
     has_children_files: bool,
+    /// The size of this program's file, at most [`EVICTION_BYTES_MAX`].
+    code_bytes: u64,
 }
 
 impl Sample {
@@ -61,6 +64,9 @@ impl Sampler {
         Self {
             memory_cgroups: MemoryCgroups::find(),
             has_children_files: fs::exists("/proc/thread-self/children").unwrap_or(false),
+            code_bytes: fs::metadata("/proc/self/exe")
+                .map_or(u64::MAX, |file| file.len())
+                .min(EVICTION_BYTES_MAX),
         }
     }
 
@@ -72,7 +78,16 @@ impl Sampler {
         // Sample the runs first. Memory that a run allocates in between is then counted twice instead of
         // missed.
         let runs = runs.collect();
-        Sample { stalls: Stalls::read(), memory: self.memory(), runs }
+        let memory = self.memory().map(|space| Space {
+            free_bytes: space.free_bytes.saturating_sub(self.floor_bytes(space)),
+            ..space
+        });
+        Sample { stalls: Stalls::read(), memory, runs }
+    }
+
+    /// Returns the memory that runs must leave free. With less, the kernel drops this program's code.
+    pub(super) fn floor_bytes(&self, space: Space) -> u64 {
+        self.code_bytes.min(space.total_bytes / EVICTION_DIVISOR)
     }
 
     /// Returns the memory of the machine or of the worker's cgroup, whichever has less free.
