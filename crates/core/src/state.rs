@@ -246,10 +246,10 @@ impl State {
         let (worker, was_claimable) = (slot.worker, slot.is_claimable());
         let before = (slot.token, slot.ending.is_some());
         let (status, alarm, had_run) = (slot.status, slot.alarm, slot.holds_slot());
-        let flow_keys = FlowKeys::of(slot);
+        let (was_running, flow_keys) = (slot.counts_as_running(), FlowKeys::of(slot));
         f(Arc::make_mut(slot));
         let job = Arc::clone(slot);
-        self.index.set_running(&job.spec.action, status.is_running(), job.status.is_running());
+        self.index.set_running(&job.spec.action, was_running, job.counts_as_running());
         self.index.set_status(Some(status), Some(job.status));
         self.index.set_worker(ListKey::of(&job), worker, job.worker);
         self.family.update(before, &job);

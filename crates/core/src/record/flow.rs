@@ -241,6 +241,11 @@ impl Job {
         self.run().is_some() || self.is_started_run()
     }
 
+    /// Checks whether the job is one of the running jobs of its action. A fan-out only shares the action of its items.
+    pub(crate) fn counts_as_running(&self) -> bool {
+        self.status.is_running() && self.fan_out().is_none()
+    }
+
     pub(crate) fn is_started_run(&self) -> bool {
         self.workflow_run().is_some() && self.status.is_running() && self.started_at().is_some()
     }

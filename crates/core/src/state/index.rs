@@ -60,7 +60,7 @@ impl Index {
             let other = keys.insert(key.clone(), job.id);
             assert!(other.is_none(), "job {} has the same unique key as {other:?}", job.id);
         }
-        self.set_running(&job.spec.action, false, job.status.is_running());
+        self.set_running(&job.spec.action, false, job.counts_as_running());
         self.set_status(None, Some(job.status));
     }
 
@@ -108,7 +108,7 @@ impl Index {
                 self.unique.remove(&job.spec.action);
             }
         }
-        self.set_running(&job.spec.action, job.status.is_running(), false);
+        self.set_running(&job.spec.action, job.counts_as_running(), false);
         self.set_status(Some(job.status), None);
     }
 

@@ -106,7 +106,7 @@ pub fn check(state: &State) -> Result<(), Violation> {
         check_job(state, job)?;
         *statuses.entry(job.status).or_insert(0) += 1;
         claimable += usize::from(job.is_claimable());
-        running += usize::from(job.status.is_running());
+        running += usize::from(job.counts_as_running());
         expiring += usize::from(job.is_claimable() && job.policy.expires_at.is_some());
         of_crons += usize::from(job.cron.is_some());
         if let Some(lease) = job.lease()

@@ -126,6 +126,7 @@ fn a_fan_out_creates_items_as_slots_open() {
     let run = cluster.start(FLOW);
     cluster.run(run, "list", 0, r#"["a", {"b": 1}, 3]"#);
     let items = cluster.claim();
+    assert_eq!(cluster.state.queue_of(WORK).running, 2);
     assert_eq!(
         items.iter().map(|job| parameter(job, "x")).collect::<Vec<_>>(),
         ["a", r#"{"b": 1}"#]
