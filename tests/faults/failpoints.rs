@@ -72,14 +72,17 @@ fn list_matches_the_failpoints_in_the_code() {
 /// Returns the failpoint names, and the name of their environment variable, that occur in an executable.
 /// Matches prefixed with `stint_` are function symbols that only look like failpoints.
 fn names_in(program: &Path) -> BTreeSet<String> {
-    let names = format!("(stint_)?({}|STINT_FAILPOINTS_FILE)", names_in_list().join("|"));
+    // Every build contains this text, so finding it shows that the search works.
+    const CONTROL: &str = "STINT_LEASE";
+    let names = format!("(stint_)?({}|STINT_FAILPOINTS_FILE|{CONTROL})", names_in_list().join("|"));
     let grep =
         Command::new("grep").env("LC_ALL", "C").args(["-aohE", &names]).arg(program).output();
     let grep = grep.expect("grep failed");
     assert!(grep.stderr.is_empty(), "{grep:?}");
     let matches = String::from_utf8_lossy(&grep.stdout);
-    assert!(!matches.is_empty(), "the search found no symbols at all in {}", program.display());
-    matches.lines().filter(|name| !name.starts_with("stint_")).map(str::to_owned).collect()
+    assert!(matches.contains(CONTROL), "{CONTROL} is not in {}", program.display());
+    let names = matches.lines().filter(|name| !name.starts_with("stint_") && *name != CONTROL);
+    names.map(str::to_owned).collect()
 }
 
 #[test]

@@ -48,7 +48,9 @@ pub(crate) fn all(methods: &[String]) -> Vec<Call> {
     for path in methods {
         let garbage = framed(0, 8, b"\xff\xff\xff\xff\xff\xff\xff\xff");
         call("garbage", path, garbage, &[], INVALID);
-        call("invalid UTF-8", path, framed(0, 4, b"\x0a\x02\xff\xfe"), &[], &["0", "3", "13", "5"]);
+        // A request without this field ignores it, and may then succeed or fail for another reason.
+        let not_utf8 = framed(0, 4, b"\x0a\x02\xff\xfe");
+        call("invalid UTF-8", path, not_utf8, &[], &["0", "3", "5", "9", "13"]);
         call("half a message", path, framed(0, 100, b"\x0a"), &[], &["3", "13", "14", "1"]);
         call("undeclared compression", path, framed(1, 1, b"x"), &[], INVALID);
         call("an invalid flag", path, framed(7, 1, b"x"), &[], INVALID);

@@ -102,7 +102,8 @@ impl Caller {
 fn required_role(operation: &ApiOperation) -> &'static str {
     let path = operation.path.as_str();
     let is_read = operation.method == "GET";
-    let is_public = ["/meta/settings", "/meta/cluster_status"].contains(&path) && is_read;
+    let is_public =
+        ["/meta/settings", "/meta/cluster_status", "/meta/authority"].contains(&path) && is_read;
     let admin_path = [
         "/tokens",
         "/audit",
