@@ -241,4 +241,6 @@ fn bad_requests_say_what_is_wrong() {
         let run = cluster.stint(&args).assert_code(2);
         assert!(run.err.contains(expected), "{args:?}: {run:?}");
     }
+    let run = cluster.try_apply("[actions.other]\nshell = 'echo {scheduled:date}'", &["--yes"]);
+    assert!(run.err.contains("$STINT_SCHEDULED_DATE"), "{run:?}");
 }

@@ -123,12 +123,14 @@ impl CommandLine {
         }
     }
 
-    /// Returns the first `{secret:NAME}` or `{param:NAME}` in a script, where it stays literal text.
+    /// Returns the first `{secret:NAME}`, `{param:NAME}` or `{scheduled:NAME}` in a script, where it stays literal text.
     pub fn unfilled_placeholder(&self) -> Option<&str> {
         let (_, script) = self.as_script()?;
         script.match_indices('{').find_map(|(start, _)| {
             let (before, rest) = script.split_at(start);
-            let name = rest.strip_prefix("{secret:").or_else(|| rest.strip_prefix("{param:"))?;
+            let name = ["{secret:", "{param:", "{scheduled:"]
+                .into_iter()
+                .find_map(|prefix| rest.strip_prefix(prefix))?;
             let after = name.trim_start_matches(|c: char| c.is_alphanumeric() || "._-".contains(c));
             // `${secret:-default}` is shell syntax.
             let is_placeholder = after.starts_with('}') && !before.ends_with('$');

@@ -9,6 +9,8 @@ pub(super) fn warnings(file: &File) -> impl Iterator<Item = String> {
         let placeholder = action.command.unfilled_placeholder()?;
         let fix = if placeholder.starts_with("{secret:") {
             format!("set environment = {{ NAME = \"{placeholder}\" }} and write \"$NAME\"")
+        } else if placeholder.starts_with("{scheduled:") {
+            "write \"$STINT_SCHEDULED_DATE\" or \"$STINT_SCHEDULED_AT\"".to_owned()
         } else {
             "write \"$STINT_PARAM_NAME\", with the parameter's name in capitals".to_owned()
         };
