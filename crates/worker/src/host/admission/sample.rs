@@ -78,7 +78,7 @@ impl Sampler {
         // Sample the runs first. Memory that a run allocates in between is then counted twice instead of
         // missed.
         let runs = runs.collect();
-        let memory = self.memory().map(|space| Space {
+        let memory = self.memory().map(|space| MemorySpace {
             free_bytes: space.free_bytes.saturating_sub(self.floor_bytes(space)),
             ..space
         });
@@ -86,7 +86,7 @@ impl Sampler {
     }
 
     /// Returns the memory that runs must leave free. With less, the kernel drops this program's code.
-    pub(super) fn floor_bytes(&self, space: Space) -> u64 {
+    pub(super) fn floor_bytes(&self, space: MemorySpace) -> u64 {
         self.code_bytes.min(space.total_bytes / EVICTION_DIVISOR)
     }
 
