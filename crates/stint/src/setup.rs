@@ -1,5 +1,6 @@
-//! The subcommands that create or repair a replica's data directory.
+//! The subcommands that create or repair a replica's data directory, and save access to its cluster.
 
+pub(crate) mod contexts;
 pub(crate) mod create;
 pub(crate) mod enroll;
 pub(crate) mod first_token;

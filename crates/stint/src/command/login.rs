@@ -8,11 +8,11 @@ use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use stint_client::{Client, Code, Error};
 use tempfile::NamedTempFile;
 
-use super::context::{self, NewContext};
 use crate::args::Global;
 use crate::args::context::Login;
 use crate::exit::Exit;
 use crate::print;
+use crate::setup::contexts::{self, NewContext};
 use crate::usage::Usage;
 
 pub(crate) async fn run(global: &Global, args: Login) -> anyhow::Result<Exit> {
@@ -29,7 +29,7 @@ pub(crate) async fn run(global: &Global, args: Login) -> anyhow::Result<Exit> {
     let client = connect(token.as_deref())?;
     let caller = client.caller().await?;
     let addresses = with_other_replicas(&client, args.replicas).await;
-    context::save(&name, NewContext { addresses, authority: authority.as_deref(), token }, true)?;
+    contexts::save(&name, NewContext { addresses, authority: authority.as_deref(), token }, true)?;
     let user = match caller.user.as_str() {
         "" => String::new(),
         user => format!(" as {user} ({})", caller.role),

@@ -18,13 +18,13 @@ use stint_tls::{CA_FILE, Fingerprint, KEYRING_FILE, Keyring, Managed, replace_fi
 use super::host::{self, Progress};
 use super::{init, ownership};
 use crate::args::setup::Create;
-use crate::command::context::{self, NewContext};
 use crate::config::{Config, Generated};
 use crate::daemon::certificates::Certificates;
 use crate::exit::Exit;
 use crate::limits::{POLL_INTERVAL, SETUP_TIMEOUT};
 use crate::print;
 use crate::runtime::block_on;
+use crate::setup::contexts::{self, NewContext};
 use crate::usage::Usage;
 
 /// The results that the administrator needs.
@@ -262,7 +262,7 @@ fn save_context(
         authority: Some(&created.authorities),
         token: Some(token.reveal()),
     };
-    let is_current = context::save(&name, new, false).ok()?;
+    let is_current = contexts::save(&name, new, false).ok()?;
     Some(if is_current { String::new() } else { format!(" --context {name}") })
 }
 
