@@ -94,17 +94,25 @@ fn interrupted_commands_can_be_repeated() {
         }
         child.kill().unwrap();
         child.wait().unwrap();
-        assert!(!fs::exists(site.path(host, "stint.toml")).unwrap(), "the command had finished");
     };
-    for after in ["stint.toml.setup", "data/authority.json"] {
-        interrupt(&site, 0, &["cluster", "create"], after);
-    }
+    let interrupt_at_each_stage = |site: &Site, host, args: &[&str]| {
+        // This blocks the last step, so that no attempt finishes before it is killed.
+        let obstacle = site.path(host, "stint.new");
+        fs::create_dir_all(&obstacle).unwrap();
+        for after in ["stint.toml.setup", "data/LOCK", "data/authority.json"] {
+            interrupt(site, host, args, after);
+        }
+        let failed = site.set_up(host, args);
+        assert!(failed.err.contains("stint.toml: cannot be written"), "{failed:?}");
+        fs::remove_dir(obstacle).unwrap();
+    };
+    interrupt_at_each_stage(&site, 0, &["cluster", "create"]);
+    let printed_ca = site.read(0, "data/ca.pem");
     let invitations = site.create(&[]);
+    assert_eq!(site.read(0, "data/ca.pem"), printed_ca, "printed invitations must stay valid");
     site.serve(0);
     let join = ["cluster", "join", &invitations.replicas[0]];
-    for after in ["stint.toml.setup", "data/LOCK"] {
-        interrupt(&site, 1, &join, after);
-    }
+    interrupt_at_each_stage(&site, 1, &join);
     site.set_up(1, &join).succeeds();
     site.serve(1);
     site.wait_for_voters(2);

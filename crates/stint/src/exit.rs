@@ -26,7 +26,7 @@ pub(crate) enum Exit {
     TimedOut,
     /// No replica responded, or the outcome of the call is unknown.
     Unreachable,
-    /// There is no such job, worker, action, cron, action config, check, notifier or token.
+    /// There is no such job, worker, action, cron, action config, check, notifier, invitation or token.
     NotFound,
     /// The exit code of the command that `stint check` ran.
     Passed(u8),
@@ -42,7 +42,7 @@ Exit codes:
   4  the awaited job lost its worker and may not run again
   5  the awaited job did not finish within --timeout
   6  no replica responded in time, or the outcome is unknown
-  7  no such job, worker, action, cron, action config, check, notifier or token";
+  7  no such job, worker, action, cron, action config, check, notifier, invitation or token";
 
 impl Exit {
     /// Returns the exit code for a finished job.
@@ -88,6 +88,7 @@ impl Exit {
                 | Code::NoSuchCheck
                 | Code::NoSuchNotifier
                 | Code::NotFound => Self::NotFound,
+                Code::Other(code) if code == "NO_SUCH_INVITATION" => Self::NotFound,
                 Code::InvalidParameters => Self::Usage,
                 Code::NotAuthenticated
                 | Code::NotAuthorized
@@ -160,6 +161,7 @@ mod tests {
             (refused("NO_SUCH_WORKER"), Exit::NotFound),
             (refused("NO_SUCH_ACTION"), Exit::NotFound),
             (refused("NO_SUCH_TOKEN"), Exit::NotFound),
+            (refused("NO_SUCH_INVITATION"), Exit::NotFound),
             (refused("NOT_AUTHENTICATED"), Exit::Failed),
             (Error::BadToken, Exit::Usage),
             (refused("NO_SUCH_CRON"), Exit::NotFound),

@@ -126,8 +126,10 @@ fn prepare(args: &Create, config: &Config, keyring: &Keyring) -> anyhow::Result<
     }
     let store = Store::open(dir, config.identity())
         .with_context(|| format!("{}: cannot initialize the data directory", dir.display()))?;
-    // No other host can have joined yet, so the authorities of an earlier attempt are not needed.
-    Managed::save(dir, keyring)?;
+    // An earlier attempt may have printed invitations with the fingerprint of its authority.
+    if store.is_new() || args.authority.is_some() || !dir.join(KEYRING_FILE).exists() {
+        Managed::save(dir, keyring)?;
+    }
     Ok(store)
 }
 
