@@ -2,8 +2,8 @@
 
 use clap::{Args, Subcommand};
 
-use super::duration_text;
 use super::job_options::JobFlags;
+use super::{duration_text, pair};
 
 /// `stint cron ...`.
 #[derive(Debug, Subcommand)]

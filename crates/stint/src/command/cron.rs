@@ -8,6 +8,7 @@ use stint_client::{OneCron, v0};
 
 use super::{Caller, job};
 use crate::args::cron::{Command, Next, One, Put, Run};
+use crate::args::job_options::parameters;
 use crate::exit::Exit;
 use crate::print;
 use crate::usage::Usage;
