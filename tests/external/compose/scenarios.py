@@ -46,6 +46,7 @@ def up_is_all_that_a_new_cluster_takes() -> None:
     assert compose("run", "--rm", "-T", "stint", *job) == "hello, world"
     wait_for("health", lambda: all(inspect(one)["State"]["Health"]["Status"] == "healthy" for one in REPLICAS))
     assert Path("files/admin.token").stat().st_mode & 0o077 == 0
+    assert "missing timeouts" not in compose("logs", "balancer")
 
 
 def a_job_leaves_nothing_behind_and_dies_before_its_replica() -> None:
