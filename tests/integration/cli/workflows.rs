@@ -22,6 +22,8 @@ after = ["clean"]
 [actions.etl.steps.load]
 after = ["nested"]
 shell = "echo loading; test -e DIR/fixed"
+retries = 1
+backoff = "10ms"
 
 [actions.inner.steps.index]
 shell = "echo indexed"
@@ -68,6 +70,7 @@ fn failed_run_is_followed_and_resumed() {
         "clean[0] | cleaned 1",
         "clean[1] | cleaned 2",
         "nested/index | indexed",
+        "load | loading",
         "load | loading",
     ];
     assert_eq!(lines, expected, "{followed:?}");

@@ -72,7 +72,7 @@ pub(super) async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::
         is_following: range.follow,
         next_lines: BTreeMap::new(),
         reported: BTreeSet::new(),
-        complete: BTreeSet::new(),
+        complete: BTreeMap::new(),
     };
     let began = Instant::now();
     loop {
@@ -98,8 +98,8 @@ struct OutputReader<'a> {
     next_lines: BTreeMap<String, u64>,
     /// The approvals whose question has been printed.
     reported: BTreeSet<String>,
-    /// The finished jobs whose output is printed completely.
-    complete: BTreeSet<String>,
+    /// The finished jobs whose output is printed completely, each with the ID of its retry or an empty string.
+    complete: BTreeMap<String, String>,
 }
 
 impl OutputReader<'_> {
@@ -117,7 +117,7 @@ impl OutputReader<'_> {
                 self.report(&job, &name);
             }
             if is_over(&job) {
-                self.complete.insert(job.id);
+                self.complete.insert(job.id, job.retried_by_id);
             }
         }
         Ok(())
@@ -127,9 +127,9 @@ impl OutputReader<'_> {
     async fn incomplete_children(&self, parent: &v0::Job) -> Result<Vec<v0::Job>, Error> {
         let mut request = v0::ListJobsRequest {
             parent: parent.id.clone(),
-            // Steps and items have their parent's time, and retries a later one. Without these bounds, the cluster would scan all history.
+            // Steps and items have their parent's time. Without these bounds, the cluster would scan all history.
             since: parent.scheduled_at,
-            until: parent.last_updated.filter(|_| is_over(parent)),
+            until: parent.scheduled_at,
             order: "oldest".to_owned(),
             limit: Some(0),
             ..Default::default()
@@ -137,7 +137,9 @@ impl OutputReader<'_> {
         let mut jobs = Vec::new();
         loop {
             let page = self.caller.client.page_jobs(request.clone()).await?;
-            jobs.extend(page.jobs.into_iter().filter(|job| !self.complete.contains(&job.id)));
+            for job in page.jobs {
+                self.add_tries(job, &mut jobs).await?;
+            }
             if page.next.is_empty() {
                 jobs.sort_by_key(|job| {
                     // Among jobs that ended in one log entry, the one that ran or was decided caused the other ends.
@@ -148,6 +150,24 @@ impl OutputReader<'_> {
                 return Ok(jobs);
             }
             request.after = page.next;
+        }
+    }
+
+    /// Adds a job and its retries, except for those that are complete.
+    async fn add_tries(&self, mut job: v0::Job, jobs: &mut Vec<v0::Job>) -> Result<(), Error> {
+        loop {
+            let mut retry = job.retried_by_id.clone();
+            jobs.extend((!self.complete.contains_key(&job.id)).then_some(job));
+            while let Some(later) = self.complete.get(&retry) {
+                retry.clone_from(later);
+            }
+            if retry.is_empty() {
+                return Ok(());
+            }
+            job = match self.caller.client.get_job(&retry).await {
+                Err(Error::Refused { code: Code::NoSuchJob, .. }) => return Ok(()),
+                found => found?,
+            };
         }
     }
 
