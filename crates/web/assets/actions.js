@@ -119,13 +119,13 @@ function one() {
     fill(facts, h("h2", "Action details"), action.description && h("p", action.description), h("dl.facts",
       row("Declared by", sayer(action)),
       row("Steps", action.steps?.map((it) => it.name).join(", ")),
-      row("Offered by", action.workerCount > WORKERS_NAMED ? runners(action) : action.workers.map((it) => [h("a", { href: `/workers?id=${it}` }, h("code", it)), " "])),
+      !hasSteps && row("Offered by", action.workerCount > WORKERS_NAMED ? runners(action) : action.workers.map((it) => [h("a", { href: `/workers?id=${it}` }, h("code", it)), " "])),
       row("Where", selector(action.where)), row("Prefer", action.prefer),
       row("Jobs", h("a", { href: `/jobs?action=${encode(chosen)}` }, "view all")),
       row("Deadline", action.deadline || "none"), row("Stop timeout", action.stopTimeout),
-      row("Retries", action.retries ? `${number(action.retries)}, after ${first}${factorPercent > 100 ? `, backing off up to ${max}` : ""}` : "none"),
+      !hasSteps && row("Retries", action.retries ? `${number(action.retries)}, after ${first}${factorPercent > 100 ? `, backing off up to ${max}` : ""}` : "none"),
       row("Capacity", action.capacityMap && Object.keys(action.capacityMap).length > 0 && amounts(action.capacityMap)),
-      row("On worker loss", { reclaim: "run on another worker", abandon: "do not run again" }[action.onWorkerLoss]),
+      !hasSteps && row("On worker loss", { reclaim: "run on another worker", abandon: "do not run again" }[action.onWorkerLoss]),
       row("Children", action.children && "jobs can submit child jobs")));
     const rule = (it) => [it.required && "required", it.default !== undefined && `default ${JSON.stringify(it.default)}`, it.minimum !== undefined && `at least ${it.minimum}`, it.maximum !== undefined && `at most ${it.maximum}`,
       it.values?.length > 0 && `one of ${it.values.join(", ")}`, it.pattern && `matches ${it.pattern}`, it.bytesMax !== undefined && `at most ${counted(it.bytesMax, "byte")}`].filter(Boolean).join("; ");

@@ -61,7 +61,7 @@ def a_workflow_is_followed_approved_and_resumed(cluster: Cluster, browser: Brows
     browser.click("dialog[open] button", "Approve")
     wait_for_states(browser, review="succeeded", load="failed", alert="succeeded", report="skipped")
     browser.until_text("load failed", "#steps")
-    fit(browser, "run-failed")
+    browser.shot("run-failed")
 
     pages = {"load": "the warehouse is down", "review": "approved by operator", "export": "export[2]"}
     for step, expected in pages.items():
