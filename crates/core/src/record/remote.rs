@@ -80,7 +80,7 @@ pub struct RemovedWorker {
 pub enum RemoteWorkerRefusal {
     /// The invitation is for another cluster, or was dropped long ago.
     #[error(
-        "this cluster has no such invitation (was it revoked, or is it for another cluster?); make a new one with: stint worker invite"
+        "this cluster has no such invitation for a worker (was it revoked, or is it for a replica or another cluster?); make a new one with: stint worker invite"
     )]
     NoSuchInvitation,
     /// The invitation expired at this time.
