@@ -49,11 +49,12 @@ impl State {
         let before = self.now;
         self.sequence += 1;
         advance::advance(self, at, &mut events);
-        let reply = self.execute(command, &mut events);
+        let mut reply = self.execute(command, &mut events);
         workflow::settle(self, &mut events);
         if backfill::start_jobs(self, &mut events) {
             workflow::settle(self, &mut events);
         }
+        workflow::update_reply(self, &events, &mut reply);
         self.update_revision(&events);
         health::forget_gone(self, &events);
         rule::wake_if_limit_freed(self, &mut events);

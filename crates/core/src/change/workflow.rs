@@ -7,7 +7,9 @@
 use std::sync::Arc;
 
 use crate::change::{advance, alarm, family};
-use crate::record::{EndKind, EndReason, Event, Events, Job, JobId, JobRole, Status, limits};
+use crate::record::{
+    Answer, EndKind, EndReason, Event, Events, Job, JobId, JobRole, Reply, Status, limits,
+};
 use crate::state::{ListKey, State};
 
 pub(super) mod after;
@@ -40,6 +42,20 @@ fn review(state: &mut State, events: &mut Events, id: JobId, budget: &mut usize)
         run::review(state, events, id);
     } else if job.fan_out().is_some() {
         fan_out::review(state, events, id, budget);
+    }
+}
+
+/// Replaces the job in the reply to a submission by its latest record. The same entry may have started a run, or
+/// released or skipped a blocked job.
+pub(crate) fn update_reply(state: &State, events: &[Event], reply: &mut Answer) {
+    if let Ok(Reply::Submitted(job)) = reply
+        && job.flow.is_some()
+    {
+        let id = job.id;
+        let ended = || events.iter().rev().filter_map(Event::job).find(|other| other.id == id);
+        if let Some(latest) = state.jobs.get(&id).or_else(ended) {
+            *job = Arc::clone(latest);
+        }
     }
 }
 

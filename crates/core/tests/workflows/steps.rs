@@ -4,8 +4,8 @@ use std::num::NonZeroU32;
 
 use stint_core::{
     ActionLimits, ActionOffer, ActionTraits, Alerts, Command, DeclaredChange, KeyPart, Limit,
-    Occasion, OnWorkerLoss, PerKey, Rate, Refusal, Rule, Span, Status, Step, Subject, Timestamp,
-    WaitReason, When,
+    Occasion, OnWorkerLoss, PerKey, Rate, Refusal, Reply, Rule, Span, Status, Step, Subject,
+    Timestamp, WaitReason, When,
 };
 
 use super::cluster::{
@@ -28,6 +28,14 @@ fn a_step_is_released_by_its_last_predecessor() {
     cluster.exit(c.id, 0, "");
     cluster.run(run, "d", 0, "");
     assert_eq!(cluster.describe(run), "done: a=succeeded b=succeeded c=succeeded d=succeeded");
+}
+
+#[test]
+fn the_reply_shows_that_the_run_has_started() {
+    let mut cluster = Cluster::with(vec![step("a", &[])]);
+    let new = cluster.new_job(FLOW);
+    let Reply::Submitted(run) = cluster.ok(Command::Submit(new)) else { panic!("no job") };
+    assert_eq!(run.status, Status::Running);
 }
 
 #[test]
