@@ -62,10 +62,8 @@ pub(super) fn review(state: &mut State, events: &mut Events, id: JobId, budget: 
     if is_canceled {
         return family::end(state, events, id, Status::Cancel);
     }
-    let FanOut { counts: ItemCounts { failed, total, .. }, failure, .. } = progress(state, id);
-    let failure = failure.as_ref().map(|first| {
-        let detail = format!("{failed} of {total} items failed; {}: {}", first.step, first.detail);
-        workflow::reason(EndKind::StepFailed, &detail)
+    let failure = progress(state, id).failure.as_ref().map(|first| {
+        workflow::reason(EndKind::StepFailed, &format!("{} failed: {}", first.step, first.detail))
     });
     workflow::conclude(state, events, id, failure);
 }
