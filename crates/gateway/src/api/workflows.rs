@@ -75,7 +75,8 @@ impl Api {
         let generated = self.replica.with_state(State::sequence);
         let jobs = self.jobs_of_run(caller, id).await?;
         let run = jobs.get(&id).ok_or_else(|| ApiError::NoSuchJob(id.to_string()))?;
-        check_resumable(run, from)?;
+        let keyed = key.as_ref().map(|key| key.job_of(caller.user().unwrap_or_default()));
+        check_resumable(run, from, keyed)?;
         let action = &run.spec.action;
         let workflow = self.replica.with_state(|state| state.workflow(action).cloned());
         let workflow = workflow.ok_or_else(|| {
@@ -128,7 +129,8 @@ fn require_run(job: &Job) -> Result<(), ApiError> {
     Err(ApiError::InvalidParameters(format!("job {id} is not a run of a workflow{hint}")))
 }
 
-fn check_resumable(run: &Job, from: Option<&str>) -> Result<(), ApiError> {
+/// `keyed` is the job that the idempotency key stands for, so that a repeated request still succeeds.
+fn check_resumable(run: &Job, from: Option<&str>, keyed: Option<JobId>) -> Result<(), ApiError> {
     require_run(run)?;
     let problem = if let Some(link) = run.step() {
         format!("it is a nested workflow; resume the outer run {}", link.root)
@@ -136,6 +138,11 @@ fn check_resumable(run: &Job, from: Option<&str>) -> Result<(), ApiError> {
         format!("it has not finished; its status is {}", run.status)
     } else if run.status == Status::Done && from.is_none() {
         "it has succeeded; name the step to repeat from, or retry the whole run".to_owned()
+    } else if let Some(next) = run.retried_by.filter(|next| from.is_none() && Some(*next) != keyed)
+    {
+        format!(
+            "it was already resumed or retried as {next}; resume that run, or name the step to repeat from"
+        )
     } else {
         return Ok(());
     };

@@ -76,6 +76,7 @@ async fn resumed_run_adopts_its_approved_step() {
     let resumed = post(&cluster, &format!("/jobs/{run}/resume"), json!({}), 202).await;
 
     wait_for(&cluster, text(&resumed, "/id"), "running").await;
+    post(&cluster, &format!("/jobs/{run}/resume"), json!({}), 409).await;
     let runs = get(&cluster, "/runs?action=release").await;
     assert_eq!(text(&runs, "/runs/0/resumedFromID"), run);
     assert_eq!(text(&runs, "/runs/0/steps/0/jobID"), text(&first, "/id"));

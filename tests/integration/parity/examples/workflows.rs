@@ -43,7 +43,8 @@ pub(super) fn for_operation(operation: &str, cluster: &Cluster) -> Vec<Example> 
             both(query([("cron", "x")])).fails_with("INVALID_PARAMETERS"),
         ],
         "ResumeJob" => vec![
-            both(with_id(&failed)).ignoring(GENERATED),
+            separate(with_id(start("hasty", "error")), with_id(start("hasty", "error")))
+                .ignoring(GENERATED),
             both(with_id(failed).with_body(json!({"from": "x"}))).fails_with("INVALID_PARAMETERS"),
             unknown,
         ],
