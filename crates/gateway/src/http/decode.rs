@@ -178,8 +178,12 @@ fn body_fields(
             names.push((field.json_name, Value::Null));
         }
     }
-    // Read-only, but clients may send it back with the other settings.
-    names.extend((operation == Operation::ChangeSettings).then_some(("replicaID", Value::Null)));
+    // Clients may send back a response that they have read. These fields of it are read-only, and not mistakes.
+    let read_only =
+        [(Operation::ChangeSettings, "replicaID"), (Operation::SubmitJob, "scheduledDate")];
+    names.extend(
+        read_only.iter().filter(|(of, _)| *of == operation).map(|(_, name)| (*name, Value::Null)),
+    );
     let is_omitted = bytes.is_empty() && is_body_optional(operation);
     json::parse(if is_omitted { b"{}" } else { bytes }, Fields::new(names))
 }
