@@ -88,6 +88,15 @@ fn mutating_examples(operation: &str, cluster: &Cluster) -> Vec<examples::Exampl
         examples[0].by_http.body = schedule("@monthly");
         examples[0].by_grpc.body = schedule("@weekly");
     }
+    if operation == "StartBackfill" {
+        // A cron has one backfill at a time, so each protocol needs its own.
+        let cron = r#"{"action":"say","schedule":"@yearly","capacityMap":{"none":1}}"#;
+        cluster.post(0, "/api/v0/crons", cron).expect("request failed");
+        examples.truncate(1);
+        examples[0].by_http.body = Some(json!({"from": "2020-01-01", "to": "2020-01-01"}));
+        examples[0].by_grpc = examples[0].by_http.clone();
+        examples[0].by_grpc.id = Some("say".to_owned());
+    }
     if operation == "BulkJobs" {
         let all = |operation: &str, status: &str| {
             Some(json!({"operation": operation, "filter": {"status": status}}))

@@ -178,6 +178,8 @@ fn queue_examples(operation: &str, cluster: &Cluster) -> Vec<Example> {
                 "id",
                 "lastUpdated",
                 "scheduledAt",
+                "scheduledFor",
+                "scheduledDate",
                 "retryFromID",
                 "status",
                 "workerID",
