@@ -104,6 +104,8 @@ fn errors_have_the_line_of_their_key() {
             "steps.b.shell: a result is passed only as a parameter",
         ),
         ("shell = 'x'\nschedules = []", 5, "a step cannot have a schedule"),
+        ("command = ['x', '{result:a}']", 4, "a result or item is passed only as a parameter"),
+        ("action = 'x'\nfor_each = ['a']", 5, "for_each: write the list as JSON in a string"),
         ("approval = true", 4, "steps.b.approval: invalid type"),
         ("action = 'x'\n[actions.w]\nretries = 1", 6, "a workflow cannot have the key \"retries\""),
         ("action = 'x'\n[actions.'w.a']\nshell = 'x'", 5, "the step \"a\" of the workflow \"w\""),

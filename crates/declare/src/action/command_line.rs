@@ -218,6 +218,10 @@ impl Element {
                 let name = name.to_owned();
                 parts.push(if is_secret { Part::Secret(name) } else { Part::Parameter(name) });
                 rest = after;
+            } else if from.starts_with("{result:") || from.starts_with("{item") {
+                return err(
+                    "a result or item is passed only as a parameter: add it to the step's `parameters`, and write {param:NAME} here",
+                );
             } else if from.starts_with('{') {
                 return err(
                     "unexpected \"{\": write {param:NAME} for a placeholder, or {{ for a literal brace",

@@ -93,6 +93,13 @@ impl Reader {
             errors.push(KeyError::new(&name.span(), &what));
             return None;
         }
+        if let Some(list) = value.get_ref().get("for_each").filter(|it| it.get_ref().is_array()) {
+            let what = format!(
+                "{path}.for_each: write the list as JSON in a string, like '[\"a\", \"b\"]'"
+            );
+            errors.push(KeyError::new(&list.span(), &what));
+            return None;
+        }
         if has_command {
             let keys = [StepTable::KEYS, if is_fan_out { &["max_running"] } else { &[] }].concat();
             let empty = Spanned::new(value.span(), DeValue::Table(DeTable::new()));
