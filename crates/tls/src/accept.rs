@@ -18,7 +18,7 @@ pub enum Refused {
     /// The connection closed without sending anything, as health probes do.
     #[error("the connection closed before the handshake")]
     Closed,
-    /// The client sent plaintext, and was told to use TLS.
+    /// The client sent plaintext. It gets an error response that asks for TLS.
     #[error("received plain text on a TLS port; the other side must use TLS (https://)")]
     PlainText,
     /// The handshake took too long.

@@ -71,8 +71,8 @@ impl Expiry {
     }
 }
 
-/// Returns a certificate's expiry since the Unix epoch, taken from the error of verifying it in the far
-/// future.
+/// Returns a certificate's expiry time since the Unix epoch. It verifies the certificate at a date in the far
+/// future, and reads the time from the resulting error.
 fn not_after(certificate: &CertificateDer<'_>) -> Option<Duration> {
     let far = UnixTime::since_unix_epoch(Duration::from_secs(u64::from(u32::MAX) * 50));
     let read = EndEntityCert::try_from(certificate).ok()?;

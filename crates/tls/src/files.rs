@@ -136,7 +136,7 @@ pub(crate) fn fingerprint(hasher: &RandomState, read: &Result<Vec<Pem>, Error>) 
 pub fn replace_file(file: &Path, contents: &[u8], mode: u32) -> Result<(), Error> {
     let new = file.with_extension("new");
     let write = || {
-        // A leftover may have another mode, or be a link.
+        // Remove any stale temporary file, which could have other permissions or be a symbolic link.
         std::fs::remove_file(&new).ok();
         let mut opened = File::options().write(true).create_new(true).mode(mode).open(&new)?;
         opened.set_permissions(std::fs::Permissions::from_mode(mode))?;

@@ -66,7 +66,7 @@ pub(crate) struct Generation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Predecessor {
     certificate: String,
-    /// Its successor, signed by it as an intermediate authority.
+    /// The certificate of the CA that replaced this one, cross-signed by this one as an intermediate.
     pub(crate) cross_signed: String,
 }
 
@@ -180,7 +180,8 @@ impl Keyring {
         Ok(())
     }
 
-    /// Takes step 1 with another member's keyring. Deleted generations do not come back.
+    /// Adds the newer generations from another member's keyring (step 1 of a rotation). Deleted generations
+    /// are not added again.
     pub(crate) fn merge(&mut self, other: &Self) {
         for generation in &other.generations {
             let id = generation.id();
@@ -191,7 +192,8 @@ impl Keyring {
         self.generations.sort_by_key(Generation::id);
     }
 
-    /// Takes steps 2 and 3 where the keyrings of all other members allow it.
+    /// Signs with the newest generation that all members trust, and deletes the generations older than any
+    /// that a member signs with (steps 2 and 3 of a rotation).
     pub(crate) fn advance(&mut self, others: &[Self]) {
         let ids = self.generations.iter().map(Generation::id);
         if let Some(common) = ids.filter(|id| others.iter().all(|other| other.trusts(id))).max() {

@@ -121,7 +121,7 @@ impl Observations<'_> {
     }
 }
 
-/// Filters the log down to the events of this cell's jobs.
+/// Filters the log down to the job events of one cell of the test matrix (one fault on one target).
 fn cell_entries(entries: &BTreeMap<u64, Entry>, name: &str) -> BTreeMap<u64, Entry> {
     let (mut cell_jobs, mut filtered) = (BTreeSet::new(), BTreeMap::new());
     for (index, entry) in entries {

@@ -8,7 +8,7 @@ use crate::support::{Cluster, Options, wait_for};
 /// The longest allowed interruption of writes.
 const DOWNTIME_MAX: Duration = Duration::from_secs(2);
 
-/// The same limit for a debug build on a machine that is busy with other tests.
+/// The longest allowed interruption of writes in a debug build, on a machine that is busy with other tests.
 const DEBUG_DOWNTIME_MAX: Duration = Duration::from_secs(15);
 
 #[test]

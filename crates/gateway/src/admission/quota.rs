@@ -39,7 +39,7 @@ struct Table {
 }
 
 impl Quota {
-    /// Creates a pool of `total` permits, of which one client may hold `each`.
+    /// Creates a pool of `total` permits, of which one client may hold `per_client`.
     pub(crate) fn new(total: usize, per_client: usize) -> Self {
         let table = Table { free: total, taken: HashMap::new() };
         Self { per_client: per_client.max(1), table: Mutex::new(table) }

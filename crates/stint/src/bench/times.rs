@@ -11,7 +11,7 @@ const LONGEST_US: u64 = 3_600_000_000;
 /// Significant digits of the histogram.
 const DIGITS: u8 = 3;
 
-/// Far enough in the future that a job never runs during a benchmark.
+/// The scheduling delay that keeps a job from running during a benchmark.
 const YEAR: Duration = Duration::from_hours(365 * 24);
 
 /// A latency histogram in microseconds.

@@ -29,7 +29,7 @@ pub(crate) fn run(command: Command, output: Output) -> anyhow::Result<Exit> {
             check_exists(all, &name)?;
             let ca = all.contexts.remove(&name).and_then(|context| context.ca);
             all.current.take_if(|current| *current == name);
-            // A file that the user has named is not ours to remove.
+            // Only remove a CA file that stint created, not one that the user configured.
             if context::name(&name).is_ok() && ca == Some(authority_file(&name)) {
                 fs::remove_file(file.with_file_name(authority_file(&name))).ok();
             }

@@ -14,7 +14,7 @@ use crate::args::Health;
 use crate::exit::Exit;
 use crate::print;
 
-/// Longer than a replica takes to determine that it is not ready.
+/// The probe's timeout. It is longer than a replica takes to determine that it is not ready.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Maximum response size. The body is only a line or two.

@@ -104,8 +104,8 @@ fn ask_for_token() -> anyhow::Result<String> {
     Ok(stint_text::word(&line).to_owned())
 }
 
-/// Adds the other replicas, for failover. An address that no replica advertises is probably a load balancer or a
-/// tunnel, past which they may be unreachable.
+/// Adds the other replicas' addresses, for failover. Adds none if a given address is not advertised by any
+/// replica: that is probably a load balancer or a tunnel, and the replicas may not be directly reachable.
 async fn with_other_replicas(client: &Client, mut addresses: Vec<String>) -> Vec<String> {
     let members = client.cluster_status().await.map(|status| status.members).unwrap_or_default();
     let advertised: Vec<_> = members.into_iter().map(|member| member.client_address).collect();

@@ -17,7 +17,8 @@ pub(super) struct Key {
     is_text: bool,
 }
 
-/// Returns whether the value of the key at `path` is written as an unquoted string.
+/// Returns whether an environment variable or `--set` gives this key as a plain string instead of a TOML
+/// value.
 pub(super) fn is_text(path: &str) -> bool {
     path.starts_with("worker.labels.") || KEYS.iter().any(|key| key.path == path && key.is_text)
 }

@@ -76,12 +76,12 @@ impl RemoteWorker {
         self.tls.as_ref().is_some_and(|tls| tls.ca.is_some())
     }
 
-    /// Returns the place for the authority that an invitation names.
+    /// Returns the path at which the worker stores the CA certificate that its invitation identifies.
     pub(crate) fn pinned_ca_file(&self) -> PathBuf {
         self.worker.data_dir.join(PINNED_CA_FILE)
     }
 
-    /// Returns that file if it exists and `tls.ca` does not override it.
+    /// Returns the path of the stored CA certificate, if it exists and `tls.ca` does not override it.
     pub(crate) fn pinned_ca(&self) -> Option<PathBuf> {
         Some(self.pinned_ca_file()).filter(|file| !self.has_ca() && file.exists())
     }

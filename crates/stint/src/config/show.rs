@@ -15,12 +15,12 @@ const ORIGIN_COLUMN: usize = 56;
 /// The replacement for a hidden value.
 const HIDDEN: &str = "(hidden)";
 
-/// The audience, which determines what is hidden.
+/// The audience of a rendered configuration, which determines the values that are hidden.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reader {
-    /// Nothing is hidden.
+    /// A program that loads the output again (`config show --secrets`). All values are shown.
     Program,
-    /// Secrets are hidden.
+    /// An operator who runs `config show`. Secrets are hidden.
     Operator,
     /// Recipients of a debug bundle. Commands and credentials are hidden as well as secrets.
     Bundle,

@@ -13,7 +13,8 @@ use super::source::{Error, Source};
 use super::text::Listen;
 use crate::limits::{CERTIFICATE_LIFETIME, CERTIFICATE_LIFETIME_MAX, CERTIFICATE_LIFETIME_MIN};
 
-/// The names in every managed certificate for clients: the one that all replicas share, and the local host.
+/// The names in every managed client-facing certificate: the name that all replicas share, and the local
+/// host.
 const COMMON_NAMES: [&str; 4] = ["stint", "localhost", "127.0.0.1", "::1"];
 
 /// The paths of a replica's TLS files, which are loaded at startup.

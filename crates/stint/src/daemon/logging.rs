@@ -11,8 +11,8 @@ use tracing_subscriber::{EnvFilter, fmt};
 
 use crate::config::{Log, LogFormat};
 
-/// Openraft logs every election step and failed call, and stint logs the important ones itself. A filter that
-/// names `openraft` overrides this.
+/// The directive that quiets Openraft, which logs every election step and failed call. stint logs the
+/// important ones itself. A filter that names `openraft` overrides this.
 const QUIET: &str = "openraft=error";
 
 /// Builds the log filter.

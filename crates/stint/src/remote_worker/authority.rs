@@ -1,7 +1,8 @@
-//! The authority with which a remote worker verifies a cluster that manages its own certificates.
+//! The CA certificate that a remote worker uses to verify a cluster with managed certificates.
 //!
-//! The worker gets it by the fingerprint in its invitation, keeps it in its data directory, and refreshes it
-//! from the replicas to follow rotations. A configured `tls.ca` takes precedence, and is never changed.
+//! The worker downloads it, checks it against the fingerprint in its invitation, and stores it in its data
+//! directory. It refreshes the file from the replicas to follow rotations. A configured `tls.ca` takes
+//! precedence, and is never changed.
 
 use std::convert::Infallible;
 use std::fs;

@@ -98,7 +98,7 @@ impl DataDir {
         fs::remove_file(&path).with_context(|| format!("cannot remove {}", path.display()))
     }
 
-    /// Removes what a refused first join has left, and the directory too unless it existed before.
+    /// Cleans up after a rejected first join. Also removes the directory, unless it existed before.
     pub(super) fn discard(self, did_exist: bool) {
         for name in [PINNED_CA_FILE, "worker.lock"] {
             fs::remove_file(self.dir.join(name)).ok();

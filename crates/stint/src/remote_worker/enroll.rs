@@ -108,8 +108,8 @@ impl Enrollment<'_> {
         Ok(saved)
     }
 
-    /// Checks whether the worker was revoked while offline, if it has a new invitation. If not, the
-    /// invitation is recorded as used, so that it cannot undo a later revocation.
+    /// If the worker has a new invitation, checks whether it was revoked while offline. If it was not
+    /// revoked, the invitation is recorded as used, so that it cannot undo a later revocation.
     async fn check_revoked(&self, dir: &DataDir, saved: &mut Saved) -> anyhow::Result<()> {
         let available = self.invitation().ok().flatten();
         let Some(invitation) = available.filter(|one| invitation_id(one) != saved.invited_by)

@@ -41,7 +41,7 @@ pub(crate) fn run(args: &JoinWorker) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// Returns the configuration to write, or `None` if there is one.
+/// Returns the configuration to write, or `None` if the file already exists.
 fn generate(args: &JoinWorker) -> anyhow::Result<Option<Generated>> {
     let mut generated = Generated::new(&args.config);
     if let Some(dir) = &args.data_dir {

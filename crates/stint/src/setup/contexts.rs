@@ -21,8 +21,8 @@ pub(crate) struct NewContext<'a> {
     pub(crate) token: Option<String>,
 }
 
-/// Saves a context, and returns whether it is now the current one. Unless `switches` is set, it only becomes
-/// that if there is none.
+/// Saves a context, and returns whether it is now the current one. It becomes current if `switches` is set or
+/// no context is current.
 pub(crate) fn save(name: &str, new: NewContext<'_>, switches: bool) -> anyhow::Result<bool> {
     edit(|all, file| {
         let mut context = Context::default();
@@ -48,7 +48,7 @@ pub(crate) fn edit<T>(
     let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
     let lock = created.and_then(|()| File::open(dir)).and_then(|dir| dir.lock().map(|()| dir));
     let _lock = lock.with_context(|| format!("cannot use {}", dir.display()))?;
-    // An unreadable file counts as empty, and must not be replaced.
+    // `read` treats an unreadable file as empty, so fail here instead of overwriting it.
     if file.exists() {
         File::open(&file).with_context(|| format!("cannot read {}", file.display()))?;
     }

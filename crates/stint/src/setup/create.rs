@@ -27,9 +27,9 @@ use crate::runtime::block_on;
 use crate::setup::contexts::{self, NewContext};
 use crate::usage::Usage;
 
-/// The results that the administrator needs.
+/// The CA certificates and invitations of a new cluster, which other hosts need to connect and join.
 struct Created {
-    /// The authorities for clients, in PEM.
+    /// The CA certificates that clients trust, in PEM.
     authorities: String,
     replicas: Vec<Invitation>,
     workers: Option<Invitation>,
@@ -115,7 +115,7 @@ fn configure(args: &Create, progress: &Progress) -> anyhow::Result<(Generated, C
     Ok((generated, config))
 }
 
-/// Opens the data directory, and creates whatever an earlier attempt has not.
+/// Opens the data directory. Restores the backup and saves the keyring, unless an earlier attempt did.
 fn prepare(args: &Create, config: &Config, keyring: &Keyring) -> anyhow::Result<Store> {
     let dir = &config.data_dir;
     if let Some(file) = &args.from_backup
@@ -126,7 +126,7 @@ fn prepare(args: &Create, config: &Config, keyring: &Keyring) -> anyhow::Result<
     }
     let store = Store::open(dir, config.identity())
         .with_context(|| format!("{}: cannot initialize the data directory", dir.display()))?;
-    // An earlier attempt may have printed invitations with the fingerprint of its authority.
+    // Keep an existing keyring, because an earlier attempt may have printed invitations with its fingerprint.
     if store.is_new() || args.authority.is_some() || !dir.join(KEYRING_FILE).exists() {
         Managed::save(dir, keyring)?;
     }
@@ -246,8 +246,8 @@ fn report(args: &Create, config: &Config, created: &Created, token: Secret) -> a
     Ok(print::text(&text)?)
 }
 
-/// Saves the cluster as a context of this user, and returns the options that select it. Automated setups get none,
-/// and a user without a writable home does not need one.
+/// Saves the cluster as a context, and returns the command line options that select it. Returns `None` for an
+/// automated setup (`--invitations-dir`), or if the context cannot be saved.
 fn save_context(
     args: &Create,
     config: &Config,

@@ -1,7 +1,8 @@
 //! `stint cluster join` on an empty host, for a cluster that manages its own certificates.
 //!
-//! The host verifies the cluster, and has a key of its own signed on the client port. Up to here nothing is
-//! written, on either side. It then joins on the peer port, and as a member receives the cluster's keyring.
+//! The host verifies the cluster's certificate, then asks the client port to sign a certificate for its key.
+//! Neither side has written anything at that point. It then joins on the peer port, and receives the
+//! cluster's keyring once it is a member.
 
 use std::net::TcpListener;
 
@@ -118,7 +119,7 @@ pub(crate) async fn discover(
     Ok(found)
 }
 
-/// Has the applicant's key signed, retrying while the cluster has no leader.
+/// Requests a certificate for the joining replica's key, retrying while the cluster has no leader.
 async fn enroll(
     invitation: &Invitation,
     authority: Fingerprint,
@@ -144,7 +145,7 @@ async fn enroll(
 fn check_probed(config: &Config, listeners: &[TcpListener; 2]) -> anyhow::Result<()> {
     let addresses = [&config.member.client_address, &config.member.peer_address];
     for (listener, address) in listeners.iter().zip(addresses) {
-        // A proxy in front of this host accepts first, so its connection may still be on the way.
+        // A proxy in front of this host may not have forwarded the connection yet, so wait briefly.
         rustix::net::sockopt::set_socket_timeout(
             listener,
             rustix::net::sockopt::Timeout::Recv,

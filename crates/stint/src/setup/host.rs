@@ -1,8 +1,9 @@
 //! The steps that `cluster create` and `cluster join` share: checking this host, generating its configuration,
 //! and keeping track of an unfinished setup.
 //!
-//! The configuration is written last, so `stint serve` cannot start a replica that is half set up. Until then a
-//! progress file beside it holds the generated IDs and secrets, with which a second attempt continues.
+//! The configuration is written last, so `stint serve` cannot start a replica that is half set up. Until
+//! then, a progress file next to it holds the generated IDs and secrets, so that an interrupted setup can
+//! resume.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -33,7 +34,7 @@ pub(super) struct Progress {
     pub(super) addresses: Option<(String, String)>,
     /// The first admin token, for `create`.
     pub(super) token: Option<String>,
-    /// The key for `join`.
+    /// The joining replica's private key, for `join`.
     pub(super) applicant: Option<Applicant>,
     /// The certificate for that key, and the peer authorities.
     pub(super) certificates: Option<(String, String)>,
@@ -68,8 +69,8 @@ impl Progress {
 }
 
 impl Host {
-    /// Returns whether `--if-needed` applies. Otherwise fails if there is a configuration, or if none can be
-    /// written.
+    /// Returns true if this host is already set up and `--if-needed` was given, and false if setup can
+    /// proceed. Fails if a configuration exists in any other case, or if none can be written.
     pub(super) fn is_set_up(&self) -> anyhow::Result<bool> {
         let file = self.config.display();
         if !self.config.exists() {

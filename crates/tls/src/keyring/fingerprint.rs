@@ -24,8 +24,8 @@ impl Fingerprint {
         CertificateDer::from_pem_slice(pem.as_bytes()).ok().map(|der| Self::of(&der))
     }
 
-    /// Returns the certificate in `pem` that has this fingerprint, and nothing else. `pem` may come from an
-    /// unverified source.
+    /// Extracts only the certificate with this fingerprint from `pem`, which may come from an unverified
+    /// source.
     pub fn select(self, pem: &str) -> Option<String> {
         let is_only_match = |section: &&str| {
             let mut found = CertificateDer::pem_slice_iter(section.as_bytes());

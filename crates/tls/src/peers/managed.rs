@@ -1,4 +1,4 @@
-//! The certificates of a replica that signs them itself, with the cluster's [`Keyring`].
+//! Managed certificates, which each replica issues to itself from the cluster's [`Keyring`].
 //!
 //! The replica's own keys and certificates exist only in memory. It generates them at every start and renewal,
 //! so a cluster that was switched off for longer than their lifetime starts as usual.
@@ -30,7 +30,7 @@ pub const CA_FILE: &str = "ca.pem";
 pub struct ManagedConfig {
     /// The directory of [`KEYRING_FILE`] and [`CA_FILE`].
     pub dir: PathBuf,
-    /// The host names and IP addresses in the certificate for clients.
+    /// The host names and IP addresses in the client-facing certificate.
     pub names: Vec<String>,
     /// How long each certificate is valid.
     pub lifetime: Duration,
@@ -96,7 +96,7 @@ impl Managed {
         self.config.lifetime
     }
 
-    /// Signs new certificates if it is time to, or if the clock was set back.
+    /// Issues new certificates if renewal is due, or if the clock was set back.
     pub fn renew_if_due(&self) -> Result<(), Error> {
         let mut state = self.state();
         let due_after = self.config.lifetime / RENEWALS_PER_LIFETIME;

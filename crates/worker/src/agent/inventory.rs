@@ -94,14 +94,14 @@ impl Inventory {
         self.unreported.clear();
     }
 
-    /// Changes the orders of one run, if it is still active.
+    /// Updates the stop requests ([`Orders`]) of one run, if it is still active.
     pub(crate) fn order(&self, lease: LeaseId, change: impl Fn(&mut Orders)) {
         if let Some(run) = self.running.get(&lease) {
             update_orders(run, change);
         }
     }
 
-    /// Changes the orders of all runs.
+    /// Updates the stop requests of all runs.
     pub(crate) fn order_all(&self, change: impl Fn(&mut Orders)) {
         self.running.values().for_each(|run| update_orders(run, &change));
     }

@@ -12,7 +12,7 @@ use crate::host::wait::sleep_until;
 use crate::output::pump::LeaseLost;
 use crate::run::stop::{Due, Stop};
 
-/// The current orders of a run. An order is never withdrawn.
+/// The requests to stop a run: cancellation, worker shutdown or a lost lease. They are never withdrawn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Orders {
     /// A client has canceled the job.

@@ -54,7 +54,7 @@ pub(super) async fn run(caller: &Caller, args: Backfill) -> anyhow::Result<Exit>
     Ok(exit)
 }
 
-/// Keeps `backfill` up to date and reports its progress, until it has ended and so have its jobs.
+/// Polls `backfill` and reports its progress, until the backfill and all of its jobs have finished.
 async fn poll(
     caller: &Caller,
     cron: &OneCron,
