@@ -23,7 +23,7 @@ fn declare(schedule: &str, keys: &str, then: &str) -> Cluster {
          shell = 'echo $STINT_PARAM_DAY $STINT_SCHEDULED_DATE $STINT_SCHEDULED_AT $STINT_PREVIOUS_SCHEDULED_AT >> runs; {then}'\n\
          parameters.day = {{ pattern = '[0-9-]{{10}}' }}\n\
          [[actions.export.schedules]]\nschedule = '{schedule}'\npaused = true\n{BERLIN}\n{keys}"
-));
+    ));
     cluster
 }
 
@@ -75,7 +75,8 @@ fn rerun_selects_among_ticks_with_a_job() {
     assert_eq!(take_days(&cluster), ["04"]);
 
     let dry_run = cluster.stint_ok(&week(&["--dry-run"]));
-    assert_eq!(dry_run.out, "2019-12-31T23:00:00Z\n2020-01-02T23:00:00Z\n2020-01-04T23:00:00Z\n");
+    let ticks = ["Wed 2020-01-01", "Fri 2020-01-03", "Sun 2020-01-05"];
+    assert_eq!(dry_run.out, ticks.map(|day| format!("{day} 00:00:00 +01:00\n")).concat());
     assert!(dry_run.err.starts_with("would run 3 ticks and skip 1;"), "{dry_run:?}");
     cluster.stint(&week(&["--wait"])).assert_code(1);
     assert_eq!(take_days(&cluster), ["01", "03", "05"]);

@@ -1,21 +1,28 @@
 //! Prints backfills and their dry runs.
 
 use stint_client::v0;
+use stint_schedule::Zone;
 
 use super::{Error, Printer, counted, json, line, note, plain};
 use crate::args::Output;
+use crate::local;
 
 impl Printer {
     pub(crate) fn backfill(self, backfill: &v0::Backfill) -> Result<(), Error> {
         self.show(backfill, || backfill_progress(backfill))
     }
 
-    /// Prints the ticks of a dry run, one per line, and a summary on standard error.
-    pub(crate) fn backfill_plan(self, plan: &v0::StartBackfillResponse) -> Result<(), Error> {
+    /// Prints the ticks of a dry run, one per line in the cron's time zone, and a summary on standard error.
+    pub(crate) fn backfill_plan(
+        self,
+        plan: &v0::StartBackfillResponse,
+        time_zone: &str,
+    ) -> Result<(), Error> {
         if self.0 == Output::Json {
             return json(plan);
         }
-        plan.ticks.iter().try_for_each(|tick| line(&tick.to_string()))?;
+        let zone = Zone::named(time_zone).unwrap_or(Zone::UTC);
+        plan.ticks.iter().try_for_each(|tick| line(&local::day_and_time(tick, &zone)))?;
         let (to_run, listed) = (plan.total.saturating_sub(plan.skipped), plan.ticks.len());
         let is_cut = u64::try_from(listed).is_ok_and(|listed| listed < to_run);
         let cut = if is_cut { format!(" (the first {listed} are listed)") } else { String::new() };

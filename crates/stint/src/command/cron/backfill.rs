@@ -12,6 +12,7 @@ use crate::print;
 /// Starts, cancels or shows a backfill, and waits for it if asked to.
 pub(super) async fn run(caller: &Caller, args: Backfill) -> anyhow::Result<Exit> {
     let Backfill { one, from, to, rerun, max_running, dry_run, cancel, wait } = args;
+    let action = one.action.clone();
     let cron = super::cron_of(caller, one);
     let mut backfill = if let Some((from, to)) = from.zip(to) {
         let rerun = rerun.unwrap_or_default();
@@ -28,7 +29,7 @@ pub(super) async fn run(caller: &Caller, args: Backfill) -> anyhow::Result<Exit>
             print::note(&format!("warning: {}", print::plain(warning)));
         }
         let Some(backfill) = plan.backfill else {
-            caller.printer.backfill_plan(&plan)?;
+            caller.printer.backfill_plan(&plan, &cron.get().await?.time_zone)?;
             return Ok(Exit::Done);
         };
         backfill
@@ -51,6 +52,20 @@ pub(super) async fn run(caller: &Caller, args: Backfill) -> anyhow::Result<Exit>
         };
     }
     caller.printer.backfill(&backfill)?;
+    if cancel && backfill.status != "canceled" {
+        caller.printer.done("the backfill had already ended");
+    }
+    if backfill.failed > 0 {
+        caller.printer.done(&format!(
+            "`stint job list --action {} --failed` lists the failed jobs",
+            print::shell_word(&action)
+        ));
+    }
+    if backfill.failed > 0 || backfill.skipped > 0 && backfill.rerun == "none" {
+        caller
+            .printer
+            .done("a tick that has a job runs again only with --rerun failed or --rerun all");
+    }
     Ok(exit)
 }
 
