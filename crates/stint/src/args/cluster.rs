@@ -32,7 +32,7 @@ pub(crate) enum Command {
     /// Only the invitation goes to standard output. Keep it secret: anyone who has it can join once.
     Invite {
         /// How long the invitation is valid, at most 168h.
-        #[arg(long, value_name = "DURATION", value_parser = duration_text, default_value = "1h")]
+        #[arg(long, alias = "expires", value_name = "DURATION", value_parser = duration_text, default_value = "1h")]
         expires_in: String,
     },
     /// List the invitations for replicas and workers that can still be used. Requires an admin token.
