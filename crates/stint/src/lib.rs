@@ -107,7 +107,7 @@ fn run(cli: Cli) -> anyhow::Result<Exit> {
         Command::Settings(args) => block_on(command::settings::run(&caller()?, args))?,
         Command::Cluster(args::cluster::Command::Create(args)) => setup::create::run(&args),
         Command::Cluster(args::cluster::Command::Join(args)) => setup::join::run(&args),
-        Command::Cluster(args) => block_on(command::cluster::run(&caller()?, args))?,
+        Command::Cluster(args) => block_on(command::cluster::run(&global, &caller()?, args))?,
         Command::Debug(args) => block_on(command::debug::run(&caller()?, args))?,
         Command::Watch(args) => block_on(command::watch::run(&caller()?, args))?,
         Command::Top(args) => block_on(command::top::run(&global, &args))?,

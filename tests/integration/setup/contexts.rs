@@ -28,6 +28,10 @@ fn a_context_replaces_the_cluster_options() {
     let mut site = Site::on_loopback();
     let invitations = site.start_cluster(2, &[]);
     run(&site, 0, &[], &["token", "list"]).succeeds();
+    let knows_second = || site.read(0, "user/stint/contexts.toml").contains(&site.ip(1));
+    assert!(!knows_second());
+    run(&site, 0, &[], &["cluster", "status"]).succeeds();
+    assert!(knows_second());
 
     let stint = |args: &[&str]| run(&site, LAPTOP, &[], args);
     let (address, token) = (format!("{}:7400", site.ip(0)), site.path(0, "admin.token"));
@@ -36,7 +40,9 @@ fn a_context_replaces_the_cluster_options() {
     let login = ["login", &address, "--name", "shop", "--fingerprint"];
     assert_fails(&stint(&[&login[..], &[&wrong, "--token-file", &token]].concat()), "fingerprint");
     assert_fails(&stint(&[&login[..], &[fingerprint]].concat()), "needs a token");
-    assert_fails(&stint(&[&login[..], &[fingerprint, "--token", "wrong"]].concat()), "token");
+    let bad_token = stint(&[&login[..], &[fingerprint, "--token", "wrong"]].concat());
+    assert_fails(&bad_token, "this token is not valid");
+    assert_fails(&stint(&["login", &address]), "pass --fingerprint");
     assert_fails(&stint(&["login", "replica.invalid:7400"]), "no token was sent");
     let file = site.path(LAPTOP, "user/stint/contexts.toml");
     assert!(!fs::exists(&file).unwrap(), "a failed login saved something");

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, ValueEnum};
-use stint_client::Context;
+use stint_client::{Context, Contexts};
 
 use super::file;
 use crate::usage::Usage;
@@ -53,6 +53,9 @@ pub(crate) struct Global {
     /// Where the options that a context can replace came from. `None` if the command uses no context.
     #[arg(skip)]
     pub(super) sources: Option<Sources>,
+    /// The name of the context that provided `address`, if one did.
+    #[arg(skip)]
+    pub(crate) address_context: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -90,6 +93,8 @@ impl Global {
         let Some(saved) = saved else { return Ok(self) };
         if !has_address {
             self.address = saved.addresses;
+            self.address_context =
+                name.or_else(|| Contexts::read(&Contexts::file()?).ok()?.current);
         }
         if !has_ca {
             self.ca = saved.ca;

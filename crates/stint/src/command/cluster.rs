@@ -8,7 +8,8 @@ use futures_util::future::join_all;
 use stint_client::v0::GetClusterStatusResponse;
 use tokio::time::Instant;
 
-use super::{Caller, client, ids};
+use super::{Caller, client, ids, login};
+use crate::args::Global;
 use crate::args::cluster::Command;
 use crate::exit::Exit;
 use crate::limits::POLL_INTERVAL;
@@ -17,9 +18,17 @@ use crate::print::{self, ClusterView};
 /// Timeout for the other replicas once one has responded.
 const OTHERS_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
+pub(crate) async fn run(
+    global: &Global,
+    caller: &Caller,
+    command: Command,
+) -> anyhow::Result<Exit> {
     match command {
-        Command::Status => caller.printer.cluster(&gather_status(caller).await?)?,
+        Command::Status => {
+            let view = gather_status(caller).await?;
+            login::update_context(global, &view.status);
+            caller.printer.cluster(&view)?;
+        }
         Command::Statistics { since } => {
             caller.printer.statistics(&caller.client.statistics(Some(since)).await?)?;
         }

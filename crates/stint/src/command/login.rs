@@ -3,8 +3,9 @@
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail};
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+use stint_client::v0::GetClusterStatusResponse;
 use stint_client::{Client, Code, Error};
 use tempfile::NamedTempFile;
 
@@ -23,12 +24,13 @@ pub(crate) async fn run(global: &Global, args: Login) -> anyhow::Result<Exit> {
         super::client(&args.replicas, ca.as_ref().map(NamedTempFile::path), token, global.timeout)
     };
     let mut token = global.token()?.filter(|token| !token.is_empty());
-    if token.is_none() && needs_token(&connect(None)?).await? {
+    if token.is_none() && needs_token(&connect(None)?).await.map_err(explain)? {
         token = Some(ask_for_token()?);
     }
     let client = connect(token.as_deref())?;
-    let caller = client.caller().await?;
-    let addresses = with_other_replicas(&client, args.replicas).await;
+    let caller = client.caller().await.map_err(explain)?;
+    let status = client.cluster_status().await.unwrap_or_default();
+    let addresses = with_other_replicas(&status, args.replicas);
     contexts::save(&name, NewContext { addresses, authority: authority.as_deref(), token }, true)?;
     let user = match caller.user.as_str() {
         "" => String::new(),
@@ -36,6 +38,42 @@ pub(crate) async fn run(global: &Global, args: Login) -> anyhow::Result<Exit> {
     };
     print::note(&format!("logged in{user}; the current context is now {name}"));
     Ok(Exit::Done)
+}
+
+/// Adds the replicas in `status` to the context that provided the addresses, if any. A failure is only reported.
+pub(super) fn update_context(global: &Global, status: &GetClusterStatusResponse) {
+    let Some(name) = &global.address_context else { return };
+    let addresses = with_other_replicas(status, global.address.clone());
+    if addresses == global.address {
+        return;
+    }
+    let saved = contexts::edit(|all, _| {
+        // Another command may have replaced the context since it was read.
+        let unchanged = all.contexts.get_mut(name).filter(|one| one.addresses == global.address);
+        if let Some(context) = unchanged {
+            context.addresses = addresses;
+        }
+        Ok(())
+    });
+    if let Err(error) = saved {
+        print::note(&format!("cannot add the other replicas to the context {name}: {error:#}"));
+    }
+}
+
+/// Replaces the errors whose general advice does not apply to `stint login`.
+fn explain(error: Error) -> anyhow::Error {
+    if matches!(error, Error::Refused { code: Code::NotAuthenticated, .. }) {
+        return anyhow!(
+            "this token is not valid: it is mistyped, expired, revoked or for another cluster; an \
+             administrator can create one with `stint token create`"
+        );
+    }
+    if error.to_string().contains("only accepts TLS") {
+        let advice = "this cluster uses TLS; pass --fingerprint (see `stint cluster authority`) \
+                      or --ca, and an address without http://";
+        return Usage(advice.to_owned()).into();
+    }
+    error.into()
 }
 
 /// Returns the CA certificates in PEM, or `None` for a cluster without TLS.
@@ -106,9 +144,12 @@ fn ask_for_token() -> anyhow::Result<String> {
 
 /// Adds the other replicas' addresses, for failover. Adds none if a given address is not advertised by any
 /// replica: that is probably a load balancer or a tunnel, and the replicas may not be directly reachable.
-async fn with_other_replicas(client: &Client, mut addresses: Vec<String>) -> Vec<String> {
-    let members = client.cluster_status().await.map(|status| status.members).unwrap_or_default();
-    let advertised: Vec<_> = members.into_iter().map(|member| member.client_address).collect();
+fn with_other_replicas(
+    status: &GetClusterStatusResponse,
+    mut addresses: Vec<String>,
+) -> Vec<String> {
+    let advertised: Vec<_> =
+        status.members.iter().map(|member| member.client_address.clone()).collect();
     if addresses.iter().all(|address| advertised.contains(address)) {
         let others: Vec<_> =
             advertised.into_iter().filter(|one| !addresses.contains(one)).collect();

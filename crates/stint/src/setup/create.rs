@@ -230,7 +230,10 @@ fn report(args: &Create, config: &Config, created: &Created, token: Secret) -> a
         let ca = path(&config.data_dir.join(CA_FILE));
         format!(" --address {address} --ca {ca} --token-file {}", path(&token_file))
     });
-    write!(text, "\nCheck the cluster:\n  stint{options} cluster status\n")?;
+    write!(
+        text,
+        "\nWhen all replicas have joined, check the cluster:\n  stint{options} cluster status\n"
+    )?;
     if let Some(fingerprint) = Fingerprint::of_first(&created.authorities) {
         write!(
             text,
