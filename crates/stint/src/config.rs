@@ -44,7 +44,7 @@ pub(crate) use source::Error;
 pub(crate) use text::AdminTokenHash;
 pub(crate) use tls::Tls;
 
-use show::Reader;
+use show::Audience;
 use source::Source;
 
 /// The validated configuration of a replica.
@@ -112,18 +112,18 @@ pub(crate) fn show(layers: &Layers, with_secrets: bool) -> Result<String, Error>
     } else {
         Config::load(layers)?;
     }
-    render_for(layers, if with_secrets { Reader::Program } else { Reader::Operator })
+    render_for(layers, if with_secrets { Audience::Program } else { Audience::Operator })
 }
 
 /// Like [`show()`], but redacted further for debug bundles.
 pub(crate) fn for_bundle(layers: &Layers) -> Result<String, Error> {
-    render_for(layers, Reader::Bundle)
+    render_for(layers, Audience::Bundle)
 }
 
-fn render_for(layers: &Layers, reader: Reader) -> Result<String, Error> {
+fn render_for(layers: &Layers, audience: Audience) -> Result<String, Error> {
     let mut text = layers.read()?;
     text.add_defaults()?;
-    show::text(text.source(), reader)
+    show::text(text.source(), audience)
 }
 
 /// Returns the actions of a configuration, even if its worker is disabled, or of a file that only has

@@ -20,13 +20,11 @@ fn text(error: &Error) -> Option<String> {
         // A CA that was recreated under its old name causes a bad signature.
         Error::InvalidCertificate(
             CertificateError::UnknownIssuer | CertificateError::BadSignature,
-        ) => "the certificate of the other side is not signed by an authority that is trusted here"
-            .to_owned(),
-        Error::NoCertificatesPresented => "the other side presented no certificate".to_owned(),
-        Error::InvalidMessage(_) => "the other side does not speak TLS".to_owned(),
+        ) => "the remote certificate is not signed by a trusted CA".to_owned(),
+        Error::NoCertificatesPresented => "the remote end presented no certificate".to_owned(),
+        Error::InvalidMessage(_) => "the remote end does not speak TLS".to_owned(),
         Error::AlertReceived(AlertDescription::UnknownCA) => {
-            "the other side does not know the authority that signed this side's certificate"
-                .to_owned()
+            "the remote end does not trust the CA that signed the local certificate".to_owned()
         }
         Error::AlertReceived(
             alert @ (AlertDescription::BadCertificate
@@ -36,7 +34,7 @@ fn text(error: &Error) -> Option<String> {
             | AlertDescription::DecryptError
             | AlertDescription::AccessDenied),
         ) => {
-            format!("the other side rejected this side's certificate ({alert:?}); its log says why")
+            format!("the remote end rejected the local certificate ({alert:?}); its log says why")
         }
         _ => return None,
     };

@@ -53,7 +53,7 @@ impl Server {
     /// Reads the certificate and key, and optionally the CAs that must sign worker certificates.
     pub fn load_with_workers(files: Files, workers_ca: Option<PathBuf>) -> Result<Self, Error> {
         let files = [files.certificate, files.key].into_iter().chain(workers_ca).collect();
-        let live = Reloadable::load("the certificate for clients", files, build_configs)?;
+        let live = Reloadable::load("the client-facing certificate", files, build_configs)?;
         Ok(Self { live: Arc::new(live), trust: Arc::default() })
     }
 

@@ -129,8 +129,8 @@ async fn a_replica_of_another_ca_is_rejected() {
     let (one, two) = (Authority::new().peers(1), Authority::new().peers(2));
     let (listened, dialed) = handshake(&one, 2, &two).await;
     let dialed = dialed.unwrap_err();
-    assert!(dialed.contains("not signed by an authority that is trusted here"), "{dialed}");
-    assert!(listened.unwrap_err().contains("does not know the authority"));
+    assert!(dialed.contains("not signed by a trusted CA"), "{dialed}");
+    assert!(listened.unwrap_err().contains("does not trust the CA"));
 
     // This replica trusts the cluster's CA, but is not signed by it.
     let ours = Authority::new();
@@ -141,7 +141,7 @@ async fn a_replica_of_another_ca_is_rejected() {
     fs::write(&mixed, both.concat()).unwrap();
     let one = Peers::load(name(1), PeerFiles { own, ca: mixed }).unwrap();
     let (listened, dialed) = handshake(&one, 2, &ours.peers(2)).await;
-    assert!(listened.unwrap_err().contains("not signed by an authority that is trusted here"));
+    assert!(listened.unwrap_err().contains("not signed by a trusted CA"));
     assert!(dialed.unwrap_err().contains("alert"));
 }
 

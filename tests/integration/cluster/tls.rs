@@ -232,8 +232,8 @@ fn expiring_certificate_is_reported_until_renewed() {
 #[test]
 fn peer_with_an_unknown_ca_is_rejected_with_a_reason() {
     for (trusts_cluster_ca, outsider_error, member_error) in [
-        (false, "not signed by an authority", "rejected a connection to the peer address"),
-        (true, "UnknownCA", "not signed by an authority"),
+        (false, "not signed by a trusted CA", "rejected a connection to the peer address"),
+        (true, "UnknownCA", "not signed by a trusted CA"),
     ] {
         let mut cluster = Cluster::prepare(&options(3));
         let dir = cluster.dir().to_owned();

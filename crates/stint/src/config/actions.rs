@@ -73,8 +73,10 @@ pub(super) fn worker(
 /// Returns `worker.default_user`, falling back to `STINT_DEFAULT_USER` from the systemd unit.
 fn default_user(source: Source<'_>, raw: Option<Spanned<String>>) -> Result<Option<String>, Error> {
     match raw {
-        Some(user) if user.get_ref().trim().is_empty() => Err(source
-            .error_at(&user.span(), "worker.default_user: write a user's name, or leave it out")),
+        Some(user) if user.get_ref().trim().is_empty() => Err(source.error_at(
+            &user.span(),
+            "worker.default_user: must not be empty; set a user name or remove the key",
+        )),
         Some(user) => Ok(Some(user.into_inner())),
         None => Ok(std::env::var("STINT_DEFAULT_USER").ok().filter(|user| !user.is_empty())),
     }

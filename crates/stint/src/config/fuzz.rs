@@ -12,7 +12,7 @@ fn any_file_is_accepted_or_rejected_with_its_location() {
         let source = Source { file, text: &text, parts: &[] };
         match check::config(source) {
             Ok(_config) => drop(
-                show::text(source, show::Reader::Operator)
+                show::text(source, show::Audience::Operator)
                     .expect("a valid configuration can be shown"),
             ),
             Err(error) => assert!(error.to_string().contains("stint.toml"), "{error}"),

@@ -17,7 +17,7 @@ const HIDDEN: &str = "(hidden)";
 
 /// The audience of a rendered configuration, which determines the values that are hidden.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reader {
+pub(crate) enum Audience {
     /// A program that loads the output again (`config show --secrets`). All values are shown.
     Program,
     /// An operator who runs `config show`. Secrets are hidden.
@@ -27,16 +27,16 @@ pub(crate) enum Reader {
 }
 
 /// Renders the configuration as TOML. With hidden values, the result cannot be loaded again.
-pub(super) fn text(source: Source<'_>, reader: Reader) -> Result<String, Error> {
+pub(super) fn text(source: Source<'_>, audience: Audience) -> Result<String, Error> {
     let tree = source.tree()?;
-    let mut renderer = Renderer { source, reader, out: String::new() };
+    let mut renderer = Renderer { source, audience, out: String::new() };
     renderer.table(&mut Vec::new(), tree.get_ref());
     Ok(renderer.out)
 }
 
 struct Renderer<'a> {
     source: Source<'a>,
-    reader: Reader,
+    audience: Audience,
     out: String,
 }
 
@@ -85,10 +85,10 @@ impl<'a> Renderer<'a> {
     fn line(&mut self, path: &[&str], key: &str, value: &Spanned<DeValue<'_>>) {
         let origin = self.source.origin(&value.span());
         let value = format_value(value);
-        let is_hidden = match self.reader {
-            Reader::Program => false,
-            Reader::Operator => is_secret(path, key),
-            Reader::Bundle => is_secret(path, key) || is_private(path, key, &value),
+        let is_hidden = match self.audience {
+            Audience::Program => false,
+            Audience::Operator => is_secret(path, key),
+            Audience::Bundle => is_secret(path, key) || is_private(path, key, &value),
         };
         let value = if is_hidden { format!("{HIDDEN:?}") } else { value };
         let line = format!("{} = {value}", dotted_key(&[key]));
