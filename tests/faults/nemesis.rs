@@ -49,7 +49,7 @@ fn invariants_hold_under_every_fault() {
     assert_eq!(results.len(), cells.len(), "some cells did not run");
 }
 
-/// Returns the cells that `STINT_NEMESIS` selects: `all_cells`, a list of names, or by default the subset for CI.
+/// Returns the cells that `STINT_NEMESIS` selects: `all`, a list of names, or by default the subset for CI.
 fn selected_cells() -> Vec<Cell> {
     let all_cells = || FAULTS.into_iter().flat_map(|fault| TARGETS.map(|target| (fault, target)));
     match std::env::var("STINT_NEMESIS").as_deref() {
