@@ -125,11 +125,14 @@ impl OutputReader<'_> {
 
     /// Returns the children that may have new output, in the order in which they ended or started.
     async fn incomplete_children(&self, parent: &v0::Job) -> Result<Vec<v0::Job>, Error> {
+        let has_items = parent.role == "fan_out";
+        let ended_at = parent.last_updated.filter(|_| is_over(parent));
         let mut request = v0::ListJobsRequest {
             parent: parent.id.clone(),
-            // Steps and items have their parent's time. Without these bounds, the cluster would scan all history.
+            // Steps have their parent's time, and items a later one.
+            // Without these bounds, the cluster would scan all history.
             since: parent.scheduled_at,
-            until: parent.scheduled_at,
+            until: if has_items { ended_at } else { parent.scheduled_at },
             order: "oldest".to_owned(),
             limit: Some(0),
             ..Default::default()
@@ -138,7 +141,10 @@ impl OutputReader<'_> {
         loop {
             let page = self.caller.client.page_jobs(request.clone()).await?;
             for job in page.jobs {
-                self.add_tries(job, &mut jobs).await?;
+                // An item's retries are reached through its first try.
+                if !has_items || job.retry_from_id == job.id {
+                    self.add_tries(job, &mut jobs).await?;
+                }
             }
             if page.next.is_empty() {
                 jobs.sort_by_key(|job| {
