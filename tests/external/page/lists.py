@@ -300,7 +300,7 @@ def a_cron_tells_what_became_of_its_ticks_and_is_edited(cluster, browser):
     made = cluster.call("POST", "/crons", cron)
     browser.sign_in(cluster.url(0), cluster.secrets["operator"])
     browser.go(f"{cluster.url(0)}/crons/sleep")
-    browser.until_text("the previous job was unfinished", "main tbody")
+    browser.until_text("the previous job was unfinished", "main tbody:has(tr)")
     late = browser.js("return document.querySelector('main tbody tr td:nth-child(4)').textContent")
     assert re.fullmatch(r"\d+ ms|[\d.]+ s", late), late
     browser.until_text("skip the new run", "[aria-label='Cron details']")
